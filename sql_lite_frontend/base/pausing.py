@@ -92,31 +92,43 @@ class Threads:
         finished = threading.Lock()  # Ctrl-C can leave an Event locked, which would block the worker.
         finished.acquire()
 
-        def run() -> None:
+        def run() -> T | Exception:
             try:
-                outcomes.append(function())
+                return function()
             except Exception as error:
-                outcomes.append(error)
-            if worker.stack_bytes < self._kept_stack_bytes:
-                self._idle.append(worker)
-            else:
-                worker.tasks.put(None)
+                return error
+
+        def finish(outcome: T | Exception) -> None:
+            outcomes.append(outcome)
             self._calls.discard(finished)
             finished.release()
 
         try:
-            _wait(lambda seconds: self._admit_or_sleep(finished, seconds))
-            with _start_lock:
-                worker = self._take_worker(stack_bytes)
-                worker.tasks.put(run)
+            wait_until(lambda seconds: self._admit_or_sleep(finished, seconds))
+            self.start(run, finish, stack_bytes)
         except BaseException:
             self._calls.discard(finished)
             raise
-        _wait(lambda seconds: finished.acquire(timeout=seconds))
+        wait_until(lambda seconds: finished.acquire(timeout=seconds))
         outcome = outcomes.pop()
         if isinstance(outcome, Exception):
             raise outcome
         return outcome
+
+    def start(self, function: Callable[[], T], finish: Callable[[T], None], stack_bytes: int = 0) -> None:
+        """Call a function in a thread at once, even beyond `count`, and then `finish` with its result. Raises 53200."""
+
+        def run() -> None:
+            result = function()
+            if worker.stack_bytes < self._kept_stack_bytes and len(self._idle) < self._count:
+                self._idle.append(worker)
+            else:
+                worker.tasks.put(None)
+            finish(result)
+
+        with _start_lock:
+            worker = self._take_worker(stack_bytes)
+            worker.tasks.put(run)
 
     def _admit_or_sleep(self, call: object, seconds: float) -> bool:
         with _start_lock:
@@ -136,6 +148,8 @@ class Threads:
         thread = threading.Thread(target=_run_tasks, args=(tasks,), name=self._name, daemon=True)
         previous = threading.stack_size(stack_bytes)
         try:
+            if not stack_bytes:
+                threading.stack_size(previous)
             thread.start()
         except RuntimeError:
             raise SqlError("53200", f"not enough memory to {self._purpose}") from None
@@ -150,7 +164,8 @@ def _run_tasks(tasks: SimpleQueue[Callable[[], None] | None]) -> None:
         del task  # An idle thread must not keep a statement's text.
 
 
-def _wait(succeeds_within: Callable[[float], bool]) -> None:
+def wait_until(succeeds_within: Callable[[float], bool]) -> None:
+    """Pause until a test succeeds. It gets the seconds for which it may block."""
     seconds = BLOCK_SECONDS
     while not succeeds_within(seconds):
         if (suspend := pause.get()) is not None:

@@ -8,13 +8,13 @@ import sys
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from queue import SimpleQueue
-from threading import Thread
 from typing import NamedTuple, TypeVar, cast
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import Threads
 
 T = TypeVar("T")
+_THREADS = Threads("argosy-function", 4, "call a function", kept_stack_bytes=1)
 
 
 class Outcome(NamedTuple):
@@ -78,14 +78,9 @@ class Stack(ABC):
 class ThreadStack(Stack):
     """The stack of a thread. Unlike a greenlet, it can be resumed from any thread."""
 
-    def __init__(self) -> None:
-        self._inward, self._outward = SimpleQueue[Outcome](), SimpleQueue[Outcome]()
-
     def _start(self, function: Callable[[], Outcome]) -> Outcome:
-        try:
-            Thread(target=lambda: self._outward.put(function()), name="argosy-function", daemon=True).start()
-        except RuntimeError:
-            raise SqlError("53200", "not enough memory to call a function") from None
+        self._inward, self._outward = SimpleQueue[Outcome](), SimpleQueue[Outcome]()
+        _THREADS.start(function, self._outward.put)
         return self._next()
 
     def _resume(self, outcome: Outcome) -> Outcome:

@@ -5,7 +5,6 @@ partition. Further values of DISTINCT aggregates are set aside too, and are dedu
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from functools import partial
 from itertools import islice
 
 from argosy.node.base.coroutine import Coro
@@ -29,6 +28,7 @@ from argosy.sql.functions.aggregate import DistinctAggregate
 from argosy.sql.planner import plan
 
 Accumulator = Count | DistinctAggregate
+CHECKED_ROWS = 512  # A host that serves others checks the memory of the groups after this many rows.
 Groups = dict[Row, list[Accumulator]]  # the accumulators of each key
 
 
@@ -84,10 +84,12 @@ class HashAggregate:
 
     def _aggregate(self) -> Coro[Groups]:
         groups, factories = Groups(), self._aggregation.factories
+        step = BATCH_ROWS if self._execution.workspace.clock is None else CHECKED_ROWS
         if self._aggregation.keys is None:
             groups[()] = [make() for make in factories]
         while (rows := (yield from self._source.next())) is not None:
-            yield from self._execution.workspace.in_slices(partial(self._add_rows, groups), rows)
+            for start in range(0, len(rows), step):
+                self._add_rows(groups, rows[start : start + step])
             if self._collected is not None and self._collected_count:
                 yield from self._collected.settle()
         if self._postponed is not None:

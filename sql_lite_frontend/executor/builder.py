@@ -97,7 +97,7 @@ def prepare(
     root, init_plans = _optimized(query_plan, context, search)
     targets = _written_tables(root, init_plans)
     if runs_code := context.calls_routines or any(each.triggers for each in targets):
-        context.environment(session=True)
+        context.environment(session=True, waits=context.calls_routines)
     return plan.PreparedPlan(
         root,
         query_plan.columns,
@@ -107,6 +107,7 @@ def prepare(
         tuple(knowledge.tables.values()) if search.has_chosen else (),
         context.uses_session,
         param_types=tuple(param_types),
+        may_wait=context.may_wait,
         takes_locks=context.takes_locks,
         calls_routines=context.calls_routines,
         runs_code=runs_code,

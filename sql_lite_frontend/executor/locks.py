@@ -210,7 +210,8 @@ def announce_write(
         raise Restart(StaleSnapshot())
     if state.session.locker.contested:
         _protect_retry(state.transaction, table, state.session.locker.contested)
-    needs_lock = state.announces_writes or (is_early and state.session.locker.is_firm)
+    is_repeatable_block = state.isolation == "repeatable read" and not state.scope.autocommit
+    needs_lock = is_repeatable_block or (is_early and state.session.locker.is_firm)
     if needs_lock and is_lockable(state.transaction, table) and not is_temporary(table.name):
         transaction = state.transaction
         held = locks_of(transaction, fences=False)

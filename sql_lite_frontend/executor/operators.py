@@ -15,11 +15,11 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.base.spans import Span
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
-from argosy.sql.base.memory import Reservation
+from argosy.sql.base.memory import Reservation, estimate_row_bytes
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.executor.query.interleaving import Read, ReadKind, all_of, interleave, perform
 from argosy.sql.executor.spill.spool import CACHED_BLOCKS, Partitions, SpillFile, Spool
-from argosy.sql.executor.spill.workspace import Workspace
+from argosy.sql.executor.spill.workspace import BATCH_BYTES, FIRST_SLICE_ROWS, SLICE_GROWTH_MAX, Workspace
 from argosy.sql.expression.compiler import BatchFunction, compile_filter, compile_projection, compile_scalar
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.planner import plan
@@ -118,12 +118,6 @@ class ExecutionContext:
         """Return the context for a part of the plan that runs with other parameters."""
         return replace(self, params=params, hash_tables=None)
 
-    def decode(self, decoder: Callable[[list[T], Sequence[Value]], Rows], pairs: list[T]) -> Coro[Rows]:
-        """Return the rows that a scan's decoder makes of stored pairs. Its condition can be expensive."""
-        if self.workspace.clock is None:
-            return decoder(pairs, self.params)
-        return (yield from self.workspace.map_rows(decoder, pairs, self.params))
-
     def spool(self) -> Spool:
         """Return an empty sequence of rows that uses memory up to the limit, and then a temporary file."""
         workspace = self.workspace
@@ -175,12 +169,22 @@ class MapOperator:
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
-        """Return the next transformed batch."""
+        """Return the next transformed batch. In a host that serves others, it ends once it has BATCH_BYTES."""
         rows = self._rest or (yield from self._source.next())
         self.exhausted = self._source.exhausted
-        if rows is None or self._workspace.clock is None:
+        self._rest = []
+        if rows is None or self._workspace.clock is None or len(rows) <= FIRST_SLICE_ROWS:
             return None if rows is None else self._function(rows, self._params)
-        output, self._rest = yield from self._workspace.map_prefix(self._function, rows, self._params)
+        start, size, room, output = 0, FIRST_SLICE_ROWS, BATCH_BYTES, Rows()
+        while start < len(rows) and room > 0:
+            part = self._function(rows[start : start + size], self._params)
+            start, size = start + size, size * SLICE_GROWTH_MAX
+            if part:
+                row_bytes = estimate_row_bytes(part[-1])
+                output += part
+                room -= len(part) * row_bytes
+                size = min(size, room // row_bytes + 1)
+        self._rest = rows[start:]
         self.exhausted = self.exhausted and not self._rest
         return output
 

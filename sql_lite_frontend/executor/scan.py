@@ -305,7 +305,7 @@ class SpanScan:
                 self._spans.append((start, page.resume_key) if self._reverse else (page.resume_key, end))
             if self._is_inside_span or not self._first_pages or len(pairs) >= BATCH_ROWS:
                 self.exhausted = not self._spans
-                return (yield from execution.decode(self._decode, pairs))
+                return self._decode(pairs, execution.params)
 
     def skip_to(self, key: bytes) -> None:
         """Make a new forward scan begin at a key within one of its spans."""
@@ -386,7 +386,7 @@ class BatchPointGet:
         keys = self._keys[-self._lookup.size :][::-1]
         del self._keys[-len(keys) :]
         self.exhausted = not self._keys
-        return (yield from self._execution.decode(self._decode, (yield from self._lookup.pairs(self._execution, keys))))
+        return self._decode((yield from self._lookup.pairs(self._execution, keys)), self._execution.params)
 
 
 class IndexLookup:
@@ -413,7 +413,7 @@ class IndexLookup:
         lookup = self._decoder.row_lookup
         keys, self._keys = self._keys[: lookup.size], self._keys[lookup.size :]
         self.exhausted = self._entries.exhausted and not self._keys
-        return (yield from self._execution.decode(self._decode, (yield from lookup.pairs(self._execution, keys))))
+        return self._decode((yield from lookup.pairs(self._execution, keys)), self._execution.params)
 
 
 class InMemoryScan:

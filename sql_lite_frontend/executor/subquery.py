@@ -176,7 +176,7 @@ class ApplyOperator:
         if _UNNEEDED not in self._results:
             self._results[_UNNEEDED] = yield from collect_result(self._kind, InMemoryScan(iter(())), execution)
         with Recovery(None):
-            tests = yield from execution.workspace.map_rows(guard, rows, execution.params)
+            tests = guard(rows, execution.params)
             return [key if is_needed else _UNNEEDED for key, (is_needed,) in zip(keys, tests, strict=True)]
         return list(keys)  # The expression itself reports the error, if it reaches that condition.
 

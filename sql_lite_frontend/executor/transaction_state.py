@@ -6,21 +6,21 @@ from functools import partial
 from sys import maxsize
 from typing import Any, TypeVar
 
+from argosy.node.base import codec
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.placement.protocol.access import AccessRules
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import SAVEPOINTS_MAX, WRITE_OVERHEAD_BYTES
 from argosy.sql.base.memory import RESERVATION_BYTES_MIN, HeldMemory
-from argosy.sql.base.rows import Rows
 from argosy.sql.base.system.qualified import PUBLIC_PATH, SearchPath, is_temporary
 from argosy.sql.executor.generation.restarts import after_restart
 from argosy.sql.executor.lifetimes import StatementState, TransactionScope
 from argosy.sql.executor.restart import Restart, StaleSnapshot
 from argosy.sql.executor.session_state import Modes, Savepoint, SessionState
-from argosy.sql.executor.spill.stored_rows import StoredRows
+from argosy.sql.executor.spill.stored_rows import KeptRows
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.executor.statistics.cache import StatisticsCache
-from argosy.sql.executor.undo import ON_ROLLBACK, Effect, Effects, Position
+from argosy.sql.executor.undo import ON_ROLLBACK, Effect, Effects, Position, UndoLog
 from argosy.sql.executor.writes.numbers import CommandNumbers
 from argosy.sql.functions.environment import Environment, Sources
 from argosy.sql.parser import ast
@@ -31,10 +31,9 @@ from argosy.sql.storage.namespaces import RELATIONS, Group, find_name, read_path
 from argosy.sql.storage.notifications import NotificationOutbox
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.locks.locker import PATIENCE_SECONDS
-from argosy.txn.client.spill.runs import RunFile
-from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
+_READ_COMMITTED = ("read committed", "read uncommitted")
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,47 +92,34 @@ class Checkpoint(Position):
         self._state.transaction.release_savepoint(self._writes)
 
 
-class TransactionState:
-    """One attempt of a SQL transaction.
+class TransactionState(codec.FastStruct, eq=False):
+    """One attempt of a SQL transaction. Every change that outlasts its statement registers in `undo`."""
 
-    1. `scope` and `session` outlast the attempt, and `statement` matters only while one runs.
-    2. Every change that outlasts its statement registers in `undo`, the log of the session.
-    3. `deferred_checks` holds the constraint checks that wait for the commit.
-    4. Under READ COMMITTED, `rechecks` holds the checks that have passed and that the commit repeats.
-    """
-
-    def __init__(
-        self,
-        transaction: KvTransaction,
-        scope: TransactionScope,
-        sources: Sources,
-        session: SessionState,
-        workspace: Workspace,
-        statistics: StatisticsCache,
-        catalog: CatalogDependency,
-    ) -> None:
-        self.workspace = workspace
-        self.statistics = statistics
-        self._sources = sources
-        self.session = session
-        self.undo = session.undo
-        self.scope = scope
-        self.statement = StatementState()
-        self.transaction = SqlTransaction(transaction)
-        self.catalog = transaction.state.revalidation = catalog
-        self.is_read_committed = self.has_begun = False
-        self._start_time = None if scope.autocommit else sources.clock()
-        self.pending = NO_WORK
-        self.deferred_checks: list[Any] = []
-        self.rechecks: list[object] = []
-        self.saved_settings_bytes = 0  # the older values that savepoints keep
-        self.numbers = CommandNumbers()
-        self.announces_writes = False  # whether schema changes must wait for it although it locks no rows
-        self.outbox: NotificationOutbox | None = None
-        self._reserved_ts = 0
-        self._write_memory: HeldMemory | None = None
-        self._kept_count = self._kept_bytes = 0
-        self._kept_file: RunFile | None = None
+    # These belong to the engine, the session or the transaction, and outlast the attempt.
+    sources: Sources
+    workspace: Workspace
+    statistics: StatisticsCache
+    session: SessionState
+    undo: UndoLog
+    scope: TransactionScope
+    # These end with the attempt.
+    transaction: SqlTransaction
+    catalog: CatalogDependency
+    start_time: float | None
+    isolation: str | None = None  # The first statement fixes it.
+    is_read_committed: bool = False
+    numbers: CommandNumbers = codec.field(default_factory=CommandNumbers)
+    kept_rows: KeptRows = codec.field(default_factory=KeptRows)
+    saved_settings_bytes: int = 0  # the older values that savepoints keep
+    _write_memory: HeldMemory | None = None
+    # These wait for its commit.
+    pending: PendingWork = NO_WORK
+    deferred_checks: list[Any] = codec.field(default_factory=list)
+    rechecks: list[object] = codec.field(default_factory=list)  # passed checks, which READ COMMITTED repeats
+    outbox: NotificationOutbox | None = None
+    _reserved_ts: int = 0
+    # This matters only while a statement runs.
+    statement: StatementState = codec.field(default_factory=StatementState)
 
     def current_schema(self) -> Coro[Schema]:
         """Return the schema that the statement sees."""
@@ -172,11 +158,11 @@ class TransactionState:
     def start_statement(self) -> None:
         """Apply the settings for locks to the statement that follows. The first one fixes the isolation level."""
         locker, attempt = self.session.locker, self.transaction.state
-        if locker.is_firm and not self.has_begun:
-            isolation = self.session.settings.isolation
-            self.is_read_committed = attempt.is_read_committed = isolation.startswith("read")
-            self.announces_writes = isolation == "repeatable read" and not self.scope.autocommit
-        self.has_begun, self.statement.kept_reads, attempt.locker = True, (), locker
+        if self.isolation is None:
+            self.isolation = self.session.settings.isolation if locker.is_firm else "serializable"
+            self.is_read_committed = attempt.is_read_committed = self.isolation in _READ_COMMITTED
+        self.statement.kept_reads = ()
+        attempt.locker = locker
         attempt.activity.process_id = locker.process_id
         locker.patience = PATIENCE_SECONDS
         locker.timeout = self.session.settings.lock_seconds
@@ -202,16 +188,6 @@ class TransactionState:
             memory.add_bytes(size - memory.size)
             yield from memory.settle()
 
-    def keep(self, values: Rows, size: int) -> Rows | StoredRows:
-        """Return events of `size` bytes in the form in which they wait. All but the first go to a temporary file."""
-        limits = self.transaction.database.limits
-        self._kept_count += len(values)
-        self._kept_bytes += size
-        if self._kept_count <= limits.keys and self._kept_bytes <= limits.size:
-            return values
-        self._kept_file = self._kept_file or RunFile(limits.open_file)
-        return StoredRows(self._kept_file, values)
-
     def take_values(self, counter: Counter, count: int, floor: int | None = None) -> Coro[range]:
         """Draw values for this transaction, like `Counters.take`."""
         self.require_writable(counter.sequence or counter.owner)
@@ -232,8 +208,8 @@ class TransactionState:
 
     def environment(self) -> Environment:
         """Return the clock and the randomness for a statement that starts now."""
-        environment = self._sources.environment(self._start_time, self.session.settings.zone)
-        self._start_time = environment.transaction_time
+        environment = self.sources.environment(self.start_time, self.session.settings.zone)
+        self.start_time = environment.transaction_time
         functions = self.statement.session_functions
         return environment if functions is None else replace(environment, session=functions)
 
@@ -292,9 +268,7 @@ class TransactionState:
     def set_modes(self, modes: Modes) -> None:
         """Replace the session's `modes` until the transaction ends."""
         session = self.session
-        if (
-            self.scope.epoch == self.undo.epoch
-        ):  # An interrupted statement may unwind only after its transaction has ended.
+        if self.scope.epoch == self.undo.epoch:  # An interrupted statement may unwind after its transaction.
             self.undo.add(Effect.MODES, Modes, partial(session.use_modes, session.modes))
             session.use_modes(modes)
 

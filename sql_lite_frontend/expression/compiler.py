@@ -70,13 +70,13 @@ def _or(parts: list[ast.expr]) -> ast.expr:
     return parts[0] if len(parts) == 1 else ast.BoolOp(ast.Or(), parts)
 
 
-def _pause_check() -> ast.expr:
+def pause_check() -> ast.expr:
     """Return code that allows a pause, and whose value is false. It makes no call unless the turn has ended."""
     return _and([load("overdue"), call("allow_pause")])
 
 
 def _for_each_row(name: str, *conditions: ast.expr) -> ast.comprehension:
-    tests = [ast.UnaryOp(ast.Not(), _pause_check()), *conditions]
+    tests = [ast.UnaryOp(ast.Not(), pause_check()), *conditions]
     return ast.comprehension(ast.Name(name, ast.Store()), load(ROWS_VAR), tests, 0)
 
 
@@ -170,7 +170,7 @@ class CodeGenerator:
         code = call(self.add_global(expr.function), *arguments)
         if all(each.type in SMALL_TYPES for each in (expr, *expr.arguments)):
             return code
-        return subscript(ast.Tuple([code, _pause_check()], ast.Load()), 0)
+        return subscript(ast.Tuple([code, pause_check()], ast.Load()), 0)
 
     def _set_lookup(self, expr: Operation) -> ast.expr | None:
         """Return code for a long `x IN (…)` of parameters that costs one lookup for each row, or else None."""

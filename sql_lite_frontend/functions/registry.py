@@ -169,11 +169,12 @@ class Aggregate(SpecialFunction):
 
 @dataclass(frozen=True)
 class SessionFunction(SpecialFunction):
-    """A function that the method of `SessionCalls` with its name implements, because it may wait for the cluster."""
+    """A function that the method of `SessionCalls` with its name implements. If it `waits`, it needs a stack."""
 
     _: KW_ONLY
     nullable: bool = False
     stable: bool = False  # It has one value throughout a statement, so it can narrow a scan.
+    waits: bool = True
 
     @property
     def argument_types(self) -> tuple[Type, ...]:

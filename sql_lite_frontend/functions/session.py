@@ -9,10 +9,10 @@ FUNCTIONS = (
     SessionFunction("nextval", "text -> int8", volatile=True),
     SessionFunction("currval", "text -> int8"),
     SessionFunction("setval", "text int8 bool? -> int8", volatile=True),
-    SessionFunction("lastval", "-> int8"),
-    SessionFunction("last_insert_rowid", "-> int8", postgres="", stable=True),
+    SessionFunction("lastval", "-> int8", waits=False),
+    SessionFunction("last_insert_rowid", "-> int8", postgres="", stable=True, waits=False),
     SessionFunction("pg_get_serial_sequence", "text text -> text", nullable=True, stable=True),
-    SessionFunction("set_config", "text text bool -> text", volatile=True),
-    SessionFunction("current_setting", "text bool? -> text", nullable=True),
+    SessionFunction("set_config", "text text bool -> text", volatile=True, waits=False),
+    SessionFunction("current_setting", "text bool? -> text", nullable=True, waits=False),
 )
 SESSION_FUNCTIONS = by_name(FUNCTIONS)

@@ -50,10 +50,6 @@ class ParameterSpec:
         return params
 
 
-class OtherVersion(Exception):
-    """The refusal to plan a statement whose parameter types hold only for another catalog version. Nothing ran."""
-
-
 class Kind(IntEnum):
     """The way in which a session runs a statement."""
 
@@ -107,7 +103,7 @@ class CachedStatement:
     dialect: Dialect = Dialect.ARGOSY
     param_types: tuple[TypeInfo, ...] | None = None
     is_verbatim: bool = False
-    only_version: bytes | None = None  # Under any other catalog version, execution raises `OtherVersion`.
+    only_version: bytes | None = None  # the only catalog version for which a template's parameter types hold
     for_client: bool = True  # Otherwise stored code gets the rows, and they must not be converted for display.
     packed: "PackedList | None" = None  # the statement that runs in this one's place
     kind: Kind = field(init=False)

@@ -85,6 +85,7 @@ class PlanContext:
     extra_params: int = 0
     environment_parameter: Parameter | None = None
     uses_session: bool = False
+    may_wait: bool = False
     takes_locks: bool = False
     calls_routines: bool = False
     calls_table_function: bool = False
@@ -142,9 +143,10 @@ class PlanContext:
         """Return whether a query that was just planned may change or lock something."""
         return (self.uses_session or self.takes_locks) and effects.may_write(query)
 
-    def environment(self, session: bool = False) -> Parameter:
+    def environment(self, session: bool = False, waits: bool = True) -> Parameter:
         """Return the internal parameter that holds the `Environment`, with its `session` if that is asked for."""
         self.uses_session |= session
+        self.may_wait |= session and waits
         if self.environment_parameter is None:
             self.environment_parameter = self.new_parameter(Field("", Type.NULL, False), "environment")
         return self.environment_parameter
@@ -152,7 +154,7 @@ class PlanContext:
     def hide_rows(self, scan: plan.Scan) -> plan.Values:
         """Return the empty source that row-level security puts in place of a scan."""
         self.hidden_table = scan.table.name
-        self.environment(session=True)  # The session checks its setting `row_security` for each execution.
+        self.environment(session=True, waits=False)  # Each execution checks the setting `row_security`.
         return plan.Values(scan.fields, ())
 
     def site(self, name: str, location: int) -> Site:

@@ -942,6 +942,7 @@ class PreparedPlan:
     statistics: tuple[tuple[Table, TableStatistics | None], ...] = ()
     uses_session: bool = False
     param_types: tuple[TypeInfo, ...] = ()
+    may_wait: bool = True  # whether one of its calls of the session needs a stack
     takes_locks: bool = False  # whether it has a locking clause
     calls_routines: bool = False  # whether an expression calls a stored function
     runs_code: bool = False  # whether it does, or writes a table with triggers

@@ -5,7 +5,7 @@ planner's own rules, and become the parameter rows of a cached plan. Nothing is 
 converted. If one fails, the statement is planned as usual, which reports the error with its position.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import lru_cache
 from typing import TypeGuard
@@ -66,8 +66,7 @@ def insert_literals(statement: Statement | None, schema: Schema, state: Transact
         compiled, param_rows = yield from _bind(statement, table, schema, state)
         if compiled.bulk_rows is None or compiled.writer is None or compiled.prepared.uses_session:
             return None
-        bulk_rows, param_rows = compiled.bulk_rows, list(compiled.with_environment(param_rows, state.environment))
-        rows = yield from state.workspace.map_rows(lambda part, _: bulk_rows(part), param_rows, ())
+        rows = compiled.bulk_rows(compiled.with_environment(param_rows, state.environment))
     except SqlError:
         return None
     source = InMemoryScan(rows[start : start + BATCH_ROWS] for start in range(0, len(rows), BATCH_ROWS))
@@ -84,13 +83,11 @@ def _bind(
     if len(positions) != width:
         raise SqlError("21000", "the number of values does not match the number of target columns")
     columns = [table.columns[each] for each in positions]
-    is_declared, values = rules_of(statement.dialect).keeps_declared_types, [list[Value]() for _ in columns]
-
-    def convert(rows: list[tuple[ast.Expression, ...]]) -> None:
-        for cells, column, converted in zip(zip(*rows, strict=True), columns, values, strict=True):
-            converted += _convert_postgres(cells, column, state) if is_declared else _convert(cells, column.type)
-
-    yield from state.workspace.in_slices(convert, list(statement.rows))
+    is_declared = rules_of(statement.dialect).keeps_declared_types
+    values = [
+        _convert_postgres(paced(cells), column, state) if is_declared else _convert(cells, column.type)
+        for cells, column in zip(zip(*statement.rows, strict=True), columns, strict=True)
+    ]
     types = tuple(
         TypeInfo(column.type, not column.not_null or None in each, value_type(column).declared if is_declared else None)
         for column, each in zip(columns, values, strict=True)
@@ -122,7 +119,7 @@ def _convert(cells: Sequence[ast.Constant], target: Type) -> list[Value]:
     ]
 
 
-def _convert_postgres(cells: Sequence[ast.Constant], column: Column, state: TransactionState) -> list[Value]:
+def _convert_postgres(cells: Iterable[ast.Constant], column: Column, state: TransactionState) -> list[Value]:
     if column.type.element is Type.INTERVAL and column.declared is not None:
         raise SqlError("42804", "an array literal is read without the fields of its intervals, which needs a plan")
     read = text_decoder(column, state.session.settings.zone)

@@ -1,6 +1,6 @@
 """Execution of queries, INSERT, UPDATE and DELETE through cached plans."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Any
 
@@ -18,7 +18,7 @@ from argosy.sql.executor.undo import Effect
 from argosy.sql.executor.writes.command import Command
 from argosy.sql.executor.writes.events import EventQueue, TableEvents
 from argosy.sql.parser import ast
-from argosy.sql.parser.parameters import CachedStatement, OtherVersion
+from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.session.executemany import ParameterBatch
@@ -40,10 +40,12 @@ def execute_planned(
     engine: EngineResources,
     state: TransactionState,
     reader: SqlTransaction | None = None,
+    as_written: Callable[[], CachedStatement] | None = None,
 ) -> Coro[Result]:
     """Execute a statement. If its plan is cached and the catalog version is pinned, its first request is for rows.
 
-    A query of code that is not volatile reads through the `reader` of its caller.
+    A query of code that is not volatile reads through the `reader` of its caller. If `parsed` is a template for
+    another catalog version, the statement runs `as_written`.
     """
     if parsed.packed is not None:
         params = parsed.packed.pack(params)
@@ -61,8 +63,8 @@ def execute_planned(
     schema = yield from state.current_schema()
     compiled: Executable | None = schema.plans.get(cache_key)
     if compiled is None or (compiled.prepared.statistics and (yield from is_outdated(compiled.prepared, state))):
-        if parsed.only_version not in (None, schema.version):
-            raise OtherVersion
+        if as_written is not None and parsed.only_version != schema.version:
+            return (yield from execute_planned(as_written(), (), engine, state))
         if (yield from _writes_sqlite_sequence(parsed.statement, schema, state)):
             binder = partial(Binder, param_types=parameter_types(params), param_positions=parsed.param_spec.positions)
             write = write_sqlite_sequence(parsed.statement, binder, params, state, engine.rng)

@@ -69,13 +69,20 @@ class Session(Transactions):
         """
         return self.execute_parsed(*self._parse_and_bind(text, parameters))
 
-    def execute_parsed(self, parsed: CachedStatement, params: Row, check: Check | None = None) -> Coro[Result]:
+    def execute_parsed(
+        self,
+        parsed: CachedStatement,
+        params: Row,
+        check: Check | None = None,
+        as_written: Callable[[], CachedStatement] | None = None,
+    ) -> Coro[Result]:
         """Return the coroutine that executes a statement with valid parameter values. `check` can refuse its result."""
         kind = parsed.kind
         if kind is Kind.CONTROL:
             return translate_errors(self._control(parsed.statement), parsed.text)
         method = _METHODS[kind]
-        body = partial(method.execute, parsed, params, self._engine)
+        execute = method.execute if as_written is None else partial(execute_planned, as_written=as_written)
+        body = partial(execute, parsed, params, self._engine)
         work = Work(body, parsed.text, writes=method.writes, params=params, check=check)
         if method.creates_storage:
             work.storage = StorageAttempts(self._engine, parsed.statement)

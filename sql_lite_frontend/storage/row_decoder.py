@@ -13,7 +13,7 @@ from argosy.sql.base.floats import NAN
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
-from argosy.sql.expression.compiler import PARAMS_VAR, ROWS_VAR, CodeGenerator, call, load
+from argosy.sql.expression.compiler import PARAMS_VAR, ROWS_VAR, CodeGenerator, call, load, pause_check
 from argosy.sql.expression.nodes import Constant, Expression, Field
 from argosy.sql.storage.row_encoding import FIRST_VERSION_BYTE, FIXED_WIDTH_CODES, VALUE_DECODERS, RowLayout, row_layout
 
@@ -117,7 +117,7 @@ def _compile_loop(codegen: CodeGenerator, body: list[ast.stmt]) -> RowDecoder:
         [
             _assign(OUT_VAR, ast.List([], ast.Load())),
             _assign("append", ast.Attribute(load(OUT_VAR), "append", ast.Load())),
-            ast.For(target, load(ROWS_VAR), body, []),
+            ast.For(target, load(ROWS_VAR), [ast.Expr(pause_check()), *body], []),
             ast.Return(load(OUT_VAR)),
         ],
     )

@@ -39,7 +39,7 @@ EXEMPTIONS = {
     "These are the view that one statement, request or round has of its inputs, and end with it.": """
         ranges.placement.scheduler.projection:ProjectedView._movable_by_node
         sql.functions.text_search.headlines:_Document.__init__
-        sql.system.context:SystemContext.is_dump sql.executor.system.context:StatementContext._last_values
+        sql.system.context:SystemContext.is_dump
         sql.system.context:SystemContext.qualifies_names
         sql.system.context:SystemContext.searched sql.system.rows.tables:statement_tables txn.etcd.view:View.stored""",
     "These are the tables of one search for a plan. Without them it takes exponential time.": """

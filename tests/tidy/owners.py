@@ -77,7 +77,6 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "pytest": ("argosy/plugin.py",),
     # sockets
     "socket": (
-        "argosy/gateway/postgres/slow_matches.py",
         "node/base/optional_calls.py",
         "node/transport/transport.py",
         "node/transport/sockets.py",
@@ -101,13 +100,11 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "ssl": ("node/transport/tls.py", "argosy/gateway/base/certificate.py"),
     # threads and processes
     "threading": (
-        "argosy/gateway/postgres/slow_matches.py",
         "sql_lite_frontend/parser/pg_query/library.py",
         "argosy/backup/storage/s3.py",
         "node/storage/state/cold/fetcher.py",
         "sql_lite_frontend/base/pausing.py",
         "argosy/testing/asyncio_loop.py",
-        "sql_lite_frontend/base/stacks.py",
         "node/storage/log/store.py",
         "node/base/fork.py",
         "node/base/interrupts.py",
@@ -139,7 +136,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/drivers/*",
         "argosy/testing/sim/real_log_store.py",
     ),
-    "multiprocessing": (),
+    "multiprocessing": ("argosy/gateway/postgres/slow_matches.py",),
     "concurrent": (
         "argosy/backup/create.py",
         "argosy/backup/restore.py",
@@ -158,7 +155,6 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/*",
     ),
     "signal": (
-        "argosy/gateway/postgres/slow_matches.py",
         "node/base/child_process.py",
         "node/storage/state/writer_process.py",
         "node/base/interrupts.py",

@@ -1,6 +1,6 @@
 """The turns of statements on the gateway's core, and pauses inside parsing, planning and SQL expressions.
 
-A statement yields between slices of rows, which plain functions cannot do. Each step of a connection therefore runs in
+A statement yields between batches of rows, which plain functions cannot do. Each step of a connection therefore runs in
 a greenlet. A timer sets a flag when the step has run for too long. The next check (sql_lite_frontend/base/pausing.py)
 suspends the greenlet until its next turn (argosy/gateway/postgres/shares.py).
 
@@ -11,7 +11,7 @@ import signal
 import sys
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import copy_context
 from typing import Final, NamedTuple, cast
 
@@ -55,8 +55,6 @@ def _run_step(coroutine: Coro[None], value: object, error: BaseException | None)
         return coroutine.send(value) if error is None else coroutine.throw(error)
     except StopIteration:
         return _FINISHED
-    except (Exception, GeneratorExit) as raised:
-        return raised
 
 
 class GreenletStack(Stack):
@@ -128,20 +126,19 @@ class Preemption:
         self._last_user = user
 
     def _run_timed(self, carrier: greenlet, step: _Step, share: ConnectionShare) -> object:
-        """Run a step and charge for it. A shared turn ends by the real clock, because the CPU timer is too coarse."""
+        """Run a step and charge for it. The turn ends by the real clock, because the CPU timer is too coarse."""
         began = self._now()
         if began > self._shared_until:
             self._shared_until = 0.0
             self._workspace.turn_seconds = TURN_SECONDS
-        has_alarm = self._has_timer and self._shared_until
         if self._shared_until:
             self._workspace.start_turn()
-        if has_alarm:
-            signal.setitimer(signal.ITIMER_REAL, SHARED_TURN_SECONDS, SHARED_TURN_SECONDS)
+        if self._has_timer:
+            signal.setitimer(signal.ITIMER_REAL, self._workspace.turn_seconds, self._workspace.turn_seconds)
         try:
             return carrier.switch(step)
         finally:
-            if has_alarm:
+            if self._has_timer:
                 signal.setitimer(signal.ITIMER_REAL, 0)
             self.turns.charge(share, self._now() - began)
 
@@ -175,8 +172,6 @@ class Preemption:
                     carrier = None
                 if outcome is _FINISHED:
                     return
-                if isinstance(outcome, Exception):
-                    raise outcome
                 awaited = type(outcome)
                 outcome = observe(outcome)
                 try:
@@ -188,13 +183,10 @@ class Preemption:
                 except Exception as thrown:
                     error = thrown
         finally:
-            if carrier is not None:
-                self._unwind(carrier)
+            if carrier is not None and carrier.dead:  # The step has raised an error.
+                self._is_running = False
+                OVERDUE.clear()
+            elif carrier is not None:
+                with suppress(GeneratorExit):
+                    carrier.throw(GeneratorExit)
             coroutine.close()
-
-    def _unwind(self, carrier: greenlet) -> None:
-        """End a suspended step, as closing its coroutine would."""
-        outcome = carrier.throw(GeneratorExit)
-        self._idle.append(carrier)
-        if isinstance(outcome, Exception):
-            raise outcome

@@ -21,7 +21,7 @@ from argosy.sql.executor.session_state import LAST_COUNTER
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.undo import Effect
 from argosy.sql.functions.session import SESSION_FUNCTIONS
-from argosy.sql.planner.plan import PreparedPlan
+from argosy.sql.planner.plan import NO_PLAN, PreparedPlan
 from argosy.sql.planner.stored.defaults import object_name
 from argosy.sql.storage.catalog import Schema, Sequence
 from argosy.sql.storage.counters import sequence_counter
@@ -46,13 +46,11 @@ class _Drawn:
 class SessionCalls:
     """The calls of one statement. It has a method for each of SESSION_FUNCTIONS."""
 
-    def __init__(self, schema: Schema, state: TransactionState, prepared: PreparedPlan | None = None) -> None:
-        if prepared is not None and prepared.hidden_table and state.session.settings.value("row_security") == "off":
+    def __init__(self, schema: Schema, state: TransactionState, prepared: PreparedPlan = NO_PLAN) -> None:
+        if prepared.hidden_table and state.session.settings.value("row_security") == "off":
             message = f'query would be affected by row-level security policy for table "{prepared.hidden_table}"'
             raise SqlError("42501", message)  # pg_dump relies on this, so that a dump never lacks rows.
-        self._calls_routines = prepared is not None and prepared.calls_routines
-        self._targets = () if prepared is None else prepared.targets
-        self._calls = state.session.calls
+        self._prepared = prepared
         self._schema = schema
         self._state = state
         self._stack = state.statement.stack or state.workspace.new_stack()
@@ -65,13 +63,14 @@ class SessionCalls:
         """Run a statement on its stack, which is that of the outer statement if there is one."""
         state = self._state
         self._path = yield from state.search_path(self._schema)
-        if self._calls_routines:
+        if self._prepared.calls_routines:
             state.scope.commits = True
         statement = state.statement
         outer_functions, outer_stack = statement.session_functions, statement.stack
-        statement.session_functions, statement.stack = self._call, self._stack
+        statement.session_functions = self._call
+        statement.stack = self._stack if self._prepared.may_wait else outer_stack
         try:
-            return (yield from body if outer_stack else self._stack.run(body))
+            return (yield from body if statement.stack is outer_stack else self._stack.run(body))
         finally:
             statement.session_functions, statement.stack = outer_functions, outer_stack
             for each in self._drawn.values():
@@ -91,7 +90,7 @@ class SessionCalls:
         if (name, privileges) not in self._permitted and is_limited(self._state):
             access = self._schema.access or self._stack.wait(limited_access(self._schema, self._state))
             assert access is not None, "the user is limited"
-            columns = (column for table in self._targets for column in table.columns if column.sequence == name)
+            columns = (each for table in self._prepared.targets for each in table.columns if each.sequence == name)
             is_identity = any(each.identity not in ("", "serial") for each in columns)
             if not (is_identity and privileges == USAGE + UPDATE):  # The default of such a column needs no privilege.
                 access.require(access.record("sequence", self._drawn[name].sequence), privileges)
@@ -114,7 +113,7 @@ class SessionCalls:
         return StatementContext(self._schema, self._state, self._stack, self._path)
 
     def _call(self, name: str, *arguments: Value) -> Value:
-        state, stack, calls = self._state, self._stack, self._calls
+        state, stack, calls = self._state, self._stack, self._state.session.calls
         if name == "subquery":
             return stack.wait(arguments[0].result())
         if name == "routine":

@@ -53,7 +53,7 @@ class KeySourceScan:
         self._batch_size = min(2 * self._batch_size, BATCH_ROWS)
         self.exhausted = self._position == END and not self._keys
         pairs = yield from lookup.pairs(execution, keys)
-        return (yield from execution.decode(self._decoder.decode_entries, pairs))
+        return self._decoder.decode_entries(pairs, execution.params)
 
 
 def build_key_source_scan(node: plan.Scan) -> OperatorFactory:

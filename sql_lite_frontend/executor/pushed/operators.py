@@ -150,7 +150,7 @@ class PushedScan:
         spans: list[tuple[bytes, bytes]],
         limit_hint: int | None,
     ) -> None:
-        self._pushed, self._decode = pushed, execution.decode
+        self._pushed = pushed
         self._read = execution.read
         self._execution, self._transaction = execution, transaction
         self._calls = calls  # The first is in use. Without any, the scan reads rows.
@@ -181,6 +181,8 @@ class PushedScan:
         while self._calls and self._calls[0].since > FIRST_VERSION and not (yield from self._is_supported()):
             self._calls = self._calls[1:]
         rows = yield from self._next_part()
+        if self._workspace.clock is not None:  # The reply may have been waiting, so that nothing else has paused.
+            yield from self._workspace.pace(0)
         if self._unfiltered_rows is not None:
             self._unfiltered_rows += len(rows)
         return rows
@@ -232,16 +234,14 @@ class PushedScan:
         if isinstance(part, list):
             if encoder is not None and self._hands_over([key for key, _ in part], position):
                 return []
-            return (yield from self._decode(self._pushed.decoder(), part))
+            return self._pushed.decoder()(part, self._execution.params)
         rows = decode_rows(self._pushed.pushdown.result_types, part.result or b"")
         if encoder is not None and rows and self._hands_over(encoder.keys(rows), position):
             return []
         if self._pushed.aggregates and len(rows) > max(FEW_GROUPS, part.row_count // ROWS_PER_GROUP_MIN):
             self._calls = []
         for function in self._pushed.finish:
-            rows = yield from self._decode(function, rows)
-        if self._workspace.clock is not None:  # The reply may have been waiting, so that nothing else has paused.
-            yield from self._workspace.pace(0)
+            rows = function(rows, self._execution.params)
         return rows
 
 

@@ -117,7 +117,7 @@ class _PrefixScan:
         self.exhausted = page.resume_key is None
         self._start = page.resume_key or self._end
         pairs = self._decoder.with_prefix(self._prefix, page.rows)
-        return (yield from execution.decode(self._decoder.decode_entries, pairs))
+        return self._decoder.decode_entries(pairs, execution.params)
 
 
 class KeyLookup:

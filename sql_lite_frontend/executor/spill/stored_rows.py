@@ -2,8 +2,10 @@
 
 from collections.abc import Iterator
 
+from argosy.node.base.codec import FastStruct
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.executor.spill.codec import BlockCodec
+from argosy.txn.client.context import MemoryLimits
 from argosy.txn.client.spill.runs import RunFile
 
 
@@ -23,3 +25,20 @@ class StoredRows:
 
     def __iter__(self) -> Iterator[Row]:
         return iter(self._codec.decode(self._file.read(self._first, self._last)))
+
+
+class KeptRows(FastStruct):
+    """The amount of rows that a transaction has kept, and the file for those beyond its limits."""
+
+    count: int = 0
+    size: int = 0
+    file: RunFile | None = None
+
+    def add(self, rows: Rows, size: int, limits: MemoryLimits) -> Rows | StoredRows:
+        """Return rows of `size` bytes in the form in which they wait."""
+        self.count += len(rows)
+        self.size += size
+        if self.count <= limits.keys and self.size <= limits.size:
+            return rows
+        self.file = self.file or RunFile(limits.open_file)
+        return StoredRows(self.file, rows)

@@ -1,19 +1,15 @@
 """The memory, temporary storage and CPU time that the operators of one engine may use."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from io import BytesIO
 from sys import maxsize
-from typing import IO, TypeVar
+from typing import IO
 
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.sql.base.limits import BATCH_WORK, OPERATOR_MEMORY_MAX, SPILL_BYTES_MAX, TOTAL_MEMORY_MAX, WORK_PER_STEP
-from argosy.sql.base.memory import HeldMemory, MemoryPool, Reservation, estimate_row_bytes
-from argosy.sql.base.rows import Rows, Value
+from argosy.sql.base.memory import HeldMemory, MemoryPool, Reservation
 from argosy.sql.base.stacks import Stack, ThreadStack
 from argosy.txn.client.transaction import KvTransaction
-
-T = TypeVar("T")
-RowMapper = Callable[[list[T], Sequence[Value]], Rows]
 
 TURN_SECONDS = 0.004
 FIRST_SLICE_ROWS = 16
@@ -28,8 +24,8 @@ class Workspace:
     keeps the bytes in memory. `memory_limit` applies to each operator, and `pool` to all of them together.
     `disk_limit` applies to all open files together, whose size is `disk_used`.
 
-    A host whose event loop serves other clients sets `clock`. Statements then pause after a length of time, however
-    expensive their rows are, and otherwise after a number of rows. Such a host may change `turn_seconds`.
+    A host whose event loop serves other clients sets `clock`. Statements then pause between batches after a
+    length of time, and otherwise after a number of rows. Such a host may change `turn_seconds`.
     """
 
     slice_rows: int | None = None  # The simulator sets it to make the slices of a pushed-down scan smaller.
@@ -86,43 +82,3 @@ class Workspace:
             self._work = 0
             yield Sleep(0.0)
             self.start_turn()
-
-    def in_slices(self, process: Callable[[list[T]], object], rows: list[T]) -> Coro[None]:
-        """Pass all rows to `process`. With a `clock`, it gets them in slices of about one turn, with pauses between."""
-        clock, start, size = self.clock, 0, FIRST_SLICE_ROWS
-        if clock is None or len(rows) <= size:
-            process(rows)
-            return
-        while start < len(rows):
-            began = clock()
-            process(rows[start : start + size])
-            start, size = start + size, _next_slice(size, clock() - began, self.turn_seconds)
-            yield from self.pace(0)
-
-    def map_rows(self, function: RowMapper[T], rows: list[T], params: Sequence[Value]) -> Coro[Rows]:
-        """Return `function(rows, params)`, which is computed in slices."""
-        output: Rows = []
-        yield from self.in_slices(lambda part: output.extend(function(part, params)), rows)
-        return output
-
-    def map_prefix(self, function: RowMapper[T], rows: list[T], params: Sequence[Value]) -> Coro[tuple[Rows, list[T]]]:
-        """Like `map_rows`, but stop when the output has BATCH_BYTES. Returns it with the remaining input."""
-        clock, start, size, room, output = self.clock, 0, FIRST_SLICE_ROWS, BATCH_BYTES, Rows()
-        if clock is None or len(rows) <= size:
-            return function(rows, params), []
-        while start < len(rows) and room > 0:
-            began = clock()
-            part = function(rows[start : start + size], params)
-            start, size = start + size, _next_slice(size, clock() - began, self.turn_seconds)
-            if part:
-                row_bytes = estimate_row_bytes(part[-1])
-                output += part
-                room -= len(part) * row_bytes
-                size = min(size, room // row_bytes + 1)
-            yield from self.pace(0)
-        return output, rows[start:]
-
-
-def _next_slice(size: int, seconds: float, turn_seconds: float) -> int:
-    """Return the number of rows for one turn, given the time that the last `size` rows took."""
-    return max(1, int(size * turn_seconds / max(seconds, turn_seconds / SLICE_GROWTH_MAX)))

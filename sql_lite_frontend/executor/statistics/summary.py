@@ -27,9 +27,7 @@ def summarize(table: Table, sample: Sample, sampled_ts: int, workspace: Workspac
     layout = table.layout
     # A sample has no snapshot, so it can hold rows that were written for a later descriptor.
     sample.values = [each for each in sample.values if each.value[0] <= layout.no_nulls_header[0]]
-    rows: Rows = []
-    stored = [each.value for each in sample.values]
-    yield from workspace.in_slices(lambda part: rows.extend(decode_rows(layout, part)), stored)
+    rows = decode_rows(layout, [each.value for each in sample.values])
     subjects: dict[Subject, ColumnStatistics | None] = dict.fromkeys(subjects_of(table))
     points = max(1, min(POINTS_PER_COLUMN, POINTS_PER_TABLE // len(subjects)))
     for position, subject in enumerate(subjects if rows else ()):
@@ -37,7 +35,7 @@ def summarize(table: Table, sample: Sample, sampled_ts: int, workspace: Workspac
             subjects[subject] = yield from _summarize_terms(table, subject, sample, rows, workspace)
             continue
         if subject.index_id:
-            values = yield from _evaluate(table, subject, rows, workspace)
+            values = _evaluate(table, subject, rows)
         else:
             values = [row[position] for row in rows]
         if values:
@@ -50,17 +48,15 @@ def _is_ordered(kind: Type) -> bool:
     return not (kind in JSON_TYPES or kind is RECORD or kind.element)
 
 
-def _evaluate(table: Table, subject: Subject, rows: Rows, workspace: Workspace) -> Coro[list[Value]]:
+def _evaluate(table: Table, subject: Subject, rows: Rows) -> list[Value]:
     """Return the values of an indexed expression, or none if it fails, as it can while its index is being built."""
     index = next(each for each in table.indexes if each.id == subject.index_id)
     fields = table_fields(table)
-    results: Rows = []
     try:
         project = compile_projection([bind_index_expressions(index, fields)[subject.number]], fields)
-        yield from workspace.in_slices(lambda part: results.extend(project(part, ())), rows)
+        return [value for (value,) in project(rows, ())]
     except SqlError:
         return []
-    return [value for (value,) in results]
 
 
 def _summarize_terms(

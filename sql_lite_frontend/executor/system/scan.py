@@ -1,12 +1,14 @@
 """The operator that reads a system table."""
 
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS, KEYS_MAX
 from argosy.sql.base.rows import Rows, Value
+from argosy.sql.base.system.relations import system_relations
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, PacedScan
 from argosy.sql.executor.recovery import Recovery, avoidable_errors
 from argosy.sql.expression.compiler import compile_scalar
@@ -16,24 +18,10 @@ from argosy.sql.planner import plan
 from argosy.sql.storage.index_entries import tuple_getter
 
 
-class _DeferredScan:
-    """An operator whose source can be created only after other operators have run."""
-
-    def __init__(self, start: Callable[[], Coro[Operator]]) -> None:
-        self._start = start
-        self._source: Operator | None = None
-        self.exhausted = False
-
-    def next(self) -> Coro[Rows | None]:
-        """Return the next batch of rows."""
-        source = self._source = self._source or (yield from self._start())
-        rows = yield from source.next()
-        self.exhausted = source.exhausted
-        return rows
-
-
 def build_system_scan(node: plan.SystemScan, build: Callable[[plan.Node], OperatorFactory]) -> OperatorFactory:
     """Return the operator factory for a SystemScan node. `build` compiles the queries of its key sources."""
+    from argosy.sql.system.rows.tables import ROW_SOURCES, find_rows  # Most programs never need these modules.
+
     environment = compile_scalar(node.environment)
     values = [compile_scalar(each) for each in node.values]
     keys = tuple(each.position for each in node.keys)
@@ -43,28 +31,26 @@ def build_system_scan(node: plan.SystemScan, build: Callable[[plan.Node], Operat
     has_xmin = any(isinstance(each, ImplicitField) and each.name == "xmin" for each in node.fields)
     project = tuple_getter(tuple(each.position for each in node.fields)) if node.fields else lambda _: ()
 
-    def batches(execution: ExecutionContext, among: dict[str, set[Value]]) -> Iterator[Rows]:
-        system = environment(execution.params).session("system")
-        if (table := system.table(node.schema, node.name, counts_rows)) is None:
+    def batches(execution: ExecutionContext) -> Iterator[Rows]:
+        if node.name not in ROW_SOURCES:
             return
+        system = environment(execution.params).session("system")
+        among: dict[str, set[Value]] = {}
+        for column, factory in sources:
+            # The query itself reports an invalid value or name, if a row reaches the expression.
+            with Recovery(execution.code_state, avoids):
+                source = factory(replace(execution, runs=1))  # A wait on the stack cannot share its requests.
+                if (found := system.wait(_collect(source))) is not None:
+                    among[column] = found & among.get(column, found)
         equal = tuple(value(execution.params) for value in values)
-        rows = table(keys, equal, among)
+        rows = find_rows(system_relations()[node.schema, node.name], system, keys, equal, among, counts_rows)
         if has_xmin:
             xmin = system.xmin()
             rows = [(*row, xmin) for row in rows]
         for start in range(0, len(rows), BATCH_ROWS):
             yield list(map(project, rows[start : start + BATCH_ROWS]))
 
-    def start_scan(execution: ExecutionContext) -> Coro[Operator]:
-        among: dict[str, set[Value]] = {}
-        for column, factory in sources:
-            # The query itself reports an invalid value or name, if a row reaches the expression.
-            with Recovery(execution.code_state, avoids):
-                if (found := (yield from _collect(factory(execution)))) is not None:
-                    among[column] = found & among.get(column, found)
-        return PacedScan(execution, batches(execution, among))
-
-    return lambda execution: _DeferredScan(lambda: start_scan(execution))
+    return lambda execution: PacedScan(execution, batches(execution))
 
 
 def _collect(source: Operator) -> Coro[set[Value] | None]:

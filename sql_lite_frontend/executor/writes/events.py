@@ -32,7 +32,8 @@ class RowLog:
 
     def __init__(self, state: TransactionState) -> None:
         self.parts: list[Rows | StoredRows] = []
-        self._state = state
+        self._kept = state.kept_rows
+        self._limits = state.transaction.database.limits
         self._rows = Rows()
         self._size = 0
 
@@ -46,7 +47,7 @@ class RowLog:
     def end_part(self) -> None:
         """Add the latest rows to `parts`."""
         if self._rows:
-            self.parts.append(self._state.keep(self._rows, self._size))
+            self.parts.append(self._kept.add(self._rows, self._size, self._limits))
             self._rows = []
             self._size = 0
 
@@ -55,7 +56,7 @@ class RowLog:
         group = Rows()
         for part in self.parts:
             group += part
-            if len(group) >= self._state.transaction.database.limits.keys or part is self.parts[-1]:
+            if len(group) >= self._limits.keys or part is self.parts[-1]:
                 yield group
                 group = []
 

@@ -105,8 +105,7 @@ def _time_limited(function: Callable[..., Value]) -> Callable[..., Value]:
             finally:
                 is_in_re.set(False)
         except SlowMatch as slow:
-            repeat = slow.repeat
-        return repeat(function.__name__, arguments)
+            return slow.repeat(function.__name__, arguments)
 
     return call
 

@@ -132,8 +132,7 @@ def _compile(pattern: str, letters: str, longest: bool) -> Any:
 _TEXTS: TextBudget = TextBudget(_compile.cache_clear)
 
 
-def too_slow() -> SqlError:
-    """Return the error for a match that has used up its time."""
+def _too_slow() -> SqlError:
     message = f"regular expression took more than {MATCH_SECONDS_MAX:g} seconds for one value"
     return SqlError("54000", message, hint="avoid repetitions inside repetitions, such as (a+)+")
 
@@ -149,7 +148,7 @@ def find_all(text: str, pattern: str, flags: str = "", start: int = 1) -> Iterat
         is_long = len(text) * len(pattern) > INLINE_WORK_MAX
         yield from find_in_batches(compiled, text, start - 1, MATCH_SECONDS_MAX, in_threads=is_long)
     except (TimeoutError, MemoryError):
-        raise too_slow() from None
+        raise _too_slow() from None
 
 
 def _matches(text: str, pattern: str, flags: str = "") -> bool:
@@ -162,7 +161,7 @@ def _matches(text: str, pattern: str, flags: str = "") -> bool:
     try:
         return any(find_in_batches(compiled, text, 0, MATCH_SECONDS_MAX, in_threads=True))
     except (TimeoutError, MemoryError):
-        raise too_slow() from None
+        raise _too_slow() from None
 
 
 def _single(flags: str) -> str:

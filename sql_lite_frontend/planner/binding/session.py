@@ -19,8 +19,9 @@ from argosy.sql.planner.binding.site import Site
 
 def bind_session_function(args: Arguments, site: Site) -> Expression:
     """Bind a call of one of SESSION_FUNCTIONS. Raises 42883 or 42804."""
-    name, location, environment = site.name, site.location, site.environment(session=True)
+    name, location = site.name, site.location
     function = SESSION_FUNCTIONS[name]
+    environment = site.environment(session=True, waits=function.waits)
     types, results = function.argument_types, {len(each): kind for each, kind in function.signatures[Dialect.ARGOSY]}
     if len(args) not in results:
         hint = f"use {name}({', '.join(map(str, types))})"

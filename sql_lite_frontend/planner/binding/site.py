@@ -27,12 +27,12 @@ class Site:
     location: int = -1
     source: Callable[..., Expression] | None = None
 
-    def environment(self, session: bool = False) -> Expression:
+    def environment(self, session: bool = False, waits: bool = True) -> Expression:
         """Return the parameter that holds the `Environment`, with its `session` if that is asked for. Raises 42P17."""
         if self.source is None:
             message = f"{self.name} can give a different result each time, so a constraint or an index cannot use it"
             raise SqlError("42P17", message, self.location, "store the value in a column, for example with DEFAULT")
-        return self.source(session=True) if session else self.source()
+        return self.source(session=True, waits=waits) if session else self.source()
 
     def zone(self) -> Expression:
         """Return an expression for the session's `tzinfo`. It is UTC in an expression that must be immutable."""

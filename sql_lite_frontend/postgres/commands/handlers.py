@@ -13,7 +13,7 @@ from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.undo import Effect
 from argosy.sql.parser import ast
-from argosy.sql.parser.parameters import Kind, OtherVersion
+from argosy.sql.parser.parameters import CachedStatement, Kind
 from argosy.sql.parser.pg_query.script import parse_script
 from argosy.sql.parser.statement import Statement
 from argosy.sql.parser.utility import postgres_ast as pg
@@ -108,7 +108,9 @@ class Commands:
             return self._run_in_engine(portal, portal.prepared, portal.values)
         return handler(self, portal, statement)
 
-    def _run_in_engine(self, portal: Portal, prepared: Prepared, values: Row) -> Coro[Result]:
+    def _run_in_engine(
+        self, portal: Portal, prepared: Prepared, values: Row, as_written: Callable[[], CachedStatement] | None = None
+    ) -> Coro[Result]:
         parsed, objects = prepared.parsed, self._objects
         is_query, locks_version = parsed.kind is Kind.QUERY, self._state.locks.version
         if len(objects.portals.by_name) > 1 or portal is not objects.portals.by_name.get(""):
@@ -118,7 +120,7 @@ class Commands:
         check = prepared.check_columns if prepared.is_described and not is_explain else None
         is_first = isinstance(self._transactions.phase, Fresh)
         try:
-            result = yield from self._transactions.execute_parsed(parsed, values, check)
+            result = yield from self._transactions.execute_parsed(parsed, values, check, as_written)
         except SqlError as error:
             _name_target(error, parsed.statement)
             raise
@@ -137,23 +139,25 @@ class Commands:
         if plan is None or plan.version != self._engine.schemas.latest.version:
             plan = yield from self._transactions.within(partial(plan_template, template, self._engine))
             template.keep(path, plan)
-        prepared = plan.prepared
         values: Row | None = tuple(statement.values)
         if plan.quoted:
             values = plan.decode(statement.values, self._state.settings.zone)
-        if prepared is not None and values is not None:
-            try:
-                return (yield from self._run_in_engine(portal, prepared, values))
-            except OtherVersion:
-                template.plans.pop(path, None)
-            except SqlError as error:
-                error.offset = None  # It refers to the template.
-                raise
-        (source,) = parse_script(statement.text)
-        portal.prepared = undescribed(source)
-        if isinstance(source.statement, pg.Refused):
-            raise source.statement.error.with_traceback(None)
-        return (yield from self._run_in_engine(portal, portal.prepared, ()))
+
+        def as_written() -> CachedStatement:
+            (source,) = parse_script(statement.text)
+            portal.prepared = undescribed(source)
+            if isinstance(source.statement, pg.Refused):
+                raise source.statement.error.with_traceback(None)
+            return portal.prepared.parsed
+
+        if plan.prepared is None or values is None:
+            as_written()
+            return (yield from self._run_in_engine(portal, portal.prepared, ()))
+        try:
+            return (yield from self._run_in_engine(portal, plan.prepared, values, as_written))
+        except SqlError as error:
+            error.offset = None  # It refers to the template.
+            raise
 
     # -- Transactions ------------------------------------------------------------------------------------------------
 

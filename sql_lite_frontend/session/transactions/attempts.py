@@ -16,6 +16,7 @@ from argosy.sql.session.transactions.records import Client, Work
 from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.storage.catalog import SchemaCache
 from argosy.sql.storage.catalog_dependency import CatalogDependency
+from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, Deadlock, PermissionDenied, Unavailable
@@ -57,9 +58,10 @@ class Transaction:
         schemas = SchemaCache() if attempt.state.read_only else engine.schemas  # No plan of the past is kept.
         catalog = CatalogDependency(schemas, engine.catalog_version, engine.workspace.pace)
         self.attempt = attempt
-        self.state = TransactionState(
-            attempt, self.scope, engine.sources, session, engine.workspace, engine.statistics, catalog
-        )
+        attempt.state.revalidation = catalog
+        start_time = None if self.scope.autocommit else engine.sources.clock()
+        lasting = engine.sources, engine.workspace, engine.statistics, session, session.undo, self.scope
+        self.state = TransactionState(*lasting, SqlTransaction(attempt), catalog, start_time)
 
     def run(self, work: Work[T], may_retry: bool) -> Coro[T]:
         """Execute work, and commit it if it is the whole transaction. If it `may_retry`, a conflict repeats it."""

@@ -194,7 +194,7 @@ class Transactions:
         phase.transaction.renew(snapshot.transaction)
         self.note_result()
         state = phase.transaction.state
-        state.has_begun = True  # READ COMMITTED would take a new snapshot for each statement.
+        state.isolation = "serializable"  # READ COMMITTED would take a new snapshot for each statement.
         state.set_local("transaction_read_only", "on")
         return snapshot
 

@@ -3,16 +3,17 @@
 import ast
 import subprocess
 import sys
-from itertools import chain, count
+from contextvars import copy_context
+from itertools import chain
 
 import pytest
 
-from argosy.node.base.coroutine import Sleep
+from argosy.sql.base import pausing
 from argosy.sql.base.limits import PAGE_ROWS_MAX
 from argosy.sql.base.memory import MemoryPool
 from argosy.sql.executor import scan
 from argosy.sql.executor.pushed import operators as pushed_operators
-from argosy.sql.executor.spill.workspace import FIRST_SLICE_ROWS, TURN_SECONDS, Workspace
+from argosy.sql.executor.spill.workspace import FIRST_SLICE_ROWS
 from argosy.sql.expression import compiler
 from argosy.sql.postgres.engine import KEPT_LITERAL_CHARS
 from argosy.txn.client.spill import writes
@@ -20,16 +21,17 @@ from tests.shortcuts.patching import set_global
 from tests.sql.support.postgres_client import simple_query
 
 
-def pauses(coroutine):
-    """Run a coroutine, and return its result and the number of its pauses."""
-    value, total = None, 0
+def pauses(pg, text):
+    """Run a statement whose turn is always over, and return its rows and the number of pauses in its loops."""
+    places = []
+    context = copy_context()
+    context.run(pausing.pause.set, lambda _: places.append(sys._getframe(2).f_code))
+    pausing.OVERDUE.append(0)
     try:
-        while True:
-            instruction = coroutine.send(value)
-            total += isinstance(instruction, Sleep)
-            value = yield instruction
-    except StopIteration as end:
-        return end.value, total
+        (answer,) = context.run(pg.wait, simple_query(pg.session, text))
+    finally:
+        pausing.OVERDUE.clear()
+    return answer.rows, sum(each.co_filename == "<plan>" for each in places)
 
 
 @pytest.mark.parametrize(
@@ -39,20 +41,9 @@ def pauses(coroutine):
         ("SELECT sum(g), count(DISTINCT g % 7) FROM generate_series(1, 99) g", [(4950, 7)]),
     ],
 )
-def test_slow_rows_of_one_batch_are_separated_by_pauses(pg, monkeypatch, query, expected):
-    monkeypatch.setattr(pg.engine.workspace, "clock", lambda: 0.0)
-    (answer,), total = pg.wait(pauses(simple_query(pg.session, query)))
-    assert (answer.rows, total) == (expected, 0)
-    monkeypatch.setattr(pg.engine.workspace, "clock", count().__next__)
-    (answer,), total = pg.wait(pauses(simple_query(pg.session, query)))
-    assert answer.rows == expected and total > 50
-
-
-def test_slices_grow_to_the_length_of_a_turn():
-    workspace, sizes = Workspace(), []
-    workspace.clock = lambda: sum(sizes) * TURN_SECONDS / 100
-    list(workspace.in_slices(lambda rows: sizes.append(len(rows)), [()] * 1_000))
-    assert sum(sizes) == 1_000 and all(99 <= each <= 100 for each in sizes[1:-1])
+def test_slow_rows_of_one_batch_are_separated_by_pauses(pg, query, expected):
+    rows, total = pauses(pg, query)
+    assert rows == expected and total >= 99
 
 
 @pytest.fixture
@@ -65,15 +56,15 @@ def clocked(pg, monkeypatch):
     "statement",
     [
         "SELECT k FROM t WHERE md5(k::text) = ''",
+        "SELECT k FROM t",
         "SELECT k FROM t WHERE md5(k::text) = '' AND k IN " + str(tuple(range(99))),
         "INSERT INTO t VALUES " + ", ".join(f"(-{each})" for each in range(1, 100)),
     ],
-    ids=["scan", "keys", "literals"],
+    ids=["scan", "plain scan", "keys", "literals"],
 )
-def test_conditions_of_scans_and_literals_of_inserts_pause(pg, monkeypatch, statement):
+def test_conditions_of_scans_and_literals_of_inserts_pause(pg, statement):
     pg("CREATE TABLE t (k integer PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 99)")
-    monkeypatch.setattr(pg.engine.workspace, "clock", count().__next__)
-    assert pg.wait(pauses(simple_query(pg.session, statement)))[1] > 50
+    assert pauses(pg, statement)[1] >= 98
 
 
 @pytest.mark.parametrize("last", ["7", "NULL"])

@@ -1,5 +1,6 @@
 """Paused statements continue one at a time, and instructions and errors pass through unchanged."""
 
+import os
 import signal
 import subprocess
 import sys
@@ -115,8 +116,8 @@ def test_a_slow_match_of_argosy_s_dialect_pauses_and_has_its_result(monkeypatch)
     assert results == ["é"]
 
 
-def test_an_endless_match_of_argosy_s_dialect_ends_with_its_statement(monkeypatch):
-    monkeypatch.setattr(slow_matches, "MATCH_SECONDS_MAX", 3_600)
+@pytest.mark.parametrize("crashes", [False, True])
+def test_an_endless_match_of_argosy_s_dialect_ends_with_its_statement_or_its_process(crashes):
     core = Core()
 
     def statement():
@@ -125,17 +126,20 @@ def test_an_endless_match_of_argosy_s_dialect_ends_with_its_statement(monkeypatc
     with core.preemption.timer():
         worker = core.wrap(statement())
         assert type(next(worker)) is Sleep
-        waiters = [each for each in threading.enumerate() if each.name == "argosy-slow-match"]
+        (child,) = slow_matches._CHILDREN
+        if crashes:
+            os.kill(child, signal.SIGKILL)
+            with pytest.raises(SqlError, match="slow pattern has failed"):
+                list(worker)
         worker.close()
-    waiters[-1].join(60)
-    assert not waiters[-1].is_alive()
+    assert not slow_matches._CHILDREN
+    with pytest.raises(ProcessLookupError):
+        os.kill(child, 0)
 
 
-@pytest.mark.parametrize(("arguments", "message"), [(ENDLESS_MATCH, "took more than"), (("a", "("), "not a valid")])
-def test_the_error_of_a_match_in_a_child_reaches_its_statement(monkeypatch, arguments, message):
-    monkeypatch.setattr(slow_matches, "MATCH_SECONDS_MAX", 0.2)
-    with pytest.raises(SqlError, match=message):
-        slow_matches.match_in_child("_matches", arguments)
+def test_the_error_of_a_match_in_a_child_reaches_its_statement():
+    with pytest.raises(SqlError, match="not a valid"):
+        slow_matches.match_in_child("_matches", ("a" * 1_000_000, "("))
 
 
 IMPORT_ALL = """

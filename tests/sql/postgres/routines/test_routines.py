@@ -2,6 +2,7 @@
 
 import io
 import re
+from threading import current_thread
 
 import pytest
 
@@ -152,6 +153,16 @@ def test_a_stack_passes_on_results_and_unwinds_when_it_is_closed(kind):
     assert events == ["slept"]
     coroutine.close()
     assert events == ["slept", "unwound"]
+
+
+def test_only_statements_that_may_wait_use_a_thread_and_they_reuse_it(pg, monkeypatch):
+    pg("CREATE TABLE numbered (id serial PRIMARY KEY, note text); CREATE SEQUENCE numbers")
+    threads, wait = set(), ThreadStack.wait
+    monkeypatch.setattr(ThreadStack, "wait", lambda *call: threads.add(current_thread()) or wait(*call))
+    pg("INSERT INTO numbered (note) VALUES (current_setting('timezone')); SELECT lastval()")
+    assert not threads
+    assert [pg.value("SELECT nextval('numbers')") for _ in range(3)] == [1, 2, 3]
+    assert len(threads) == 1
 
 
 def test_texts_name_their_functions_with_the_schema_for_pg_dump(pg):

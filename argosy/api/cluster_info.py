@@ -22,7 +22,8 @@ class ClusterStatus:
 
     `fault_tolerance` is the number of further nodes that can fail before a range becomes unavailable.
     `under_replicated` and `unavailable` count Raft groups, and `leaderless` counts ranges.
-    `suspect_nodes` have sent no recent heartbeat.
+    `suspect_nodes` have sent no recent heartbeat, and `sick_nodes` are much slower than their peers.
+    `warnings` announce a lack of disk space, and do not affect `healthy`.
     """
 
     healthy: bool
@@ -34,11 +35,17 @@ class ClusterStatus:
     unavailable: int
     leaderless: int
     write_stall_reasons: tuple[str, ...]
+    sick_nodes: tuple[int, ...] = ()
+    warnings: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class NodeInfo:
-    """A node. `state` is its administrative state, and `silent_seconds` the age of its last heartbeat."""
+    """A node. `state` is its administrative state, and `silent_seconds` the age of its last heartbeat.
+
+    `condition` is the scheduler's judgement, such as "healthy" or "slow disk". `room_bytes` is how much more the node
+    can store. The sizes and `sync_seconds` are None until it has reported them.
+    """
 
     id: int
     address: str
@@ -47,6 +54,12 @@ class NodeInfo:
     silent_seconds: float
     replica_count: int
     leader_count: int
+    condition: str = ""
+    condition_reason: str = ""
+    capacity_bytes: int | None = None
+    used_bytes: int | None = None
+    room_bytes: int | None = None
+    sync_seconds: float | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,6 +111,8 @@ def fetch_status(database: KvDatabase) -> Coro[ClusterStatus]:
         unavailable=status.unavailable,
         leaderless=status.leaderless,
         write_stall_reasons=status.write_stall_reasons,
+        sick_nodes=tuple(node for node, _ in status.sick_nodes),
+        warnings=status.warnings,
     )
 
 
@@ -113,6 +128,12 @@ def fetch_nodes(database: KvDatabase) -> Coro[list[NodeInfo]]:
             silent_seconds=each.silent_milliseconds / 1000,
             replica_count=each.replicas,
             leader_count=each.leaders,
+            condition=each.condition,
+            condition_reason=each.condition_reason,
+            capacity_bytes=each.capacity,
+            used_bytes=each.used,
+            room_bytes=each.room,
+            sync_seconds=each.sync_seconds,
         )
         for each in listing.nodes
     ]

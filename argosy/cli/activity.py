@@ -9,6 +9,7 @@ from argosy.cli.support import output
 from argosy.cli.support.admin_client import AdminSession
 from argosy.cli.support.options import COUNT_TYPE, cluster_options
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.terminal import format_size
 from argosy.ranges.routing.router import Router
 from argosy.runtime.monitoring.activity import Activity, GatewayTotals, read_activity, transaction_seconds
 from argosy.txn.activity.client import describe_silence, find_gateways
@@ -104,6 +105,6 @@ def _statement_row(each: StatementInfo) -> Sequence[object]:
 def _gateway_row(each: GatewayTotals) -> Sequence[object]:
     mean, memory = (
         _duration(each.seconds / each.requests if each.requests else None),
-        output.format_size(each.memory_bytes),
+        format_size(each.memory_bytes),
     )
     return each.node, each.protocol, each.connections, each.requests, mean, each.errors, each.lock_waits, memory

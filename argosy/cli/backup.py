@@ -29,7 +29,7 @@ from argosy.cli.support.options import (
 from argosy.cli.support.progress import stage_progress
 from argosy.cli.support.target import Target
 from argosy.node.base.clock import wall_time
-from argosy.node.base.terminal import escape_control_chars
+from argosy.node.base.terminal import escape_control_chars, format_size
 from argosy.runtime.attach import is_running
 from argosy.txn.client.reads.past import PointInTime
 from argosy.txn.gc.holds import HOLD_SECONDS_MAX
@@ -127,7 +127,7 @@ def create_command(
 
     The database stays in use. The first backup in DEST is full, and each later one holds the changes since the last.
     """
-    with _one_line_errors(), target.open_database(collect=False) as db, stage_progress(output.format_size) as progress:
+    with _one_line_errors(), target.open_database(collect=False) as db, stage_progress(format_size) as progress:
         info = db.backup(
             destination,
             full=full,
@@ -140,7 +140,7 @@ def create_command(
     if as_json:
         output.print_json(_backup_json(info))
     else:
-        content = f"{output.format_count(info.rows, 'row')}, {output.format_size(info.size)}"
+        content = f"{output.format_count(info.rows, 'row')}, {format_size(info.size)}"
         print(f"backup {info.number} ({_kind(info)}) at timestamp {info.timestamp}: {content}")
 
 
@@ -161,7 +161,7 @@ def list_command(source: str, as_json: bool) -> None:
             format_time(each.time),
             each.timestamp,
             each.rows,
-            output.format_size(each.size),
+            format_size(each.size),
             each.cluster_id[:8],
         )
         for each in backups
@@ -176,7 +176,7 @@ def list_command(source: str, as_json: bool) -> None:
 @json_option
 def verify_command(source: str, backup: int | None, passphrase: bytes | None, as_json: bool) -> None:
     """Check every checksum and row of the backups in SOURCE. The exit status is 1 if one is damaged."""
-    with _one_line_errors(), stage_progress(output.format_size) as progress:
+    with _one_line_errors(), stage_progress(format_size) as progress:
         backups = argosy.verify_backup(source, backup=backup, progress=progress, passphrase=passphrase)
     if as_json:
         output.print_json([_backup_json(each) for each in backups])
@@ -187,7 +187,7 @@ def verify_command(source: str, backup: int | None, passphrase: bytes | None, as
 def _totals(backups: Sequence[BackupInfo]) -> str:
     rows, size = sum(each.rows for each in backups), sum(each.size for each in backups)
     count = output.format_count
-    return f"{count(len(backups), 'backup')}, {count(rows, 'row')}, {output.format_size(size)}"
+    return f"{count(len(backups), 'backup')}, {count(rows, 'row')}, {format_size(size)}"
 
 
 def _kind(info: BackupInfo) -> str:
@@ -276,7 +276,7 @@ def restore_command(target: Target, source: str | None, lists: bool, as_json: bo
         raise click.UsageError("give the SOURCE of the backups, or restore a --table, --database or --prefix")
     if isinstance(options["at"], timedelta):
         options["at"] = time_ago(options["at"], wall_time())
-    with _one_line_errors(), stage_progress(output.format_size) as progress:
+    with _one_line_errors(), stage_progress(format_size) as progress:
         if target.data is None or _has_running_node(Path(target.data)):
             with target.open_database() as db:
                 info = db.restore(source, progress=progress, **options)
@@ -330,7 +330,7 @@ def _restore_copy(
         to = names.to if prefix is None else notation.parse(names.to)
     except ValueError:
         raise click.UsageError("a prefix must be UTF-8 text, or hexadecimal after 0x") from None
-    with _one_line_errors(), target.open_database(collect=False) as db, stage_progress(output.format_size) as progress:
+    with _one_line_errors(), target.open_database(collect=False) as db, stage_progress(format_size) as progress:
         return db.restore_copy(
             table=names.table,
             database=names.database,
@@ -384,7 +384,7 @@ def compact_command(data: str, retention_seconds: float, as_json: bool) -> None:
         sizes = {"bytes_before": info.size_before, "bytes_after": info.size_after}
         output.print_json(sizes | {"collected": info.collected, "held": info.held})
         return
-    before, after = output.format_size(info.size_before), output.format_size(info.size_after)
+    before, after = format_size(info.size_before), format_size(info.size_after)
     print(f"compacted {escape_control_chars(data)} from {before} to {after}")
     if not info.collected:
         print("this node belongs to a cluster, which removes old versions only while it runs")

@@ -19,6 +19,7 @@ from argosy.cli.support.json_output import plan_json
 from argosy.cli.support.options import ID_TYPE, cluster_options
 from argosy.cli.support.output import format_count
 from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.base.terminal import format_size
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.locality import LEVELS
 from argosy.ranges.placement.protocol.config import SUSPECT_SECONDS
@@ -193,17 +194,13 @@ def format_plan(plan: NodePlanResponse) -> list[str]:
         lines.append(f"  {leaders} to transfer to other nodes")
         lines.append(f"  {replicas} will stay on the node")
     else:
-        lines.append(f"  {replicas} to move, {output.format_size(plan.bytes)} to copy")
+        lines.append(f"  {replicas} to move, {format_size(plan.bytes)} to copy")
         lines.append(f"  {leaders} to transfer to other nodes")
     if plan.unreported_ranges:
         unreported = format_count(plan.unreported_ranges, "range")
         lines.append(f"  these figures are incomplete: no report yet from {unreported}; try again shortly")
     for target, count, size in plan.targets:
-        share = (
-            format_count(count, "leader")
-            if is_drain
-            else f"{format_count(count, 'replica')}, {output.format_size(size)}"
-        )
+        share = format_count(count, "leader") if is_drain else f"{format_count(count, 'replica')}, {format_size(size)}"
         lines.append(f"  to node {target}: about {share}")
     if silent and not is_drain:
         lines.append("  the node's replicas will be rebuilt from those on other nodes")
@@ -291,7 +288,5 @@ def is_done(
         count = remaining.leaders + remaining.leaderless
         progress(count, f"{format_count(remaining.leaders, 'leader')} left on node {options.node}")
         return count == 0
-    progress(
-        remaining.replicas, f"{format_count(remaining.replicas, 'replica')} left, {output.format_size(remaining.bytes)}"
-    )
+    progress(remaining.replicas, f"{format_count(remaining.replicas, 'replica')} left, {format_size(remaining.bytes)}")
     return remaining.state == "removed"

@@ -26,7 +26,7 @@ from argosy.cli.support.options import (
     target_options,
 )
 from argosy.cli.support.target import Target
-from argosy.node.base.terminal import escape_control_chars
+from argosy.node.base.terminal import escape_control_chars, format_size
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.base.keys import USER_SPACE, key_weight
 from argosy.txn.client.keyspace import Keyspace
@@ -490,7 +490,7 @@ def _delete_prefix(db: Database, prefix: bytes, allow_batches: bool) -> int:
         return len(db.run(_delete_span, prefix, prefix, None))
     problem = (
         f"the prefix matches more than this command deletes in one transaction ({TRANSACTION_KEYS_MAX:,} keys, or "
-        f"{output.format_size(WRITE_SET_KEY_BYTES_MAX)} of keys)"
+        f"{format_size(WRITE_SET_KEY_BYTES_MAX)} of keys)"
     )
     if not allow_batches:
         raise NotConfirmed(f"{problem}, so nothing was deleted; pass --yes to delete in batches, which is not atomic")

@@ -6,10 +6,12 @@ import click
 
 from argosy.cli.support import notation, output
 from argosy.cli.support.admin_client import AdminSession, list_ranges
+from argosy.cli.support.history import print_history
 from argosy.cli.support.hot_spots import describe_hot_spots, hot_spots_json
 from argosy.cli.support.json_output import range_json, settings_json
+from argosy.cli.support.memory_option import parse_bytes
 from argosy.cli.support.options import COUNT_TYPE, ID_TYPE, POSTGRES_DEFAULTS_HELP, StrictFloatRange, cluster_options
-from argosy.node.base.terminal import escape_control_chars
+from argosy.node.base.terminal import escape_control_chars, format_size
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.descriptor import format_replicas
 from argosy.ranges.base.keys import USER_SPACE, format_range_key, is_valid_key
@@ -24,8 +26,9 @@ from argosy.ranges.placement.protocol.admin import (
     MoveReplica,
     RangeStatus,
 )
+from argosy.ranges.placement.protocol.conditions import SetSnapshotRate
 from argosy.ranges.placement.protocol.merge import AdminMerge
-from argosy.ranges.placement.protocol.messages import SetLeaderPreferences, SetPdVoters, SetSettings
+from argosy.ranges.placement.protocol.messages import ClusterSettings, SetLeaderPreferences, SetPdVoters, SetSettings
 from argosy.runtime.monitoring.summaries import RangeFigures, fetch_figures
 from argosy.txn.protocol.errors import Unavailable
 
@@ -44,10 +47,20 @@ _SWITCH_TEXTS = {True: "on", False: "off", None: "unknown"}
     is_flag=True,
     help="Show live and dead bytes, and the timestamps of the oldest garbage, the oldest intent and the newest write.",
 )
+@click.option(
+    "--history",
+    is_flag=True,
+    help="Show the recent splits, merges and moves with their reasons, and what the scheduler wants but cannot do.",
+)
 @cluster_options
-def ranges_command(session: AdminSession, garbage: bool) -> None:
+def ranges_command(session: AdminSession, garbage: bool, history: bool) -> None:
     """List the ranges with their key span, replicas, leader, size and load."""
-    print_ranges(session, garbage)
+    if garbage and history:
+        raise click.UsageError("pass only one of --garbage and --history")
+    if history:
+        print_history(session)
+    else:
+        print_ranges(session, garbage)
 
 
 def _validate_split_bytes(_: click.Context, __: click.Parameter, size: int | None) -> int | None:
@@ -106,6 +119,13 @@ def _parse_preferences(_: click.Context, __: click.Parameter, texts: tuple[str, 
     help="Keep leaders and the timestamp oracle on nodes with these labels, such as region=east or region=east,zone=a. "
     "Repeat it to add fallbacks. The value `anywhere` removes all preferences.",
 )
+@click.option(
+    "--snapshot-rate",
+    metavar="SIZE",
+    callback=parse_bytes,
+    help="Let each node send at most this much of snapshots in a second, such as 8M. With 0, they are paced only by "
+    "the delay that they cause.",
+)
 @click.option("--postgres-defaults/--no-postgres-defaults", default=None, help=POSTGRES_DEFAULTS_HELP)
 @cluster_options
 def rules_command(
@@ -114,6 +134,7 @@ def rules_command(
     postgres_defaults: bool | None,
     prefer_leaders: tuple[Locality, ...] | None,
     placement_voters: str | None,
+    snapshot_rate: int | None,
     **options: int | None,
 ) -> None:
     """Show the cluster-wide settings. Each option changes one of them."""
@@ -121,7 +142,7 @@ def rules_command(
     if dead_seconds is not None:
         changes["dead_milliseconds"] = int(dead_seconds * 1000)
     pd_voters = None if placement_voters is None else _PD_VOTERS[placement_voters]
-    show_or_set_rules(session, changes, postgres_defaults, prefer_leaders, pd_voters)
+    show_or_set_rules(session, changes, postgres_defaults, prefer_leaders, pd_voters, snapshot_rate)
 
 
 @click.command("split")
@@ -187,7 +208,7 @@ def _figures(session: AdminSession, ranges: list[RangeStatus]) -> list[RangeFigu
 
 
 def _garbage_cells(status: RangeStatus, figures: RangeFigures) -> tuple[object, ...]:
-    sizes = ["-" if each is None else output.format_size(each) for each in (figures.live_bytes, figures.dead_bytes)]
+    sizes = ["-" if each is None else format_size(each) for each in (figures.live_bytes, figures.dead_bytes)]
     timestamps = [each or "-" for each in (figures.oldest_garbage, figures.oldest_intent, figures.newest_write)]
     return status.descriptor.group_id, format_range_key(status.descriptor.start), *sizes, *timestamps
 
@@ -201,7 +222,7 @@ def range_cells(status: RangeStatus) -> tuple[object, ...]:
         format_range_key(descriptor.end),
         format_replicas(descriptor),
         status.leader or "-",
-        output.format_size(status.size),
+        format_size(status.size),
         status.load,
     )
 
@@ -212,14 +233,20 @@ def show_or_set_rules(
     postgres_defaults: bool | None = None,
     preferences: tuple[Locality, ...] | None = None,
     pd_voters: int | None = None,
+    snapshot_rate: int | None = None,
 ) -> None:
     """Apply `changes`, if there are any, and print the cluster settings."""
     status: ClusterStatusResponse = session.request(GetClusterStatus())
     settings = status.settings.replace(**changes)
     try:
         settings.check()
+        SetSnapshotRate(snapshot_rate or 0).check()
     except ValueError as error:
         raise click.ClickException(str(error)) from error
+    if snapshot_rate is None:
+        snapshot_rate = status.snapshot_rate
+    else:
+        session.request(SetSnapshotRate(snapshot_rate))
     if preferences is None:
         preferences = status.leader_preferences
     else:
@@ -232,11 +259,19 @@ def show_or_set_rules(
         session.request(SetSettings(settings))
     has_defaults = _postgres_defaults(session, postgres_defaults)
     if session.as_json:
-        output.print_json(settings_json(settings, preferences, pd_voters) | {"postgres_defaults": has_defaults})
-        return
-    split_bytes = output.format_size(settings.split_bytes) if settings.split_bytes else "off"
+        output.print_json(
+            settings_json(settings, preferences, pd_voters, snapshot_rate) | {"postgres_defaults": has_defaults}
+        )
+    else:
+        _print_rules(settings, preferences, pd_voters, snapshot_rate, has_defaults)
+
+
+def _print_rules(
+    settings: ClusterSettings, preferences: tuple[Locality, ...], pd_voters: int, rate: int, has_defaults: bool | None
+) -> None:
+    split_bytes = format_size(settings.split_bytes) if settings.split_bytes else "off"
     split_load = f"{settings.split_load} requests/s" if settings.split_load else "off"
-    merge_bytes = output.format_size(settings.merge_bytes) if settings.merge_bytes else "off"
+    merge_bytes = format_size(settings.merge_bytes) if settings.merge_bytes else "off"
     dead_after = output.format_duration(settings.dead_milliseconds)
     rows = (
         ("replicas", settings.replicas, "replicas per range, if there are enough nodes"),
@@ -246,6 +281,7 @@ def show_or_set_rules(
         ("balance load", "on" if settings.balance_load else "off", "ranges split and move to relieve overloaded nodes"),
         ("merge bytes", merge_bytes, "idle adjacent ranges that together are smaller merge"),
         ("dead after", dead_after, "a silent node's replicas are rebuilt on other nodes"),
+        ("snapshot rate", f"{format_size(rate)}/s" if rate else "auto", "the most that a node sends to new replicas"),
         ("prefer leaders", "\n".join(map(str, preferences)) or "anywhere", "where leaders and the oracle are kept"),
         (
             "postgres defaults",

@@ -23,7 +23,7 @@ from argosy.cli.cores.supervisor import run_stores
 from argosy.cli.support.backup_schedule import backup_options, backup_schedule
 from argosy.cli.support.event_log import EventLog
 from argosy.cli.support.event_observer import EventObserver
-from argosy.cli.support.memory_option import choose_budget
+from argosy.cli.support.memory_option import choose_budget, parse_bytes
 from argosy.cli.support.monitors import MONITOR_INTERVAL_SECONDS, CertificateMonitor, HealthMonitor, PeerMonitor
 from argosy.cli.support.options import DEFAULT_ADDRESS, POSTGRES_DEFAULTS_HELP, StrictFloatRange
 from argosy.cli.support.variables import VariableOption
@@ -44,6 +44,7 @@ from argosy.node.drivers.gc_tuning import GcTuner, keep_no_large_blocks
 from argosy.node.drivers.trio import TrioDriver
 from argosy.node.replica.leader_drain import drain_leaders_for_shutdown
 from argosy.node.storage.disk.data_dir import CORES_MAX
+from argosy.node.storage.disk.space import UNLIMITED_BYTES
 from argosy.node.transport.address import (
     format_address,
     is_ip_literal,
@@ -61,6 +62,7 @@ from argosy.txn.protocol.errors import OPERATION_ERRORS
 DISCOVERY_INTERVAL_SECONDS = 2.0  # The time between attempts to reach a --join address.
 EVENT_FLUSH_SECONDS = 1.0  # The time between two batches of cluster events in the log.
 REPAIRS_MAX = 5  # The node exits if it finds corruption more often than this within the window.
+MAX_DISK_MIN = 16 << 20
 REPAIR_WINDOW_SECONDS = 3600.0
 SETTING_RETRY_SECONDS = 10.0
 ANY_NODE = 0  # The node id to dial when the peer's id is unknown.
@@ -98,6 +100,12 @@ option = partial(click.option, cls=VariableOption)
     type=click.IntRange(1, CORES_MAX),
     help="Run this many stores and SQL workers. Clients use the same addresses. Each further store also listens on "
     "one of the ports after that of --listen.",
+)
+@option(
+    "--max-disk",
+    metavar="SIZE",
+    callback=parse_bytes,
+    help="Treat the disk as if it held only this much data, such as 200G. The stores of --cores share it equally.",
 )
 @option(
     "--memory",
@@ -152,6 +160,9 @@ def start_command(**options: Any) -> None:
 
     On the first signal, the node transfers its leaderships and exits. A second signal stops it at once.
     """
+    if options["max_disk"] is not None and options["max_disk"] < (least := MAX_DISK_MIN * options["cores"]):
+        raise click.BadParameter(f"give the node at least {least >> 20}M", param_hint="--max-disk")
+    options["store_bytes_max"] = min((options["max_disk"] or 0) // options["cores"], UNLIMITED_BYTES)
     with node_log(options["log_json"]) as log:
         options["memory_scale"] = _memory_scale(options, log)
     if options["cores"] == 1:
@@ -185,6 +196,7 @@ def run(
     postgres_defaults: bool = False,
     link: SupervisorLink | None = None,
     memory_scale: float = 1.0,
+    store_bytes_max: int = 0,
     **arguments: Any,
 ) -> bool:
     """Start the node and serve until it stops. Raises `NodeError` if it cannot start or has to stop.
@@ -205,7 +217,8 @@ def run(
         run_gateway = partial(
             _run_gateway, options, listeners, addresses, etcd_advertise, log_json, postgres_defaults, backups, link, log
         )
-        return _run_node(options, NodeSettings(memory_scale=memory_scale), seeds, log, run_gateway, link)
+        settings = NodeSettings(memory_scale=memory_scale, max_disk_bytes=store_bytes_max)
+        return _run_node(options, settings, seeds, log, run_gateway, link)
 
 
 def _node_options(

@@ -17,7 +17,7 @@ from argosy.cli.support.options import cluster_options
 from argosy.cli.support.outage_status import OutageStatus, fetch_outage_status
 from argosy.cli.support.upgrade_status import describe_upgrade, upgrade_json
 from argosy.node.base.errors import AddressError
-from argosy.node.base.terminal import escape_control_chars, format_groups
+from argosy.node.base.terminal import escape_control_chars, format_groups, format_size
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus, ListNodes, NodeStatus
 from argosy.ranges.placement.protocol.config import NODE_HEARTBEAT_SECONDS
 from argosy.ranges.placement.scheduler.health import format_node_state
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from argosy.cli.support.cert_expiry import CertificateReport
 
 NODE_COLUMNS = ("node", "address", "state", "last heartbeat", "replicas", "leaders", "busy", "labels")
+DISK_COLUMNS = ("node", "stored", "room", "capacity", "sync", "condition")
 FIRST_TRY_SECONDS = 2.0  # After this long without the placement driver, the nodes are asked whether it has a majority.
 LEADER_HEARTBEATS_MAX = 6  # The longest wait for unknown leaders, in intervals between heartbeats.
 
@@ -47,7 +48,7 @@ def status_command(session: AdminSession) -> None:
 @click.command("nodes")
 @cluster_options
 def nodes_command(session: AdminSession) -> None:
-    """List the nodes with their state, replica count, leader count and load.
+    """List the nodes with their state, replicas, leaders, load, disk space and condition.
 
     A node holds replicas of ranges, and may also hold a replica of the placement driver.
     """
@@ -135,6 +136,8 @@ def _status_lines(status: ClusterStatusResponse, certificates: "CertificateRepor
     if upgrade := describe_upgrade(status.upgrade):
         yield upgrade
     yield from status.write_stall_reasons
+    yield from (problem for _, problem in status.sick_nodes)
+    yield from (f"warning: {text}" for text in status.warnings)
     for _, problem in status.gateway_problems:
         yield f"{escape_control_chars(problem)}; see that node's log"
     yield from _corruption_lines(status)
@@ -228,8 +231,10 @@ def print_nodes(session: AdminSession) -> None:
     if session.as_json:
         output.print_json([node_json(each, status.pd_members) for each in session.request(ListNodes()).nodes])
         return
-    rows = [_node_cells(each) for each in session.request(ListNodes()).nodes]
-    output.console().print(output.make_table("", NODE_COLUMNS, rows))
+    nodes = session.request(ListNodes()).nodes
+    output.console().print(output.make_table("", NODE_COLUMNS, map(_node_cells, nodes)))
+    if disks := [_disk_cells(each) for each in nodes if each.condition and each.state != "removed"]:
+        output.console().print(output.make_table("", DISK_COLUMNS, disks))
     for line in _placement_driver_lines(status):
         click.echo(line)
 
@@ -239,3 +244,9 @@ def _node_cells(node: NodeStatus) -> tuple[object, ...]:
     heartbeat = "" if node.state == "removed" else f"{output.format_duration(node.silent_milliseconds)} ago"
     busy = f"{node.busy_percent}%"
     return node.node, node.address, format_node_state(node), heartbeat, node.replicas, node.leaders, busy, labels
+
+
+def _disk_cells(node: NodeStatus) -> tuple[object, ...]:
+    sizes = ["-" if each is None else format_size(each) for each in (node.used, node.room, node.capacity)]
+    sync = "-" if node.sync_seconds is None else f"{node.sync_seconds * 1000:.1f} ms"
+    return node.node, *sizes, sync, ": ".join(filter(None, (node.condition, node.condition_reason)))

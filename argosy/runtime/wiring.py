@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from hashlib import blake2b
+from math import inf
 from typing import Any
 
 import argosy.ranges.state.unsafe_recovery
@@ -31,11 +32,11 @@ from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE
 from argosy.ranges.base.sizes import oversized_in_request
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog, RunController
 from argosy.ranges.placement.controller.controller import OperatorController
-from argosy.ranges.placement.controller.heartbeat_sender import HeartbeatSender, LocalReplicas, UpdateAddresses
+from argosy.ranges.placement.controller.heartbeat_sender import HeartbeatSender, LocalReplicas
 from argosy.ranges.placement.controller.outage import OutageService
 from argosy.ranges.placement.controller.timestamp_relay import TimestampRelay
 from argosy.ranges.placement.metadata.format import CatalogRow, bootstrap_rows
-from argosy.ranges.placement.protocol.config import MERGE_IDLE_SECONDS
+from argosy.ranges.placement.protocol.config import MERGE_IDLE_SECONDS, SUSPECT_SECONDS
 from argosy.ranges.placement.protocol.messages import ClusterSettings, NodeHeartbeatResponse, RelayTimestamps
 from argosy.ranges.placement.protocol.outage import GetKnownRules
 from argosy.ranges.placement.scheduler.relays import DEFAULT_RELAY_LIMITS, RelayLimits
@@ -145,14 +146,15 @@ def build_store(
         catalog = ClusterCatalog(view, state, _leader_task(controller, tracker, router), identity.node, wall_clock)
         return _configure_catalog(catalog, lambda: store, router, retention, silent_seconds, cold_seconds, relay_limits)
 
-    services = {**TxnCoordinator(router, resolver, scale, versions).services(), **controller.services}
-    services |= HoldService(router, retention, wall_clock).services() | outage.services() | locks.services()
+    coordinator = TxnCoordinator(router, resolver, scale, versions)
+    services = {**coordinator.services(), **controller.services, **locks.services()}
+    services |= HoldService(router, retention, wall_clock).services() | outage.services()
     collector = NodeCollector(lambda: store, rng, busy_seconds, retention.gc_interval_seconds)
     sources = MetricSources(log_store, router, gc_worker, collector, tracker.dropped_tables, lease_keeper, busy_seconds)
     services[PollWatches] = WatchEndpoint(lambda: store, resolver.resolve, watch_limits or limits_for(retention, scale))
     hooks = _store_hooks(lambda: store, sources, make_machine, services, versions)
     store: Store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
-    _start_tasks(store, sources, outage, partial(addresses.update, identity.node, router.range_cache), silent_seconds)
+    _start_tasks(store, sources, outage, coordinator, addresses, silent_seconds)
     hooks.housekeeping = Housekeeping(store, router, lease_keeper, tracker, collector)
     return store
 
@@ -218,10 +220,12 @@ def _start_tasks(
     store: Store,
     sources: MetricSources,
     outage: OutageService,
-    update_routes: UpdateAddresses,
+    coordinator: TxnCoordinator,
+    addresses: SavedAddresses,
     silent_seconds: dict[int, float],
 ) -> None:
     """Start the background tasks that every node runs."""
+    update_routes = partial(addresses.update, store.identity.node, sources.router.range_cache)
     replicas = LocalReplicas(store, update_routes, silent_seconds)
     collector = sources.gc_collector
     sources.router.is_reachable = lambda node: store.outbox.is_reachable(node, store.now)
@@ -230,6 +234,7 @@ def _start_tasks(
         collector.on_safe_point(response.safe_point)
         enforce_sizes(store.dispatcher.disk, response.full_databases)
         sources.router.timestamp_relay = response.timestamp_relay
+        coordinator.avoided_until = store.avoided_until = store.now + SUSPECT_SECONDS if response.is_avoided else -inf
 
     heartbeat_sender = HeartbeatSender(
         replicas, outage.send_heartbeat, sources.busy_seconds, store.hooks.versions, on_response

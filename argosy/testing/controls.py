@@ -23,10 +23,12 @@ from argosy.testing.checkers.history import Violation
 from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.cluster import SimNode
 from argosy.testing.sim.disk import DISK_CAPACITY_BYTES
+from argosy.testing.sim.network import Slowdown
 from argosy.testing.sim.world import SimProcess
 from argosy.txn.protocol.errors import Unavailable
 
 NODES_MAX = 20
+DISK_BYTES_MIN = 1 << 20
 CALL_SECONDS_MAX = 600.0  # simulated seconds; far above the deadline of any call
 ADMIN_TIMEOUT_SECONDS = 10.0
 SPLIT_TIMEOUT_SECONDS = 30.0
@@ -231,12 +233,33 @@ class ClusterControls:
         ]
         self._ready_cluster.world.network.block(pairs if one_way else pairs + [(other, one) for one, other in pairs])
 
+    def slow_link(
+        self, node: Endpoint, seconds: Duration = 0.0, *, loss: float = 0.0, bytes_per_second: float | None = None
+    ) -> None:
+        """Slow down the traffic between an endpoint and all others until `heal`.
+
+        `seconds` is added to each round trip. `loss` is the share of packets that are lost and sent again, and
+        `bytes_per_second` limits each connection in each direction.
+        """
+        self._ready_cluster.require_open()
+        name, delay = self._get_process(node).name, to_seconds(seconds)
+        if not 0 <= loss < 1:
+            raise ValueError(f"loss must be at least 0 and below 1, not {loss!r}")
+        rate = 0.0 if bytes_per_second is None else require_positive(bytes_per_second, "bytes_per_second")
+        if delay or not (loss or rate):
+            require_positive(delay, "the delay of a link")
+        slowdowns = self._ready_cluster.world.network.slowdowns
+        for other in self._ready_cluster.cluster.process_names():
+            for path in ((name, other), (other, name)):
+                slowdowns[path] = Slowdown(bytes_per_second=rate, extra_seconds=delay / 2, loss=loss)
+
     def heal(self) -> None:
-        """Remove all partitions and free all full disks. Crashed nodes stay down, and clocks keep their rates."""
+        """End all partitions, slow links, and slow and full disks. Crashes, clock rates and disk sizes remain."""
         self._ready_cluster.require_open()
         self._ready_cluster.cluster.world.network.heal()
         for node in self._ready_cluster.cluster.nodes:
             node.disk.free_bytes = DISK_CAPACITY_BYTES
+            node.extra_sync_seconds = 0.0
 
     # -- Nodes -------------------------------------------------------------------------------------------------------
 
@@ -271,6 +294,18 @@ class ClusterControls:
     def full_disk(self, node: int) -> None:
         """Fill a node's disk, so that nothing can be written to it until `heal`."""
         self._get_node(node).disk.free_bytes = 0
+
+    def slow_disk(self, node: int, seconds: Duration) -> None:
+        """Make each sync of a node's disk take `seconds` longer, until `heal`."""
+        self._get_node(node).extra_sync_seconds = require_positive(to_seconds(seconds), "the delay of a sync")
+
+    def resize_disk(self, node: int, size: int) -> None:
+        """Set the size of a node's disk in bytes, from 1 MiB to the initial 1 TiB. Only stored rows fill it."""
+        if not isinstance(size, int) or not DISK_BYTES_MIN <= size <= DISK_CAPACITY_BYTES:
+            raise ValueError(
+                f"size must be an integer from {DISK_BYTES_MIN:,} to {DISK_CAPACITY_BYTES:,}, not {size!r}"
+            )
+        self._get_node(node).disk.capacity = size
 
     def lose_disk(self, node: int) -> None:
         """Destroy a node and its disk permanently. As time passes, its replicas are rebuilt on a new node."""

@@ -117,6 +117,7 @@ class NodeSettings(RaftSettings):
     scrub_seconds: float = 3600.0  # The interval between passes of the background scrub (node/raftstore/scrub.py).
     # The fraction of their default sizes that the node's buffers and caches get (argosy/runtime/memory/budget.py).
     memory_scale: float = 1.0
+    max_disk_bytes: int = 0  # The capacity of the state store, or 0 for that of its disk.
     is_embedded: bool = False  # The node runs inside a program, which may exit at any moment.
 
 

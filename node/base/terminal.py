@@ -13,3 +13,13 @@ def escape_control_chars(text: str) -> str:
 def format_groups(group_ids: Iterable[int]) -> str:
     """Name Raft groups as users know them."""
     return ", ".join([f"range {each}" if each else "the placement driver" for each in sorted(group_ids)])
+
+
+def format_size(size: int) -> str:
+    """Format a byte count with a binary unit, as in "1.5 MiB"."""
+    value = float(size)
+    for unit in ("B", "KiB", "MiB", "GiB"):
+        if value < 1024:
+            return f"{value:.0f} {unit}" if unit == "B" else f"{value:.1f} {unit}"
+        value /= 1024
+    return f"{value:.1f} TiB"

@@ -3,6 +3,8 @@
 There is no task per request or connection. The task waits on the transport's descriptor, which covers all sockets.
 """
 
+from math import inf
+
 import trio
 
 from argosy.node.drivers.event_loop import EventLoop
@@ -14,6 +16,11 @@ DIRECT_WAIT_SECONDS = 0.05  # An exclusive loop blocks for this long before it l
 # thread.
 DISK_WAIT_FRACTION = 0.25
 DISK_CREDIT_SECONDS = 0.25  # The limit of the unused disk time that can be saved up.
+# After two such waits within SLOW_REPEAT_SECONDS of inline writing, a thread writes the log. Late timers would make a
+# slow disk look like a busy node, so that lasts for longer than they are remembered (node/liveness/delays.py).
+SLOW_WAIT_SECONDS = 0.05
+SLOW_REPEAT_SECONDS = 3.0
+THREADED_SECONDS = 35.0
 
 
 class TrioDriver:
@@ -31,6 +38,8 @@ class TrioDriver:
         self.loop = loop
         self._exclusive = loop.write_inline = exclusive
         self._disk_credit = DISK_CREDIT_SECONDS  # The time that the loop may still spend waiting for the disk.
+        self._since_slow_wait = inf
+        self._threaded_seconds_left = 0.0
         self._wait_until = 0.0
         self._malloc_tuner = MallocTuner()
 
@@ -52,7 +61,13 @@ class TrioDriver:
         loop = self.loop
         waited, loop.disk_seconds = loop.disk_seconds, 0.0
         self._disk_credit = min(DISK_CREDIT_SECONDS, self._disk_credit + DISK_WAIT_FRACTION * elapsed - waited)
-        return self._disk_credit > 0.0
+        self._since_slow_wait += (elapsed - waited) * loop.write_inline
+        self._threaded_seconds_left -= elapsed
+        if waited > SLOW_WAIT_SECONDS:
+            if self._since_slow_wait < SLOW_REPEAT_SECONDS:
+                self._threaded_seconds_left = THREADED_SECONDS
+            self._since_slow_wait = 0.0
+        return self._disk_credit > 0.0 and self._threaded_seconds_left <= 0.0
 
     async def _wait_for_work(self) -> None:
         """Yield to other tasks until there is work. Returns at once if the node has stopped."""

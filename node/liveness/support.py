@@ -31,6 +31,7 @@ from math import inf
 from argosy.node.base.codec import Message
 from argosy.node.base.config import NodeSettings
 from argosy.node.base.pauses import MARGIN_FACTOR, PauseMeter
+from argosy.node.liveness.delays import ROUND_TRIP_WINDOW, Delay, DelayMeter
 from argosy.node.liveness.quiesced_set import QuiescedSet
 from argosy.node.protocol.tags import Tag
 from argosy.node.raft.lease import SupportTable
@@ -123,6 +124,7 @@ class _Peer:
     queried_checksums: tuple[int, int] = (0, 0)  # The (peer, local) checksums that caused that query.
     accepted_checksums: tuple[int, int] = (0, 0)  # Differing checksums for which a query found no mismatched group.
     delays: PauseMeter = field(default_factory=PauseMeter)  # The times that the peer's grants took to arrive.
+    round_trips: DelayMeter | None = None  # The same times in more detail, since the peer's last start.
 
 
 class SupportManager:
@@ -164,6 +166,7 @@ class SupportManager:
         self._query_counter = 0
         self._ready = SupportReady()
         self._pauses = PauseMeter()
+        self.lag = DelayMeter(ROUND_TRIP_WINDOW)  # The lateness of the ticks.
         self._is_periodic = False  # The last tick has scheduled another, so a late one shows a pause.
 
     def set_peers(self, nodes: Iterable[int]) -> None:
@@ -171,6 +174,12 @@ class SupportManager:
         self._request_targets = tuple(sorted(set(nodes) - {self.node}))
         if self._request_targets:
             self.wake_at = min(self.wake_at, self._next_request_at)
+
+    def round_trips(self, count: int) -> tuple[tuple[int, Delay], ...]:
+        """Return the round trips to the `count` partners whose ids follow this node's, so that all are covered."""
+        partners = sorted(self._request_targets, key=lambda node: node < self.node)[:count]
+        meters = [(node, self._peer(node).round_trips) for node in partners]
+        return tuple([(node, meter.summary()) for node, meter in meters if meter is not None])
 
     def finish_withdrawal(self, node: int) -> None:
         """Allow a new epoch for `node`, because all groups have seen the withdrawal (rule P2)."""
@@ -213,6 +222,7 @@ class SupportManager:
         table = self._table
         if self._is_periodic:
             self._pauses.record(now, now - self._next_request_at)
+            self.lag.add(now - self._next_request_at)
         table.own_margin = longest = self._pauses.margin(now)
         for node, peer in self._peers.items():
             if peer.supported_until < inf:
@@ -247,6 +257,7 @@ class SupportManager:
             if source in supporting:
                 self._withdraw(source, peer)
             peer.incarnation, peer.last_sent_at = request.incarnation, request.sent_at
+            peer.round_trips = DelayMeter(ROUND_TRIP_WINDOW)
         peer.last_sent_at = max(peer.last_sent_at, request.sent_at)
         self._compare_checksums(source, peer, request.quiesced_checksum)
         has_echo = self._has_recent_echo(request, now)
@@ -322,6 +333,8 @@ class SupportManager:
         if grant.requester_incarnation != self.incarnation or not sent_at <= peer.last_requested_at:
             return
         peer.delays.record(now, now - sent_at)
+        if peer.round_trips is not None:
+            peer.round_trips.add_wait(sent_at, now)
         margin = max(table.own_margin, peer.delays.margin(now))
         epoch, was_live = table.supported_by.get(source, (0, -inf))[0], table.is_live(source, now)
         if sent_at + full_seconds + margin <= now or grant.support_epoch < epoch:

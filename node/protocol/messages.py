@@ -35,6 +35,7 @@ class NotLeader(Message, frozen=True, tag=Tag.NOT_LEADER):
     node: int
     address: str = ""
     incarnations: Incarnations = ()
+    is_sick: bool = False  # The sender of this reply should get no reads of other ranges either.
 
 
 class GroupNotFound(Message, frozen=True, tag=Tag.GROUP_NOT_FOUND):
@@ -87,6 +88,7 @@ class ProgressResponse(Message, frozen=True, tag=Tag.PROGRESS_RESPONSE):
 
     last_index: int
     match: tuple[tuple[int, int], ...]
+    copying_to: tuple[int, ...] = ()  # The nodes to which this node is sending a snapshot of any group.
 
 
 class GetDurableState(AdminRequest, Message, frozen=True, tag=Tag.GET_DURABLE_STATE):

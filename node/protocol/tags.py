@@ -307,6 +307,12 @@ class Tag:
     # ranges/placement/protocol/messages.py
     SET_PD_VOTERS: Final = 863
 
+    # ranges/placement/protocol/conditions.py
+    NODE_VITALS: Final = 901
+    SET_SNAPSHOT_RATE: Final = 902
+    GET_HISTORY: Final = 903
+    HISTORY_RESPONSE: Final = 904
+
     # ranges/placement/protocol/outage.py
     GET_NODE_ROUTES: Final = 864
     GET_KNOWN_TIMESTAMP: Final = 865

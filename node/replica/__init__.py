@@ -11,6 +11,7 @@
 - `lifecycle`: recovers, creates, splits, merges and destroys replicas, and compacts their logs.
 - `log_writes`: collects one log record per step, and holds messages until it is synced.
 - `snapshots`: sends and installs Raft snapshots.
+- `snapshot_pacing`: divides a snapshot into bursts.
 - `liveness`: connects the support protocol between nodes to the replicas.
 - `timers`: Raft deadlines and the timeouts of parked requests.
 - `leader_drain`: transfers leaderships away on a full disk or at shutdown.

@@ -90,7 +90,7 @@ def _get_progress(replica: "Replica") -> Any:
     if not replica.leader_term:
         return replica.not_leader_reply()
     rows = tuple((replica.node_of(each.replica_id), each.match) for each in replica.raft.status().progress)
-    return ProgressResponse(replica.raft.last_entry_id.index, rows)
+    return ProgressResponse(replica.raft.last_entry_id.index, rows, tuple(replica.store.snapshots.copying_to))
 
 
 def _get_durable_state(replica: "Replica") -> DurableStateResponse:

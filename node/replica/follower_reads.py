@@ -72,6 +72,11 @@ class FollowerReads:
 
     def handle_read(self, replica: Replica, request: Request) -> None:
         """Answer a query locally, or queue it for a grant from the leader. A leader handles it like any other query."""
+        # A caller in this process has no connection, and any other replica is further away from it.
+        is_avoided = self._store.now < self._store.avoided_until and request.conn_id >= 0
+        if is_avoided and replica.is_follower and replica.raft.leader:
+            self._store.reply(request, replica.not_leader_reply().replace(is_sick=True))
+            return
         readable = replica.is_follower and self._is_readable(replica)
         if readable and self._try_serve(replica, request, None):
             return

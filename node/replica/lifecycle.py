@@ -128,6 +128,8 @@ class ReplicaManager:
         )
         for monitor in self._disk_monitors:
             monitor.node = self._store.identity.node
+        if self._store.settings.max_disk_bytes and (space := disk_monitor_of(self._state)) is not None:
+            space.capacity_max = self._store.settings.max_disk_bytes
 
     @property
     def disk_monitors(self) -> tuple[DiskSpaceMonitor, ...]:

@@ -53,25 +53,25 @@ class ReplicaLiveness:
         self._store = store
         self._peers = peers
         self.table = SupportTable()
-        self._support = SupportManager(
+        self.support = SupportManager(
             identity.node, identity.incarnation, store.settings, self.table, now, identity.incarnation > 1
         )
-        self.table.grace_until = self._support.grace_until
+        self.table.grace_until = self.support.grace_until
         self._groups_by_nodes: dict[tuple[int, ...], dict[int, Configuration]] = {}
         self._notifications: deque[tuple[SupportInput, list[int]]] = deque()
-        self.wake_at = self._support.wake_at  # The time at which `tick` is due, in seconds of the node's clock.
+        self.wake_at = self.support.wake_at  # The time at which `tick` is due, in seconds of the node's clock.
 
     def handle_messages(self, source: int, messages: list[SupportMessage]) -> None:
         """Process support messages from the node `source`."""
         if self._store.settings.leases:
             self.wake_at = now = self._store.now
             for message in messages:
-                self._support.receive(source, message, now)
+                self.support.receive(source, message, now)
 
     def on_disconnected(self, node: int) -> None:
         """Note that the connection to a node has closed (rule P8)."""
-        self._support.on_disconnected(node)
-        self.wake_at = min(self.wake_at, self._support.wake_at)
+        self.support.on_disconnected(node)
+        self.wake_at = min(self.wake_at, self.support.wake_at)
 
     def margin(self, node: int) -> float:
         """Return the seconds by which to lengthen the timeout of a request to a node, or to this one (rule Z8)."""
@@ -81,16 +81,16 @@ class ReplicaLiveness:
     def tick(self) -> None:
         """Renew support, detect its expiry, and notify the affected replicas. This runs after a step's messages."""
         store = self._store
-        if store.now >= self._support.wake_at:
-            self._support.tick(store.now)
-        ready = self._support.ready()
+        if store.now >= self.support.wake_at:
+            self.support.tick(store.now)
+        ready = self.support.ready()
         for each in ready.inputs:
             self._queue_notification(each)
         for node, message in ready.messages:
             self._peers.send_support(node, encode(message), store.now)
         if self._notifications:
             self._deliver_notifications()
-        self.wake_at = store.now if self._notifications else self._support.wake_at
+        self.wake_at = store.now if self._notifications else self.support.wake_at
 
     def _queue_notification(self, event: SupportInput) -> None:
         """Queue an event for the replicas that it affects. The placement driver's replica is notified immediately."""
@@ -103,7 +103,7 @@ class ReplicaLiveness:
         if group_ids:
             self._notifications.append((event, group_ids))
         elif type(event) is SupportWithdrawn:
-            self._support.finish_withdrawal(event.node)
+            self.support.finish_withdrawal(event.node)
 
     def _count_followers_of(self, group_ids: list[int], node: int) -> int:
         """Count the groups that follow a leader on `node`. They campaign when its support is withdrawn (rule Z5)."""
@@ -122,7 +122,7 @@ class ReplicaLiveness:
             if not group_ids:
                 self._notifications.popleft()
                 if type(event) is SupportWithdrawn:
-                    self._support.finish_withdrawal(event.node)
+                    self.support.finish_withdrawal(event.node)
 
     def _notify_replica(self, group_id: int, event: SupportInput) -> None:
         """Deliver an event to one replica, and schedule the replica only if the event changed something.
@@ -180,7 +180,7 @@ class ReplicaLiveness:
     def on_ready_handled(self, replica: Replica) -> None:
         """Update the indexes after a `Ready`, which may have changed a replica's members or its quiescence."""
         raft, group_id = replica.raft, replica.group_id
-        quiesced = self._support.quiesced
+        quiesced = self.support.quiesced
         replica.liveness_configuration = None if raft.quiesced else raft.configuration
         if not self._store.settings.leases:
             return
@@ -200,7 +200,7 @@ class ReplicaLiveness:
 
     def on_replica_removed(self, replica: Replica) -> None:
         """Remove a replica from the indexes."""
-        self._support.quiesced.discard(replica.group_id)
+        self.support.quiesced.discard(replica.group_id)
         self._index_configuration(replica, None)
 
     def _groups_on_node(self, node: int) -> list[int]:
@@ -218,8 +218,8 @@ class ReplicaLiveness:
         if configuration is not None:
             self._groups_by_nodes.setdefault(_member_nodes(configuration), {})[replica.group_id] = configuration
         if self._groups_by_nodes.keys() != node_sets:
-            self._support.set_peers({node for nodes in self._groups_by_nodes for node in nodes})
-            self.wake_at = min(self.wake_at, self._support.wake_at)
+            self.support.set_peers({node for nodes in self._groups_by_nodes for node in nodes})
+            self.wake_at = min(self.wake_at, self.support.wake_at)
 
 
 def _member_nodes(configuration: Configuration) -> tuple[int, ...]:

@@ -32,11 +32,30 @@ class LogWriteBatcher:
         self._in_flight: dict[int, SyncWaiters] = {}
         self._last_progress_at = 0.0  # The time of the last sync, or of the first write after the log store was idle.
         self._batch_waiters: SyncWaiters = []
+        self._sync_count = 0  # The syncs since the last `take_sync_seconds`, and their total time.
+        self._sync_total = 0.0
+        self._sync_mean = 0.0
 
     @property
     def stall_seconds(self) -> float:
         """The time for which the log store has had records in flight without completing a sync."""
         return self._store.now - self._last_progress_at if self._in_flight else 0.0
+
+    def take_sync_seconds(self) -> float:
+        """Return the mean time of the syncs since the last call, or the previous result if there were none."""
+        if self._sync_count:
+            self._sync_mean = self._sync_total / self._sync_count
+        self._sync_count = 0
+        self._sync_total = 0.0
+        return max(self._sync_mean, self.stall_seconds)
+
+    def probe(self) -> None:
+        """Write a record that changes nothing, unless other writes measure the disk."""
+        group_id = next(iter(self._store.replicas.by_group), None)
+        if group_id is None:
+            self._sync_mean = 0.0
+        elif not (self._sync_count or self._in_flight or self.batch):
+            self.batch.append(GroupRecord(group_id))
 
     def reset_stall_timer(self, now: float) -> None:
         """Measure a stall of the log store from `now` on."""
@@ -56,6 +75,9 @@ class LogWriteBatcher:
     def on_synced(self, synced_sequence: int) -> None:
         """Notify the replicas that all records up to `synced_sequence` are durable, and send their held messages."""
         store, replicas = self._store, self._store.replicas.by_group
+        if store.now > self._last_progress_at:  # One sync can be reported by several events.
+            self._sync_count += 1
+            self._sync_total += store.now - self._last_progress_at
         self._last_progress_at = now = store.now
         synced: list[Replica] = []
         advanced: list[Replica] = []

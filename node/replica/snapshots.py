@@ -6,24 +6,23 @@ The core then sends a `SnapshotOffer`, and the follower restores the chunks that
 
 from collections import defaultdict, deque
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from argosy.node.base.config import (
     CONCURRENT_SNAPSHOTS_MAX,
     EXPORT_RETRY_SECONDS,
     PD_GROUP_ID,
-    SNAPSHOT_CHUNK_BYTES,
     SNAPSHOT_CHUNK_TIMEOUT_SECONDS,
-    SNAPSHOT_CHUNKS_IN_FLIGHT,
     SNAPSHOT_POLL_SECONDS,
     TIGHT_SCALE,
 )
-from argosy.node.base.coroutine import Coro, Send, Sleep
+from argosy.node.base.coroutine import Coro, Gather, Send, Sleep
 from argosy.node.protocol.events import TOMBSTONE_INDEX, SnapshotExported
 from argosy.node.protocol.messages import GetProgress
 from argosy.node.protocol.ports import StateStorePort, StoreHooks
 from argosy.node.protocol.replica_state import decode_replica_state, encode_replica_state
 from argosy.node.protocol.state_machine import StateMachine
+from argosy.node.protocol.versions import CONDITIONS_VERSION
 from argosy.node.raft.messages import (
     Configuration,
     EntryId,
@@ -36,6 +35,7 @@ from argosy.node.raft.progress import Progress, ProgressState
 from argosy.node.replica.context import PeerConnections, StoreContext
 from argosy.node.replica.lifecycle import ReplicaManager, initialized_replicas
 from argosy.node.replica.replica import Replica
+from argosy.node.replica.snapshot_pacing import BURST_BYTES_MIN, Bursts, decode_position
 from argosy.node.storage.disk.space import disk_monitor_of
 from argosy.node.storage.state.chunk_file import ChunkFile
 
@@ -61,6 +61,7 @@ class _IncomingSnapshot:
     chunks: list[bytes] | ChunkFile
     replica_state: bytes = b""
     size: int = 0  # The bytes in `chunks`.
+    partial: bytearray = field(default_factory=bytearray)  # The pieces of the next chunk.
 
 
 class SnapshotManager:
@@ -71,8 +72,8 @@ class SnapshotManager:
     2. A snapshot is restored completely or not at all. Chunks can be missed, for example if they arrive while an
        earlier snapshot is being restored, or if an offer arrives twice. Each chunk therefore carries the snapshot's
        index and its position. The replica state comes last, at position -1 minus the number of chunks.
-    3. A large snapshot neither fills a connection nor delays its other traffic for long. The next chunks are sent only
-       after the follower's node has answered a request that was sent after the previous ones.
+    3. A large snapshot neither fills a connection nor delays its other traffic for long. The next burst is sent only
+       after the follower's node has answered a request that was sent after the previous one.
     4. At most CONCURRENT_SNAPSHOTS_MAX snapshots go to one node at a time, because a returning node may need one for
        every range and holds them in memory. The limit is per node, so a node that cannot restore anything, such as one
        with a full disk, delays no other node.
@@ -89,6 +90,9 @@ class SnapshotManager:
         hooks: StoreHooks,
     ) -> None:
         self.new_chunk_list: Callable[[], list[bytes] | ChunkFile] = list  # The node's owner may replace it.
+        self.rate = 0  # The bytes per second of all outgoing snapshots of ranges, or 0 without a limit.
+        self.copying_to: list[int] = []  # The target node of each snapshot whose chunks are being sent.
+        self._next_burst_at = 0.0
         self._store = store
         self._peers = peers
         self._hooks = hooks
@@ -179,25 +183,61 @@ class SnapshotManager:
     def _send_chunks(self, outgoing: _OutgoingSnapshot, base: EntryId, export: SnapshotExported) -> Coro[None]:
         """Send the chunks and the replica state, and wait until the follower has restored a large snapshot.
 
-        Each chunk is read just before it is sent, because together they may exceed the available memory. The follower
-        holds all chunks in memory until they are durable, so the snapshot counts against the limit until then.
+        The follower holds all chunks in memory until they are durable, so the snapshot counts against the limit until
+        then.
         """
-        replica, node, peers = outgoing.replica, outgoing.node, self._peers
-        ok, last, chunk, reply = True, len(export.chunks), b"", None
-        for count in range(last + 1):
-            is_window_full = len(chunk) > SNAPSHOT_CHUNKS_IN_FLIGHT * SNAPSHOT_CHUNK_BYTES  # It has a large value.
-            if is_window_full or (count and count % SNAPSHOT_CHUNKS_IN_FLIGHT == 0):
-                reply = yield Send(node, replica.group_id, 0, GetProgress(), SNAPSHOT_CHUNK_TIMEOUT_SECONDS)
-                ok = reply is not None and self._is_wanted(outgoing)
-            position, chunk = (count, export.chunks[count]) if count < last else (-1 - last, export.replica_state)
-            row = (replica.group_id, replica.replica_id, outgoing.follower, position, chunk, base.index)
-            if not (ok and peers.send_snapshot_chunk(node, row)):
-                self._report_sent(outgoing, None)
-                return
-        self._report_sent(outgoing, base)
-        while last > 1 and reply is not None and self._is_unacknowledged(outgoing):
+        bursts = Bursts(export.chunks, may_divide=self._hooks.versions.version >= CONDITIONS_VERSION)
+        is_ok = True
+        self.copying_to.append(outgoing.node)
+        while is_ok and not bursts.is_finished:
+            is_ok = yield from self._send_burst(outgoing, base, bursts)
+        self.copying_to.remove(outgoing.node)
+        is_ok = is_ok and self._send_pieces(outgoing, base, [(-1 - len(export.chunks), export.replica_state)])
+        self._report_sent(outgoing, base if is_ok else None)
+        while is_ok and len(export.chunks) > 1 and self._is_unacknowledged(outgoing):
             yield Sleep(SNAPSHOT_POLL_SECONDS)
-            reply = yield Send(node, replica.group_id, 0, GetProgress(), SNAPSHOT_CHUNK_TIMEOUT_SECONDS)
+            is_ok = (yield from self._round_trip(outgoing)) is not None
+
+    def _send_burst(self, outgoing: _OutgoingSnapshot, base: EntryId, bursts: Bursts) -> Coro[bool]:
+        """Send a burst between two requests, whose round trips differ by the delay that it causes. Returns success."""
+        rate = 0 if outgoing.replica.group_id == PD_GROUP_ID else self.rate
+        pieces = bursts.take(rate)
+        size = sum([len(piece) for _, piece in pieces])
+        if rate:
+            start_at = max(self._store.now, self._next_burst_at)
+            self._next_burst_at = start_at + size / rate
+            yield Sleep(start_at - self._store.now)
+        if size < BURST_BYTES_MIN:
+            is_sent = self._send_pieces(outgoing, base, pieces)
+            return is_sent and (bursts.is_finished or (yield from self._round_trip(outgoing)) is not None)
+        before, after = yield from Gather((self._round_trip(outgoing), self._send_and_probe(outgoing, base, pieces)))
+        if before is not None and after is not None:
+            bursts.adapt(round_trip=before, delay=after - before)
+        return after is not None
+
+    def _send_and_probe(
+        self, outgoing: _OutgoingSnapshot, base: EntryId, pieces: list[tuple[int, bytes]]
+    ) -> Coro[float | None]:
+        step = self._store.steps
+        while self._store.steps == step:  # Within one step, pieces would overtake the first request.
+            yield Sleep(0.0)
+        if not self._send_pieces(outgoing, base, pieces):
+            return None
+        return (yield from self._round_trip(outgoing))
+
+    def _send_pieces(self, outgoing: _OutgoingSnapshot, base: EntryId, pieces: list[tuple[int, bytes]]) -> bool:
+        replica = outgoing.replica
+        for position, piece in pieces:
+            row = (replica.group_id, replica.replica_id, outgoing.follower, position, piece, base.index)
+            if not (self._is_wanted(outgoing) and self._peers.send_snapshot_chunk(outgoing.node, row)):
+                return False
+        return True
+
+    def _round_trip(self, outgoing: _OutgoingSnapshot) -> Coro[float | None]:
+        """Return the seconds that the follower's node takes to answer, or None if it does not."""
+        sent_at = self._store.now
+        reply = yield Send(outgoing.node, outgoing.replica.group_id, 0, GetProgress(), SNAPSHOT_CHUNK_TIMEOUT_SECONDS)
+        return None if reply is None else self._store.now - sent_at
 
     def _is_unacknowledged(self, outgoing: _OutgoingSnapshot) -> bool:
         """Return whether the follower has neither acknowledged the offered snapshot nor asked for another.
@@ -225,13 +265,17 @@ class SnapshotManager:
         return raft.leader_state.progress_of(outgoing.follower)
 
     def handle_chunk(self, row: tuple[int, int, int, int, bytes, int]) -> None:
-        """Store a received chunk of rows or, at a negative position, the replica state that ends the snapshot."""
+        """Store a received piece of a chunk or, at a negative position, the replica state that ends the snapshot."""
         group_id, source, target, position, chunk, index = row
         replica = self._replicas.by_group.get(group_id)
         if replica is None or replica.replica_id != target or replica.restoring:
             return
         incoming = self._incoming.get(group_id)
-        if position == 0 or position == -1:  # This is the first chunk, or a snapshot without rows.
+        place = decode_position(position)
+        if (place.chunk, place.offset) == (
+            0,
+            0,
+        ) or position == -1:  # This is the first piece, or a snapshot without rows.
             incoming = self._incoming[group_id] = _IncomingSnapshot(
                 source, index, self._store.now, self.new_chunk_list()
             )
@@ -241,9 +285,13 @@ class SnapshotManager:
         incoming.last_chunk_at = self._store.now
         if position == -1 - len(incoming.chunks):
             incoming.replica_state = chunk
-        elif position == len(incoming.chunks):
-            incoming.chunks.append(chunk)
+        elif (place.chunk, place.offset) == (len(incoming.chunks), len(incoming.partial)):
             incoming.size += len(chunk)
+            if place.has_more:
+                incoming.partial += chunk
+            else:
+                incoming.chunks.append(b"".join((incoming.partial, chunk)) if incoming.partial else chunk)
+                incoming.partial.clear()
 
     def _expire_incoming(self, group_id: int, incoming: _IncomingSnapshot) -> Coro[None]:
         """Discard an incoming snapshot if neither a further chunk nor its offer arrives in time."""

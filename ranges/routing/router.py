@@ -147,6 +147,7 @@ class Router:
         "raises_internal_errors",
         "range_cache",
         "rng",
+        "sick_until",
         "timestamp_relay",
     )
 
@@ -164,6 +165,7 @@ class Router:
         self._latest_ts_at = -inf  # when `latest_ts` last rose
         self._unresponsive_until: dict[int, float] = {}  # node -> time until which it is tried last
         self.nearest_node: Callable[[Sequence[int]], int] = _no_nearest
+        self.sick_until: dict[int, float] = {}  # node -> time until which it gets no follower reads
         self.timestamp_relay = 0
         self.is_reachable: Callable[[int], bool] = lambda node: True
         self._relay_bypassed_until = -inf

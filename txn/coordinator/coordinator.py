@@ -21,7 +21,7 @@ from typing import Any, cast
 from argosy.node.base.coroutine import Coro, Gather, Send, Sleep, Spawn, Wait
 from argosy.node.protocol.denials import Denied, internal_error_reply
 from argosy.node.protocol.disk_messages import DiskFull
-from argosy.node.protocol.messages import Done
+from argosy.node.protocol.messages import Done, NotLeader
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import LEASE_NAMES_VERSION, VersionGate
 from argosy.ranges.base.keys import ATTACHMENT_PREFIX, key_weight
@@ -87,6 +87,7 @@ class TxnCoordinator:
         self._versions = versions or VersionGate()
         self._router = router
         self._resolver = resolver
+        self.avoided_until = float("-inf")  # as in `StoreContext`
         self._resolve_queue: list[tuple[FinalizedTxn, int]] = []  # each with its remaining attempts
         self._resolving: set[bytes] = set()  # the ids of transactions that are queued or being resolved
         self._resolve_workers = 0
@@ -116,7 +117,15 @@ class TxnCoordinator:
         commit_request = cast(CommitRequest, request.message)
         if commit_request.chunk_count:
             return self._chunks.execute(commit_request, self.commit)
-        return self.commit(new_commit_state(commit_request, self._router.now() + commit_request.timeout))
+        now = self._router.now()
+        if now < self.avoided_until:
+            return self._decline()
+        return self.commit(new_commit_state(commit_request, now + commit_request.timeout))
+
+    def _decline(self) -> Coro[NotLeader]:
+        """Make the client choose another coordinator, because this node is sick (rule SN5)."""
+        yield from ()
+        return NotLeader(0, 0, is_sick=True)
 
     # -- Prewrite and refresh ----------------------------------------------------------------------------------------
 

@@ -4,13 +4,14 @@ group.py         the top-level click group: lazy loading and error reporting
 options.py       shared option types and decorators
 target.py        the cluster or data directory that a command works on
 admin_client.py  admin requests to the placement driver
-output.py        tables, sizes and durations
+output.py        tables, counts and durations
 progress.py      progress of long work
 notation.py      keys and values as text or hexadecimal
 mappings.py      the items of mappings as text
 json_output.py   the `--json` serializers
 upgrade_status.py  the state of an upgrade, as text and JSON
 outage_status.py  the status of a cluster whose placement driver is down
+history.py       the scheduler's recent changes, as text and JSON
 holds.py         the holders of garbage collection, as text and JSON
 sql_check.py     the run and the output of `argosy check --sql`
 supervised.py    a child command that runs while a lock is held

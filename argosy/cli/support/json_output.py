@@ -34,7 +34,11 @@ def status_json(status: ClusterStatusResponse, hot_spots: Mapping[int, object]) 
         "splitting": [{"range": group_id, "by_load": by_load} for group_id, by_load in status.splitting],
         "merging": [{"range": right, "into": left} for left, right in status.merging],
         "kept_seconds": status.retention_seconds,
-        "rules": settings_json(status.settings, status.leader_preferences, status.fixed_pd_voters),
+        "rules": settings_json(
+            status.settings, status.leader_preferences, status.fixed_pd_voters, status.snapshot_rate
+        ),
+        "sick": [{"node": node, "problem": problem} for node, problem in status.sick_nodes],
+        "warnings": status.warnings,
         "quarantined": [{"range": group_id, "node": node} for group_id, node in status.quarantined],
         "replaced": [{"range": group_id, "node": node} for group_id, node in status.replaced],
         "inconsistent": status.inconsistent,
@@ -52,7 +56,7 @@ def status_json(status: ClusterStatusResponse, hot_spots: Mapping[int, object]) 
 
 
 def settings_json(
-    settings: ClusterSettings, leader_preferences: tuple[Locality, ...], pd_voters: int
+    settings: ClusterSettings, leader_preferences: tuple[Locality, ...], pd_voters: int, snapshot_rate: int
 ) -> dict[str, Any]:
     """Return the output of `argosy rules`."""
     return {
@@ -64,6 +68,7 @@ def settings_json(
         "balance_load": settings.balance_load,
         "prefer_leaders": [str(each) for each in leader_preferences],
         "placement_voters": pd_voters,
+        "snapshot_rate": snapshot_rate,
     }
 
 
@@ -82,6 +87,12 @@ def node_json(status: NodeStatus, pd_members: tuple[int, ...]) -> dict[str, Any]
         "short": status.write_stall_reason,
         "placement_driver": status.node in pd_members,
         "busy_percent": status.busy_percent,
+        "condition": status.condition,
+        "condition_reason": status.condition_reason,
+        "capacity_bytes": status.capacity,
+        "used_bytes": status.used,
+        "room_bytes": status.room,
+        "sync_seconds": status.sync_seconds,
         "work": status.work,
     }
 

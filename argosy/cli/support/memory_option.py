@@ -1,4 +1,4 @@
-"""The option `--memory` of `argosy start`, and its default."""
+"""The options that take a size, and the default of `--memory`."""
 
 import re
 from collections.abc import Callable, Collection
@@ -19,6 +19,13 @@ def parse_size(text: str) -> int:
     if match[2]:
         return int(float(match[1]) / 100 * (cgroup_limit() or machine_memory()))
     return int(float(match[1]) * 1024 ** (" KMGT".index((match[3] or " ").upper())))
+
+
+def parse_bytes(_: click.Context, __: click.Parameter, text: str | None) -> int | None:
+    """Convert an option that takes a size, but no percentage. Raises `BadParameter`."""
+    if text is not None and ("%" in text or not _SIZE.fullmatch(text.strip())):
+        raise click.BadParameter(f"{text[:40]!r} is not a size; use for example 512M or 4G")
+    return None if text is None else parse_size(text)
 
 
 def choose_budget(

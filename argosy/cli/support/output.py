@@ -22,16 +22,6 @@ def console() -> Console:
     return Console(width=None if sys.stdout.isatty() else PIPE_WIDTH, highlight=False)
 
 
-def format_size(size: int) -> str:
-    """Format a byte count with a binary unit, as in "1.5 MiB"."""
-    value = float(size)
-    for unit in ("B", "KiB", "MiB", "GiB"):
-        if value < 1024:
-            return f"{value:.0f} {unit}" if unit == "B" else f"{value:.1f} {unit}"
-        value /= 1024
-    return f"{value:.1f} TiB"
-
-
 def format_count(count: int, noun: str) -> str:
     """Format a count with its noun, as in "1 range" or "3 ranges"."""
     return f"{count} {noun}{'' if count == 1 else 's'}"

@@ -27,6 +27,16 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "Running nodes cannot reach each other."}
+      - alert: ArgosySickNode
+        expr: max by (job) (argosy_cluster_sick_nodes) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "A node has a slow disk or link. `argosy status` names it."}
+      - alert: ArgosyLittleRoom
+        expr: max by (job) (argosy_cluster_room_warnings) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "The cluster is running out of disk space. `argosy status` has the details."}
       - alert: ArgosyGatewayFailing
         expr: max by (job) (argosy_cluster_failing_gateways) > 0
         for: 1m

@@ -23,7 +23,7 @@ from argosy.node.base.pinned_path import DataPath, PinnedPath
 from argosy.node.protocol.messages import Refused
 from argosy.node.storage.disk.data_dir import store_directories, stored_identity
 from argosy.node.transport.certificates import read_certificates
-from argosy.ranges.placement.protocol.admin import ClusterStatusResponse
+from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, NodeStatus
 from argosy.runtime.monitoring.activity import PROTOCOLS
 from argosy.runtime.monitoring.messages import BUCKET_SECONDS, Buckets, GetNodeMetrics, NodeMetricsResponse
 from argosy.txn.activity.messages import GatewayMetrics, GatewayName, GetGatewayMetrics
@@ -216,6 +216,26 @@ def node_families(reply: NodeMetricsResponse) -> Iterator[Metric]:
     yield _gauge("placement_driver_leader", text, reply.cluster is not None)
     if reply.cluster is not None:
         yield from (_gauge(f"cluster_{name}", text, value) for name, text, value in _cluster_values(reply.cluster))
+        yield from _condition_families([each for each in reply.nodes if each.state != "removed"])
+
+
+def _condition_families(nodes: list[NodeStatus]) -> Iterator[Metric]:
+    for name, text, values in (
+        ("capacity_bytes", "Size of a node's disk, or its --max-disk.", [each.capacity for each in nodes]),
+        ("used_bytes", "Space that a node's rows take.", [each.used for each in nodes]),
+        ("room_bytes", "Space that a node can still use.", [each.room for each in nodes]),
+        ("sync_seconds", "Recent time of a write to a node's log.", [each.sync_seconds for each in nodes]),
+    ):
+        family = GaugeMetricFamily(f"argosy_cluster_node_{name}", text, labels=["node_id"])
+        for each, value in zip(nodes, values, strict=True):
+            if value is not None:
+                family.add_metric([str(each.node)], value)
+        yield family
+    text = "The scheduler's judgement of a node. The value is always 1."
+    family = GaugeMetricFamily("argosy_cluster_node_condition", text, labels=["node_id", "condition"])
+    for each in nodes:
+        family.add_metric([str(each.node), each.condition], 1)
+    yield family
 
 
 def _cluster_values(status: ClusterStatusResponse) -> list[tuple[str, str, int]]:
@@ -224,6 +244,8 @@ def _cluster_values(status: ClusterStatusResponse) -> list[tuple[str, str, int]]
         ("fault_tolerance", "More node failures that leave every range available.", status.fault_tolerance),
         ("nodes", "Nodes in the cluster.", status.nodes),
         ("silent_nodes", "Nodes without a recent heartbeat.", len(status.suspect_nodes)),
+        ("sick_nodes", "Nodes whose disk or link is much slower than their peers'.", len(status.sick_nodes)),
+        ("room_warnings", "Warnings of `argosy status` about disk space.", len(status.warnings)),
         ("draining_nodes", "Nodes that are drained.", len(status.draining)),
         ("broken_links", "Pairs of running nodes that cannot reach each other.", len(status.broken_links)),
         ("failing_gateways", "Gateways that do not serve, or keep stopping.", len(status.gateway_problems)),

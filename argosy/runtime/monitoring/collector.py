@@ -51,9 +51,11 @@ class Collector:
                 reason = yield from self._not_ready_reason()
             return Refused(f"node {self._store.identity.node} {reason}") if reason else Done()
         assert isinstance(message, GetNodeMetrics), f"unexpected request for the monitoring service: {message!r}"
-        store, cluster = self._store, None
+        store, cluster, listing = self._store, None, None
         if message.with_gauges and self._leads_placement_driver():
             cluster = yield Send(LOCAL_NODE, PD_GROUP_ID, 0, GetClusterStatus(), PLACEMENT_DRIVER_SECONDS)
+        if isinstance(cluster, ClusterStatusResponse):
+            listing = yield Send(LOCAL_NODE, PD_GROUP_ID, 0, ListNodes(), PLACEMENT_DRIVER_SECONDS)
         return NodeMetricsResponse(
             store.identity.incarnation,
             store.now,
@@ -64,6 +66,7 @@ class Collector:
             self._replica_values() | self._node_values() | self._service_values() if message.with_gauges else {},
             () if message.events_after is None else self._endpoint.events_after(message.events_after),
             cluster if isinstance(cluster, ClusterStatusResponse) else None,
+            listing.nodes if isinstance(listing, ListNodesResponse) else (),
         )
 
     def _disk_problem(self, seconds_max: float) -> str:

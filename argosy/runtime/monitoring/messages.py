@@ -7,7 +7,7 @@ from argosy.node.base.permissions import Permission
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import SUMMARIES_VERSION
-from argosy.ranges.placement.protocol.admin import ClusterStatusResponse
+from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, NodeStatus
 from argosy.ranges.state.statistics import RangeSummary
 
 # The upper bounds of a histogram's buckets, in seconds. One more bucket holds everything above them.
@@ -40,7 +40,7 @@ class NodeMetricsResponse(Message, frozen=True, tag=Tag.NODE_METRICS_RESPONSE):
     """A node's counters, which start at 0 in each incarnation. `now` is the time on the node's monotonic clock.
 
     `requests` has (kind, outcome, count) rows, and `latencies` is by kind. Only the placement driver's leader sets
-    `cluster`.
+    `cluster` and `nodes`.
     """
 
     incarnation: int
@@ -52,6 +52,7 @@ class NodeMetricsResponse(Message, frozen=True, tag=Tag.NODE_METRICS_RESPONSE):
     values: dict[str, float]
     events: tuple[NodeEvent, ...]
     cluster: ClusterStatusResponse | None
+    nodes: tuple[NodeStatus, ...] = ()
 
 
 class CheckNodeHealth(ServiceRequest, Message, frozen=True, tag=Tag.CHECK_NODE_HEALTH):

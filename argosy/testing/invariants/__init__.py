@@ -7,6 +7,7 @@
     turns.py               queues on contended keys serve the oldest first, make progress and are bounded
     relays.py              relayed timestamps are fresh and unique
     spread.py              replicas come to be spread over the zones, and leaders to be in the preferred one
+    rest.py                scheduling comes to rest
     convergence.py         after the faults end, writes succeed, replicas catch up and garbage is collected
 
 Raft's safety properties and the MVCC reference model are in argosy/testing/sim, because the simulated disks feed them.

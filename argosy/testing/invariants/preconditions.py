@@ -233,7 +233,7 @@ def check_blocked_frame(source: Any, frame: Frame, seconds: float) -> None:
     """
     if frame.kind != SUPPORT:
         return
-    margin = MARGIN_SECONDS_MAX if source.store.liveness._support._pauses._pauses else 0.0
+    margin = MARGIN_SECONDS_MAX if source.store.liveness.support._pauses._pauses else 0.0
     echo_age = ECHO_AGE_FACTOR * source.store.settings.support_seconds + margin
     max_silence = echo_age / (1 - source.world.clock_rate_error)
     if seconds > max_silence and SupportGrant in map(type, decode_support_messages(frame.payload)):

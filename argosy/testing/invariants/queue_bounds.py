@@ -79,6 +79,7 @@ RETAINED_WHEN_IDLE = {
             "CatalogLeaderState._pending_drops",
             "CatalogLeaderState._last_heard",
             "CatalogLeaderState.is_warming",
+            "CatalogLeaderState._vitals",
             "CatalogLeaderState._replicas_by_group",
             "CatalogLeaderState._nodes_with_replicas",
         ),
@@ -182,7 +183,7 @@ def _components(node: Any) -> Iterator[Any]:
         store.snapshots,
         store.timers,
     )
-    yield from (node.log_store, node.state_store, store.log_batcher, store.liveness._support, store.scrubber)
+    yield from (node.log_store, node.state_store, store.log_batcher, store.liveness.support, store.scrubber)
     for replica in store.replicas.by_group.values():
         machine = replica.machine
         yield from (replica, replica.queues, replica.raft, replica.raft.log, replica.raft.leader_state)

@@ -48,6 +48,7 @@ from argosy.testing.invariants.durability_leases import DurabilityLeaseChecker, 
 from argosy.testing.invariants.preconditions import PreconditionChecker
 from argosy.testing.invariants.queue_bounds import check_bounds
 from argosy.testing.invariants.relays import RelayChecker
+from argosy.testing.invariants.rest import check_rest
 from argosy.testing.invariants.spread import check_spread
 from argosy.testing.invariants.turns import TurnChecker, check_turns_freed
 from argosy.testing.invariants.watch_replies import WatchReplyChecker, check_watches_freed, random_watch_limits
@@ -237,6 +238,7 @@ class Simulation:
         self._precondition_checker = None if self._wild_clocks else PreconditionChecker(self.cluster)
         self.relay_checker = RelayChecker()
         self._watch_checker = WatchReplyChecker(random_watch_limits(self.world.seed))
+        self.cluster.make_uneven()
         self.bootstrap()
         self._check_queue_bounds()
         self._create_initial_ranges()
@@ -318,6 +320,7 @@ class Simulation:
         if self.world.network.layout is not None:
             check_spread(self.cluster, self.world.network.layout.leader_preferences)
         wait_for_quiescence(self.world)
+        check_rest(self.cluster)
         check_replicas_caught_up(self.cluster.nodes, self.world.run)
         check_watches_freed(self.cluster.nodes, self.world.run)
         check_turns_freed(self.cluster.nodes, self.world.run)

@@ -3,6 +3,7 @@
 world.py              the event queue, simulated processes, their clocks and their steps
 network.py            connections, latency, partitions and frame faults
 zones.py              the regions and zones of the processes, and the delays between them
+hardware.py           the sizes and speeds of disks and links that a seed draws
 disk.py               the durable contents of a node, and an in-memory log store
 state_store.py        an in-memory state store
 page_cache.py         the keys that a node must read from a slow disk

@@ -19,6 +19,7 @@ from argosy.ranges.placement.recovery.quarantine import affected_groups
 from argosy.runtime.addresses import NodeAddresses
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.disk import DISK_CAPACITY_BYTES, CorruptBytes, SimDisk
+from argosy.testing.sim.hardware import Hardware, random_hardware
 from argosy.testing.sim.raft_safety import CheckedLogStore, CheckedStateStore, RaftSafetyChecker
 from argosy.testing.sim.world import SimProcess, SimWorld
 
@@ -58,7 +59,9 @@ class SimNode(SimProcess):
         self.dead = False
         self.has_latent_corruption = False
         self.was_repaired = False  # whether a start has ever repaired its disk
+        self.hardware = Hardware()
         self.disk_latency_factor = 1.0
+        self.extra_sync_seconds = 0.0  # added to every sync
         self.first_pass_steps = 0  # how long its state store is warming after a start
         self.flush_blocked_until = 0.0  # No state commit completes before this time.
         self.stall_seconds = 0.0  # extra latency of the next log sync
@@ -81,6 +84,12 @@ class SimNode(SimProcess):
         """The store of the running node."""
         assert self.port is not None, f"{self.name} is down"
         return self.port
+
+    def install(self, hardware: Hardware) -> None:
+        """Give the node other hardware, before its first start."""
+        self.disk.capacity = hardware.disk_bytes
+        self.disk.used_bytes += hardware.filler_bytes - self.hardware.filler_bytes
+        self.hardware = self.world.network.hardware[self.name] = hardware
 
     def hello(self) -> Hello:
         """Return the store's handshake message."""
@@ -109,7 +118,7 @@ class SimNode(SimProcess):
         try:
             self.log_store, self.state_store = self._open_storage()
             self.state_store.space = DiskSpaceMonitor(
-                Path(self.address), self.stepper, lambda: (self.disk.free_bytes, DISK_CAPACITY_BYTES)
+                Path(self.address), self.stepper, self.disk.measure, owner=self.disk, has_ballast=False
             )
             self.state_store.page_cache.block = self.stepper.block
             self.state_store.first_pass_steps = self.first_pass_steps
@@ -302,10 +311,11 @@ class SimNode(SimProcess):
 
     def _sync_delay(self) -> float:
         stall, self.stall_seconds = self.stall_seconds, 0.0
-        return stall + self.world.rng.uniform(*SYNC_SECONDS) * self.disk_latency_factor
+        factor = self.disk_latency_factor * self.hardware.sync_factor
+        return stall + self.extra_sync_seconds + self.world.rng.uniform(*SYNC_SECONDS) * factor
 
     def _flush_delay(self) -> float:
-        return max(
+        return self.extra_sync_seconds + max(
             self.flush_blocked_until - self.world.now, self.world.rng.uniform(*FLUSH_SECONDS) * self.disk_latency_factor
         )
 
@@ -323,6 +333,7 @@ class SimCluster:
         self.client_names: list[str] = []  # names of the processes that are not nodes
         self.log: Callable[[str], None] = lambda text: None
         self.supported_versions = CLUSTER_VERSIONS  # the cluster versions that new nodes support
+        self._is_uneven = False
         self.changes_addresses = False  # whether nodes restart at new addresses
         # Name -> a function that starts the admin operation with the given random source.
         self.admin_operations: dict[str, Callable[[Random], None]] = {}
@@ -336,7 +347,15 @@ class SimCluster:
         """Create a node with the next node id, without starting it."""
         node = SimNode(self, len(self.nodes) + 1)
         self.nodes.append(node)
+        if self._is_uneven:
+            node.install(random_hardware(self.world.seed, node.node))
         return node
+
+    def make_uneven(self) -> None:
+        """Give the present and all later nodes the hardware that the seed draws."""
+        self._is_uneven = True
+        for node in self.nodes:
+            node.install(random_hardware(self.world.seed, node.node))
 
     def process_names(self) -> list[str]:
         """Return the names of all nodes and clients."""
@@ -354,6 +373,7 @@ class SimCluster:
                 None,
             )
             node.disk.free_bytes, node.disk.failing_operation = DISK_CAPACITY_BYTES, ""
+            node.extra_sync_seconds = 0.0
             node.stepper.end_starvation()
             node.end_slow_reads()
             if node.start_count:

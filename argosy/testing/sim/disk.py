@@ -14,6 +14,7 @@ from argosy.node.base.errors import CorruptionError, DiskError
 from argosy.node.base.spans import SpanSet
 from argosy.node.protocol.events import DiskFailed, GroupRecord, LogRecord, LogSynced, RecoveredLog
 from argosy.node.raft.messages import Entry
+from argosy.node.storage.disk.space import LmdbUsage
 
 DISK_CAPACITY_BYTES = 1 << 40
 
@@ -49,9 +50,12 @@ class SimDisk:
     4. `failing_operation` names the next operation to fail: "write" (none of the log record is stored), "sync" (some
        records may be) or "commit" (part of the state commit may be).
     5. A corrupted value stays `CorruptBytes` until it is overwritten. Only `_corrupt_prefixes` can have such rows.
+    6. `used_bytes` counts the rows. They can exceed `capacity`, which only lowers the space that `measure` reports.
     """
 
     free_bytes: int = DISK_CAPACITY_BYTES
+    capacity: int = DISK_CAPACITY_BYTES
+    used_bytes: int = 0
     failing_operation: str = ""
     logs: dict[int, RecoveredLog] = field(default_factory=dict)
     rows: RowsByPrefix = field(default_factory=dict)
@@ -59,6 +63,17 @@ class SimDisk:
     # Pairs of group id and replica id, as in node/storage/disk/suspect_marker.py.
     diverged: set[tuple[int, int]] = field(default_factory=set)
     _corrupt_prefixes: list[bytes] = field(default_factory=list)
+
+    def measure(self) -> tuple[int, int]:
+        """Return the free and the total bytes."""
+        return max(0, min(self.free_bytes, self.capacity - self.used_bytes)), self.capacity
+
+    def usage(self) -> LmdbUsage:
+        """Return the use of a file that has no free pages."""
+        return LmdbUsage(high_water=max(0, self.used_bytes))
+
+    def commit_soon(self) -> None:
+        """Do nothing, because `usage` reports nothing as uncommitted."""
 
     def apply_record(self, record: LogRecord) -> None:
         """Make a log record durable."""
@@ -92,14 +107,22 @@ class SimDisk:
             log.base = (index, log.entries[count - 1].term)
             del log.entries[:count]
 
-    def put(self, prefix: bytes, suffix: bytes, value: bytes) -> None:
-        """Write one row durably."""
-        put_row(self.rows, (prefix, suffix, value))
+    def put(self, prefix: bytes, suffix: bytes, value: bytes | None) -> None:
+        """Write or delete one row durably."""
+        if chain := self.rows.get(prefix):
+            first, end = find_row_slice(chain, prefix, suffix)
+            if first < end:
+                self.used_bytes -= sum(map(len, chain[first]))
+        if value is None:
+            delete_row(self.rows, prefix, suffix)
+        else:
+            self.used_bytes += len(prefix) + len(suffix) + len(value)
+            put_row(self.rows, (prefix, suffix, value))
 
     def clear(self, first: bytes, last: bytes) -> None:
         """Durably remove the rows with first <= prefix < last."""
         for prefix in [prefix for prefix in self.rows if first <= prefix < last]:
-            del self.rows[prefix]
+            self.used_bytes -= sum([len(part) for row in self.rows.pop(prefix) for part in row])
 
     def flip_random_bit(self, pick: Callable[[int], int]) -> str:
         """Flip a bit in one entry's body or one row's value. Returns the location, or "" if nothing is stored.

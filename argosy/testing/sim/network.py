@@ -42,6 +42,7 @@ from argosy.node.transport.frame import decode_payload, encode_payload
 from argosy.node.transport.heartbeat import reason_to_close
 from argosy.node.transport.large_messages import LargeMessageQueue
 from argosy.ranges.base.locality import NO_LOCALITY, Locality
+from argosy.testing.sim.hardware import Hardware
 from argosy.testing.sim.zones import ZoneLayout
 from argosy.txn.protocol.replies import Committed, PrewriteResponse, RolledBack, TxnRecordResponse
 
@@ -50,6 +51,7 @@ if TYPE_CHECKING:
 
 
 ROW_OVERHEAD_BYTES = 40  # approximate size of a frame's row, apart from its byte strings
+RETRANSMISSION_SECONDS = 0.2  # the least timeout of Linux
 LATENCY_SECONDS_MAX = 5.0  # TCP would give up on a connection with a higher latency.
 
 
@@ -98,10 +100,19 @@ class Slowdown:
     factor: float = 1.0
     bytes_per_second: float = 0.0  # 0 means unlimited.
     busy_until: float = 0.0  # when the frames sent so far have been transmitted
+    extra_seconds: float = 0.0
+    loss: float = 0.0  # the share of packets that TCP has to send again
+
+    def retransmission_seconds(self, rng: Random) -> float:
+        """Return the time for which lost packets hold up a frame. The timeout doubles with each loss."""
+        seconds = 0.0
+        while self.loss and seconds < LATENCY_SECONDS_MAX and rng.random() < self.loss:
+            seconds += seconds + RETRANSMISSION_SECONDS
+        return seconds
 
     def delivery_seconds(self, now: float, latency: float, payload: Any) -> float:
         """Return the delivery time in seconds of a frame that is sent at `now`."""
-        latency = min(latency * self.factor, max(latency, LATENCY_SECONDS_MAX))
+        latency = min(latency * self.factor, max(latency, LATENCY_SECONDS_MAX)) + self.extra_seconds
         if not self.bytes_per_second:
             return latency
         size = frame_bytes(payload)
@@ -142,6 +153,7 @@ class ConnectionEnd:
     path: tuple[str, str]  # (source, target) names, in the direction of this end
     base_latency: float
     zone_delay: float = 0.0
+    bottleneck: Slowdown | None = None  # the bandwidth of the slower of the two machines
     peer: "ConnectionEnd" = field(repr=False, default=None)  # type: ignore[assignment]
     up: bool = True
     last_delivery_at: float = 0.0
@@ -181,6 +193,7 @@ class SimNetwork:
         self.link_model = LAN
         self.layout: ZoneLayout | None = None
         self.localities: dict[str, Locality] = {}  # by name, if there is a layout
+        self.hardware: dict[str, Hardware] = {}  # by name
         self.reports_loss = Random(f"loss reports of {world.seed}").random() < 0.5
         self.connection_timeout_seconds = CONNECTION_TIMEOUT_SECONDS
         self.fault_probabilities: dict[str, float] = {}  # frame fault -> probability per frame
@@ -250,6 +263,10 @@ class SimNetwork:
         self._last_connection_id += 1
         path, zone_delay = (other.name, process.name), self._zone_delay(process, other)
         end = ConnectionEnd(self._last_connection_id, process, process.stepper, path, base_latency, zone_delay)
+        machines = [self.hardware[name] for name in path if name in self.hardware]
+        end.zone_delay += sum([each.link_seconds for each in machines])
+        if rates := [each.bytes_per_second for each in machines if each.bytes_per_second]:
+            end.bottleneck = Slowdown(bytes_per_second=min(rates))
         self._ends[end.connection_id] = end
         return end
 
@@ -465,7 +482,11 @@ class SimNetwork:
     def _schedule_delivery(self, end: ConnectionEnd, frame: Frame) -> None:
         world, seconds = self._world, self.link_model.sample_latency(end.base_latency, self._rng)
         if self.slowdowns and end.path in self.slowdowns:
-            seconds = self.slowdowns[end.path].delivery_seconds(world.now, seconds, frame.payload)
+            slowdown = self.slowdowns[end.path]
+            seconds = slowdown.delivery_seconds(world.now, seconds, frame.payload)
+            seconds += slowdown.retransmission_seconds(self._rng)
+        if end.bottleneck is not None:
+            seconds = end.bottleneck.delivery_seconds(world.now, seconds, frame.payload)
         due = world.now + seconds + end.zone_delay
         if due > end.last_delivery_at:
             end.last_delivery_at = due

@@ -382,10 +382,7 @@ class MemoryStateStore:
         if batch.clear_span is not None:
             disk.clear(*batch.clear_span)
         for row in batch.rows:
-            if row[2] is None:
-                delete_row(disk.rows, row[0], row[1])
-            else:
-                put_row(disk.rows, row)  # type: ignore[arg-type]  # The value is not None.
+            disk.put(*row)
         if batch.event is None:
             self._unflushed_rows -= len(batch.rows)
         for group, tombstone in batch.tombstones:

@@ -18,7 +18,8 @@ from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.config import COOLDOWN_SECONDS, SCHEDULE_INTERVAL_SECONDS
 from argosy.ranges.placement.protocol.messages import ClusterSettings
-from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
+from argosy.ranges.placement.scheduler.cluster_view import ClusterView
+from argosy.ranges.placement.scheduler.nodes.view import NodeView
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, Operator
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.placement.scheduler.policy import schedule
@@ -74,7 +75,7 @@ class PlacementModel:
         self._advance_time()
         # Scheduling only computes, so CPU time measures it without the noise of other processes.
         started = time.process_time()
-        moves = schedule(self.cluster_view)
+        moves = tuple(schedule(self.cluster_view))
         self.round_seconds.append(time.process_time() - started)
         self.operator_count += len(moves)
         rounds = len(self.round_seconds)

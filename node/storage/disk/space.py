@@ -16,9 +16,11 @@ import os
 import sys
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from zlib import crc32
 
-from argosy.node.base.clock import Clock, ClockPort
+from argosy.node.base.clock import Clock, ClockPort, boot_name
 from argosy.node.base.config import DISK_SPACE_POLL_SECONDS, FREE_BYTES_MIN, NO_SNAPSHOT_ROOM_TEXT
 from argosy.node.base.files import preallocate, sync_data
 from argosy.node.base.pinned_path import DataPath
@@ -82,7 +84,8 @@ class DiskSpaceMonitor:
     2. `write_error` describes the last write if it hit a full disk. While it is set, the disk counts as full regardless
        of the measurements.
     3. `free`, `write_headroom`, `delete_headroom` and `uncommitted` are the results of the last `refresh`, as in
-       `DiskReport`. So is `high_water`, as in `LmdbUsage`.
+       `DiskReport`. So are `high_water`, as in `LmdbUsage`, and `used` and `capacity`.
+    4. New data is also refused when `used` and the reserve reach `capacity_max`. Other writes ignore that limit.
     """
 
     def __init__(
@@ -92,6 +95,7 @@ class DiskSpaceMonitor:
         measure: MeasureDisk | None = None,
         owner: LmdbOwner | None = None,
         is_log: bool = False,
+        has_ballast: bool = True,
     ) -> None:
         """Monitor the disk that holds `path`. Without an `owner`, there are neither reusable pages nor a ballast."""
         self._path = path
@@ -100,12 +104,15 @@ class DiskSpaceMonitor:
         self._owner = owner
         self._is_log = is_log
         self._reserve_divisor = LOG_RESERVE_DIVISOR if is_log else 1
-        self._ballast = None if owner is None else Ballast(path)
+        self._ballast = Ballast(path) if owner is not None and has_ballast else None
         self._fragments = FragmentationEstimator()
         self._next_check_at = float("-inf")
         self._low_space_reason = ""
-        self._reserve = self._available = 0
+        self.reserve = self._available = 0
         self.free = self.write_headroom = self.delete_headroom = self.uncommitted = self.high_water = 0
+        self.used = 0
+        self.capacity = self.capacity_max = UNLIMITED_BYTES
+        self._file_system = 0
         self.node = 0
         self.full_nodes: set[int] = set()  # The nodes that are known to reject writes.
         self.snapshot_room: dict[int, int] = {}  # The largest snapshot that fits, for the nodes that are low on space.
@@ -129,7 +136,7 @@ class DiskSpaceMonitor:
         self._next_check_at = self._clock.now() + DISK_SPACE_POLL_SECONDS
         self.free, total = _free_and_total(self._path, self._measure)
         usage = LmdbUsage() if self._owner is None else self._owner.usage()
-        self._reserve = reserve = _reserve_bytes(total) // self._reserve_divisor
+        self.reserve = reserve = _reserve_bytes(total) // self._reserve_divisor
         self._available = self.free + usage.reusable
         self.uncommitted, self.high_water = usage.uncommitted, usage.high_water
         ballast = 0 if self._ballast is None else self._ballast.size()
@@ -141,8 +148,31 @@ class DiskSpaceMonitor:
         self._low_space_reason = (
             f"{_almost_full_message(self._path, usable, needed)}; {DISK_FULL_ADVICE}" if usable < needed else ""
         )
+        self.used = max(0, usage.high_water - usage.reusable)
+        self.capacity = min(total, self.capacity_max)
+        self._apply_capacity_max(was_full=needed > reserve)
         kept_for_garbage_collection = _ballast_bytes(usage.high_water, reserve // 2) // 2
         self.delete_headroom = self._available + ballast - kept_for_garbage_collection
+
+    def _apply_capacity_max(self, was_full: bool) -> None:
+        reserve = _reserve_bytes(self.capacity_max)
+        headroom = self.capacity_max - reserve - self.used
+        self.write_headroom = min(self.write_headroom, headroom)
+        if headroom < (reserve // RESUME_DIVISOR if was_full else 0) and not self._low_space_reason:
+            self._low_space_reason = (
+                f"its data has almost reached its --max-disk of {_format_mib(self.capacity_max)} MiB; raise the limit, "
+                "add nodes, or delete data and wait for the retention period"
+            )
+
+    def file_system(self) -> int:
+        """Return a number that is the same for all stores on this file system, also in other containers."""
+        if not self._file_system:
+            name = str(self._path).encode(errors="replace")
+            if self._measure is None:
+                with suppress(OSError):
+                    name = repr((boot_name() or os.uname(), os.stat(self._path).st_dev)).encode()
+            self._file_system = 1 + crc32(name)
+        return self._file_system
 
     def commit_soon(self) -> None:
         """Have the store commit its pending rows."""
@@ -155,11 +185,11 @@ class DiskSpaceMonitor:
         It is kept for as long as possible, because the program that has filled the disk may take that space too.
         `largest_file` is the highest `high_water` among the node's monitors.
         """
-        spare = self.free - self.uncommitted - 2 * self._reserve * self._reserve_divisor
+        spare = self.free - self.uncommitted - 2 * self.reserve * self._reserve_divisor
         if self.uncommitted > self._available:
             self.release_ballast()
         elif self._ballast is not None:
-            limit = self._reserve // 2 + (self._reserve if self._is_log else 0)
+            limit = self.reserve // 2 + (self.reserve if self._is_log else 0)
             missing = _ballast_bytes(largest_file, limit) - self._ballast.size()
             if 0 < missing <= spare:
                 self._ballast.grow(missing)

@@ -42,6 +42,7 @@ from argosy.node.storage.state.writer_process import encode_chunk
 EXPORT_ATTEMPTS_MAX = 3  # The child may be killed when memory is short.
 DISK_FULL_STATUS = 3  # The exit status of a child that hit a full disk.
 CORRUPT_STATUS = 4
+EXPORT_FREE_BYTES_MIN = 256 << 20  # the reserve, and a few ranges
 JOB_BYTES_MAX = 32 << 10  # A job holds the two bounds of a span, each of up to 8 KiB when escaped.
 FOOTER_BYTES = 8  # The length and checksum of the footer, at the very end of the file.
 ROW_OVERHEAD_BYTES = 16
@@ -64,9 +65,7 @@ class SnapshotExport:
     def start(self) -> None:
         """Hand the export to the child. Raises `OSError`."""
         self._attempts += 1
-        import tempfile  # Most processes never export a snapshot.
-
-        self._file = tempfile.TemporaryFile(dir=self._path, prefix="dump-")  # noqa: SIM115  # `ChunkFile` closes it.
+        self._file = _new_export_file(self._path)  # `ChunkFile` closes it.
         try:
             self._client.submit(encode_plain((*self._job, self._attempts > 1)), self._file.fileno())
         except OSError:
@@ -115,6 +114,18 @@ class SnapshotExport:
         if self._attempts:
             self._client.close()
             self._file.close()
+
+
+def _new_export_file(directory: DataPath) -> IO[bytes]:
+    """Return a file without a name. A nearly full node keeps it in memory, so that it can still give replicas away."""
+    import tempfile  # Most processes never export a snapshot.
+
+    disk = os.statvfs(directory)
+    if not disk.f_blocks or disk.f_bavail * disk.f_frsize >= EXPORT_FREE_BYTES_MIN:
+        return tempfile.TemporaryFile(dir=directory, prefix="dump-")
+    if hasattr(os, "memfd_create"):
+        return open(os.memfd_create("dump"), "w+b")
+    return tempfile.TemporaryFile(prefix="dump-")
 
 
 def export_inline(

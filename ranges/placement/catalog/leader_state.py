@@ -8,22 +8,27 @@ from collections.abc import Callable, Iterable
 
 from argosy.node.base.intern import Interner
 from argosy.node.base.pauses import PauseMeter
+from argosy.node.liveness.delays import MICROSECONDS
 from argosy.node.protocol.messages import DropReplica
 from argosy.ranges.base.locality import locality_of
 from argosy.ranges.placement.catalog.timestamp_oracle import TimestampSamples, TimestampWindow
 from argosy.ranges.placement.catalog.wall_clock import WatchedClock
 from argosy.ranges.placement.metadata.format import NodeRecord
+from argosy.ranges.placement.protocol.conditions import NodeVitals
 from argosy.ranges.placement.protocol.config import (
     FIRST_STORE_LABEL,
+    JUDGED_MACHINES_MIN,
     LEADER_STALL_SECONDS,
     NODE_HEARTBEAT_SECONDS,
+    PROBE_SECONDS,
     REPLACED_SHOWN_MAX,
+    SLOW_SYNC_SECONDS,
     SUSPECT_SECONDS,
 )
 from argosy.ranges.placement.protocol.messages import FullDatabase, NodeHeartbeat
 from argosy.ranges.placement.protocol.timeline import StoreIdlePeriod
-from argosy.ranges.placement.scheduler.cluster_view import NodeView
 from argosy.ranges.placement.scheduler.connectivity import Connectivity
+from argosy.ranges.placement.scheduler.nodes.view import NodeView
 
 # Called with (group id, node, replica id). Returns whether the catalog confirms that the replica was removed.
 IsRemoved = Callable[[int, int, int], bool]
@@ -77,6 +82,9 @@ class CatalogLeaderState:
         self.quarantined: dict[int, tuple[tuple[int, int], ...]] = {}  # node -> (group id, replica id) pairs
         self.inconsistent: dict[int, tuple[int, ...]] = {}  # node -> group ids
         self.is_warming: dict[int, bool] = {}  # by node
+        self._vitals: dict[int, NodeVitals | None] = {}  # by node
+        self.probe_until = float("-inf")  # Until then, idle nodes are asked to measure their disks.
+        self.avoided: set[int] = set()  # the sick nodes that lead nothing
         self.gateway_problems: dict[int, tuple[str, ...]] = {}  # by node
         self.replaced: dict[tuple[int, int, int], None] = {}  # recent (group id, node, replica id), oldest first
 
@@ -94,6 +102,23 @@ class CatalogLeaderState:
         else:
             self.write_stall_reasons.pop(node, None)
 
+    def record_vitals(self, heartbeat: NodeHeartbeat, now: float) -> None:
+        """Record a node's measurements. A slow sync calls for fresh figures from that node and from its peers."""
+        self.is_warming[heartbeat.node] = heartbeat.is_warming
+        self._vitals[heartbeat.node] = vitals = heartbeat.vitals
+        if (
+            vitals
+            and vitals.sync.latest > SLOW_SYNC_SECONDS * MICROSECONDS
+            and len(self._vitals) >= JUDGED_MACHINES_MIN
+        ):
+            self.probe_until = now + PROBE_SECONDS
+
+    def awaits_reports(self, rows: Iterable[NodeRecord], now: float) -> bool:
+        """Return whether the term has just begun, and a running node has yet to say how much room it has."""
+        grace = 2 * NODE_HEARTBEAT_SECONDS
+        unheard = (row.node for row in rows if row.node not in self._vitals and row.state != "removed")
+        return now - self._listening_since < grace and any(self.silent_seconds(node, now) < grace for node in unheard)
+
     def on_node_changed(self, row: NodeRecord, previous: NodeRecord | None) -> None:
         """Bump the version of the address list if a new node record changes it, and forget a removed node."""
         if previous is None or previous.address != row.address or "removed" in (previous.state, row.state):
@@ -110,6 +135,7 @@ class CatalogLeaderState:
                 self.inconsistent,
                 self.gateway_problems,
                 self.is_warming,
+                self._vitals,
             ):
                 table.pop(row.node, None)
             self._clear_node(row.node)
@@ -151,6 +177,7 @@ class CatalogLeaderState:
             node in self._pauses and self._pauses[node].margin(now) > 0,
             int(first_store) if first_store.isdecimal() else 0,
             is_warming=self.is_warming.get(node, True),  # A new leader does not know before the first heartbeat.
+            vitals=self._vitals.get(node),
         )
 
     def silent_seconds(self, node: int, now: float) -> float:

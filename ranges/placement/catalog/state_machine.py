@@ -50,11 +50,13 @@ from argosy.ranges.placement.metadata.unsafe_recovery import (
 from argosy.ranges.placement.protocol.access import GetAccessRules, SetAccessRules
 from argosy.ranges.placement.protocol.admin import GetClusterStatus, ListNodes, ListRanges
 from argosy.ranges.placement.protocol.backup import GetTimeline, SetRestoreMarker, TimelineResponse
+from argosy.ranges.placement.protocol.conditions import SetSnapshotRate
 from argosy.ranges.placement.protocol.config import (
     EXTEND_TIMEOUT_SECONDS,
     LOCALITIES_DIGEST_VERSION,
     POLL_SECONDS,
     RELAYS_VERSION,
+    SICK_SECONDS,
     WINDOW_TIMESTAMPS_MAX,
 )
 from argosy.ranges.placement.protocol.decommission import GetDrainProgress, NodeRemoved, NodeSuperseded
@@ -166,6 +168,7 @@ class ClusterCatalog:
         self.settings = self._storage.settings()
         self.gc_bounds = self._storage.gc_bounds()
         self._fixed_pd_voters = self._storage.fixed_pd_voters()
+        self._snapshot_rate = self._storage.snapshot_rate()
         self.access = AccessCatalog(self._storage)
         self.versions = VersionCatalog(self._storage, self.nodes)
         self.timeline = Timeline(self._storage, self.wall_clock)
@@ -275,6 +278,14 @@ class ClusterCatalog:
         }
         return self.cluster_view
 
+    def examine_nodes(self) -> None:
+        """Find the sick nodes in the cluster view, and those of them that clients are to avoid."""
+        assert self.leader_state is not None, "only the leader judges nodes"
+        view = self.cluster_view
+        view.sick_list.examine(view.nodes, self.now)
+        sick = [node for node, each in view.sick_list.restricted.items() if each.age < SICK_SECONDS]
+        self.leader_state.avoided = {node for node in sick if not view.index.counts.leaders[node]}
+
     def update_relays(self) -> None:
         """Choose the timestamp relays from the cluster view. Each node learns its own from its next heartbeat."""
         assert self.leader_state is not None, "only the leader assigns relays"
@@ -356,6 +367,11 @@ class ClusterCatalog:
     def _apply_pd_voters(self, message: SetPdVoters) -> ApplyResult:
         self._storage.put_fixed_pd_voters(message.count)
         self._fixed_pd_voters = message.count
+        return ApplyResult(Done())
+
+    def _apply_snapshot_rate(self, message: SetSnapshotRate) -> ApplyResult:
+        self._storage.put_snapshot_rate(message.rate)
+        self._snapshot_rate = message.rate
         return ApplyResult(Done())
 
     def _apply_allocate_group(self, _: AllocateGroup) -> ApplyResult:
@@ -562,6 +578,7 @@ class ClusterCatalog:
             gateway_problems=problems,
             safe_point=self.gc_bounds.safe_point,
             fixed_pd_voters=self._fixed_pd_voters,
+            snapshot_rate=self._snapshot_rate,
         )
         return Answer(status.replace(healthy=status.healthy and not marker and not problems))
 
@@ -583,7 +600,7 @@ class ClusterCatalog:
             return outcome
         leader_state.record_heartbeat(heartbeat.node, self.now, heartbeat.write_stall_reason)
         self._store_clock_step(leader_state)
-        leader_state.is_warming[heartbeat.node] = heartbeat.is_warming
+        leader_state.record_vitals(heartbeat, self.now)
         leader_state.connectivity.record(heartbeat, self.now)
         if (record.incarnation, record.address) != (heartbeat.incarnation, heartbeat.address):
             command = PutNode(heartbeat.node, heartbeat.incarnation, heartbeat.address, heartbeat.labels)
@@ -633,6 +650,10 @@ class ClusterCatalog:
                 read_ts=leader_state.window.read_ts,
                 full_databases=leader_state.full_databases,
                 incarnations=() if is_current else self._incarnations(addresses),
+                sicknesses=tuple(self.cluster_view.sick_list.records.values()),
+                is_avoided=heartbeat.node in leader_state.avoided,
+                wants_sync=self.now < leader_state.probe_until,
+                snapshot_rate=self._snapshot_rate,
             )
         )
 
@@ -663,6 +684,7 @@ _COMMANDS: dict[type, Callable[[ClusterCatalog, Any], ApplyResult]] = {
     SetSettings: ClusterCatalog._apply_set_settings,
     SetLeaderPreferences: ClusterCatalog._apply_leader_preferences,
     SetPdVoters: ClusterCatalog._apply_pd_voters,
+    SetSnapshotRate: ClusterCatalog._apply_snapshot_rate,
     SetAccessRules: lambda catalog, command: catalog.access.apply(command),
     PutNodeVersions: lambda catalog, command: catalog.versions.apply_report(command),
     HoldUpgrade: lambda catalog, _: catalog.versions.apply_hold(),

@@ -1,6 +1,8 @@
 """The coroutines of the placement driver, which act on the cluster by sending requests.
 
 - `controller`: the scheduling loop and the execution of operators.
+- `vitals`: the disk space and delays that heartbeats report.
+- `history`: the recent operators and their reasons.
 - `pacing`: the pauses between scheduling rounds and between polls.
 - `leader_context`: sending of requests on behalf of one leadership term.
 - `admin`: validation of admin requests to split, merge and move ranges.

@@ -30,6 +30,9 @@ def _split_operator(catalog: ClusterCatalog, key: bytes) -> Operator | Refused |
         return Refused(f"cannot split at {key!r}: the key is invalid or no range contains it")
     if entry.descriptor.start == key:
         return None
+    if not all(each.is_voter for each in entry.descriptor.replicas):
+        # The range would refuse, and the cooldown after each attempt would keep a leftover learner from being repaired.
+        return Refused(f"range {entry.descriptor.group_id} is being changed; try again in a few seconds", True)
     return SplitBySize(entry.descriptor.group_id, key)
 
 
@@ -59,6 +62,9 @@ def _move_replica_operator(
         )
     if target in placement.voters:
         return Refused(f"range {group_id} already has a voting replica on node {target}")
+    view = catalog.refresh_view()
+    if not view.space.rooms(view.nodes)[target].fits(view.size(group_id)):
+        return Refused(f"node {target} has no room for range {group_id}; run `argosy nodes` to find one that has")
     return _refuse_if_suspect(catalog, {target}) or ChangeReplicas(
         group_id, tuple(sorted({*placement.voters, target} - {source}))
     )

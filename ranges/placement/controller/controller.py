@@ -29,6 +29,7 @@ from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.controller.admin import to_operator
 from argosy.ranges.placement.controller.consistency_check import check_group
 from argosy.ranges.placement.controller.decommission import Decommissioner
+from argosy.ranges.placement.controller.history import History
 from argosy.ranges.placement.controller.leader_context import LeaderContext
 from argosy.ranges.placement.controller.merge import resolve_merge, run_merge
 from argosy.ranges.placement.controller.pacing import poll_pauses, wait_for_next_round
@@ -36,10 +37,12 @@ from argosy.ranges.placement.controller.repeats import RepeatedRequests
 from argosy.ranges.placement.metadata.format import PendingMerge
 from argosy.ranges.placement.metadata.range_index import min_next_replica_id
 from argosy.ranges.placement.protocol.admin import AdminSplit, MoveLeader, MoveReplica
+from argosy.ranges.placement.protocol.conditions import GetHistory, HistoryResponse
 from argosy.ranges.placement.protocol.config import (
     CATCH_UP_ENTRIES,
     COMMAND_ATTEMPTS,
     COOLDOWN_SECONDS,
+    COPY_BYTES_PER_SECOND_MIN,
     FAILURE_COOLDOWN_SECONDS,
     LOAD_SPLIT_KEY_ATTEMPTS,
     POLL_SECONDS,
@@ -50,6 +53,7 @@ from argosy.ranges.placement.protocol.decommission import AdminNodeOperation, Ge
 from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.messages import AllocateGroup, AllocateGroupResponse, PutDescriptors
 from argosy.ranges.placement.scheduler.health import alive_nodes
+from argosy.ranges.placement.scheduler.obstacles import obstacles
 from argosy.ranges.placement.scheduler.operators import (
     ChangeReplicas,
     MergeRanges,
@@ -81,6 +85,7 @@ class OperatorController:
         self._router = router
         self._decommissioner = Decommissioner()
         self._repeats = RepeatedRequests()
+        self.history = History()
         self._context: LeaderContext | None = None
 
     @property
@@ -106,21 +111,31 @@ class OperatorController:
             if not {merge.left, merge.right} & catalog.cluster_view.target_placements.keys():
                 yield Spawn(_contained(self._resolve_merge(context, merge)))
         cluster_view = catalog.refresh_view()
+        catalog.examine_nodes()
         catalog.update_relays()
+        if catalog.leader_state is not None and catalog.leader_state.awaits_reports(
+            catalog.nodes.values(), catalog.now
+        ):
+            yield Sleep(POLL_SECONDS)
+            return
         cluster_view.observe_load()
         operators = schedule(cluster_view)
-        for operator in operators:
-            yield Spawn(_contained(self.execute(context, operator)))
+        for operator, reason in operators.items():
+            yield Spawn(_contained(self.execute(context, operator, reason)))
         yield from self._decommissioner.remove_empty_nodes(context)
-        yield from wait_for_next_round(cluster_view, operators)
+        yield from wait_for_next_round(cluster_view, list(operators))
 
     @property
     def services(self) -> dict[type, Callable[[Request], Coro[Any]]]:
         """The handlers of admin requests. A node that does not lead the placement driver answers `NotLeader`."""
-        return dict.fromkeys(
-            (AdminSplit, AdminMerge, MoveReplica, MoveLeader, GetNodePlan, AdminNodeOperation),
-            self._handle_admin_request,
-        )
+        requests = (AdminSplit, AdminMerge, MoveReplica, MoveLeader, GetNodePlan, AdminNodeOperation)
+        return {GetHistory: self._get_history, **dict.fromkeys(requests, self._handle_admin_request)}
+
+    def _get_history(self, _: Request) -> Coro[HistoryResponse]:
+        yield from ()
+        context = self.context
+        problems = () if context is None else tuple(obstacles(context.catalog.refresh_view()))
+        return HistoryResponse(self.history.changes(self._router.now()), problems)
 
     def _handle_admin_request(self, request: Request) -> Coro[Any]:
         context = self.context
@@ -155,13 +170,18 @@ class OperatorController:
             f"the change to range {operator.group_id} was not confirmed; run `argosy ranges` to check its state"
         )
 
-    def execute(self, context: LeaderContext, operator: Operator) -> Coro[bool]:
+    def execute(self, context: LeaderContext, operator: Operator, reason: str = "requested by a client") -> Coro[bool]:
         """Execute one operator, and return whether it is known to have succeeded."""
-        return (
-            yield from self._run_exclusively(
-                context, operator, _target_placements(context, operator), self._dispatch(context, operator)
-            )
+        before = context.placement(operator.group_id) or Placement(())
+        entry = self.history.begin(operator, before, reason, context.catalog.now)
+        targets = _target_placements(context, operator)
+        done = yield from self._run_exclusively(context, operator, targets, self._dispatch(context, operator))
+        # The placement driver's own transfer ends the term in which it could be confirmed.
+        has_handed_over = (
+            isinstance(operator, MoveLeader) and operator.group_id == PD_GROUP_ID and not context.is_current
         )
+        entry.outcome = "done" if done or has_handed_over else "unconfirmed"
+        return done
 
     def _resolve_merge(self, context: LeaderContext, merge: PendingMerge) -> Coro[bool]:
         """Resolve a merge that was left pending, blocking other operators on both ranges meanwhile."""
@@ -176,7 +196,7 @@ class OperatorController:
 
         A successful split at an explicit key has no cooldown, because a client may request thousands of splits, each on
         the result of the previous one. A failed transfer, or a failed change for the sake of load, gets only the short
-        cooldown if the range has lost a voter and needs repair.
+        cooldown if a voter is silent or sick.
         """
         cluster_view = context.catalog.cluster_view
         needs_cooldown = not (isinstance(operator, SplitBySize) and operator.split_key is not None)
@@ -190,7 +210,7 @@ class OperatorController:
                 # The catalog already holds both sides, so there is no heartbeat to wait for.
                 cluster_view.record_split(group_id)
             else:
-                short_cooldown = done or (yields_to_repair and _has_dead_voter(context, group_id))
+                short_cooldown = done or (yields_to_repair and _has_failing_voter(context, group_id))
                 yield Spawn(
                     _release_after(context, group_id, COOLDOWN_SECONDS if short_cooldown else FAILURE_COOLDOWN_SECONDS)
                 )
@@ -265,6 +285,8 @@ class OperatorController:
         ):
             return False
         started_at, timeout = context.catalog.now, context.catalog.cluster_view.catch_up_timeout(group_id, added)
+        copied_at = started_at  # The timeout runs from the end of the copy, which a narrow link can prolong.
+        copy_deadline = started_at + context.catalog.cluster_view.size(group_id) / COPY_BYTES_PER_SECOND_MIN
         for pause in poll_pauses():
             progress = yield from context.call_leader(group_id, GetProgress())
             if not context.is_current or not _has_voters(context, group_id, placement.voters):
@@ -272,8 +294,10 @@ class OperatorController:
             if type(progress) is ProgressResponse and _has_caught_up(progress, added):
                 context.catalog.cluster_view.record_catch_up(added, context.catalog.now - started_at)
                 return True
+            if type(progress) is ProgressResponse and not set(added).isdisjoint(progress.copying_to):
+                copied_at = min(context.catalog.now, copy_deadline)
             if not context.catalog.refresh_view().should_wait_for_learners(
-                group_id, added, context.catalog.now - started_at, timeout
+                group_id, added, context.catalog.now - copied_at, timeout
             ):
                 break
             yield Sleep(pause)
@@ -304,7 +328,8 @@ class OperatorController:
             staying = list(voters)
         alive = alive_nodes(context.catalog.cluster_view)
         staying.sort(key=lambda node: (nodes[node].silent_seconds, node))
-        new_leader = min(staying, key=lambda node: (nodes[node].state != "up", node not in alive, rank(node)))
+        conditions = context.catalog.cluster_view.conditions()
+        new_leader = min(staying, key=lambda node: (node not in alive, not conditions[node].is_steady, rank(node)))
         return old_voters if (yield from self._transfer_leader(context, group_id, new_leader)) else ()
 
     def _change_members(
@@ -421,11 +446,12 @@ class OperatorController:
         return None
 
 
-def _has_dead_voter(context: LeaderContext, group_id: int) -> bool:
-    """Return whether one of the group's voters is on a suspect or dead node."""
+def _has_failing_voter(context: LeaderContext, group_id: int) -> bool:
+    """Return whether one of the group's voters is on a sick, suspect or dead node."""
     cluster_view = context.catalog.refresh_view()
     placement = cluster_view.placement(group_id)
-    return placement is not None and not alive_nodes(cluster_view).issuperset(placement.voters)
+    well = alive_nodes(cluster_view) - cluster_view.sick_list.restricted.keys()
+    return placement is not None and not well.issuperset(placement.voters)
 
 
 def _target_placements(context: LeaderContext, operator: Operator) -> dict[int, Placement | None]:

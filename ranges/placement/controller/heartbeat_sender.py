@@ -17,13 +17,15 @@ from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import ClusterTooOld
 from argosy.node.protocol.messages import Incarnations
 from argosy.node.protocol.ports import NodeIdentity
-from argosy.node.protocol.versions import WARMING_VERSION, VersionGate
+from argosy.node.protocol.versions import CONDITIONS_VERSION, WARMING_VERSION, VersionGate
 from argosy.node.raftstore.store import Store
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import count_fitting
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.controller.load_meter import LoadMeter
+from argosy.ranges.placement.controller.vitals import VitalsMeter
+from argosy.ranges.placement.protocol.conditions import NodeVitals
 from argosy.ranges.placement.protocol.config import (
     BROKEN_LINK_SECONDS,
     LOAD_AVERAGE_SECONDS,
@@ -85,6 +87,7 @@ class LocalReplicas:
         self._store = store
         self._update_addresses = update_addresses
         self._silent_seconds = silent_seconds
+        self._vitals = VitalsMeter(store)
 
     def identity(self) -> NodeIdentity:
         """Return the node's identity, including its current incarnation."""
@@ -105,6 +108,10 @@ class LocalReplicas:
     def is_warming(self) -> bool:
         """Return whether the node is still verifying its rows after a start."""
         return self._store.state.is_warming()
+
+    def vitals(self) -> NodeVitals:
+        """Return the node's disk space and delays."""
+        return self._vitals.measure()
 
     def quarantined(self) -> list[tuple[int, int]]:
         """Return the group and replica id of each damaged replica."""
@@ -152,9 +159,9 @@ class LocalReplicas:
         return LocalReplica(group_id, stats, machine.descriptor, machine.configuration.next_replica_id, split_sibling)
 
     def apply_response(self, reply: NodeHeartbeatResponse) -> None:
-        """Store the addresses and suspect nodes from a heartbeat response.
+        """Act on a heartbeat response.
 
-        The suspect nodes are kept, and the wall clock is watched, in case this node later leads the placement driver.
+        Suspect and sick nodes are kept, and the wall clock is watched, in case this node leads the placement driver.
         """
         self._update_addresses(reply.addresses, reply.pd_nodes, reply.incarnations)
         self._silent_seconds.clear()
@@ -162,6 +169,11 @@ class LocalReplicas:
         replica = self._store.replicas.by_group.get(PD_GROUP_ID)
         if replica is not None and isinstance(replica.machine, ClusterCatalog):
             replica.machine.timeline.clock.latest(self._store.now)
+            if replica.machine.leader_state is None:
+                replica.machine.cluster_view.sick_list.inherit(reply.sicknesses, self._store.now)
+        self._store.snapshots.rate = reply.snapshot_rate
+        if reply.wants_sync:
+            self._store.log_batcher.probe()
 
     def drop(self, group_id: int, replica_id: int) -> None:
         """Destroy the group's local replica if its id is at most `replica_id`, which the catalog confirms as removed.
@@ -381,6 +393,7 @@ class HeartbeatSender:
             NodeVersions(gate.supported.lowest, gate.supported.highest, gate.version, gate.promised),
             self._replicas.gateway_problems() if self._sends_gateway_problems else (),
             is_warming=gate.version >= WARMING_VERSION and self._replicas.is_warming(),
+            vitals=self._replicas.vitals() if gate.version >= CONDITIONS_VERSION else None,
         )
 
     def _handle_response(self, reply: NodeHeartbeatResponse, batch: dict[int, LocalReplica | None]) -> bool:

@@ -33,6 +33,7 @@ _NEXT_IDS_KEY = b"\x00i"
 _SETTINGS_KEY = b"\x00r"
 _LEADER_PREFERENCES_KEY = b"\x00l"
 _PD_VOTERS_KEY = b"\x00p"
+_SNAPSHOT_RATE_KEY = b"\x00s"
 _ACCESS_RULES_KEY = b"\x00a"
 _VERSION_KEY = b"\x00v"
 _NODE_VERSIONS_PREFIX = b"\x00w"
@@ -179,6 +180,14 @@ class CatalogStorage:
     def put_fixed_pd_voters(self, count: int) -> None:
         """Write the number of the placement driver's voters."""
         self._view.put(_PD_VOTERS_KEY, EMPTY_SUFFIX, count.to_bytes(1))
+
+    def snapshot_rate(self) -> int:
+        """Return the bytes of snapshots that a node may send in a second, or 0 without a limit."""
+        return int.from_bytes(self._view.get(_SNAPSHOT_RATE_KEY, EMPTY_SUFFIX) or b"")
+
+    def put_snapshot_rate(self, rate: int) -> None:
+        """Write the limit on snapshots."""
+        self._view.put(_SNAPSHOT_RATE_KEY, EMPTY_SUFFIX, rate.to_bytes(8))
 
     def access_rules(self) -> AccessRules:
         """Return the users and their roles. A cluster that has never had a user stores no row for them."""

@@ -3,6 +3,7 @@
 - `requests`: base classes of requests, and validation helpers.
 - `messages`: timestamps, routes, joining, heartbeats, settings and internal commands.
 - `admin`: status queries, and requests to split and move ranges.
+- `conditions`: the space and speed of nodes, the rate of snapshots, and the scheduler's history.
 - `decommission`: draining, decommissioning and removing nodes.
 - `merge`: starting and ending merges.
 - `access`: users, their roles, and the requests that read and change them.

@@ -31,6 +31,9 @@ class NodeStatus(Message, frozen=True, tag=Tag.NODE_STATUS):
 
     `busy_percent` is the share of its time in which the node is not waiting for work. `work` estimates what its
     leaders, followers and placement driver cost, in gets per second. Both are 0 for a node that is not responding.
+
+    `condition` and `condition_reason` are those of `Condition`, and `room` is the node's share of its file system. The
+    other figures are as in `NodeVitals`, and are None until the node has reported them.
     """
 
     node: int
@@ -45,6 +48,12 @@ class NodeStatus(Message, frozen=True, tag=Tag.NODE_STATUS):
     write_stall_reason: str
     busy_percent: int = 0
     work: int = 0
+    condition: str = ""
+    condition_reason: str = ""
+    capacity: int | None = None
+    used: int | None = None
+    room: int | None = None
+    sync_seconds: float | None = None
 
 
 class ListNodesResponse(Message, frozen=True, tag=Tag.LIST_NODES_RESPONSE):
@@ -150,6 +159,9 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     - `pd_members`, `pd_leader`: the nodes of the placement driver's voters and leader. Earlier releases omit them.
     - `pd_fault_tolerance`: how many more of those members can fail.
     - `fixed_pd_voters`: the number that `SetPdVoters` has stored.
+    - `sick_nodes`: (node, description with the evidence) of the nodes that are much slower than their peers.
+    - `warnings`: sentences about a coming lack of room. They do not make the cluster unhealthy.
+    - `snapshot_rate`: the limit that `SetSnapshotRate` has stored.
     """
 
     healthy: bool
@@ -185,3 +197,6 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     pd_leader: int = 0
     pd_fault_tolerance: int = 0
     fixed_pd_voters: int = 0
+    sick_nodes: tuple[tuple[int, str], ...] = ()
+    warnings: tuple[str, ...] = ()
+    snapshot_rate: int = 0

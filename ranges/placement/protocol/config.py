@@ -65,6 +65,38 @@ MERGE_IDLE_SECONDS = 600.0  # a range may merge after this long without splits, 
 MERGE_BUDGET = 1
 LOAD_SPLIT_BUDGET = 2  # per scheduling round; small, because each load split first samples for seconds
 
+# Space. The fill of a node is the share of its usable space that it will soon have filled.
+LOW_FILL = 0.7  # Balancing fills a node only this far,
+SHED_FILL = 0.85  # it sheds replicas from here on,
+REPAIR_FILL = 0.95  # and no move fills it further than this.
+SHED_MARGIN = 0.05  # The receiver of a shed replica must end up this much emptier than the source was.
+GROWTH_AVERAGE_SECONDS = 20.0
+GROWTH_HORIZON_SECONDS = 60.0  # The fill includes the writes of this much time,
+GROWTH_FILL_MAX = 0.35  # up to this share, so that a burst does not empty a node.
+AMPLIFICATION_MAX = 3.0  # bytes on disk for each byte of a range
+USUAL_RANGE_BYTES = 64 << 20
+BYTES_TOLERANCE_PERCENT = 5  # of the mean, in each direction
+ABSORB_FACTOR = 1.25  # The status warns unless this multiple of any machine's data could be rebuilt.
+SNAPSHOT_RATE_MIN = 256 << 10  # With less, the receivers of concurrent snapshots could time out.
+SNAPSHOT_RATE_MAX = 1 << 40
+
+# Sick nodes
+JUDGED_MACHINES_MIN = 3
+ROUND_TRIPS_MAX = 16  # partners in one heartbeat
+SLOW_SYNC_SECONDS = 0.05  # A delay is a symptom if it exceeds these floors,
+SLOW_LINK_SECONDS = 0.075
+SICK_FACTOR = 3.0  # and this multiple of the background of the median machine.
+LAG_FACTOR = 2.0  # An event waits for the end of one step, and its effect for the end of the next.
+DISTANCE_SECONDS_MAX = 0.4  # the longest round trip that distance explains between regions,
+LOCAL_DISTANCE_SECONDS_MAX = 0.2  # and between nodes whose labels name no different regions
+CONFIRM_SECONDS = 0.9  # A symptom must last this long, so that the peers have reported on the same time.
+PROBE_SECONDS = 2.0  # After a slow sync anywhere, idle nodes measure their disks for this long.
+SICK_SECONDS = 10.0  # After its last symptom, a node is reported as sick for this long,
+REST_SECONDS = 30.0  # and leads nothing for this long, doubled by each relapse.
+RELAPSES_MAX = 5
+RAMP_SECONDS = 30.0  # The share of its replicas that it may lead then rises to all of them within this time.
+SICKNESS_MEMORY_SECONDS = 3600.0
+
 # Balancing by load. Work is in gets per second. Factors and fractions refer to the mean pressure on the nodes.
 WORK_AVERAGE_SECONDS = 3.0  # time constant of the moving average of work
 BUSY_AVERAGE_SECONDS = 2.0
@@ -107,6 +139,8 @@ BLOCKED_SHOWN_MAX = 20
 COMMAND_TIMEOUT_SECONDS = 10.0  # for one command to a group's leader
 CATCH_UP_SECONDS = 120.0
 CATCH_UP_BYTES_PER_SECOND = 1 << 20  # the catch-up timeout grows with the range's size at this rate
+COPY_BYTES_PER_SECOND_MIN = 4 << 10  # Time in which snapshots flow is not counted, down to this rate.
+HISTORY_MAX = 1_000
 CATCH_UP_SHORT_SECONDS = 15.0  # the timeout if another node could take the replica instead
 FAST_CATCH_UP_SECONDS = 5.0  # a node that catches up within this time counts as fast
 # For this long, a late catch-up on a fast node is attributed to the range or its sender, not to the node.

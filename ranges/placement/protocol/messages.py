@@ -8,6 +8,7 @@ from argosy.node.protocol.messages import DropReplica, Incarnations
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import (
+    CONDITIONS_VERSION,
     FIRST_VERSION,
     OPERATIONS_VERSION,
     PLANES_VERSION,
@@ -17,6 +18,7 @@ from argosy.node.protocol.versions import (
 )
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.locality import Locality
+from argosy.ranges.placement.protocol.conditions import NodeVitals, Sickness
 from argosy.ranges.placement.protocol.config import (
     JOIN_TOKEN_BYTES,
     LEADER_PREFERENCES_MAX,
@@ -183,6 +185,7 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
     - `versions`: the cluster versions that it supports and has promised.
     - `gateway_problems`: a sentence for each failing gateway process. It is set only for a leader that accepts it.
     - `is_warming`: it is still verifying its rows after a start. This is set only from WARMING_VERSION on.
+    - `vitals`: its disk space and delays, from CONDITIONS_VERSION on.
     """
 
     node: int
@@ -206,9 +209,12 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
     versions: NodeVersions = FIRST_NODE_VERSIONS
     gateway_problems: tuple[str, ...] = ()
     is_warming: bool = False
+    vitals: NodeVitals | None = None
 
     def known_since(self) -> int:
         """Return the version that has the fields which are set."""
+        if self.vitals is not None:
+            return CONDITIONS_VERSION
         if self.is_warming:
             return WARMING_VERSION
         return OPERATIONS_VERSION if self.gateway_problems else self.since
@@ -235,6 +241,7 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
             self.inconsistent,
             self.unreachable,
             self.gateway_problems,
+            () if self.vitals is None else self.vitals.round_trips,
         )
         for each in self.led_ranges:
             each.check()
@@ -274,6 +281,10 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONS
     read_ts: int = 0
     full_databases: tuple[FullDatabase, ...] | None = None  # None until this leader has measured them
     incarnations: Incarnations = ()  # those of `addresses`
+    sicknesses: tuple[Sickness, ...] = ()  # for the next leader
+    is_avoided: bool = False  # The node is sick and leads nothing, so it sends clients elsewhere (rule SN5).
+    wants_sync: bool = False  # The node is to measure its disk even if it has nothing to write.
+    snapshot_rate: int = 0
 
 
 # -- catalog commands ------------------------------------------------------------------------------------------------

@@ -1,6 +1,9 @@
 """The scheduler, which derives operators from a view of the cluster without doing any I/O.
 
 - `policy`: the scheduling rules and their order.
+- `replica_balance`: the rules that make room, and even out bytes and replicas.
+- `nodes`: the condition of each node.
+- `obstacles`: the changes that are needed and impossible, and warnings about room.
 - `load`: balancing by load.
 - `operators`: the changes that the scheduler can request.
 - `cluster_view`: the scheduler's input, which is updated incrementally.

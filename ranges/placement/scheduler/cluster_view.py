@@ -5,7 +5,7 @@ scheduling round therefore depends on the work to do, not on the number of range
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from copy import deepcopy
 from math import inf
 from typing import Any
 
@@ -25,42 +25,20 @@ from argosy.ranges.placement.protocol.config import (
     LIGHT_RANGE_BYTES,
     MERGE_IDLE_SECONDS,
     SLOW_NODE_EXPIRY_SECONDS,
-    SUSPECT_SECONDS,
     UNSPLITTABLE_RECHECK_FRACTION,
+    USUAL_RANGE_BYTES,
 )
 from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.placement.scheduler.load.view import LoadView, RangeLoad
 from argosy.ranges.placement.scheduler.merge_candidates import MergeCandidates
+from argosy.ranges.placement.scheduler.nodes.condition import Condition, condition_of
+from argosy.ranges.placement.scheduler.nodes.room import Room, SpaceView, size_changes
+from argosy.ranges.placement.scheduler.nodes.sickness import SickList
+from argosy.ranges.placement.scheduler.nodes.view import NodeView
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MoveByLoad, Operator
 from argosy.ranges.placement.scheduler.placement_index import Placement, PlacementIndex
 from argosy.ranges.placement.scheduler.range_info import UNKNOWN_STATS, RangeInfo, RangeStats
 from argosy.ranges.placement.scheduler.topology import Topology
-
-
-@dataclass(frozen=True, slots=True)
-class NodeView:
-    """A node as the scheduler sees it.
-
-    `silent_seconds` is the time since its last heartbeat. `connected` is False if there is no connection to the node,
-    which reveals a stopped process sooner than silence does. `starved` is True if its recent heartbeats were
-    repeatedly late, as those of a node that is short of CPU are. `first_store` is set for the further stores of
-    `argosy start --cores`. `is_warming` is True while it verifies its rows after a start.
-    """
-
-    node: int
-    locality: Locality
-    state: str
-    silent_seconds: float
-    write_stall_reason: str = ""
-    connected: bool = True
-    starved: bool = False
-    first_store: int = 0
-    is_warming: bool = False
-
-    @property
-    def machine(self) -> int:
-        """The id that the node shares with the other stores of its supervisor. They stop and fail together."""
-        return self.first_store or self.node
 
 
 class ClusterView:
@@ -88,6 +66,8 @@ class ClusterView:
         self._ranges: dict[int, RangeInfo] = {}
         self.merge_candidates = MergeCandidates(self._ranges)
         self.load = LoadView()
+        self.space = SpaceView()
+        self.sick_list = SickList()
         self.oversized: SortedSet[int] = SortedSet()
         self.overloaded: dict[int, None] = {}  # in insertion order, so that each range gets its turn
         self.target_placements: dict[int, Placement] = {}
@@ -96,7 +76,7 @@ class ClusterView:
         self.quarantined: dict[int, set[int]] = {}  # the nodes on which a member of each group is damaged
         self.inconsistent: set[int] = set()  # the groups whose replicas differ without a majority
         self._interner = Interner[Any]()  # member lists, placements and statistics
-        self._unsplittable: dict[int, int] = {}  # groups without a split key, and their size at that time
+        self.unsplittable: dict[int, int] = {}  # groups without a split key, and their size at that time
         self._fast_nodes: dict[int, float] = {}  # node -> time of its last fast catch-up
         # Node -> time of its last catch-up timeout. This is kept across leadership terms.
         self._slow_nodes: dict[int, float] = {}
@@ -139,6 +119,28 @@ class ClusterView:
         """Return the statistics that the group's leader last reported, or zeros if there are none."""
         info = self._ranges.get(group_id)
         return UNKNOWN_STATS if info is None else info.stats
+
+    def usual_size(self) -> int:
+        """Return the size of a well-filled range."""
+        return min(self.settings.split_bytes or USUAL_RANGE_BYTES, USUAL_RANGE_BYTES)
+
+    def size(self, group_id: int) -> int:
+        """Return the bytes that a replica of the group needs. An unreported range counts as well filled."""
+        stats = self.stats(group_id)
+        return stats.size if stats.term or group_id == PD_GROUP_ID else self.usual_size()
+
+    def is_dead(self, view: NodeView) -> bool:
+        """Return whether the node has been silent for the cluster's dead-node timeout."""
+        return view.silent_seconds * 1000 >= self.settings.dead_milliseconds
+
+    def conditions(self, rooms: Mapping[int, Room] | None = None) -> dict[int, Condition]:
+        """Return the condition of each node, ordered by id. A caller that has the `rooms` can pass them."""
+        rooms = rooms or self.space.rooms(self.nodes)
+        sick = self.sick_list.restricted
+        return {
+            node: condition_of(view, rooms[node], sick.get(node), self.is_dead(view), self.is_slow(node))
+            for node, view in sorted(self.nodes.items())
+        }
 
     def placement(self, group_id: int) -> Placement | None:
         """Return the group's actual placement, or None if the group is unknown."""
@@ -189,13 +191,8 @@ class ClusterView:
         are slow, each one is abandoned only once.
         """
         placement = self.placement(group_id) or Placement(())
-        others = self.nodes.keys() - {*placement.voters, *nodes}
-        alternatives = [
-            view for view in map(self.nodes.__getitem__, others) if view.state == "up" and not view.write_stall_reason
-        ]
-        has_better_node = any(
-            view.silent_seconds < SUSPECT_SECONDS and not self.is_slow(view.node) for view in alternatives
-        )
+        members = {*placement.voters, *nodes}
+        has_better_node = any(each.wants_replicas for node, each in self.conditions().items() if node not in members)
         return CATCH_UP_SHORT_SECONDS if has_better_node and not any(map(self.is_slow, nodes)) else CATCH_UP_SECONDS
 
     def should_wait_for_learners(
@@ -236,6 +233,7 @@ class ClusterView:
         """Replace the node views and advance the view's clock."""
         self.nodes = nodes
         self.now = now
+        self.space.advance(now)
         sites = {
             node: (view.locality, view.machine)
             for node, view in nodes.items()
@@ -246,11 +244,7 @@ class ClusterView:
 
     def observe_load(self) -> None:
         """Update the judgements that depend on how long a load has lasted. Call this before each scheduling round."""
-        nodes = [
-            node
-            for node, view in sorted(self.nodes.items())
-            if view.state == "up" and view.silent_seconds < SUSPECT_SECONDS and not view.write_stall_reason
-        ]
+        nodes = [node for node, each in self.conditions().items() if each.may_receive and not each.must_yield]
         self.load.observe(self.now, nodes, self.stats(PD_GROUP_ID).leader, self.target_placements)
 
     def set_members(self, group_id: int, voters: Sequence[int], learners: Sequence[int] = ()) -> None:
@@ -279,7 +273,7 @@ class ClusterView:
         self._reindex(group_id, info, None)
         del self._ranges[group_id]
         self.load.set_range(group_id, None)
-        self._unsplittable.pop(group_id, None)
+        self.unsplittable.pop(group_id, None)
         self.oversized.discard(group_id)
         self.overloaded.pop(group_id, None)
 
@@ -287,11 +281,19 @@ class ClusterView:
         """Store the statistics reported by the group's leader, unless they are from an older term."""
         info = self._ranges[group_id]
         if stats.term >= info.stats.term:
-            info.stats, info.idle_since = self._interner.intern(stats), idle_since
-            size = self._unsplittable.get(group_id, stats.size)
+            if info.stats.term and stats.range_version == info.stats.range_version:
+                self.space.record_growth(info.members[0], stats.size - info.stats.size)
+            self._set_stats(info, self._interner.intern(stats))
+            info.idle_since = idle_since
+            size = self.unsplittable.get(group_id, stats.size)
             if abs(stats.size - size) > min(size, self.settings.split_bytes) * UNSPLITTABLE_RECHECK_FRACTION:
-                del self._unsplittable[group_id]
+                del self.unsplittable[group_id]
             self._refresh(group_id)
+
+    def _set_stats(self, info: RangeInfo, stats: RangeStats) -> None:
+        if info.placement is not None and stats.size != info.stats.size:
+            self.space.count(info.placement.nodes, stats.size - info.stats.size)
+        info.stats = stats
 
     def update_settings(self, settings: ClusterSettings) -> None:
         """Apply new cluster settings and reclassify all groups."""
@@ -302,7 +304,7 @@ class ClusterView:
     def reset_leader_state(self) -> None:
         """Discard the statistics and operators of a leadership term that has ended."""
         for table in (
-            self._unsplittable,
+            self.unsplittable,
             self.target_placements,
             self.oversized,
             self.overloaded,
@@ -312,6 +314,7 @@ class ClusterView:
             table.clear()
         self.merge_candidates.clear()
         self.load = LoadView()
+        self.space = SpaceView()
         for group_id, info in self._ranges.items():
             info.stats, info.idle_since = UNKNOWN_STATS, 0.0
             self._reindex(group_id, info, self.placement(group_id))
@@ -324,6 +327,8 @@ class ClusterView:
         result = ClusterView(self.settings, self.leader_preferences)
         result.fixed_pd_voters = self.fixed_pd_voters
         result._index = self._index.copy()
+        result.space = deepcopy(self.space)
+        result.sick_list = self.sick_list
         result._ranges.update({group_id: info.copy_without_neighbors() for group_id, info in self._ranges.items()})
         for group_id in self.target_placements.keys() & self._ranges.keys():
             info, target = result._ranges[group_id], self.target_placements[group_id]
@@ -342,6 +347,8 @@ class ClusterView:
         """
         assert group_id not in self.target_placements, f"group {group_id} already has an operator"
         self.target_placements[group_id] = target or self.placement(group_id) or Placement(())
+        if target is not None and (actual := self.placement(group_id)) is not None:
+            self.space.reservations[group_id] = size_changes(actual.voters, target.voters, self.size(group_id))
         self.operator_costs[group_id] = self.operator_cost(group_id)
         if operator is not None:
             self.operators[group_id] = operator
@@ -358,7 +365,7 @@ class ClusterView:
             return
         for node in placement.voters:
             view = self.nodes.get(node)
-            if node not in voters and view is not None and view.state == "up" and view.silent_seconds < SUSPECT_SECONDS:
+            if node not in voters and view is not None and view.state == "up" and view.is_responsive:
                 self.load.record_departure(group_id, node)
 
     def end_operator(self, group_id: int, done: bool) -> None:
@@ -367,24 +374,26 @@ class ClusterView:
         del self.operator_costs[group_id]
         self.operators.pop(group_id, None)
         if not done:
+            self.space.reservations.pop(group_id, None)
             self.target_placements[group_id] = self.placement(group_id) or Placement(())
             self._refresh(group_id)
 
     def release(self, group_id: int) -> None:
         """Index the group under its actual placement again, and allow new operators on it."""
         self.target_placements.pop(group_id, None)
+        self.space.reservations.pop(group_id, None)
         self._refresh(group_id)
 
     def record_split(self, group_id: int) -> None:
         """Halve the range's size and load after a split that the catalog has stored, and release it at once."""
         info = self._ranges.get(group_id)
         if info is not None:
-            info.stats = info.stats.with_load_of(info.stats, 2)
+            self._set_stats(info, info.stats.with_load_of(info.stats, 2))
         self.release(group_id)
 
     def mark_unsplittable(self, group_id: int) -> None:
         """Exclude a range without a split key from `oversized` until its size changes significantly."""
-        self._unsplittable[group_id] = self.stats(group_id).size
+        self.unsplittable[group_id] = self.stats(group_id).size
 
     def check(self) -> None:
         """Assert the invariants."""
@@ -398,6 +407,10 @@ class ClusterView:
                 "a group must be indexed under its target or actual placement"
             )
         assert not seen, "only known groups may be indexed"
+        recounted = SpaceView()
+        for info in self._ranges.values():
+            recounted.count(info.placement.nodes if info.placement else (), info.stats.size)
+        assert recounted.range_bytes == self.space.range_bytes, "the bytes of each node must match its ranges"
         self._index.check()
         self.merge_candidates.check()
 
@@ -417,7 +430,7 @@ class ClusterView:
         elif group_id in self.load.ranges:
             self.load.set_range(group_id, None)
         is_schedulable = self._is_schedulable(group_id)
-        is_oversized = is_schedulable and 0 < settings.split_bytes < stats.size and group_id not in self._unsplittable
+        is_oversized = is_schedulable and 0 < settings.split_bytes < stats.size and group_id not in self.unsplittable
         is_overloaded = is_schedulable and not is_oversized and 0 < settings.split_load < stats.load
         if is_oversized:
             self.oversized.add(group_id)
@@ -441,9 +454,11 @@ class ClusterView:
             return
         if previous is not None:
             self._index.discard(group_id, previous)
+            self.space.count(previous.nodes, -info.stats.size)
         info.placement = placement = self._interner.intern(placement)
         if placement is not None:
             self._index.add(group_id, placement)
+            self.space.count(placement.nodes, info.stats.size)
 
     def _update_merge_candidate(self, right: int) -> None:
         """Update whether, and since when, the group and its left neighbor are a merge candidate."""

@@ -12,14 +12,15 @@ from dataclasses import replace
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.placement.protocol.admin import MoveLeader
-from argosy.ranges.placement.protocol.config import BLOCKED_SHOWN_MAX, PLAN_OPERATORS_PER_STEP, SUSPECT_SECONDS
+from argosy.ranges.placement.protocol.config import BLOCKED_SHOWN_MAX, PLAN_OPERATORS_PER_STEP
 from argosy.ranges.placement.protocol.decommission import TARGET_STATES, NodePlanResponse
-from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
+from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.health import actual_placements, alive_nodes, fault_tolerance, spare_voters
+from argosy.ranges.placement.scheduler.nodes.view import NodeView
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, Operator
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.placement.scheduler.policy import drain_leaders, repair
-from argosy.ranges.placement.scheduler.projection import ProjectedView, is_dead
+from argosy.ranges.placement.scheduler.projection import ProjectedView
 from argosy.ranges.placement.scheduler.survival import survival
 
 PAST_TENSE = {"drain": "drained", "decommission": "decommissioned"}
@@ -77,7 +78,7 @@ def plan_node_operation(cluster_view: ClusterView, node: int, operation: str) ->
         node,
         operation,
         view.state,
-        is_dead(view, cluster_view),
+        cluster_view.is_dead(view),
         int(view.silent_seconds * 1000),
         sum(map(len, held_groups)),
         sum(led_counts),
@@ -150,7 +151,8 @@ def _drain_blocker(projection: ProjectedView, placement: Placement, node: int) -
     """Return why the group would be unavailable with this node and all draining nodes stopped, or an empty string."""
     live_others = [each for each in placement.voters if each != node and projection.is_responsive(each)]
     half = len(placement.voters) // 2
-    if node not in placement.voters or sum(each not in projection.draining for each in live_others) > half:
+    nodes = projection.cluster_view.nodes
+    if node not in placement.voters or sum(nodes[each].state != "draining" for each in live_others) > half:
         return ""
     if len(placement.voters) == 1:
         return "its only replica is on this node, so it would become unavailable; add nodes or move the replica first"
@@ -168,6 +170,10 @@ def _decommission_blocker(projection: ProjectedView, placement: Placement) -> st
     if eligible < desired:
         advice = "add a node, or lower the number of replicas with `argosy rules --replicas`"
         return f"it needs {desired} replicas, but only {eligible} nodes can hold them; {advice}"
+    largest = max(map(projection.cluster_view.size, projection.cluster_view.groups_by_placement[placement]))
+    others = [projection.rooms[node] for node in projection.targets if node not in placement.voters]
+    if others and not any(room.fits(largest) for room in others):
+        return "no other node has room for it; add a node, or free space"
     return "its membership cannot change now; try again when all of its nodes are up"
 
 
@@ -188,18 +194,8 @@ def _refusal_reason(projection: ProjectedView, view: NodeView, operation: str, b
     group_id, reason = blocked[0]
     name = "the placement driver" if group_id == PD_GROUP_ID else f"range {group_id}"
     subject = name if len(blocked) == 1 else f"{len(blocked)} Raft groups, starting with {name}"
-    ineligible = ", ".join(
-        f"node {each.node} is {text}" for each in others if (text := _ineligible_reason(cluster_view, each))
-    )
+    conditions = [(each.node, projection.conditions[each.node]) for each in others]
+    ineligible = ", ".join(each.describe(other) for other, each in conditions if not each.may_receive)
     return (
         f"node {node} cannot be {PAST_TENSE[operation]} ({subject}): {reason}{f' ({ineligible})' if ineligible else ''}"
     )
-
-
-def _ineligible_reason(cluster_view: ClusterView, view: NodeView) -> str:
-    """Return why a node cannot receive replicas, or an empty string if it can."""
-    if is_dead(view, cluster_view):
-        return "dead"
-    if view.state != "up":
-        return view.state
-    return "" if view.silent_seconds < SUSPECT_SECONDS else "silent"

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping, Set
 from itertools import chain, islice
 
 from argosy.node.base.config import NO_SNAPSHOT_ROOM_TEXT, PD_GROUP_ID
+from argosy.node.liveness.delays import MICROSECONDS
 from argosy.ranges.base.keys import key_weight
 from argosy.ranges.placement.metadata.format import NodeRecord, PendingMerge
 from argosy.ranges.placement.metadata.range_index import RangeIndex
@@ -19,10 +20,12 @@ from argosy.ranges.placement.protocol.admin import (
 from argosy.ranges.placement.protocol.config import HOT_SPOTS_SHOWN_MAX, NODE_HEARTBEAT_SECONDS, SUSPECT_SECONDS
 from argosy.ranges.placement.protocol.decommission import DrainProgressResponse
 from argosy.ranges.placement.protocol.messages import GetRoutes, RoutesResponse
-from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
+from argosy.ranges.placement.scheduler.cluster_view import ClusterView
+from argosy.ranges.placement.scheduler.nodes.view import NodeView
+from argosy.ranges.placement.scheduler.obstacles import room_warnings
 from argosy.ranges.placement.scheduler.operators import SplitByLoad, SplitBySize
 from argosy.ranges.placement.scheduler.placement_index import Placement
-from argosy.ranges.placement.scheduler.projection import ProjectedView, is_dead
+from argosy.ranges.placement.scheduler.projection import ProjectedView
 from argosy.ranges.placement.scheduler.survival import survival
 
 PAGE_WEIGHT_MAX = 4_096  # A page of ranges with the longest bounds has 125 of them, and about 1 MiB.
@@ -54,25 +57,33 @@ def list_nodes(cluster_view: ClusterView, rows: Mapping[int, NodeRecord]) -> Lis
         for node in placement.nodes:
             replicas[node] += len(members)
         leaders[placement.leader] += len(members)
-    return ListNodesResponse(
-        tuple(
-            NodeStatus(
-                node,
-                row.address,
-                row.labels,
-                row.incarnation,
-                row.state,
-                int(effective_silence(cluster_view.nodes[node]) * 1000),
-                is_dead(cluster_view.nodes[node], cluster_view),
-                replicas[node],
-                leaders[node],
-                cluster_view.nodes[node].write_stall_reason,
-                cluster_view.load.busy(node) if node in alive else 0,
-                cluster_view.load.work(node) if node in alive else 0,
-            )
-            for node, row in sorted(rows.items())
+    rooms = cluster_view.space.rooms(cluster_view.nodes)
+    conditions = cluster_view.conditions(rooms)
+    nodes: list[NodeStatus] = []
+    for node, row in sorted(rows.items()):
+        view = cluster_view.nodes[node]
+        is_lost = not view.connected and conditions[node].may_receive
+        status = NodeStatus(
+            node=node,
+            address=row.address,
+            labels=row.labels,
+            incarnation=row.incarnation,
+            state=row.state,
+            silent_milliseconds=int(effective_silence(view) * 1000),
+            dead=cluster_view.is_dead(view),
+            replicas=replicas[node],
+            leaders=leaders[node],
+            write_stall_reason=view.write_stall_reason,
+            busy_percent=cluster_view.load.busy(node) if node in alive else 0,
+            work=cluster_view.load.work(node) if node in alive else 0,
+            condition="silent" if is_lost else conditions[node].name,
+            condition_reason="its connection has closed" if is_lost else conditions[node].reason,
+            sync_seconds=None if view.vitals is None else view.vitals.sync.recent / MICROSECONDS,
         )
-    )
+        if view.vitals is not None and view.vitals.capacity:
+            status = status.replace(capacity=view.vitals.capacity, used=view.vitals.used, room=max(0, rooms[node].free))
+        nodes.append(status)
+    return ListNodesResponse(tuple(nodes))
 
 
 def list_ranges(cluster_view: ClusterView, range_index: RangeIndex, request: ListRanges) -> ListRangesResponse:
@@ -118,9 +129,7 @@ def machine_drain_progress(cluster_view: ClusterView, row: NodeRecord) -> DrainP
 
 def alive_nodes(cluster_view: ClusterView) -> set[int]:
     """Return the nodes that are neither removed, dead nor suspect."""
-    views = [
-        view for view in cluster_view.nodes.values() if view.state != "removed" and not is_dead(view, cluster_view)
-    ]
+    views = [view for view in cluster_view.nodes.values() if view.state != "removed" and not cluster_view.is_dead(view)]
     return {view.node for view in views if effective_silence(view) <= SUSPECT_SECONDS}
 
 
@@ -189,7 +198,8 @@ def cluster_status(
     alive = alive_nodes(cluster_view)
     views = sorted(cluster_view.nodes.items())
     decommissioning = [view for _, view in views if view.state == "leaving"]
-    under_replicated, unavailable, leaderless = _count_unhealthy_groups(cluster_view, alive)
+    projection = ProjectedView(cluster_view)
+    under_replicated, unavailable, leaderless = _count_unhealthy_groups(projection, alive)
     suspects = tuple(node for node, view in views if view.state != "removed" and node not in alive)
     stall_reasons = tuple(view.write_stall_reason for node, view in views if view.write_stall_reason and node in alive)
     damaged = cluster_view.quarantined or cluster_view.inconsistent
@@ -222,14 +232,22 @@ def cluster_status(
         broken_links=broken_links,
         hot_spots=tuple(islice(cluster_view.load.hot_spots(), HOT_SPOTS_SHOWN_MAX)),
     )
-    return _with_survival(status, cluster_view)
+    return _with_conditions(_with_survival(status, cluster_view), projection)
 
 
-def _count_unhealthy_groups(cluster_view: ClusterView, alive: set[int]) -> tuple[int, int, int]:
+def _with_conditions(status: ClusterStatusResponse, projection: ProjectedView) -> ClusterStatusResponse:
+    """Fill in the sick nodes and the warnings."""
+    conditions = projection.conditions.items()
+    sick = tuple((node, f"{each.describe(node)}: {each.reason}") for node, each in conditions if each.is_sick)
+    return status.replace(
+        healthy=status.healthy and not sick, sick_nodes=sick, warnings=tuple(room_warnings(projection))
+    )
+
+
+def _count_unhealthy_groups(projection: ProjectedView, alive: set[int]) -> tuple[int, int, int]:
     """Return the numbers of under-replicated, unavailable and leaderless groups."""
     under_replicated = unavailable = leaderless = 0
-    projection = ProjectedView(cluster_view)
-    for placement, members in actual_placements(cluster_view):
+    for placement, members in actual_placements(projection.cluster_view):
         live = sum(node in alive for node in placement.voters)
         desired = projection.desired_voters(placement, is_pd=PD_GROUP_ID in members)
         under_replicated += len(members) if live < desired else 0

@@ -1,16 +1,16 @@
 """The scheduling rules, which derive the next operators from a cluster view.
 
 The rules aim for enough replicas, none on dead or decommissioning nodes, small ranges, replicas in separate failure
-domains, leaders where they are preferred, no overloaded node, even counts of replicas and leaders, and few partners per
-node (copysets). Scheduling converges because each operator improves one of these measures without worsening any that
-comes earlier in `SCHEDULING_RULES`.
+domains, room on every disk, no leaders on sick nodes, leaders where they are preferred, no overloaded node, even bytes,
+even counts of replicas and leaders, and few partners per node (copysets). Scheduling converges because each operator
+improves one of these measures without worsening any that comes earlier in `SCHEDULING_RULES`.
 
 A round costs time in proportion to the work to do: about 1 ms for an idle cluster of 100 nodes and 100,000 ranges.
 """
 
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
-from itertools import chain, islice, product
+from itertools import islice, product
+from math import inf
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.protocol.config import (
@@ -20,32 +20,60 @@ from argosy.ranges.placement.protocol.config import (
     MERGE_BUDGET,
     OPERATOR_BUDGET,
     PAIRS_COMPARED_MAX,
-    REPLICA_TOLERANCE_PERCENT,
-    SOURCES_COMPARED_MAX,
 )
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.load.rule import balance_load
+from argosy.ranges.placement.scheduler.nodes.condition import HEALTHY
 from argosy.ranges.placement.scheduler.operators import Operator, RemoveDamaged
 from argosy.ranges.placement.scheduler.placement_index import Placement
-from argosy.ranges.placement.scheduler.projection import ProjectedView, is_dead
-from argosy.ranges.placement.scheduler.topology import Domain, Penalty
+from argosy.ranges.placement.scheduler.projection import ProjectedView
+from argosy.ranges.placement.scheduler.replica_balance import (
+    balance_bytes,
+    balance_replicas,
+    count_tolerance,
+    make_room,
+)
+from argosy.ranges.placement.scheduler.topology import Penalty
+
+Rule = Callable[[ProjectedView], Iterator[Operator]]
 
 
-def schedule(cluster_view: ClusterView) -> tuple[Operator, ...]:
-    """Return the operators to start now, most urgent first. The cluster view is not modified."""
+def schedule(cluster_view: ClusterView) -> dict[Operator, str]:
+    """Return the operators to start now with their reasons, most urgent first. The cluster view is not modified."""
     projection = ProjectedView(cluster_view)
-    operators: list[Operator] = []
+    if (handover := _leave_sick_node(projection)) is not None:
+        return {handover: _explain(projection, handover, "evict leaders")}
+    operators: dict[Operator, str] = {}
     budget = OPERATOR_BUDGET - sum(cluster_view.operator_costs.values())
-    for rule, rule_budget in SCHEDULING_RULES:
+    for rule, rule_budget, purpose in SCHEDULING_RULES:
         candidates, reserved_budget = rule(projection), max(0, budget - rule_budget)
         while budget > reserved_budget and (operator := next(candidates, None)) is not None:
-            operators.append(operator)
+            operators[operator] = _explain(projection, operator, purpose)
             budget -= cluster_view.operator_cost(operator.group_id)
         if rule is repair:  # Moving a replica of an inconsistent group would destroy one of the differing copies.
             projection.reserved |= cluster_view.inconsistent
-    transfers = chain(drain_leaders(projection), prefer_leaders(projection), balance_leaders(projection))
-    operators += islice(transfers, LEADER_TRANSFERS_MAX)
-    return tuple(operators)
+    transfers = ((operator, purpose) for rule, purpose in LEADER_RULES for operator in rule(projection))
+    for operator, purpose in islice(transfers, LEADER_TRANSFERS_MAX):
+        operators[operator] = _explain(projection, operator, purpose)
+    return operators
+
+
+def _explain(projection: ProjectedView, operator: Operator, purpose: str) -> str:
+    """Return a rule's purpose, with the condition of each unwell node that the operator takes something from."""
+    before = projection.cluster_view.placement(operator.group_id) or Placement(())
+    after = projection.target_placements.get(operator.group_id, before)
+    sources = set(before.voters) - set(after.voters) or {before.leader} - {after.leader}
+    conditions = [(node, projection.conditions.get(node, HEALTHY)) for node in sorted(sources)]
+    return "; ".join([purpose, *[each.describe(node) for node, each in conditions if each is not HEALTHY]])
+
+
+def _leave_sick_node(projection: ProjectedView) -> Operator | None:
+    """Plan to move the placement driver's leader off a sick node, where it delays every write and every operator."""
+    placement = projection.free_pd_placement()
+    if placement is None or placement.leader not in projection.cluster_view.sick_list.restricted:
+        return None
+    node = new_leader(projection, placement)
+    return projection.plan_leader(PD_GROUP_ID, placement, node) if node else None
 
 
 # -- scheduling rules ------------------------------------------------------------------------------------------------
@@ -75,7 +103,7 @@ def repair(projection: ProjectedView) -> Iterator[Operator]:
             projection.unhealthy_placements(),
             key=lambda placement: (placement.spare_voters(projection.staying), placement),
         ),
-        _repaired_voters,
+        repaired_voters,
     )
 
 
@@ -111,24 +139,21 @@ def merge_idle(projection: ProjectedView) -> Iterator[Operator]:
         target = cluster_view.placement(left)
         if placement is None or target is None or {left, group_id} & projection.reserved:
             continue
+        receivers = set(target.voters) - set(placement.voters)
+        if not all(projection.welcomes(node, cluster_view.size(group_id)) for node in receivers):
+            continue
         if projection.topology.penalty(target.voters) <= projection.topology.penalty(placement.voters):
             yield projection.plan_merge(group_id, left, placement)
 
 
 def diversify(projection: ProjectedView) -> Iterator[Operator]:
     """Spread each group over the failure domains, with a voter where leaders are preferred (rule FD1)."""
-    return _change_voters(projection, projection.misplaced_placements(), _diversified_voters)
-
-
-def balance_replicas(projection: ProjectedView) -> Iterator[Operator]:
-    """Move replicas from the fullest nodes to the emptiest while their counts differ by more than the tolerance."""
-    while (operator := _next_balance_operator(projection)) is not None:
-        yield operator
+    return _change_voters(projection, projection.misplaced_placements(), diversified_voters)
 
 
 def drain_leaders(projection: ProjectedView) -> Iterator[Operator]:
-    """Transfer leaderships from draining nodes to the most preferred eligible voter with the fewest leaders."""
-    return _change_leaders(projection, product(projection.draining, projection.targets), _new_leader)
+    """Transfer leaderships from draining and sick nodes to the most preferred voter with the fewest leaders."""
+    return _change_leaders(projection, product(projection.yielding, projection.targets), new_leader)
 
 
 def prefer_leaders(projection: ProjectedView) -> Iterator[Operator]:
@@ -142,13 +167,13 @@ def prefer_leaders(projection: ProjectedView) -> Iterator[Operator]:
 def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
     """Transfer leaderships to voters with fewer leaders while the counts differ by more than the tolerance."""
     counts = projection.leaders
-    tolerance = _tolerance(counts, projection.steady, LEADER_TOLERANCE_PERCENT)
+    tolerance = count_tolerance(counts, projection.steady, LEADER_TOLERANCE_PERCENT)
     moved = True
     while moved:
         moved = False
         for leader, node in _leader_transfer_pairs(projection, tolerance):
             for placement in sorted(projection.index.by_leader[leader, node]):
-                if counts[leader] - counts[node] <= tolerance:
+                if counts[leader] - counts[node] <= tolerance or not projection.may_lead(node):
                     break
                 if not projection.can_change(placement):
                     continue
@@ -160,45 +185,59 @@ def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
         yield from _relay_leaders(projection, tolerance)
 
 
-# The rules in order of priority, each with its share of the operator budget.
+# The rules in order of priority, each with its share of the operator budget and its purpose.
 #
 # - Repair comes first, because one more failure can turn a missing replica into lost data.
 # - A large range is slow to move, so it is split before it is moved.
 # - A load split first samples for some seconds and may find no key, so these get only a small budget.
-# - The spread over failure domains affects safety, whereas balance affects only speed.
-# - Load comes before counts, which only stand in for it. The count rules never undo its moves.
+# - The spread over failure domains affects safety, room affects availability, and balance only speed.
+# - Load comes before bytes and counts, which only stand in for it. Their rules never undo its moves.
 # - Merges wait until everything else is in order.
 #
 # Leadership transfers follow the replicas and copy no data, so `schedule` adds them last, with a separate limit.
-SCHEDULING_RULES: tuple[tuple[Callable[[ProjectedView], Iterator[Operator]], int], ...] = (
-    (remove_damaged, OPERATOR_BUDGET),
-    (repair, OPERATOR_BUDGET),
-    (split_by_size, OPERATOR_BUDGET),
-    (split_by_load, LOAD_SPLIT_BUDGET),
-    (diversify, OPERATOR_BUDGET),
-    (balance_load, OPERATOR_BUDGET // 2),
-    (balance_replicas, OPERATOR_BUDGET // 2),
-    (merge_idle, MERGE_BUDGET),
+SCHEDULING_RULES: tuple[tuple[Rule, int, str], ...] = (
+    (remove_damaged, OPERATOR_BUDGET, "remove a corrupt replica"),
+    (repair, OPERATOR_BUDGET, "restore the number of replicas"),
+    (split_by_size, OPERATOR_BUDGET, "exceeds --split-bytes"),
+    (split_by_load, LOAD_SPLIT_BUDGET, "exceeds --split-load"),
+    (diversify, OPERATOR_BUDGET, "spread over failure domains"),
+    (make_room, OPERATOR_BUDGET, "make room"),
+    (balance_load, OPERATOR_BUDGET // 2, "relieve an overloaded node"),
+    (balance_bytes, OPERATOR_BUDGET // 2, "balance bytes"),
+    (balance_replicas, OPERATOR_BUDGET // 2, "balance replicas"),
+    (merge_idle, MERGE_BUDGET, "small and idle"),
+)
+LEADER_RULES: tuple[tuple[Rule, str], ...] = (
+    (drain_leaders, "evict leaders"),
+    (prefer_leaders, "follow --prefer-leaders"),
+    (balance_leaders, "balance leaders"),
 )
 
 
 def _change_voters(
     projection: ProjectedView,
     placements: Iterable[Placement],
-    choose_voters: Callable[[ProjectedView, Placement, bool], tuple[int, ...] | None],
+    choose_voters: Callable[[ProjectedView, Placement, bool, int], tuple[int, ...] | None],
 ) -> Iterator[Operator]:
     """Yield operators for as long as `choose_voters` finds better voters, starting with the placement driver.
 
-    The last argument of `choose_voters` says whether the group is the placement driver.
+    The last arguments of `choose_voters` say whether the group is the placement driver, and give the group's size.
     """
     pd_placement = projection.free_pd_placement()
-    if pd_placement is not None and (new_voters := choose_voters(projection, pd_placement, True)) is not None:
+    if pd_placement is not None and (new_voters := choose_voters(projection, pd_placement, True, 0)) is not None:
         yield projection.plan_replicas(PD_GROUP_ID, pd_placement, new_voters)
     for placement in placements:
-        while (group_id := projection.next_free_group(placement)) is not None and (
-            new_voters := choose_voters(projection, placement, False)
-        ) is not None:
-            yield projection.plan_replicas(group_id, placement, new_voters)
+        too_large = inf
+        for group_id in projection.free_groups(placement):
+            size = projection.cluster_view.size(group_id)
+            if size >= too_large:
+                continue
+            if (new_voters := choose_voters(projection, placement, False, size)) is not None:
+                yield projection.plan_replicas(group_id, placement, new_voters)
+            elif choose_voters(projection, placement, False, 0) is None:
+                break
+            else:
+                too_large = size
 
 
 def _change_leaders(
@@ -212,57 +251,59 @@ def _change_leaders(
     """
     by_leader = projection.index.by_leader
     for placement in sorted({placement for pair in pairs for placement in by_leader.get(pair, ())}):
-        while (new_leader := choose_leader(projection, placement)) and (
+        while (node := choose_leader(projection, placement)) and (
             group_id := projection.next_free_group(placement)
         ) is not None:
-            yield projection.plan_leader(group_id, placement, new_leader)
+            yield projection.plan_leader(group_id, placement, node)
     pd_placement = projection.free_pd_placement()
-    if pd_placement is not None and (new_leader := choose_leader(projection, pd_placement)):
-        yield projection.plan_leader(PD_GROUP_ID, pd_placement, new_leader)
+    if pd_placement is not None and (node := choose_leader(projection, pd_placement)):
+        yield projection.plan_leader(PD_GROUP_ID, pd_placement, node)
 
 
-def _new_leader(projection: ProjectedView, placement: Placement) -> int:
-    """Return the voter that should take over from a draining leader, or 0 if the leader stays."""
-    candidates = (
-        [node for node in placement.voters if node in projection.targets]
-        if placement.leader in projection.draining
-        else []
-    )
+def new_leader(projection: ProjectedView, placement: Placement) -> int:
+    """Return the voter that should take over from a draining or sick leader, or 0 if the leader stays."""
+    if placement.leader not in projection.yielding:
+        return 0
+    is_draining = projection.cluster_view.nodes[placement.leader].state == "draining"
+    candidates = [node for node in placement.voters if node in projection.targets]
+    if not is_draining:
+        candidates = [node for node in candidates if node not in projection.yielding]
     return _best_leader(projection, candidates)
 
 
 def _preferred_leader(projection: ProjectedView, placement: Placement) -> int:
     """Return the best voter that is more preferred than the leader, or 0 if the leader stays."""
     rank = projection.topology.leader_rank
-    better = [node for node in placement.voters if node in projection.steady and rank(node) < rank(placement.leader)]
-    better = [node for node in better if node not in projection.warming]
+    better = [node for node in placement.voters if projection.may_lead(node) and rank(node) < rank(placement.leader)]
     return _best_leader(projection, better) if placement.leader else 0
 
 
 def _best_leader(projection: ProjectedView, candidates: list[int]) -> int:
     rank = projection.topology.leader_rank
     return min(
-        candidates, key=lambda node: (node in projection.warming, rank(node), projection.leaders[node], node), default=0
+        candidates,
+        key=lambda node: (not projection.may_lead(node), rank(node), projection.leaders[node], node),
+        default=0,
     )
 
 
-def _repaired_voters(projection: ProjectedView, placement: Placement, is_pd: bool) -> tuple[int, ...] | None:
+def repaired_voters(projection: ProjectedView, placement: Placement, is_pd: bool, size: int) -> tuple[int, ...] | None:
     """Return better voters for an unhealthy group, or None if there are none or either set lacks a live majority."""
     if projection.is_healthy(placement, is_pd) or not projection.has_majority(placement.voters):
         return None
-    new_voters = _target_voters(projection, placement, projection.desired_voters(placement, is_pd))
+    new_voters = _target_voters(projection, placement, projection.desired_voters(placement, is_pd), size)
     if (new_voters == placement.voters and not placement.learners) or not projection.has_majority(new_voters):
         return None
     return new_voters
 
 
-def _target_voters(projection: ProjectedView, placement: Placement, count: int) -> tuple[int, ...]:
+def _target_voters(projection: ProjectedView, placement: Placement, count: int, size: int) -> tuple[int, ...]:
     """Return the best `count` voters for a group, keeping as many of the current ones as possible."""
     keep = [node for node in placement.voters if not projection.is_leaving(node)]
     while len(keep) > count:
         keep.remove(_voter_to_remove(projection, tuple(keep), placement.leader))
     while len(keep) < count:
-        node = projection.best_target(tuple(keep), placement.learners)
+        node = projection.best_target(tuple(keep), size, placement.learners)
         if node is None:
             break
         keep.append(node)
@@ -282,7 +323,7 @@ def _target_voters(projection: ProjectedView, placement: Placement, count: int) 
 
 def _is_lost(projection: ProjectedView, node: int) -> bool:
     view = projection.cluster_view.nodes.get(node)
-    return view is None or view.state == "removed" or is_dead(view, projection.cluster_view)
+    return view is None or view.state == "removed" or projection.cluster_view.is_dead(view)
 
 
 def _voter_to_remove(projection: ProjectedView, keep: tuple[int, ...], leader: int) -> int:
@@ -300,7 +341,9 @@ def _without(voters: tuple[int, ...], node: int) -> tuple[int, ...]:
     return tuple([each for each in voters if each != node])
 
 
-def _diversified_voters(projection: ProjectedView, placement: Placement, is_pd: bool) -> tuple[int, ...] | None:
+def diversified_voters(
+    projection: ProjectedView, placement: Placement, is_pd: bool, size: int
+) -> tuple[int, ...] | None:
     """Return the voters after the one replacement that lowers the penalty most, or None if none lowers it."""
     if not projection.can_change(placement, is_pd):
         return None
@@ -308,57 +351,10 @@ def _diversified_voters(projection: ProjectedView, placement: Placement, is_pd: 
     choices: list[tuple[Penalty, tuple[bool, bool, int, int], tuple[int, ...]]] = []
     for source in placement.voters:
         rest = _without(placement.voters, source)
-        target = projection.best_target(rest)
+        target = projection.best_target(rest, size)
         if target is not None and (after := penalty((*rest, target))) < penalty(placement.voters):
             choices.append((after, _reasons_to_keep(projection, source, placement.leader), (*rest, target)))
     return min(choices)[-1] if choices else None
-
-
-def _tolerance(counts: Counter[int], nodes: list[int], percent: int) -> int:
-    """Return by how much two nodes' counts may differ. This hysteresis keeps small changes from causing moves."""
-    return max(1, sum(counts[node] for node in nodes) * percent // (100 * max(1, len(nodes))))
-
-
-def _next_balance_operator(projection: ProjectedView) -> Operator | None:
-    counts, nodes = (
-        projection.replicas,
-        [node for node in projection.steady if not projection.cluster_view.is_slow(node)],
-    )
-    tolerance = _tolerance(counts, nodes, REPLICA_TOLERANCE_PERCENT)
-    fullest_first = sorted(nodes, key=lambda node: (-counts[node], node))
-    # The spread may forbid every move between two domains, whose pairs of nodes would then use up the limit. A machine
-    # therefore tries only the emptiest node of each other domain, and only a few machines of a domain try.
-    failed: dict[tuple[Domain, Domain], set[int]] = {}
-    for source in fullest_first:
-        machine = projection.cluster_view.machine(source)
-        for target in reversed(fullest_first):
-            if counts[source] - counts[target] <= tolerance:
-                break
-            tried = failed.setdefault(projection.topology.separating_domains(source, target), set())
-            if len(failed) > PAIRS_COMPARED_MAX:
-                return None
-            if machine in tried or len(tried) == SOURCES_COMPARED_MAX:
-                continue
-            if (operator := _balance_between(projection, source, target)) is not None:
-                return operator
-            tried.add(machine)
-    return None
-
-
-def _balance_between(projection: ProjectedView, source: int, target: int) -> Operator | None:
-    """Plan to move one replica from `source` to `target`, preferring few new partners and then a follower."""
-    best: tuple[tuple[int, int, bool, Placement], int, tuple[int, ...]] | None = None
-    for placement in projection.movable_placements(source):
-        voters = projection.replaced_voter(placement, source, target)
-        if voters is None:
-            continue
-        rank = (*projection.new_partners(target, voters[:-1]), placement.leader == source, placement)
-        if best is not None and rank >= best[0]:
-            continue
-        group_id = projection.group_to_even_counts(placement, placement.with_voters(voters))
-        if group_id is not None:
-            best = (rank, group_id, voters)
-    return None if best is None else projection.plan_replicas(best[1], best[0][-1], best[2])
 
 
 def _relay_leaders(projection: ProjectedView, tolerance: int) -> Iterator[Operator]:

@@ -1,15 +1,18 @@
 """The working state of one scheduling round, and the queries that the scheduling rules make on it."""
 
+from collections.abc import Callable, Iterator
+
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.config import (
     BUSY_PERCENT,
+    LOW_FILL,
     PD_VOTERS_FROM_MACHINES,
     SCATTER_WIDTH,
-    SUSPECT_SECONDS,
 )
-from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
+from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.load.pressure import ProjectedPressure
+from argosy.ranges.placement.scheduler.nodes.room import reserve, size_changes
 from argosy.ranges.placement.scheduler.operators import (
     ChangeReplicas,
     MergeRanges,
@@ -19,11 +22,6 @@ from argosy.ranges.placement.scheduler.operators import (
 )
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.placement.scheduler.topology import Penalty
-
-
-def is_dead(view: NodeView, cluster_view: ClusterView) -> bool:
-    """Return whether the node has been silent for the cluster's dead-node timeout."""
-    return view.silent_seconds * 1000 >= cluster_view.settings.dead_milliseconds
 
 
 def desired_voter_count(replicas: int, node_count: int, voter_count: int) -> int:
@@ -39,32 +37,30 @@ def desired_voter_count(replicas: int, node_count: int, voter_count: int) -> int
 class ProjectedView:
     """A cluster view in which the operators planned so far in this round count as done.
 
-    `staying` holds the nodes that may keep their replicas, `targets` those that may receive replicas and leaders, and
-    `reserved` the groups that get no further operator in this round. Only the `steady` targets, which are not starved,
-    take part in evening out counts. A starved node would soon lose its leaders again, and snapshots add to its load.
+    `reserved` holds the groups that get no further operator in this round. `staying`, `targets`, `steady` and
+    `yielding` list the nodes whose `Condition` has `may_keep`, `may_receive`, `is_steady` and `must_yield`.
     """
 
     def __init__(self, cluster_view: ClusterView) -> None:
         self.cluster_view = cluster_view
         self.reserved: set[int] = set(cluster_view.quarantined)
         self.target_placements: dict[int, Placement] = {}  # the planned placement of each group that moves
-        views = [cluster_view.nodes[node] for node in sorted(cluster_view.nodes)]
         self._node_count = cluster_view.node_count
         self._queues: dict[Placement, list[int]] = {}
         self._movable_by_node: dict[int, list[Placement]] = {}
         self._unhealthy: set[Placement] | None = None
-        self._responsive = {view.node for view in views if view.silent_seconds < SUSPECT_SECONDS}
-        not_dead = [view for view in views if not is_dead(view, cluster_view)]
-        self.staying = {view.node for view in not_dead if view.state in ("up", "draining")}
-        self.draining = [view.node for view in views if view.state == "draining"]
-        writable = [view for view in not_dead if view.state == "up" and not view.write_stall_reason]
-        self.targets = [view.node for view in writable if view.node in self._responsive]
-        self.steady = [node for node in self.targets if not cluster_view.nodes[node].starved]
-        self.warming = {view.node for view in views if view.is_warming}
+        self._responsive = {node for node, view in cluster_view.nodes.items() if view.is_responsive}
+        self.rooms = cluster_view.space.rooms(cluster_view.nodes)
+        self.range_bytes = cluster_view.space.range_bytes.copy()
+        self.conditions = cluster_view.conditions(self.rooms)
+        self.staying = {node for node, each in self.conditions.items() if each.may_keep}
+        self.targets = [node for node, each in self.conditions.items() if each.may_receive]
+        self.steady = [node for node, each in self.conditions.items() if each.is_steady]
+        self.yielding = [node for node, each in self.conditions.items() if each.must_yield]
         self.index, self.topology = cluster_view.index, cluster_view.topology
         self._counts = self.index.counts.copy()
         self.replicas, self.leaders = self._counts.replicas, self._counts.leaders
-        self.pressure = ProjectedPressure(cluster_view.load, self.targets)
+        self.pressure = ProjectedPressure(cluster_view.load, sorted(set(self.targets) - set(self.yielding)))
         self._senders: set[int] = set()  # the nodes that lead a group with a new replica, and so send a snapshot
         for group_id in cluster_view.operator_costs:
             self._note_sender(cluster_view.placement(group_id), cluster_view.target_placements[group_id])
@@ -83,11 +79,23 @@ class ProjectedView:
         """Return whether a majority of the voters is responsive."""
         return sum([node in self._responsive for node in voters]) > len(voters) // 2
 
+    def may_lead(self, node: int) -> bool:
+        """Return whether a node may get one more leadership that does not have to move (rules IO3 and SN4)."""
+        share = self.conditions[node].leader_share if node in self.conditions else 0.0
+        return share == 1 or self.leaders[node] < share * self.replicas[node]
+
     def may_hand_over(self, leader: int, node: int) -> bool:
-        """Return whether balancing may move a leadership to `node`: it is as preferred, and warm (rules FD3, IO3)."""
-        if node in self.warming:
-            return False
-        return self.topology.leader_rank(node) <= self.topology.leader_rank(leader)
+        """Return whether balancing may move a leadership to `node`, which must be as preferred (rule FD3)."""
+        return self.may_lead(node) and self.topology.leader_rank(node) <= self.topology.leader_rank(leader)
+
+    def welcomes(self, node: int, size: int) -> bool:
+        """Return whether a node may get a replica that does not have to move (rule SP2)."""
+        room = self.rooms[node]
+        return self.conditions[node].wants_replicas and room.fill(size) < LOW_FILL and room.fits(size)
+
+    def shared_groups(self, one: int, other: int) -> int:
+        """Return the number of ranges with a replica on both nodes."""
+        return self._counts.pairs[_ordered_pair(one, other)]
 
     def new_partners(self, node: int, others: tuple[int, ...]) -> tuple[int, int]:
         """Count the partnerships that placing `node` with `others` would create (copysets).
@@ -99,20 +107,20 @@ class ProjectedView:
         excess = min(len(new_nodes), max(0, partners[node] + len(new_nodes) - SCATTER_WIDTH))
         return excess + sum(partners[each] >= SCATTER_WIDTH for each in new_nodes), len(new_nodes)
 
-    def best_target(self, keep: tuple[int, ...], learners: tuple[int, ...] = ()) -> int | None:
-        """Return the best node for a replica in addition to those on `keep`, or None if there is none.
+    def best_target(self, keep: tuple[int, ...], size: int, learners: tuple[int, ...] = ()) -> int | None:
+        """Return the best node with room for a replica in addition to those on `keep`, or None if there is none.
 
-        In order of importance, prefer the least penalty, a node that is not slow, an existing learner, few excess
+        In order of importance, prefer the least penalty, a node that welcomes it, an existing learner, few excess
         partners, few replicas and a low id. A machine never gets a second replica, which would share its disk.
         """
         machine = self.cluster_view.machine
         taken = set(map(machine, keep))
-        candidates = [node for node in self.targets if machine(node) not in taken]
+        candidates = [node for node in self.targets if machine(node) not in taken and self.rooms[node].fits(size)]
 
         def rank(node: int) -> tuple[Penalty, bool, bool, int, int, int]:
-            penalty, slow = self.topology.penalty((*keep, node)), self.cluster_view.is_slow(node)
+            penalty, is_reluctant = self.topology.penalty((*keep, node)), not self.welcomes(node, size)
             excess_partners, _ = self.new_partners(node, keep)
-            return penalty, slow, node not in learners, excess_partners, self.replicas[node], node
+            return penalty, is_reluctant, node not in learners, excess_partners, self.replicas[node], node
 
         return min(candidates, key=rank, default=None)
 
@@ -153,14 +161,19 @@ class ProjectedView:
             queue.pop()
         return queue[-1] if queue else None
 
-    def group_to_even_counts(self, placement: Placement, target: Placement) -> int | None:
-        """Return the first unreserved range with this placement that can move to `target` under rules LB5 and LB8."""
-        if self.next_free_group(placement) is None:
-            return None
+    def free_groups(self, placement: Placement) -> Iterator[int]:
+        """Yield the unreserved ranges that have this placement, by ascending id."""
+        self.next_free_group(placement)
+        return (group_id for group_id in reversed(self._queues[placement]) if group_id not in self.reserved)
+
+    def group_to_even_counts(
+        self, placement: Placement, target: Placement, is_wanted: Callable[[int], bool] = lambda group_id: True
+    ) -> int | None:
+        """Return the first wanted, unreserved range with this placement that can move to `target` (rules LB5, LB8)."""
         ignores_load = not self.cluster_view.settings.balance_load
         added = [node for node in target.voters if node not in placement.voters]
-        for group_id in reversed(self._queues[placement]):
-            if group_id in self.reserved or self.cluster_view.load.is_return(group_id, added):
+        for group_id in filter(is_wanted, self.free_groups(placement)):
+            if self.cluster_view.load.is_return(group_id, added):
                 continue
             if ignores_load or self.pressure.allows_count_move(group_id, target):
                 return group_id
@@ -277,6 +290,8 @@ class ProjectedView:
             self._counts.add(placement, -1)
             self._counts.add(target, 1)
             self.pressure.move(group_id, target)
+            reserve(self.rooms, size_changes(placement.voters, target.voters, self.cluster_view.size(group_id)))
+            self.range_bytes.update(size_changes(placement.nodes, target.nodes, self.cluster_view.stats(group_id).size))
 
     def _note_sender(self, placement: Placement | None, target: Placement) -> None:
         if placement is not None and not set(target.voters) <= set(placement.voters):

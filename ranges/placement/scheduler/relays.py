@@ -4,8 +4,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import groupby
 
-from argosy.ranges.placement.protocol.config import RELAY_WEIGHT, SUSPECT_SECONDS
-from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
+from argosy.ranges.placement.protocol.config import RELAY_WEIGHT
+from argosy.ranges.placement.scheduler.cluster_view import ClusterView
+from argosy.ranges.placement.scheduler.nodes.view import NodeView
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,9 +31,10 @@ def assign_relays(cluster_view: ClusterView, oracle_node: int, limits: RelayLimi
     relays: dict[int, int] = {}
     if excess <= 0:
         return relays
+    conditions = cluster_view.conditions()
     for pool in _pools(members, limits.pool_nodes):
         callers = [view for view in pool if view.node != oracle_node]
-        relay = next((view.node for view in callers if _can_relay(view)), 0)
+        relay = next((view.node for view in callers if view.connected and conditions[view.node].is_steady), 0)
         if relay and excess > 0:
             relays.update({view.node: relay for view in callers if view.node != relay})
             excess -= max(0, len(pool) - RELAY_WEIGHT)
@@ -46,7 +48,3 @@ def _pools(members: list[NodeView], size: int) -> Iterator[list[NodeView]]:
         region = list(views)
         for start in range(0, len(region), size):
             yield region[start : start + size]
-
-
-def _can_relay(view: NodeView) -> bool:
-    return view.state == "up" and view.connected and view.silent_seconds < SUSPECT_SECONDS and not view.starved

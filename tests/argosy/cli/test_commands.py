@@ -17,7 +17,7 @@ from argosy.cli import main
 from argosy.cli.support import admin_client, output
 from argosy.cli.support.admin_client import AdminSession
 from argosy.node.base.errors import AddressError
-from argosy.node.base.terminal import escape_control_chars
+from argosy.node.base.terminal import escape_control_chars, format_size
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.transport.certificates import create_ca, create_certificate
 from argosy.ranges.base.keys import format_key, format_range_key
@@ -156,7 +156,7 @@ def test_control_characters_in_keys_are_escaped():
 
 
 def test_sizes_are_formatted_with_binary_units():
-    assert [output.format_size(size) for size in (0, 1023, 1024, 5 << 20, 1 << 50)] == [
+    assert [format_size(size) for size in (0, 1023, 1024, 5 << 20, 1 << 50)] == [
         "0 B", "1023 B", "1.0 KiB", "5.0 MiB", "1024.0 TiB",
     ]  # fmt: skip
 

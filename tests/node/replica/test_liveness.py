@@ -250,7 +250,7 @@ def test_groups_without_quorum_are_reported_with_missing_nodes() -> None:
 
 def test_z3_quiesced_leader_entry_tracks_role_and_term() -> None:
     node = FakeLivenessStore(2)
-    replica, quiesced = node.replicas.by_group[1], node.liveness._support.quiesced
+    replica, quiesced = node.replicas.by_group[1], node.liveness.support.quiesced
     replica.raft.quiesced, replica.raft.fortified_leader = True, FortifiedLeader(2, 2, 1)
     for role, term, led in ((Role.FOLLOWER, 1, ()), (Role.LEADER, 1, ((1, 1),)), (Role.LEADER, 2, ((1, 2),))):
         replica.raft.role, replica.raft.term = role, term

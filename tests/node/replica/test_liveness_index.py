@@ -205,9 +205,9 @@ def test_removed_group_leaves_all_indexes():
     for group_id in (2, 3):
         harness.liveness.on_replica_removed(harness.by_group.pop(group_id))
     assert harness.groups_by_node == {11: [1], 12: [1]}
-    assert len(harness.liveness._support.quiesced) == 0
-    assert harness.liveness._support.quiesced.led_groups(13) == ()
-    assert harness.liveness._support.quiesced.follower_checksum(14) == 0
+    assert len(harness.liveness.support.quiesced) == 0
+    assert harness.liveness.support.quiesced.led_groups(13) == ()
+    assert harness.liveness.support.quiesced.follower_checksum(14) == 0
     harness.advance(0.1)
     assert harness.requested_nodes == {12}
 
@@ -237,7 +237,7 @@ def test_split_replaces_index_entry_of_uninitialized_replica():
 def test_quiesced_leader_is_indexed_under_each_follower_node():
     harness = LivenessHarness()
     replica = harness.add_leader(1, 12, 13)
-    quiesced = harness.liveness._support.quiesced
+    quiesced = harness.liveness.support.quiesced
     harness.set_quiesced(replica)
     assert len(quiesced) == 1
     assert [quiesced.led_groups(node) for node in (11, 12, 13)] == [(), ((1, 2),), ((1, 2),)]
@@ -253,7 +253,7 @@ def test_quiesced_leader_is_indexed_under_each_follower_node():
 def test_quiesced_follower_is_indexed_only_under_leader_node():
     harness = LivenessHarness()
     replica = harness.add_follower(1, 13, 12)
-    quiesced = harness.liveness._support.quiesced
+    quiesced = harness.liveness.support.quiesced
     harness.set_quiesced(replica)
     assert [quiesced.follower_checksum(node) for node in (11, 12, 13)] == [0, 0, hash_group(1, 1)]
     assert quiesced.led_groups(13) == ()
@@ -264,7 +264,7 @@ def test_quiesced_follower_is_indexed_only_under_leader_node():
 def test_quiesced_set_follows_membership_and_term_changes():
     harness = LivenessHarness()
     replica = harness.add_leader(1, 12)
-    quiesced = harness.liveness._support.quiesced
+    quiesced = harness.liveness.support.quiesced
     harness.set_quiesced(replica)
     replica.raft.configuration = Configuration(2, 9, members((11,)), (), members((13,)))
     replica.raft.term = 5
@@ -278,7 +278,7 @@ def test_quiesced_set_follows_membership_and_term_changes():
 def test_store_updates_quiesced_set_on_quiesce_and_unquiesce():
     node = Node(leases=True)
     store, replica = node.store, node.store.replicas.by_group[GROUP]
-    quiesced_groups = store.liveness._support.quiesced.groups
+    quiesced_groups = store.liveness.support.quiesced.groups
     replica.raft.fortified_leader = FortifiedLeader(1, 1, 1)
     for is_quiesced in (False, True, False, True):
         replica.raft.quiesced = is_quiesced

@@ -6,7 +6,8 @@ from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.base.locality import Locality, parse_locality
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.messages import ClusterSettings
-from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
+from argosy.ranges.placement.scheduler.cluster_view import ClusterView
+from argosy.ranges.placement.scheduler.nodes.view import NodeView
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MergeRanges, Operator
 from argosy.ranges.placement.scheduler.policy import schedule
 from argosy.ranges.placement.scheduler.range_info import RangeStats
@@ -72,7 +73,7 @@ class SchedulerHarness:
         self.cluster_view.update_stats(group_id, RangeStats(self.terms[group_id], node, size, 0))
 
     def step(self) -> tuple[Operator, ...]:
-        operators = schedule(self.cluster_view)
+        operators = tuple(schedule(self.cluster_view))
         assert len({operator.group_id for operator in operators}) == len(operators), (
             "a group must have at most one operator at a time"
         )

@@ -11,7 +11,7 @@ from argosy.node.protocol.access import ActAs
 from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.events import REQUESTS
 from argosy.node.protocol.messages import Busy, Refused
-from argosy.node.protocol.versions import Unsupported, VersionRange
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, Unsupported, VersionRange
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.ranges.placement.protocol.messages import SetPdVoters
 from argosy.ranges.placement.protocol.outage import GetNodeReport, NodeReport
@@ -34,7 +34,7 @@ def mixed(monkeypatch, calm_network):
     for module in (simulation, wiring):
         monkeypatch.setattr(module, "CLUSTER_VERSIONS", RELEASE_4)
     run = simulation.Simulation(1, nodes=3, faults=())
-    for node, release in zip(run.cluster.nodes, (RELEASE_4, RELEASE_5, RELEASE_5), strict=True):
+    for node, release in zip(run.cluster.nodes, (RELEASE_4, RELEASE_5, CLUSTER_VERSIONS), strict=True):
         node.supported_versions = release
 
     def check(source, target, frame):

@@ -27,6 +27,7 @@ from argosy.txn.requests.spans import ScanSpans
 from argosy.txn.requests.versioned import ReadLeases, VersionedRead
 
 AVOID_SECONDS = 2.0  # how long a range's reads go to its leader after a follower failed to answer
+AVOID_SICK_SECONDS = 10.0  # how long a node that has called itself sick gets no reads
 
 ANSWERS = (*READ_RESPONSES, BelowSafePoint)
 # These failures would probably recur on the next read.
@@ -59,7 +60,9 @@ class ReplicaSelector:
                 return SendResult(reply, 0, descriptor.range_version)
             if type(reply) in REJECTIONS:
                 raise reply.error()
-            if isinstance(reply, UNAVAILABLE_REPLIES):
+            if type(reply) is NotLeader and reply.is_sick:
+                router.sick_until[node] = router.now() + AVOID_SICK_SECONDS
+            elif isinstance(reply, UNAVAILABLE_REPLIES):
                 self._avoided_until[descriptor.group_id] = router.now() + AVOID_SECONDS
             elif type(reply) is EpochNotMatch:
                 router.range_cache.update(reply.descriptors)
@@ -86,7 +89,10 @@ class ReplicaSelector:
     def _choose(self, descriptor: RangeDescriptor) -> int:
         """Return the nearest node with a follower of the range, or 0 to go straight to the leader."""
         router, group_id = self._router, descriptor.group_id
-        if self._avoided_until.get(group_id, 0.0) > router.now():
+        now = router.now()
+        if self._avoided_until.get(group_id, 0.0) > now:
             return 0
-        node = router.nearest_node([each.node for each in descriptor.replicas])
+        node = router.nearest_node(
+            [each.node for each in descriptor.replicas if router.sick_until.get(each.node, now) <= now]
+        )
         return 0 if node == router.range_cache.leaders.get(group_id) else node

@@ -55,6 +55,8 @@ def _problems(status: ClusterStatusResponse) -> Iterator[str]:
     for one, other in status.broken_links:
         yield f"Nodes {one} and {other} cannot reach each other."
     yield from map(escape_control_chars, status.write_stall_reasons)
+    yield from (problem for _, problem in status.sick_nodes)
+    yield from (f"Warning: {text}" for text in status.warnings)
     for _, problem in status.gateway_problems:
         yield escape_control_chars(problem)
 
@@ -78,6 +80,10 @@ def node_json(
         "leaders": status and status.leaders,
         "busy_percent": status.busy_percent if status and is_current and not is_down else None,
         "per_second": per_second,
+        "condition": status.condition if status and is_current and not is_down else "",
+        "used_bytes": status and status.used,
+        "room_bytes": status and status.room,
+        "sync_seconds": status and status.sync_seconds,
     }
 
 

@@ -74,7 +74,7 @@ def _plan_move(projection: ProjectedView, source: int, candidates: list[tuple[in
         (gain, group_id, target)
         for group_id, load in candidates
         if not view.is_held(group_id)
-        for gain, target in _useful_moves(projection, source, load, _without_returns(projection, group_id, targets))
+        for gain, target in _useful_moves(projection, source, load, _receivers(projection, group_id, targets))
     ]
     if not moves:
         return None
@@ -92,7 +92,7 @@ def _plan_split(projection: ProjectedView, source: int, candidates: list[tuple[i
         return None
     spare_nodes = _spare_nodes(projection, source)
     for group_id, load in candidates:
-        shares, targets = load.shares(), _without_returns(projection, group_id, spare_nodes)
+        shares, targets = load.shares(), _receivers(projection, group_id, spare_nodes)
         if shares[source] * view.handicap(source) < pressure.mean * LOAD_SPLIT_MIN_FRACTION:
             break
         fits = not _needs_split(projection, group_id) and any(_useful_moves(projection, source, load, targets))
@@ -113,16 +113,18 @@ def _spare_nodes(projection: ProjectedView, source: int) -> list[int]:
 
     The best node of each of the source's own failure domains is always included, because the spread may allow no other.
     """
-    cluster_view, pressure = projection.cluster_view, projection.pressure.by_node
-    nodes = [node for node in pressure if _has_spare(projection, source, node) and not cluster_view.is_slow(node)]
+    conditions, pressure = projection.conditions, projection.pressure.by_node
+    nodes = [node for node in pressure if _has_spare(projection, source, node) and conditions[node].wants_replicas]
     nodes.sort(key=pressure.__getitem__)
     by_depth = {projection.topology.shared_depth(source, node): node for node in reversed(nodes)}
     return list(dict.fromkeys((*nodes[:LOAD_TARGETS_COMPARED], *by_depth.values())))
 
 
-def _without_returns(projection: ProjectedView, group_id: int, nodes: list[int]) -> list[int]:
-    """Return the nodes that have not given up a replica of the range recently (rule LB8)."""
-    return [node for node in nodes if not projection.cluster_view.load.is_return(group_id, (node,))]
+def _receivers(projection: ProjectedView, group_id: int, nodes: list[int]) -> list[int]:
+    """Return the nodes that have room for the range, and have not given it up recently (rules SP2 and LB8)."""
+    view = projection.cluster_view
+    roomy = [node for node in nodes if projection.welcomes(node, view.size(group_id))]
+    return [node for node in roomy if not view.load.is_return(group_id, (node,))]
 
 
 def _has_spare(projection: ProjectedView, source: int, node: int) -> bool:

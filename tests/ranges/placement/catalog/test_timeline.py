@@ -18,6 +18,7 @@ from argosy.ranges.placement.protocol.timeline import StoreIdlePeriod
 from argosy.runtime import wiring
 from argosy.testing.runner import simulation
 from argosy.testing.sim import cluster as sim_cluster
+from argosy.testing.sim.network import LAN
 
 
 def empty_timeline():
@@ -169,6 +170,7 @@ def test_no_step_back_brings_later_writes_into_a_time_of_day(stepping, nodes, se
                         db["other"] = "written"
                         cluster.run_for(0.1)
                     restart_all(cluster)
+        cluster._ready_cluster.world.network.link_model = LAN  # An election would lose the exact times of its term.
         setback = 1e9 - min(offsets.values())
         cluster.run_for(setback + 10)
         for number, time in enumerate(times):
@@ -349,7 +351,7 @@ def test_a_constant_difference_between_clocks_causes_no_refusal(followers_restar
 
 
 @pytest.mark.parametrize("skew", [-40, 0, 8, 40])
-def test_an_age_allows_for_the_clock_of_a_new_leader(skew):
+def test_an_age_allows_for_the_clock_of_a_new_leader(skew, calm_network):
     with idle_cluster(3) as (cluster, machines):
         leader = lasting_pd_leader(cluster, machines)
         for each in machines:

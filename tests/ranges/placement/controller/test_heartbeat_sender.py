@@ -75,6 +75,9 @@ class FakeLocalReplicas:
     def write_stall_reason(self) -> str:
         return self.stall_reason
 
+    def vitals(self) -> None:
+        return None
+
     def is_warming(self) -> bool:
         return False
 

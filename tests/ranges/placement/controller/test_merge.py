@@ -231,8 +231,8 @@ def idle_ranges(
 
 
 def test_small_idle_neighbors_merge_one_pair_at_a_time() -> None:
-    assert schedule(idle_ranges().cluster_view) == (MergeRanges(2, 1),)
-    assert schedule(idle_ranges((SMALL,) * 6).cluster_view) == (MergeRanges(2, 1),)
+    assert tuple(schedule(idle_ranges().cluster_view)) == (MergeRanges(2, 1),)
+    assert tuple(schedule(idle_ranges((SMALL,) * 6).cluster_view)) == (MergeRanges(2, 1),)
 
 
 @pytest.mark.parametrize(
@@ -245,14 +245,14 @@ def test_small_idle_neighbors_merge_one_pair_at_a_time() -> None:
 )
 def test_ranges_that_are_too_large_together_are_not_merged(sizes: tuple[int, ...], settings: ClusterSettings) -> None:
     """With any settings, a merged range must not be split again soon."""
-    assert schedule(idle_ranges(sizes, settings).cluster_view) == ()
+    assert schedule(idle_ranges(sizes, settings).cluster_view) == {}
 
 
 def test_recently_active_ranges_are_not_merged() -> None:
     for active in (1, 2):
         harness = idle_ranges()
         harness.cluster_view.update_stats(active, RangeStats(9, 1 + active % 3, SMALL, 0), idle_since=1.0)
-        assert schedule(harness.cluster_view) == ()
+        assert schedule(harness.cluster_view) == {}
 
 
 def test_range_with_load_is_not_mergeable() -> None:
@@ -266,13 +266,13 @@ def test_no_merge_while_either_range_has_an_operator() -> None:
     for group in (1, 2):
         harness = idle_ranges()
         harness.cluster_view.begin_operator(group, None)
-        assert schedule(harness.cluster_view) == ()
+        assert schedule(harness.cluster_view) == {}
 
 
 def test_no_merge_with_a_suspect_node_or_leftover_learner() -> None:
     harness = idle_ranges()
     harness.set_node(3, silent_seconds=10)
-    assert schedule(harness.cluster_view) == ()
+    assert schedule(harness.cluster_view) == {}
     harness = idle_ranges(nodes=4)
     harness.add_range(2, 1, 2, 3, learners=(4,), size=SMALL)
     assert not any(isinstance(operator, MergeRanges) for operator in schedule(harness.cluster_view))

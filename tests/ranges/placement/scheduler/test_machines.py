@@ -3,8 +3,8 @@
 from dataclasses import replace
 
 from argosy.ranges.base.locality import Locality
-from argosy.ranges.placement.scheduler.cluster_view import NodeView
 from argosy.ranges.placement.scheduler.decommission_plan import changing_nodes
+from argosy.ranges.placement.scheduler.nodes.view import NodeView
 from tests.ranges.placement.scheduler.decommission_plan_support import make_plan
 from tests.ranges.support.scheduler_harness import SchedulerHarness
 

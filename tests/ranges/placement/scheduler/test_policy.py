@@ -237,7 +237,7 @@ def test_hot_range_is_split_only_if_split_load_is_set() -> None:
     harness.cluster_view.update_stats(1, RangeStats(9, 1, 10, 5000))
     assert harness.step() == ()
     harness.cluster_view.update_settings(ClusterSettings(replicas=1, split_load=1000))
-    assert schedule(harness.cluster_view) == (SplitByLoad(1),)
+    assert tuple(schedule(harness.cluster_view)) == (SplitByLoad(1),)
 
 
 def test_unsplittable_hot_ranges_do_not_starve_the_others() -> None:
@@ -344,17 +344,17 @@ def test_running_operator_counts_as_done_and_reserves_its_range() -> None:
     harness.kill(3)
     (operator,) = schedule(harness.cluster_view)
     harness.cluster_view.begin_operator(1, Placement((1, 2, 4), (), 1))
-    assert schedule(harness.cluster_view) == ()
+    assert schedule(harness.cluster_view) == {}
     assert harness.cluster_view.groups_by_placement == {Placement((1, 2, 4), (), 1): {1}}
     harness.cluster_view.check()
     harness.cluster_view.end_operator(1, done=False)
-    assert schedule(harness.cluster_view) == (), "the range is in its cooldown"
+    assert schedule(harness.cluster_view) == {}, "the range is in its cooldown"
     assert harness.cluster_view.groups_by_placement == {Placement((1, 2, 3), (), 1): {1}}, (
         "a failed operator must not count as done"
     )
     harness.cluster_view.check()
     harness.cluster_view.release(1)
-    assert schedule(harness.cluster_view) == (operator,)
+    assert tuple(schedule(harness.cluster_view)) == (operator,)
     harness.cluster_view.check()
 
 

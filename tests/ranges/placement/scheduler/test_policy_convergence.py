@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.protocol.config import LEADER_TOLERANCE_PERCENT
 from argosy.ranges.placement.protocol.messages import ClusterSettings
-from argosy.ranges.placement.scheduler.projection import ProjectedView, desired_voter_count, is_dead
+from argosy.ranges.placement.scheduler.projection import ProjectedView, desired_voter_count
 from tests.ranges.placement.scheduler.policy_convergence_support import random_clusters
 from tests.ranges.support.scheduler_harness import SchedulerHarness
 
@@ -23,7 +23,7 @@ def test_scheduling_converges_and_meets_its_goals(harness: SchedulerHarness) -> 
     departing = {
         view.node
         for view in cluster_view.nodes.values()
-        if view.state not in staying_states or is_dead(view, cluster_view)
+        if view.state not in staying_states or cluster_view.is_dead(view)
     }
     for placement, groups in cluster_view.groups_by_placement.items():
         live = [node for node in placement.voters if cluster_view.nodes[node].silent_seconds < 3]

@@ -41,7 +41,7 @@ def test_idle_round_cost_is_independent_of_range_count(size: int) -> None:
 
         def idle_round() -> None:
             harness.cluster_view.update_nodes(dict(harness.cluster_view.nodes), harness.cluster_view.now)
-            assert schedule(harness.cluster_view) == ()
+            assert schedule(harness.cluster_view) == {}
 
         idle_round()
         return lines_of(idle_round)

@@ -7,7 +7,8 @@ import pytest
 from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.config import RELAYS_VERSION
 from argosy.ranges.placement.protocol.messages import ClusterSettings
-from argosy.ranges.placement.scheduler.cluster_view import ClusterView, NodeView
+from argosy.ranges.placement.scheduler.cluster_view import ClusterView
+from argosy.ranges.placement.scheduler.nodes.view import NodeView
 from argosy.ranges.placement.scheduler.relays import DEFAULT_RELAY_LIMITS, RelayLimits, assign_relays
 from tests.ranges.support.catalog_harness import CatalogHarness, join_nodes
 

@@ -1,6 +1,6 @@
 // The parts of the page that are text: the summary, the nodes, the tables and the events.
 
-import { byId, clockTime, counted, duration, element, fill, fillFigures, fillTable, keyElement, rate, whole } from "./common.js";
+import { byId, clockTime, counted, duration, element, fill, fillFigures, fillTable, keyElement, rate, size, whole } from "./common.js";
 
 const HOTTEST_RANGES = 6;
 const EVENT_SYMBOLS = { problem: "✕", node: "●", leader: "★", hot: "▲", split: "÷", merge: "∪", move: "→" };
@@ -48,7 +48,9 @@ function showFigures({ status, stale, nodes, series }) {
 }
 
 function nodeItem(node) {
-  const state = element("span", node.down ? "danger" : node.state === "up" ? "muted" : "warning", `${node.down ? "✕ " : ""}${node.state}`);
+  const text = node.state === "up" && !["", "healthy"].includes(node.condition) ? node.condition : node.state;
+  const state = element("span", node.down ? "danger" : text === "up" ? "muted" : "warning", `${node.down ? "✕ " : ""}${text}`);
+  const disk = node.used_bytes === null ? "" : `${size(node.used_bytes)} · ${size(node.room_bytes)} room · sync ${duration(node.sync_seconds)}`;
   const busy = node.busy_percent === null ? "" : ` · ${node.busy_percent}% busy`;
   const place = [node.address, ...node.labels].join(" · ");
   const work = node.replicas === null ? [] : [`leads ${whole(node.leaders)} of ${whole(node.replicas)}`];
@@ -57,6 +59,7 @@ function nodeItem(node) {
     element("div", "", element("strong", "", `Node ${node.node}`), state, element("span", "muted", busy)),
     Object.assign(element("div", "muted", place), { title: place }),
     element("div", "muted", work.join(" · ")),
+    Object.assign(element("div", "muted", disk), { title: disk }),
   );
 }
 

@@ -1,0 +1,7 @@
+"""The scheduler's judgement of nodes.
+
+- `view`: the record of everything that is known about a node.
+- `room`: the disk space of each node, with the moves that are under way.
+- `sickness`: the detection of nodes that are much slower than their peers.
+- `condition`: the one place that derives from these what a node may do, and why.
+"""

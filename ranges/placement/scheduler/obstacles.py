@@ -1,0 +1,85 @@
+"""Explanations of what the scheduler wants but cannot do, and warnings of a coming lack of room."""
+
+from collections import Counter
+from collections.abc import Iterator
+
+from argosy.node.base.terminal import format_size
+from argosy.ranges.placement.protocol.config import ABSORB_FACTOR
+from argosy.ranges.placement.scheduler.cluster_view import ClusterView
+from argosy.ranges.placement.scheduler.policy import diversified_voters, new_leader, repaired_voters
+from argosy.ranges.placement.scheduler.projection import ProjectedView
+from argosy.ranges.placement.scheduler.replica_balance import plan_shedding
+
+
+def obstacles(cluster_view: ClusterView) -> Iterator[str]:
+    """Yield a sentence for each kind of change that is needed and impossible."""
+    projection = ProjectedView(cluster_view)
+    counts: Counter[str] = Counter()
+    examples: dict[str, int] = {}
+    for problem, group_ids in _stuck_ranges(projection):
+        if group_ids:
+            counts[problem] += len(group_ids)
+            examples.setdefault(problem, min(group_ids))
+    for problem, count in counts.items():
+        yield f"range {examples[problem]}{f' and {count - 1} more' if count > 1 else ''} {problem}"
+    for node, condition in projection.conditions.items():
+        must_shed = condition.must_shed and projection.replicas[node] and not projection.rooms[node].outgoing
+        if must_shed and plan_shedding(projection, node) is None:
+            yield (
+                f"node {node} cannot shed replicas: no emptier disk can take one without a loss of fault tolerance; "
+                "add nodes, in its zone if it has one"
+            )
+
+
+def _stuck_ranges(projection: ProjectedView) -> Iterator[tuple[str, list[int]]]:
+    cluster_view = projection.cluster_view
+    for placement in sorted(projection.unhealthy_placements()):
+        group_ids = list(projection.free_groups(placement))
+        smallest = min(map(cluster_view.size, group_ids), default=0)
+        if not projection.has_majority(placement.voters):
+            yield "cannot be repaired without a live majority; start the nodes, or see `argosy recover`", group_ids
+        elif repaired_voters(projection, placement, False, smallest) is None:
+            yield "cannot be repaired: no other machine is in service and has room; add a node", group_ids
+    for placement in filter(projection.can_change, projection.misplaced_placements()):
+        group_ids = list(projection.free_groups(placement))
+        if diversified_voters(projection, placement, False, min(map(cluster_view.size, group_ids), default=0)) is None:
+            yield "cannot be spread further: the other failure domains have no room; add a node there", group_ids
+    for node in projection.yielding:
+        for placement in sorted(projection.index.by_node.get(node, ())):
+            if placement.leader == node and not new_leader(projection, placement):
+                problem = f"must keep a leader on node {node}: no other replica is on a healthy node"
+                yield problem, list(projection.free_groups(placement))
+    yield "cannot be split: one key holds most of the data", list(cluster_view.unsplittable)
+
+
+def room_warnings(projection: ProjectedView) -> Iterator[str]:
+    """Warn of nodes that must shed, and of the largest machine whose replicas could soon not be rebuilt."""
+    cluster_view = projection.cluster_view
+    for node, condition in projection.conditions.items():
+        if condition.name == "nearly full":
+            yield f"node {node} is nearly full: {condition.reason}"
+    stores: dict[int, list[int]] = {}
+    for node in sorted(projection.staying, key=lambda node: (-projection.range_bytes[node], node)):
+        stores.setdefault(cluster_view.machine(node), []).append(node)
+    if not 1 < cluster_view.settings.replicas < len(stores):  # Without a spare machine, nothing is ever rebuilt.
+        return
+    for machine, lost in stores.items():
+        size = sum([projection.range_bytes[node] for node in lost])
+        if not _can_absorb(projection, lost, size * ABSORB_FACTOR):
+            yield (
+                f"if node {machine} failed, the others would have little or no room to rebuild its "
+                f"{format_size(size)}; add a node"
+            )
+            return
+
+
+def _can_absorb(projection: ProjectedView, lost: list[int], size: float) -> bool:
+    """Estimate whether the other nodes can take `size` bytes. Each can take only ranges that it does not hold."""
+    replicas = max(1, sum([projection.replicas[node] for node in lost]))
+    missing = size
+    for node in projection.staying.difference(lost):
+        held = sum([projection.shared_groups(node, each) for each in lost])
+        missing -= min(max(0.0, projection.rooms[node].spare()), size * (1 - held / replicas))
+        if missing < 1:
+            return True
+    return False

@@ -1,0 +1,158 @@
+"""The rules that move healthy replicas between nodes: to make room, to even out bytes, and to even out counts."""
+
+from collections import Counter
+from collections.abc import Callable, Iterator
+
+from argosy.node.base.config import PD_GROUP_ID
+from argosy.ranges.placement.protocol.config import (
+    BYTES_TOLERANCE_PERCENT,
+    PAIRS_COMPARED_MAX,
+    REPLICA_TOLERANCE_PERCENT,
+    SHED_FILL,
+    SHED_MARGIN,
+    SOURCES_COMPARED_MAX,
+)
+from argosy.ranges.placement.scheduler.operators import Operator
+from argosy.ranges.placement.scheduler.placement_index import Placement
+from argosy.ranges.placement.scheduler.projection import ProjectedView
+from argosy.ranges.placement.scheduler.topology import Domain
+
+IsUseful = Callable[[int, int, int], bool]  # Called with the source, the target and the size of a range.
+
+
+def make_room(projection: ProjectedView) -> Iterator[Operator]:
+    """Move replicas off the nodes that must shed, the fullest first (rule SP3)."""
+    rooms = projection.rooms
+    sources = [node for node, condition in projection.conditions.items() if condition.must_shed]
+    while sources:
+        source = max(sources, key=lambda node: rooms[node].fill())
+        operator = plan_shedding(projection, source) if rooms[source].fill() >= SHED_FILL else None
+        if operator is None:
+            sources.remove(source)
+        else:
+            yield operator
+
+
+def plan_shedding(projection: ProjectedView, source: int) -> Operator | None:
+    """Plan to move the node's largest possible replica to the emptiest possible node.
+
+    The placement driver's replica frees no room, so it moves only off a disk on which it may soon be unable to write.
+    """
+    rooms, size_of = projection.rooms, projection.cluster_view.size
+    fill_max = min(rooms[source].fill(), 1.0) - SHED_MARGIN
+    is_full = rooms[source].free <= 0
+    pd_placement = projection.free_pd_placement()
+    for target in sorted(projection.steady, key=lambda node: (rooms[node].fill(), projection.replicas[node])):
+        room = rooms[target]
+        if room.fill() > fill_max or 0 != room.shared_disk == rooms[source].shared_disk:
+            continue
+        if (
+            is_full
+            and pd_placement is not None
+            and source in pd_placement.voters
+            and projection.can_change(pd_placement, is_pd=True)
+            and (voters := projection.replaced_voter(pd_placement, source, target))
+        ):
+            return projection.plan_replicas(PD_GROUP_ID, pd_placement, voters)
+        moves = [
+            (size_of(group_id), group_id, placement, voters)
+            for placement in projection.movable_placements(source)
+            if (voters := projection.replaced_voter(placement, source, target))
+            for group_id in projection.free_groups(placement)
+        ]
+        for size, group_id, placement, voters in sorted(moves, reverse=True):
+            if (size or is_full) and room.fits(size) and room.fill(size) <= fill_max:
+                return projection.plan_replicas(group_id, placement, voters)
+    return None
+
+
+class _ByteBand:
+    """The bytes of ranges that a node may hold without being out of balance (rule SP5)."""
+
+    def __init__(self, projection: ProjectedView) -> None:
+        self._bytes = projection.range_bytes
+        self._mean = sum([self._bytes[node] for node in projection.steady]) // max(1, len(projection.steady))
+        self.tolerance = max(self._mean * BYTES_TOLERANCE_PERCENT // 100, projection.cluster_view.usual_size())
+
+    def gain(self, source: int, target: int, size: int) -> int:
+        """Return by how much a move lowers the sum of the nodes' squared distances from the band."""
+        before = self._error(self._bytes[source]) + self._error(self._bytes[target])
+        return before - self._error(self._bytes[source] - size) - self._error(self._bytes[target] + size)
+
+    def _error(self, size: int) -> int:
+        return max(0, abs(size - self._mean) - self.tolerance) ** 2
+
+
+def balance_bytes(projection: ProjectedView) -> Iterator[Operator]:
+    """Move large replicas from the nodes with the most bytes to those with the fewest."""
+    band, sizes = _ByteBand(projection), projection.range_bytes
+
+    def is_useful(source: int, target: int, size: int) -> bool:
+        is_large = 2 * size * projection.replicas[source] >= sizes[source]
+        return is_large and 2 * size <= sizes[source] - sizes[target] and band.gain(source, target, size) > 0
+
+    while (operator := _next_balance_operator(projection, sizes, 2 * band.tolerance, is_useful)) is not None:
+        yield operator
+
+
+def balance_replicas(projection: ProjectedView) -> Iterator[Operator]:
+    """Move replicas from the nodes with the most to those with the fewest, unless that makes the bytes less even."""
+    band, counts = _ByteBand(projection), projection.replicas
+    tolerance = count_tolerance(counts, projection.steady, REPLICA_TOLERANCE_PERCENT)
+
+    def is_useful(source: int, target: int, size: int) -> bool:
+        return band.gain(source, target, size) >= 0
+
+    while (operator := _next_balance_operator(projection, counts, tolerance, is_useful)) is not None:
+        yield operator
+
+
+def count_tolerance(counts: Counter[int], nodes: list[int], percent: int) -> int:
+    """Return by how much two nodes' counts may differ. This hysteresis keeps small changes from causing moves."""
+    return max(1, sum(counts[node] for node in nodes) * percent // (100 * max(1, len(nodes))))
+
+
+def _next_balance_operator(
+    projection: ProjectedView, counts: Counter[int], tolerance: int, is_useful: IsUseful
+) -> Operator | None:
+    """Plan a move between two nodes whose `counts` differ by more than the tolerance."""
+    fullest_first = sorted(projection.steady, key=lambda node: (-counts[node], node))
+    targets = [node for node in reversed(fullest_first) if projection.conditions[node].wants_replicas]
+    # The spread may forbid every move between two domains, whose pairs of nodes would then use up the limit. A machine
+    # therefore tries only the emptiest node of each other domain, and only a few machines of a domain try.
+    failed: dict[tuple[Domain, Domain], set[int]] = {}
+    for source in fullest_first:
+        machine = projection.cluster_view.machine(source)
+        for target in targets:
+            if counts[source] - counts[target] <= tolerance:
+                break
+            tried = failed.setdefault(projection.topology.separating_domains(source, target), set())
+            if len(failed) > PAIRS_COMPARED_MAX:
+                return None
+            if machine in tried or len(tried) == SOURCES_COMPARED_MAX:
+                continue
+            if (operator := _balance_between(projection, source, target, is_useful)) is not None:
+                return operator
+            tried.add(machine)
+    return None
+
+
+def _balance_between(projection: ProjectedView, source: int, target: int, is_useful: IsUseful) -> Operator | None:
+    """Plan to move one replica from `source` to `target`, preferring few new partners and then a follower."""
+
+    def is_wanted(group_id: int) -> bool:
+        view = projection.cluster_view
+        return is_useful(source, target, view.stats(group_id).size) and projection.welcomes(target, view.size(group_id))
+
+    best: tuple[tuple[int, int, bool, Placement], int, tuple[int, ...]] | None = None
+    for placement in projection.movable_placements(source):
+        voters = projection.replaced_voter(placement, source, target)
+        if voters is None:
+            continue
+        rank = (*projection.new_partners(target, voters[:-1]), placement.leader == source, placement)
+        if best is not None and rank >= best[0]:
+            continue
+        group_id = projection.group_to_even_counts(placement, placement.with_voters(voters), is_wanted)
+        if group_id is not None:
+            best = (rank, group_id, voters)
+    return None if best is None else projection.plan_replicas(best[1], best[0][-1], best[2])

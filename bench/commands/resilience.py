@@ -31,23 +31,37 @@ def overload(nodes: int, operation: str, seconds: float, runs: int, as_json: boo
     run_and_print(as_json, lambda progress: run(nodes, operation, seconds, runs, progress))
 
 
-@click.command(short_help="Measure latency during a split, move, crash and join.")
+@click.command(short_help="Measure latency during a split, move, crash, join and slow disk.")
 @click.option("--per-second", default=300.0, type=StrictFloatRange(10), help="Send requests at this rate.")
 @click.option("--ranges", default=4, type=click.IntRange(1, 64), help="Start with this many ranges.")
 @click.option("--calm", default=3.0, type=StrictFloatRange(0.5), help="Wait this many seconds after each event.")
+@click.option(
+    "--slow-disk-seconds",
+    default=30.0,
+    type=StrictFloatRange(0, 3600),
+    help="Compare the latency of puts before a leader's disk turns slow, and this long after; 0 skips that.",
+)
 @seed_option
 @json_option
-def events(as_json: bool, **shape: Any) -> None:
+def events(as_json: bool, slow_disk_seconds: float, **shape: Any) -> None:
     """Measure latency while a range splits, a replica moves, a leader is killed and a node joins.
 
     Reads and updates arrive at a fixed rate, whether or not earlier requests have finished, so an outage affects every
     request that is due during it. Every value read is verified. The output has one line per event, with its duration
     and the latencies until the next event. With --json, the last line has the p50, p99 and maximum latency for every
     100 ms.
+
+    The slow disk is measured on three further nodes, and on etcd if that is installed. It needs strace. Its `seconds`
+    end with the last slow put.
     """
+    from argosy.bench.scenarios.resilience import slow_disk
     from argosy.bench.scenarios.resilience.events import EventsParams, run
 
-    run_and_print(as_json, lambda progress: run(EventsParams(**shape), progress))
+    def measure(progress: Callable[[str], None]) -> list[ResultRow]:
+        *rows, timeline = run(EventsParams(**shape), progress)
+        return [*rows, *(slow_disk.run(slow_disk_seconds, progress) if slow_disk_seconds else ()), timeline]
+
+    run_and_print(as_json, measure)
 
 
 @click.command(short_help="Measure the write outage after a leader is killed.")

@@ -35,7 +35,7 @@ BENCH_SLOW = {
     "sql": "sql --seconds 0.01 --runs 1",
     "bank": f"bank --nodes 2 --clients 1 --accounts 10 {SHORT}",
     "scale": "scale --nodes 1,2 --connections 1 --inflight 1 --ranges 1 --seconds 1 --runs 1",
-    "events": "events --per-second 50 --calm 2",
+    "events": "events --per-second 50 --calm 2 --slow-disk-seconds 0",
     "idle": "idle --ranges 10 --seconds 0.1",
     "failover": "failover --trials 1",
     "endurance": "endurance --minutes 0.2 --keys 128 --clients 1 --output {folder}/endurance",

@@ -25,8 +25,8 @@ def make_room(projection: ProjectedView) -> Iterator[Operator]:
     rooms = projection.rooms
     sources = [node for node, condition in projection.conditions.items() if condition.must_shed]
     while sources:
-        source = max(sources, key=lambda node: rooms[node].fill())
-        operator = plan_shedding(projection, source) if rooms[source].fill() >= SHED_FILL else None
+        source = max(sources, key=lambda node: rooms[node].remaining_fill())
+        operator = plan_shedding(projection, source) if rooms[source].remaining_fill() >= SHED_FILL else None
         if operator is None:
             sources.remove(source)
         else:
@@ -39,12 +39,12 @@ def plan_shedding(projection: ProjectedView, source: int) -> Operator | None:
     The placement driver's replica frees no room, so it moves only off a disk on which it may soon be unable to write.
     """
     rooms, size_of = projection.rooms, projection.cluster_view.size
-    fill_max = min(rooms[source].fill(), 1.0) - SHED_MARGIN
+    fill_max = rooms[source].remaining_fill() - SHED_MARGIN
     is_full = rooms[source].free <= 0
     pd_placement = projection.free_pd_placement()
     for target in sorted(projection.steady, key=lambda node: (rooms[node].fill(), projection.replicas[node])):
         room = rooms[target]
-        if room.fill() > fill_max or 0 != room.shared_disk == rooms[source].shared_disk:
+        if room.fill() > fill_max or not room.fits(0) or 0 != room.shared_disk == rooms[source].shared_disk:
             continue
         if (
             is_full

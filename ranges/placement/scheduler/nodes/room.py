@@ -39,11 +39,21 @@ class Room:
 
     def fill(self, added: int = 0) -> float:
         """Return the share of its usable space that the node will soon fill, with `added` more bytes of ranges."""
+        return self._fill(self.incoming + added)
+
+    def remaining_fill(self) -> float:
+        """Return the fill without the replicas that are leaving.
+
+        A report may already include a move. This estimate is then too low and `fill` too high, so neither causes a
+        further move.
+        """
+        return self._fill(-self.outgoing)
+
+    def _fill(self, change: int) -> float:
         usable = self.used + self.free
         if usable <= 0:
             return inf
-        moving = self.amplification * (self.incoming + added - self.outgoing)
-        return (self.used + moving) / usable + min(self.growth / usable, GROWTH_FILL_MAX)
+        return (self.used + self.amplification * change) / usable + min(self.growth / usable, GROWTH_FILL_MAX)
 
     def spare(self) -> float:
         """Return the bytes of ranges that the node can still receive. Outgoing replicas still take room."""

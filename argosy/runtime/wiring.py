@@ -127,8 +127,7 @@ def build_store(
     """Build a node's store over the given storage, and start its background tasks.
 
     `wall_clock` measures `retention`. `intent_timeout` is how long an intent's owner may take before it is aborted
-    (rule X3). Small adjacent ranges merge after being idle for `cold_seconds`. `busy_seconds` returns the total time
-    for which the node's driver has been busy. `versions` holds the node's stored cluster version.
+    (rule X3). Small ranges merge after `cold_seconds` without use. `busy_seconds` returns the driver's total busy time.
     """
     router, scale = _node_router(identity, addresses, rng, lambda: store.now), settings.memory_scale
     silent_seconds: dict[int, float] = {}  # how long each node has gone without a heartbeat

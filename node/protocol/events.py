@@ -25,7 +25,7 @@ class FrameKind(IntEnum):
     REPLIES = 5  # ((request_id, body), ...)
     RAFT = 6  # One row for each Raft message (node/protocol/raft_codec.py).
     SUPPORT = 7  # (body, ...)
-    SNAPSHOT = 8  # (group_id, source replica, target replica, chunk position, rows or replica state, applied index)
+    SNAPSHOT = 8  # (group_id, source replica, target replica, piece position, rows or replica state, applied index)
     # The number of missed beats in a probe, or a sign of life that needs no answer (node/transport/heartbeat.py).
     HEARTBEAT = 9
     RETURNED = 10  # The undecoded payload of a REQUESTS frame that an overloaded node rejects as a whole.

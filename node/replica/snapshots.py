@@ -13,6 +13,7 @@ from argosy.node.base.config import (
     EXPORT_RETRY_SECONDS,
     PD_GROUP_ID,
     SNAPSHOT_CHUNK_TIMEOUT_SECONDS,
+    SNAPSHOT_CHUNKS_IN_FLIGHT,
     SNAPSHOT_POLL_SECONDS,
     TIGHT_SCALE,
 )
@@ -209,7 +210,8 @@ class SnapshotManager:
             yield Sleep(start_at - self._store.now)
         if size < BURST_BYTES_MIN:
             is_sent = self._send_pieces(outgoing, base, pieces)
-            return is_sent and (bursts.is_finished or (yield from self._round_trip(outgoing)) is not None)
+            is_last = bursts.is_finished and len(pieces) < SNAPSHOT_CHUNKS_IN_FLIGHT
+            return is_sent and (is_last or (yield from self._round_trip(outgoing)) is not None)
         before, after = yield from Gather((self._round_trip(outgoing), self._send_and_probe(outgoing, base, pieces)))
         if before is not None and after is not None:
             bursts.adapt(round_trip=before, delay=after - before)

@@ -308,8 +308,13 @@ RANGE_PROBES = (
         "argosy.ranges.placement.scheduler.projection:ProjectedView.plan_merge",
     ),
     CoverageProbe(
+        "placement: nearly full node sheds a replica (SP3)",
+        "argosy.ranges.placement.scheduler.replica_balance:plan_shedding",
+        _result_is_true,
+    ),
+    CoverageProbe(
         "placement: replica moves to another zone (FD1)",
-        "argosy.ranges.placement.scheduler.policy:_diversified_voters",
+        "argosy.ranges.placement.scheduler.policy:diversified_voters",
         _result_is_true,
     ),
     CoverageProbe(

@@ -13,6 +13,8 @@ tests:
       - {series: 'argosy_cluster_quarantined_replicas{job="argosy", instance="a"}', values: 0x40}
       - {series: 'argosy_cluster_inconsistent_ranges{job="argosy", instance="a"}', values: 0x40}
       - {series: 'argosy_cluster_broken_links{job="argosy", instance="a"}', values: 0x40}
+      - {series: 'argosy_cluster_sick_nodes{job="argosy", instance="a"}', values: 0x40}
+      - {series: 'argosy_cluster_room_warnings{job="argosy", instance="a"}', values: 0x40}
       - {series: 'argosy_cluster_failing_gateways{job="argosy", instance="a"}', values: 0x40}
       - {series: 'argosy_backup_timestamp_seconds{job="argosy", instance="a"}', values: 0x40}
       - {series: 'argosy_backup_timestamp_seconds{job="argosy", instance="b"}', values: 0+60x40}
@@ -55,6 +57,8 @@ tests:
       - {series: 'argosy_cluster_quarantined_replicas{job="argosy", instance="a"}', values: 1x40}
       - {series: 'argosy_cluster_inconsistent_ranges{job="argosy", instance="a"}', values: 0x40}
       - {series: 'argosy_cluster_broken_links{job="argosy", instance="a"}', values: 1x40}
+      - {series: 'argosy_cluster_sick_nodes{job="argosy", instance="a"}', values: 1x40}
+      - {series: 'argosy_cluster_room_warnings{job="argosy", instance="a"}', values: 1x40}
       - {series: 'argosy_cluster_failing_gateways{job="argosy", instance="a"}', values: 1x40}
       - {series: 'argosy_backup_timestamp_seconds{job="argosy", instance="a"}', values: 0x40}
       - {series: 'argosy_backup_interval_seconds{job="argosy", instance="a"}', values: 120x40}
@@ -73,6 +77,8 @@ tests:
           - {labels: '{alertname="ArgosyRangesUnderReplicated"}', value: 1}
           - {labels: '{alertname="ArgosyCorruptReplicas"}', value: 1}
           - {labels: '{alertname="ArgosyBrokenLink"}', value: 1}
+          - {labels: '{alertname="ArgosySickNode"}', value: 1}
+          - {labels: '{alertname="ArgosyLittleRoom"}', value: 1}
           - {labels: '{alertname="ArgosyGatewayFailing"}', value: 1}
           - {labels: '{alertname="ArgosyBackupTooOld"}', value: 1}
           - {labels: '{alertname="ArgosyManyAborts"}', value: 1}

@@ -79,12 +79,13 @@ async def test_slow_disk_is_left_to_log_store_thread(node: FakeNode, monkeypatch
     node.event_loop.clock = SimpleNamespace(now=lambda: now[0])
     async with trio.open_nursery() as nursery:
         nursery.start_soon(TrioDriver(node.event_loop, exclusive=True).run)
-        for request_id in range(1, 40):
+        for request_id in range(1, 100):
             node.event_loop.notify(request_frame(request_id, DURABLE))
             await wait_for_reply(node, request_id)
             now[0] += 0.25
         nursery.cancel_scope.cancel()
     assert inline_write_times[0] == 100.0 and 107.0 <= inline_write_times[1] <= 108.0, inline_write_times
+    assert len(inline_write_times) == 2, "the second slow write ends inline writes for much longer"
 
 
 async def test_busy_store_does_not_starve_other_tasks(node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,6 +1,7 @@
 """Sending snapshots: lazy reading of chunks, log retention for lagging followers, and the concurrency limit."""
 
 from collections.abc import Sequence
+from random import Random
 from typing import Any
 
 import pytest
@@ -15,6 +16,7 @@ from argosy.node.raft.messages import Compact, Entry, Member
 from argosy.node.raft.progress import ProgressState
 from argosy.node.replica import lifecycle
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
+from argosy.node.replica.snapshot_pacing import Bursts
 from argosy.ranges.state.state_machine import unpack_range_state
 from tests.node.raftstore.store_support import (
     CONN_ID,
@@ -51,6 +53,29 @@ def test_snapshot_chunks_are_read_as_they_are_sent() -> None:
         node.step(Frame(CONN_ID, FrameKind.REPLIES, ((request_id, encode(NotLeader(GROUP, 2))),)))
     ) == [2, 3]
     assert chunks.read == [0, 1, 2, 3]
+
+
+@pytest.mark.parametrize("lost", [None, *range(6)])
+def test_snapshot_is_complete_only_with_all_of_its_pieces(lost) -> None:
+    chunks = [Random(size).randbytes(size) for size in (150_000, 150_001)]
+    bursts, pieces, node = Bursts(chunks, may_divide=True), [], Node()
+    while not bursts.is_finished:
+        pieces += bursts.take(rate=0)
+    assert len(pieces) == 6
+    target = become_leader(node).replica_id
+    for number, (position, piece) in enumerate([*pieces, (-3, b"state")]):
+        if number != lost:
+            node.store.snapshots.handle_chunk((GROUP, 2, target, position, piece, 9))
+    complete = [each.chunks for each in node.store.snapshots._incoming.values() if each.replica_state]
+    assert complete == ([chunks] if lost is None else [])
+
+
+def test_earlier_release_gets_whole_chunks() -> None:
+    bursts = Bursts([bytes(1 << 20)] * 2, may_divide=False)
+    assert [(position, len(piece)) for _ in range(2) for position, piece in bursts.take(0)] == [
+        (0, 1 << 20),
+        (1, 1 << 20),
+    ]
 
 
 def test_snapshot_ends_when_its_follower_leaves_the_group() -> None:

@@ -125,9 +125,11 @@ class Backoff:
         if not 0.5 * delay <= seconds <= 1.5 * delay:
             seconds = delay * (0.5 + self._rng())
             self._latest_wakeup = max(self._latest_wakeup, now + seconds)
-        # A delay that reaches the deadline ends safely after it. An attempt sent without time for its reply would leave
-        # the outcome ambiguous.
-        return Sleep(min(seconds, max(0.0, deadline - now) + RETRY_DELAY_SECONDS_MIN))
+        # A delay that nearly reaches the deadline ends safely after it. An attempt sent without time for its reply
+        # would leave the outcome ambiguous.
+        if now + seconds + min(delay, RETRY_DELAY_SECONDS_MAX) / 2 > deadline:
+            seconds = max(0.0, deadline - now) + RETRY_DELAY_SECONDS_MIN
+        return Sleep(seconds)
 
     def _outage_delay(self, group_id: int, now: float) -> float:
         """Record a failure to reach the group's leader, and return a delay based on the duration of the outage."""

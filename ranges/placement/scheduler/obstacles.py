@@ -9,6 +9,7 @@ from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.policy import diversified_voters, new_leader, repaired_voters
 from argosy.ranges.placement.scheduler.projection import ProjectedView
 from argosy.ranges.placement.scheduler.replica_balance import plan_shedding
+from argosy.ranges.placement.scheduler.topology import Domain
 
 
 def obstacles(cluster_view: ClusterView) -> Iterator[str]:
@@ -22,9 +23,10 @@ def obstacles(cluster_view: ClusterView) -> Iterator[str]:
             examples.setdefault(problem, min(group_ids))
     for problem, count in counts.items():
         yield f"range {examples[problem]}{f' and {count - 1} more' if count > 1 else ''} {problem}"
+    failures: Counter[tuple[Domain, Domain]] = Counter()
     for node, condition in projection.conditions.items():
         must_shed = condition.must_shed and projection.replicas[node] and not projection.rooms[node].outgoing
-        if must_shed and plan_shedding(projection, node) is None:
+        if must_shed and plan_shedding(projection, node, failures) is None:
             yield (
                 f"node {node} cannot shed replicas: no emptier disk can take one without a loss of fault tolerance; "
                 "add nodes, in its zone if it has one"

@@ -24,19 +24,21 @@ def make_room(projection: ProjectedView) -> Iterator[Operator]:
     """Move replicas off the nodes that must shed, the fullest first (rule SP3)."""
     rooms = projection.rooms
     sources = [node for node, condition in projection.conditions.items() if condition.must_shed]
+    failures: Counter[tuple[Domain, Domain]] = Counter()
     while sources:
         source = max(sources, key=lambda node: rooms[node].remaining_fill())
-        operator = plan_shedding(projection, source) if rooms[source].remaining_fill() >= SHED_FILL else None
+        operator = plan_shedding(projection, source, failures) if rooms[source].remaining_fill() >= SHED_FILL else None
         if operator is None:
             sources.remove(source)
         else:
             yield operator
 
 
-def plan_shedding(projection: ProjectedView, source: int) -> Operator | None:
+def plan_shedding(projection: ProjectedView, source: int, failures: Counter[tuple[Domain, Domain]]) -> Operator | None:
     """Plan to move the node's largest possible replica to the emptiest possible node.
 
     The placement driver's replica frees no room, so it moves only off a disk on which it may soon be unable to write.
+    The spread may forbid every move between two domains, so `failures` counts and limits the attempts.
     """
     rooms, size_of = projection.rooms, projection.cluster_view.size
     fill_max = rooms[source].remaining_fill() - SHED_MARGIN
@@ -45,6 +47,9 @@ def plan_shedding(projection: ProjectedView, source: int) -> Operator | None:
     for target in sorted(projection.steady, key=lambda node: (rooms[node].fill(), projection.replicas[node])):
         room = rooms[target]
         if room.fill() > fill_max or not room.fits(0) or 0 != room.shared_disk == rooms[source].shared_disk:
+            continue
+        domains = projection.topology.separating_domains(source, target)
+        if failures[domains] == PAIRS_COMPARED_MAX:
             continue
         if (
             is_full
@@ -63,7 +68,14 @@ def plan_shedding(projection: ProjectedView, source: int) -> Operator | None:
         for size, group_id, placement, voters in sorted(moves, reverse=True):
             if (size or is_full) and room.fits(size) and room.fill(size) <= fill_max:
                 return projection.plan_replicas(group_id, placement, voters)
+        failures[domains] += 1
     return None
+
+
+def _receivers(projection: ProjectedView) -> list[int]:
+    """Return the nodes that balancing may give a replica of the mean size."""
+    mean_size = projection.range_bytes.total() // max(1, projection.replicas.total())
+    return [node for node in projection.steady if projection.welcomes(node, mean_size)]
 
 
 class _ByteBand:
@@ -71,7 +83,8 @@ class _ByteBand:
 
     def __init__(self, projection: ProjectedView) -> None:
         self._bytes = projection.range_bytes
-        self._mean = sum([self._bytes[node] for node in projection.steady]) // max(1, len(projection.steady))
+        nodes = projection.steady  # No move changes their mean.
+        self._mean = sum([self._bytes[node] for node in nodes]) // max(1, len(nodes))
         self.tolerance = max(self._mean * BYTES_TOLERANCE_PERCENT // 100, projection.cluster_view.usual_size())
 
     def gain(self, source: int, target: int, size: int) -> int:
@@ -117,7 +130,9 @@ def _next_balance_operator(
 ) -> Operator | None:
     """Plan a move between two nodes whose `counts` differ by more than the tolerance."""
     fullest_first = sorted(projection.steady, key=lambda node: (-counts[node], node))
-    targets = [node for node in reversed(fullest_first) if projection.conditions[node].wants_replicas]
+    if not fullest_first or counts[fullest_first[0]] - counts[fullest_first[-1]] <= tolerance:
+        return None
+    targets = sorted(_receivers(projection), key=lambda node: (counts[node], -node))
     # The spread may forbid every move between two domains, whose pairs of nodes would then use up the limit. A machine
     # therefore tries only the emptiest node of each other domain, and only a few machines of a domain try.
     failed: dict[tuple[Domain, Domain], set[int]] = {}

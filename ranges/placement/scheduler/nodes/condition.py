@@ -79,7 +79,7 @@ def _findings(view: NodeView, room: Room, sickness: Sickness | None, is_lagging:
         is_draining = view.state == "draining"
         yield replace(_OUT_OF_SERVICE, name=view.state, may_keep=is_draining, must_yield=is_draining)
     if view.write_stall_reason:  # Such a node transfers its leaderships by itself.
-        name = "hung disk" if DISK_STALL_TEXT in view.write_stall_reason else "full"
+        name = "hung disk" if DISK_STALL_TEXT in view.write_stall_reason and room.free > 0 else "full"
         yield replace(_OUT_OF_SERVICE, name=name, reason=view.write_stall_reason)
     if (fill := room.remaining_fill()) >= LOW_FILL:
         reason = f"it stores {format_size(room.used)}, and has room for {format_size(max(0, room.free))} more"

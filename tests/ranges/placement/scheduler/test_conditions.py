@@ -170,3 +170,10 @@ def test_scheduling_converges_and_fills_no_disk(seed):
     before = disks.stored()
     assert len(disks.moves()) <= 120
     assert all(now <= max(then, 0.95 * size) for now, then, size in zip(disks.stored(), before, sizes, strict=True))
+
+
+def test_small_disks_that_take_no_more_do_not_hold_up_balancing():
+    disks = Disks(*[1 << 20] * 4, *[100] * 36)
+    disks.add_ranges(60, 1, 2, 3, size=40 * MIB)
+    disks.moves()
+    assert disks.stored()[4:] == [40] * 36 and min(disks.stored()[:4]) >= 35 * 40

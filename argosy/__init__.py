@@ -29,7 +29,9 @@ if sys.platform == "win32":
     raise ImportError("argosy does not run on Windows: it needs POSIX file locks and signals; use Linux, such as WSL 2")
 
 if not __debug__:
-    raise ImportError("argosy does not run under python -O: its safety checks are assert statements (unset -O)")
+    from argosy.loading import keep_assertions
+
+    keep_assertions(__path__)
 
 if TYPE_CHECKING:
     from argosy.api.asynchronous import AsyncDatabase, AsyncTransaction

@@ -5,11 +5,14 @@ failure report shows the seed. pytest loads this module in every run, through an
 simulator is imported only when a test uses it.
 """
 
+import sys
 from collections.abc import Awaitable, Callable, Generator
 from typing import TYPE_CHECKING, Any, Literal, TypeVar
 from zlib import crc32
 
 import pytest
+
+from argosy.loading import PlainImporter
 
 if TYPE_CHECKING:
     from argosy.runtime.entry import DatabaseContext
@@ -56,6 +59,14 @@ def argosy_cluster(request: pytest.FixtureRequest) -> ClusterFactory:
     """
     seed = request.node.stash[SEED_KEY] = _choose_seed(request)
     return ClusterFactory(seed)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
+    """Keep pytest from compiling all of Argosy again to rewrite its assertions."""
+    importer = PlainImporter()
+    sys.meta_path.insert(0, importer)
+    early_config.add_cleanup(lambda: sys.meta_path.remove(importer) if importer in sys.meta_path else None)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

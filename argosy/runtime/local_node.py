@@ -15,7 +15,6 @@ from math import inf
 from os import PathLike
 from pathlib import Path
 
-from argosy.node.base.child_process import has_interpreter
 from argosy.node.base.clock import Clock, boot_name, wall_time
 from argosy.node.base.config import INPUT_BYTES_MAX, NodeSettings
 from argosy.node.base.errors import AddressError, CorruptionError, DirectoryError, DiskError, NodeError
@@ -116,7 +115,7 @@ def require_cores(options: NodeOptions) -> None:
 def _writer_class(options: NodeOptions, settings: NodeSettings) -> type[WriterClient]:
     if options.read_only:
         return NoWriter
-    return InlineWriter if settings.is_embedded and options.listen is None and has_interpreter() else WriterClient
+    return InlineWriter if settings.is_embedded and options.listen is None else WriterClient
 
 
 def _version_gate(stored: StoredIdentity, directory: DataDir) -> VersionGate:

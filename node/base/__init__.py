@@ -16,6 +16,8 @@ scratch.py        temporary files for data that outgrows memory
 child_process.py  starting and stopping a node's child processes
 fork.py           release of inherited resources in a forked child
 interrupts.py     deferral of exceptions from signal handlers
+green.py          support for gevent
+decimals.py       decimal contexts that do not depend on the program's
 intern.py         deduplication of equal values
 imports.py        imports without the cyclic collector
 spans.py          sets of keys, stored as spans

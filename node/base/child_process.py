@@ -12,7 +12,10 @@ import subprocess
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
+from types import ModuleType, SimpleNamespace
+from typing import Any, cast
+
+from argosy.node.base import green
 
 # The directory that holds the `argosy` package. The path is not resolved, because `argosy/node` is a link in a clone.
 PACKAGE_ROOT = Path(__file__).absolute().parents[3]
@@ -50,7 +53,7 @@ def start_child(module: str, arguments: Sequence[str], descriptors: Sequence[int
         raise OSError(errno.ENOEXEC, f"{sys.executable} is a frozen application. {INTERPRETER_ADVICE}")
     command = [sys.executable, "-m", module, *arguments]
     try:
-        return subprocess.Popen(
+        return _popen_class()(
             command, env=child_environment(), process_group=0, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
             pass_fds=descriptors,
         )  # fmt: skip
@@ -60,8 +63,23 @@ def start_child(module: str, arguments: Sequence[str], descriptors: Sequence[int
         raise OSError(error.errno, f"{sys.executable} cannot be run: {error.strerror}. {INTERPRETER_ADVICE}") from error
 
 
+def _popen_class() -> type[subprocess.Popen[bytes]]:
+    """Return the standard library's class, from a private copy of its module if gevent may have patched that.
+
+    gevent's class runs the fork handlers, which close the descriptors that the child is to inherit.
+    """
+    spec = subprocess.__spec__
+    if "gevent.monkey" not in sys.modules or spec is None or spec.loader is None:
+        return subprocess.Popen
+    copy = ModuleType(spec.name)
+    copy.__spec__ = spec
+    spec.loader.exec_module(copy)
+    vars(copy).update(TimeoutExpired=subprocess.TimeoutExpired, os=SimpleNamespace(**vars(os) | {"close": green.close}))
+    return cast(type[subprocess.Popen[bytes]], copy.Popen)
+
+
 def has_interpreter() -> bool:
-    """Return whether `start_child` is very likely to work, so that it need not be tried early."""
+    """Return whether `start_child` is very likely to work."""
     return Path(sys.executable or "").name.startswith("python") and os.access(sys.executable, os.X_OK)
 
 
@@ -84,7 +102,7 @@ def private_descriptor(descriptor: int) -> int:
     try:
         return fcntl.fcntl(descriptor, fcntl.F_DUPFD_CLOEXEC, _FIRST_PRIVATE_DESCRIPTOR)
     finally:
-        os.close(descriptor)
+        green.close(descriptor)
 
 
 def private_pipe() -> tuple[int, int]:
@@ -95,9 +113,15 @@ def private_pipe() -> tuple[int, int]:
 
 def child_environment(root: Path = PACKAGE_ROOT) -> dict[str, str]:
     """Return an environment in which `python -m` imports Argosy from `root`, never from the working directory."""
-    inherited = os.environ.get("PYTHONPATH")
-    path = str(root) if not inherited else os.pathsep.join((str(root), inherited))
-    return {**without_start_variables(), "PYTHONPATH": path, "PYTHONSAFEPATH": "1"}
+    environment = without_start_variables()
+    if sys.flags.ignore_environment:
+        environment = {name: value for name, value in environment.items() if not name.startswith("PYTHON")}
+    path = [str(root), environment.get("PYTHONPATH", "")]
+    if any(each.name.partition(".")[0] in sys.stdlib_module_names for each in root.glob("*")):
+        # PYTHONPATH precedes the standard library, which a backport beside Argosy would then replace.
+        library = Path(os.__file__).parent
+        path = [str(library), str(library / "lib-dynload"), *path]
+    return {**environment, "PYTHONPATH": os.pathsep.join(filter(None, path)), "PYTHONSAFEPATH": "1"}
 
 
 def without_start_variables() -> dict[str, str]:

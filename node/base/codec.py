@@ -16,6 +16,8 @@ in this module, where the fork and signal handlers recognize it (node/base/inter
 
 import os
 from collections.abc import Callable, Sequence
+from datetime import datetime, timedelta
+from decimal import Decimal
 from functools import cache, lru_cache
 from types import UnionType
 from typing import Annotated, Any, ClassVar, Literal, Self, TypeVar, Union, get_args, get_origin
@@ -23,6 +25,7 @@ from typing import Annotated, Any, ClassVar, Literal, Self, TypeVar, Union, get_
 import cbor2
 import msgspec
 
+from argosy.node.base.decimals import OWN_CONTEXT
 from argosy.node.base.errors import InvalidMessage, Malformed, UnknownMessage
 from argosy.node.base.footprint import NO_FOOTPRINT, Footprint, ScanWindow
 from argosy.node.base.permissions import KeyAccess, Permission
@@ -367,11 +370,51 @@ _REJECTED_TAGS = dict.fromkeys(_BUILTIN_TAGS, _reject_tag)
 
 # Decimals and fractions are built from integers in quadratic time.
 OBJECT_INTEGER_BYTES_MAX = 4_096
+# CBOR's tag for an object of a programming language. It holds the name of a class, and the constructor's arguments.
+OBJECT_TAG = 27
+_CONSTRUCTORS: dict[str, Callable[..., object]] = {
+    "datetime": lambda text, fold: datetime.fromisoformat(text).replace(fold=fold),
+    "timedelta": timedelta,
+    "Decimal": lambda text: Decimal(str.strip(text), OWN_CONTEXT),
+}
+
+
+def _encode_datetime(encoder: cbor2.CBOREncoder, value: datetime) -> None:
+    if value.utcoffset() is None:
+        encoder.encode_semantic(OBJECT_TAG, ("datetime", value.isoformat(), value.fold))
+    else:
+        encoder.encode_datetime(value)
+
+
+def _encode_timedelta(encoder: cbor2.CBOREncoder, value: timedelta) -> None:
+    encoder.encode_semantic(OBJECT_TAG, ("timedelta", value.days, value.seconds, value.microseconds))
+
+
+def _encode_decimal(encoder: cbor2.CBOREncoder, value: Decimal) -> None:
+    """Encode a Decimal. cbor2 would turn NaN and the infinities into floats, and drop the sign of a zero."""
+    if value.is_finite() and (value or not value.is_signed()):
+        encoder.encode_decimal(value)
+    else:
+        encoder.encode_semantic(OBJECT_TAG, ("Decimal", OWN_CONTEXT.to_sci_string(value)))
+
+
+def _construct(parts: object, _: bool) -> object:
+    match parts:
+        case [str(name), *arguments] if name in _CONSTRUCTORS:
+            return _CONSTRUCTORS[name](*arguments)
+    return cbor2.CBORTag(OBJECT_TAG, parts)
+
+
+_ENCODERS: dict[type, Callable[..., None]] = {
+    datetime: _encode_datetime,
+    timedelta: _encode_timedelta,
+    Decimal: _encode_decimal,
+}
 
 
 def encode_object(value: object) -> bytes:
-    """Encode any value that cbor2 supports. The caller must have limited its depth."""
-    return cbor2.dumps(value)
+    """Encode any value that cbor2 or `_ENCODERS` supports. The caller must have limited its depth."""
+    return cbor2.dumps(value, encoders=_ENCODERS)
 
 
 def decode_object(body: bytes, depth_max: int) -> Any:
@@ -401,6 +444,7 @@ def _reject_costly_tag(*_: Any) -> Any:
 
 # References let a small input stand for a huge or cyclic value. Tags 35 and 36 would run a parser on the input.
 _OBJECT_TAGS: dict[int, Callable[[Any, bool], Any]] = {
+    OBJECT_TAG: _construct,
     2: _decode_magnitude,
     3: lambda digits, immutable: -1 - _decode_magnitude(digits, immutable),
     **dict.fromkeys((25, 28, 29, 35, 36, 256), _reject_costly_tag),

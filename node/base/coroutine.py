@@ -18,11 +18,13 @@ simulator.
 import heapq
 from collections.abc import Callable, Generator
 from dataclasses import dataclass
+from decimal import getcontext, setcontext
 from functools import partial
 from math import inf
 from typing import Any, TypeVar
 
 from argosy.node.base.codec import Dispatchable
+from argosy.node.base.decimals import OWN_CONTEXT
 from argosy.node.base.errors import InternalError, PermissionDenied
 
 T = TypeVar("T")
@@ -341,8 +343,10 @@ class CoroutineRunner:
     def _resume(self, coroutine: Coro[Any], done: DoneCallback, value: Any, error: BaseException | None = None) -> None:
         """Run a coroutine until it waits or ends. Its instructions and `done` run outside its exception handling."""
         remaining = INLINE_REPLIES_MAX
+        host_context = getcontext()
         while True:
             try:
+                setcontext(OWN_CONTEXT)
                 instruction = coroutine.send(value) if error is None else coroutine.throw(error)
             except StopIteration as end:
                 value, error = end.value, None
@@ -350,6 +354,8 @@ class CoroutineRunner:
             except Exception as raised:
                 value, error = None, raised
                 break
+            finally:
+                setcontext(host_context)
             remaining -= 1
             error = None
             if type(instruction) is Send:

@@ -4,6 +4,7 @@ A forked child shares its parent's sockets, files and locks, but has only the th
 such resources add themselves to `fork_registry`.
 """
 
+import _thread
 import gc
 import logging  # noqa: F401  (a fork must wait for `fork_lock` before the handler of logging takes that module's lock)
 import os
@@ -12,6 +13,7 @@ import threading
 from typing import Any, Protocol, cast
 from weakref import WeakSet
 
+from argosy.node.base import green
 from argosy.node.base.interrupts import CODEC_FUNCTIONS, find_frame
 
 POLL_SECONDS = 0.001
@@ -51,7 +53,7 @@ def _is_codec_running() -> bool:
     gc.disable()
     try:
         frames = sys._current_frames()
-        del frames[threading.get_ident()]
+        del frames[green.original(_thread, "get_ident", lambda: _thread.get_ident)()]
         return any(find_frame(each, CODEC_FUNCTIONS.__contains__) for each in frames.values())
     finally:
         if was_enabled:

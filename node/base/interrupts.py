@@ -8,17 +8,20 @@ of SIGINT handler are left unwrapped, because event loops check that their own i
 Uninterruptible methods are recognized by inspecting the stack when a signal arrives, so they cost nothing otherwise.
 """
 
+import ctypes
+import os
 import signal
 import threading
 from collections.abc import Callable
 from functools import partial
 from types import CodeType, FrameType
-from typing import Any, TypeVar
+from typing import Any, Protocol, TypeVar
 from weakref import WeakSet
 
-from argosy.node.base import codec
+from argosy.node.base import codec, green
 
 REDELIVERY_SECONDS = 0.001  # The delay before a signal that hit short uninterruptible code is sent again.
+SIGACTION_BYTES = 512  # more than `struct sigaction` takes on any platform
 DEFAULT_INT_HANDLER = signal.default_int_handler
 TIMER_SIGNALS = (signal.SIGALRM, signal.SIGVTALRM, signal.SIGPROF)
 DEFERRED_SIGNALS = (
@@ -36,12 +39,31 @@ CODEC_FUNCTIONS = frozenset(
 Method = TypeVar("Method", bound=Callable[..., Any])
 _WEAKSET_CALLBACK: CodeType = vars(WeakSet())["_remove"].__code__  # Python calls this when a member is collected.
 _uninterruptible_code: set[CodeType] = set()
+_sigaction = ctypes.CDLL(None).sigaction
 # The public `signal.getsignal` takes ten times as long.
 _get_handler: Callable[[int], Any] = vars(signal)["_signal"].getsignal
 
 
+class Cancellable(Protocol):
+    """A call that can wait for long, so that an exception must end it instead of waiting for its end."""
+
+    def cancel(self, error: BaseException) -> None:
+        """Make the call raise `error` as soon as that is safe."""
+
+
+running_calls: dict[int, Cancellable] = {}  # the innermost call of each thread, by the thread's id
+
+
+def cancel_call(thread: int, error: BaseException) -> bool:
+    """Cancel the running call of a thread, and return whether it has one."""
+    call = running_calls.get(thread)
+    if call is not None:
+        call.cancel(error)
+    return call is not None
+
+
 def uninterruptible(method: Method) -> Method:
-    """Mark a method that signal handlers must not interrupt. If it has a local `call`, a signal cancels that call."""
+    """Mark a method that signal handlers must not interrupt."""
     _uninterruptible_code.add(method.__code__)
     return method
 
@@ -70,17 +92,19 @@ class DeferredHandler:
     def __call__(self, signum: int, frame: FrameType | None) -> None:
         """Run the wrapped handler, or raise the exception that was deferred earlier."""
         inner = find_frame(frame, _swallows_exceptions) or find_frame(frame)
-        call = inner and inner.f_locals.get("call")
         pending, self.pending = self.pending, None
         try:
             if pending is not None:
                 raise pending
             self.wrapped(signum, frame)
         except BaseException as error:
-            if inner is None or (call is not None and call.returned):
+            # Under gevent, a handler can run in a background thread, or in the call of any greenlet.
+            if green.is_active() and (inner is not None or green.is_own_greenlet()):
+                green.raise_in_main(error)
+                return
+            if inner is None:
                 raise
-            if call is not None:
-                inner.f_locals["self"].cancel(call, error)
+            if cancel_call(threading.get_ident(), error):
                 return
             self.pending = error
             threading.Timer(REDELIVERY_SECONDS, self._redeliver, (threading.get_ident(), signum)).start()
@@ -126,7 +150,7 @@ def defer_signals() -> None:
             and _is_main_thread()
             and not (signum == signal.SIGINT and _is_event_loop_handler(handler))
         ):
-            signal.signal(signum, DeferredHandler(handler))
+            _replace_handler(signum, DeferredHandler(handler))
     handlers = [*map(_get_handler, DEFERRED_SIGNALS)]
     if all(type(each) in _NOT_DEFERRED for each in handlers):
         _settled_handlers = handlers
@@ -138,7 +162,21 @@ def restore_signals() -> None:
     for signum in DEFERRED_SIGNALS:
         handler = _get_handler(signum)
         if type(handler) is DeferredHandler and handler.pending is None and _is_main_thread():
-            signal.signal(signum, handler.wrapped)
+            _replace_handler(signum, handler.wrapped)
+    if signal.default_int_handler is _deferred_int_handler and _is_main_thread():  # The program has set its own since.
+        vars(signal)["default_int_handler"] = DEFAULT_INT_HANDLER
+
+
+def _replace_handler(signum: int, handler: Callable[[int, FrameType | None], object]) -> None:
+    """Replace one Python handler with another, and leave the kernel's action for the signal as it is.
+
+    `signal.signal` alone would undo `siginterrupt`, and remove a handler that a C library has put before Python's.
+    """
+    action = ctypes.create_string_buffer(SIGACTION_BYTES)
+    is_saved = _sigaction(signum, None, action) == 0
+    signal.signal(signum, handler)
+    if is_saved:
+        _sigaction(signum, action, None)
 
 
 def _swap_int_handler(old: Any, new: Any) -> None:
@@ -147,7 +185,7 @@ def _swap_int_handler(old: Any, new: Any) -> None:
     asyncio and trio install their own handler only if they find the one of that name.
     """
     if _get_handler(signal.SIGINT) is old and _is_main_thread():
-        signal.signal(signal.SIGINT, new)
+        _replace_handler(signal.SIGINT, new)
         vars(signal)["default_int_handler"] = new
 
 
@@ -156,4 +194,6 @@ def _is_event_loop_handler(handler: Any) -> bool:
 
 
 def _is_main_thread() -> bool:
+    if green.is_active():
+        return threading.get_native_id() == os.getpid()
     return threading.current_thread() is threading.main_thread()

@@ -16,13 +16,15 @@ import sys
 import threading
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Protocol, TypeVar
 
+from argosy.node.base import green
 from argosy.node.base.clock import ClockPort
 from argosy.node.base.coroutine import Coro, DoneCallback, Send
 from argosy.node.base.errors import NodeError
 from argosy.node.base.fork import fork_registry
-from argosy.node.base.interrupts import defer_signals, find_frame, uninterruptible
+from argosy.node.base.interrupts import cancel_call, defer_signals, find_frame, running_calls, uninterruptible
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
 from argosy.node.transport.transport import Transport
 
@@ -72,7 +74,6 @@ class _Call:
     - `is_combiner` means that the thread was woken to take over the loop.
     - `cancel_error` is the exception that cancelled the call.
     - `dequeued` means that no other thread serves the call any more.
-    - `returned` means that the thread has finished using the loop.
     """
 
     __slots__ = (
@@ -82,15 +83,16 @@ class _Call:
         "error",
         "finished",
         "is_combiner",
-        "returned",
+        "loop",
         "started",
         "value",
         "wakeup",
     )
 
-    def __init__(self, coroutine: Coro[Any]) -> None:
+    def __init__(self, coroutine: Coro[Any], loop: "Drivable") -> None:
         self.coroutine = coroutine
-        self.started = self.finished = self.is_combiner = self.dequeued = self.returned = False
+        self.loop = loop
+        self.started = self.finished = self.is_combiner = self.dequeued = False
         self.wakeup: threading.Lock | None = None
         self.value: Any = None
         self.error: BaseException | None = None
@@ -99,6 +101,11 @@ class _Call:
     def set_result(self, value: Any, error: BaseException | None) -> None:
         """Record the coroutine's result, or the error that stopped the node."""
         self.value, self.error, self.finished = value, error, True
+
+    def cancel(self, error: BaseException) -> None:
+        """Make `run` raise `error`. Requests that the coroutine has sent may still be executed."""
+        self.cancel_error = error
+        self.loop.transport.wake()
 
 
 class Drivable(Protocol):
@@ -146,11 +153,13 @@ class BlockingDriver:
     2. A thread checks `_incoming` after it releases the lock, so no call is left without a combiner.
     3. A thread that has been the only caller for a while writes the log inline (node/drivers/event_loop.py).
     4. While calls keep coming, sockets and timers are polled every POLL_SECONDS, even if no coroutine needs that.
+    5. Under gevent, each call has its own greenlet, so that no timeout is raised in the middle of a step.
     """
 
     def __init__(self, loop: Drivable, forked_message: str = FORKED_MESSAGE) -> None:
         self.loop = loop
         self._forked_message = forked_message
+        self._is_green = green.is_active()
         self._lock = threading.Lock()
         self._incoming: deque[_Call] = deque()
         self._waiting: list[_Call] = []
@@ -173,26 +182,27 @@ class BlockingDriver:
         """Run a coroutine and return its result or raise its exception. Raises `NodeError` if the node stops first."""
         defer_signals()
         _check_stack_headroom()
-        call = _Call(coroutine)
+        if self._is_green and not green.is_shielded() and not self._is_reentrant():
+            return green.call_shielded(partial(self.run, coroutine), cancel_call)
+        call = _Call(coroutine, self.loop)
         caller = threading.get_ident()
         if caller != self._last_caller:
             self._last_caller, self._sole_caller_at = caller, self.loop.clock.now() + SOLE_CALLER_SECONDS
-        if self._lock.acquire(blocking=False):
-            if self._incoming or not self._try_fast_path(call):
-                self._combine(call)
-        else:
-            if self._is_reentrant():
-                raise RuntimeError(REENTRANT_CALL_MESSAGE)
-            wakeup = call.wakeup = threading.Lock()
-            wakeup.acquire()
-            self._incoming.append(call)
-            if self._lock.acquire(blocking=False):  # The combiner left before it saw this call.
-                self._combine(call)
-            else:
-                self._wait(call, wakeup)
-                if call.is_combiner:
+        outer_call = running_calls.get(caller)
+        running_calls[caller] = call
+        try:
+            if self._lock.acquire(blocking=False):
+                if self._incoming or not self._try_fast_path(call):
                     self._combine(call)
-        call.returned = True
+            elif self._is_reentrant():
+                raise RuntimeError(REENTRANT_CALL_MESSAGE)
+            else:
+                self._enqueue(call)
+        finally:
+            if outer_call is None:
+                del running_calls[caller]
+            else:
+                running_calls[caller] = outer_call
         if call.cancel_error is not None:
             raise call.cancel_error
         if call.error is not None:
@@ -216,10 +226,17 @@ class BlockingDriver:
             self._release_lock(has_work)
         return reply
 
-    def cancel(self, call: _Call, error: BaseException) -> None:
-        """Cancel a call, so that `run` raises `error`. Requests that its coroutine has sent may still be executed."""
-        call.cancel_error = error
-        self.loop.transport.wake()
+    def _enqueue(self, call: _Call) -> None:
+        """Have the combiner run a call, or take its place."""
+        wakeup = call.wakeup = threading.Lock()
+        wakeup.acquire()
+        self._incoming.append(call)
+        if self._lock.acquire(blocking=False):  # The combiner left before it saw this call.
+            self._combine(call)
+        else:
+            self._wait(call, wakeup)
+            if call.is_combiner:
+                self._combine(call)
 
     def _wait(self, call: _Call, wakeup: threading.Lock) -> None:
         """Wait until the call finishes or becomes the combiner. An interrupt cancels it and passes that role on."""
@@ -227,7 +244,7 @@ class BlockingDriver:
         try:
             wakeup.acquire()
         except BaseException as error:
-            self.cancel(call, error)
+            call.cancel(error)
             while not call.dequeued:  # The interrupt may have come before or after `wakeup` was released.
                 wakeup.acquire(timeout=POLL_SECONDS)
             if call.is_combiner:

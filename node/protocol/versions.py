@@ -35,6 +35,7 @@ PLANES_VERSION: Final = 14  # the one whose placement driver grows, and whose no
 SHARING_VERSION: Final = 14  # the one that has size limits, maximum timeouts and built-in roles
 CONDITIONS_VERSION: Final = 15  # the one whose heartbeats report disk space, sync times and round trips
 LEASE_NAMES_VERSION: Final = 15  # the one in which the version of a key names its TTL lease
+HOSTS_VERSION: Final = 15  # the one whose indexes record their Unicode and time zone data, and that has wide tables
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
 FRAGMENTS_WIRE_VERSION: Final = 2  # the wire version that sends large messages in fragments

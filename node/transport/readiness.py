@@ -1,9 +1,12 @@
 """The system call that reports ready descriptors, with the interface of Linux's epoll on every system."""
 
+import os
 import select
 import selectors
 import sys
 from typing import Final, Protocol
+
+from argosy.node.base import green
 
 READ: Final[int] = select.POLLIN
 WRITE: Final[int] = select.POLLOUT
@@ -72,8 +75,43 @@ class PortableReadiness(Readiness):
         self._selector.close()
 
 
+class GreenReadiness(Readiness):
+    """A set that lets gevent's other greenlets run at each poll."""
+
+    def __init__(self, inner: Readiness) -> None:
+        self._inner = inner
+        self._pid = os.getpid()
+
+    def register(self, descriptor: int, events: int, /) -> None:
+        """Add a descriptor."""
+        self._inner.register(descriptor, events)
+
+    def modify(self, descriptor: int, events: int, /) -> None:
+        """Change the events of a descriptor."""
+        self._inner.modify(descriptor, events)
+
+    def unregister(self, descriptor: int, /) -> None:
+        """Remove a descriptor."""
+        self._inner.unregister(descriptor)
+
+    def poll(self, timeout: float | None, count_max: int, /) -> list[tuple[int, int]]:
+        """Wait in gevent's loop, and return the ready descriptors with their events."""
+        green.wait_readable(self.fileno(), timeout)
+        green.stay_in_process(self._pid)
+        return self._inner.poll(0.0, count_max)
+
+    def fileno(self) -> int:
+        """Return the set's descriptor."""
+        return self._inner.fileno()
+
+    def close(self) -> None:
+        """Close the set."""
+        self._inner.close()
+
+
 def new_readiness() -> Readiness:
     """Return an empty set of descriptors."""
     if sys.platform == "linux":
-        return select.epoll()
+        epoll = green.original(select, "epoll", lambda: select.epoll)()
+        return GreenReadiness(epoll) if green.is_active() else epoll
     return PortableReadiness()

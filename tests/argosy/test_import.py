@@ -1,6 +1,7 @@
 """Tests of `import argosy`: name clashes, lazy imports and unsupported environments."""
 
 import os
+import zipfile
 
 import pytest
 
@@ -41,10 +42,31 @@ def test_working_directory_does_not_shadow_the_bench(tmp_path):
     assert run_python("-P", "-c", code, path=str(ROOT)).stdout.startswith("Usage: argosy bench ")
 
 
-def test_import_fails_under_python_o():
-    result = run_python("-O", "-c", "import argosy", path=str(ROOT))
-    assert result.returncode == 1
-    assert "does not run under python -O" in result.stderr.splitlines()[-1]
+@pytest.mark.parametrize("flag", ["-O", "-OO"])
+def test_only_argosy_keeps_its_assertions_under_python_o(tmp_path, flag):
+    (tmp_path / "program.py").write_text("assert False")
+    code = "import program; from argosy.node.storage.state.export_client import *; ExportClient('').fileno()"
+    result = run_python(flag, "-c", code, path=f"{tmp_path}{os.pathsep}{ROOT}")
+    assert result.stderr.splitlines()[-1] == "AssertionError: no job was submitted"
+
+
+def test_optimized_copy_without_source_files_is_refused(tmp_path):
+    with zipfile.ZipFile(tmp_path / "program.zip", "w") as archive:
+        for name in ("argosy/__init__.py", "argosy/loading.py"):
+            archive.write(ROOT / name, name)
+    result = run_python("-O", "-P", "-c", "import argosy", path=str(tmp_path / "program.zip"))
+    assert "removed the checks that guard stored data" in result.stderr.splitlines()[-1]
+
+
+def test_pytest_rewrites_the_tests_of_a_program_but_not_argosy(tmp_path):
+    (tmp_path / "conftest.py").write_text("import pytest; pytest.register_assert_rewrite('argosy.node')")
+    (tmp_path / "test_program.py").write_text(
+        "from argosy.node.base import errors\n"
+        "def test(): assert '@pytest_ar' in globals() and '@pytest_ar' not in vars(errors)"
+    )
+    options = "--disable-plugin-autoload", "-p", "argosy.plugin"
+    result = run_python("-m", "pytest", *options, str(tmp_path), path=str(ROOT))
+    assert result.returncode == 0, result.stdout
 
 
 def test_import_does_not_load_heavy_dependencies():

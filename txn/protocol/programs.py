@@ -4,9 +4,10 @@ The transaction layer does not interpret a program. The layer that owns a key sp
 """
 
 from collections.abc import Callable, Sequence
-from functools import wraps
+from functools import partial, wraps
 from typing import NamedTuple, ParamSpec, Protocol, TypeVar
 
+from argosy.node.base.decimals import call_in_own_context
 from argosy.ranges.state.blocks import ColumnDecoder
 
 P = ParamSpec("P")
@@ -25,7 +26,7 @@ def declining(function: Callable[P, T]) -> Callable[P, T]:
     @wraps(function)
     def guarded(*args: P.args, **kwargs: P.kwargs) -> T:
         try:
-            return function(*args, **kwargs)
+            return call_in_own_context(partial(function, *args, **kwargs))
         except Exception as error:
             if isinstance(error, Declined) or type(error) in BUGS:
                 raise

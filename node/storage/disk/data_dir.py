@@ -407,12 +407,15 @@ def _acquire_lock(path: DataPath, lock_fd: int, read_only: bool = False) -> None
     if not _try_flock(lock_fd, fcntl.LOCK_SH if read_only else fcntl.LOCK_EX):
         owner = os.pread(lock_fd, 20, 0).decode("ascii", "replace").strip()
         is_this_process = owner == str(os.getpid())
-        hint = (
-            "that is this process; share the open database between threads, or call close() on it, or `del` every "
-            "variable that holds it or one of its mappings, queues or connections; or else open it with shared=True"
-            if is_this_process
-            else "stop that process, or use argosy.open(..., shared=True) to share the directory with it"
-        )
+        hint = "stop that process"
+        sharing = ", or use argosy.open(..., shared=True) to share the directory with it"
+        if is_this_process:
+            hint = (
+                "that is this process; share the open database between threads, or call close() on it, or `del` every "
+                "variable that holds it or one of its mappings, queues or connections"
+            )
+            sharing = "; or else open it with shared=True"
+        hint += "; read_only needs a directory that nothing writes to" if read_only else sharing
         in_use = DirectoryInUse(f"{path} is in use by process {owner or 'unknown'}: {hint}")
         if _try_flock(lock_fd, fcntl.LOCK_SH):  # Readers do not write their process ids.
             fcntl.flock(lock_fd, fcntl.LOCK_UN)

@@ -8,15 +8,17 @@ A background thread does the writing. A caller that would only wait for it can w
 `stage` and `write_staged`.
 """
 
+import os
+import queue
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from queue import SimpleQueue
 from typing import Any, NamedTuple
 
 import lmdb
 from mypy_extensions import mypyc_attr
 
+from argosy.node.base import green
 from argosy.node.base.config import DISK_FULL_RETRY_SECONDS
 from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
 from argosy.node.base.files import make_directory
@@ -102,7 +104,8 @@ class LogStore:
         self._sequence_offset: int | None = None
         self._recovered = False
         self._forked = False
-        self._queue: SimpleQueue[PendingWrite | None] = SimpleQueue()
+        self._queue: queue.SimpleQueue[PendingWrite | None] = queue.SimpleQueue()
+        self._pid = os.getpid()
         self._staged: list[PendingWrite] = []
         self._compactions: dict[int, int] = {}  # Each group's compaction index since the last checkpoint.
         self._checkpointed = 0
@@ -286,6 +289,7 @@ class LogStore:
     def _run(self) -> None:
         while True:
             writes, keep_running = self._drain_queue()
+            green.stay_in_process(self._pid)
             if writes and not self._write(writes):
                 return
             if not keep_running:
@@ -313,6 +317,7 @@ class LogStore:
                 self.space.write_error = disk_full_message("Raft log", self._path, error)
                 if self._closing.wait(DISK_FULL_RETRY_SECONDS):
                     return False  # The records were never reported as durable, so they can be dropped.
+                green.stay_in_process(self._pid)
                 continue
             self.space.write_error = ""
             self._last_written = writes[-1].number
@@ -325,9 +330,8 @@ class LogStore:
     def _drain_queue(self) -> tuple[list[PendingWrite], bool]:
         """Wait for the queue, and return all queued records and whether the thread should keep running."""
         writes: list[PendingWrite] = []
-        queue = self._queue
-        while not writes or not queue.empty():
-            write = queue.get()
+        while not writes or not self._queue.empty():
+            write = self._queue.get()
             if write is None:
                 return writes, False
             writes.append(write)

@@ -5,6 +5,7 @@ import logging
 from math import inf
 from typing import Final
 
+from argosy.node.base.child_process import has_interpreter
 from argosy.node.base.errors import DirectoryInUse, DiskError
 from argosy.node.base.fork import fork_lock
 from argosy.node.base.pinned_path import DataPath
@@ -36,7 +37,7 @@ class InlineWriter(WriterClient):
         convert_format(self._path, TREES)
         self._committer: StateCommitter | None = StateCommitter(self._path, self.map_bytes, self._memory_scale)
         self._has_process = False
-        self._may_start_process = True
+        self._may_start_process = has_interpreter()  # A frozen program has none.
         self._due_at = inf
 
     def open_trees(self) -> StateTrees:

@@ -9,6 +9,7 @@ from typing import Any
 
 from mypy_extensions import mypyc_attr
 
+from argosy.node.base import green
 from argosy.node.base.child_process import INTERPRETER_ADVICE, private_descriptor, private_pipe, start_child, stop_child
 from argosy.node.base.clock import Clock
 from argosy.node.base.errors import DiskError
@@ -108,8 +109,8 @@ class WriterClient:
             self._response_pipe.close()
             raise
         finally:
-            os.close(commands)
-            os.close(responses)
+            green.close(commands)
+            green.close(responses)
         self._blocking = True
         self._set_blocking(False)
         if hasattr(fcntl, "F_SETPIPE_SZ"):

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from argosy.node.base.child_process import child_environment
 from argosy.node.base.errors import DiskError
 from argosy.node.protocol.events import SnapshotExported
 from argosy.node.storage.state import store, writer_client
@@ -76,3 +77,9 @@ def test_pipes_work_without_standard_streams(tmp_path: Path):
         "StateStore(sys.argv[1], print).close()"
     )
     assert subprocess.run([sys.executable, "-c", script, str(tmp_path)], timeout=120, check=False).returncode == 0
+
+
+def test_backport_beside_argosy_does_not_replace_the_standard_library(tmp_path: Path):
+    (tmp_path / "fractions.py").write_text("raise ImportError('this backport is for Python 2')")
+    (tmp_path / "neighbor.py").write_text("import fractions")
+    assert subprocess.run([sys.executable, "-m", "neighbor"], env=child_environment(tmp_path)).returncode == 0

@@ -1,6 +1,7 @@
 """Tests of Ctrl-C in the main thread: wherever it arrives, the call ends and the node keeps running."""
 
 import asyncio
+import faulthandler
 import signal
 import threading
 from collections.abc import Iterator
@@ -265,3 +266,18 @@ def test_reentrant_call_on_daemon_thread_is_rejected(callers: CallerThreads) -> 
     callers.driver.start()
     callers.node.event_loop.notify(request_frame(99, PLAIN))
     assert rejected.wait(TIMEOUT_SECONDS)
+
+
+def test_wrapping_a_handler_keeps_the_action_in_the_kernel(tmp_path):
+    received = []
+    before = signal.signal(signal.SIGUSR2, lambda *_: received.append(True))
+    with (tmp_path / "dumps").open("w") as dumps:
+        faulthandler.register(signal.SIGUSR2, dumps, all_threads=False, chain=True)
+        try:
+            for change in (defer_signals, restore_signals):
+                change()
+                signal.raise_signal(signal.SIGUSR2)
+        finally:
+            faulthandler.unregister(signal.SIGUSR2)
+            signal.signal(signal.SIGUSR2, before)
+    assert (tmp_path / "dumps").read_text().count("most recent call first") == len(received) == 2

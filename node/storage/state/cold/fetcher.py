@@ -5,11 +5,11 @@ reader, so a page that the writer has reused meanwhile is merely fetched in vain
 """
 
 import os
+import queue
 import threading
 from collections.abc import Callable
 from contextlib import suppress
 from math import inf
-from queue import SimpleQueue
 from typing import Final, NamedTuple
 
 from argosy.node.base.pinned_path import DataPath
@@ -64,7 +64,7 @@ class PageFetcher:
         self._file = file
         self._notify: Callable[[object], None] | None = notify
         self._lock = threading.Lock()  # It guards `_notify` and `_finished`.
-        self._jobs: SimpleQueue[_Job | None] = SimpleQueue()
+        self._jobs: queue.SimpleQueue[_Job | None] = queue.SimpleQueue()
         self._open_job = _Job(1, [])
         self._threads = self._finished = 0
 

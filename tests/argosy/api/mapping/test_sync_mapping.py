@@ -6,7 +6,7 @@ import pickle
 import re
 from collections.abc import MutableMapping
 from concurrent.futures import ThreadPoolExecutor
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from types import SimpleNamespace
 from uuid import UUID
@@ -156,7 +156,7 @@ def unstorable_values():
         deep = [deep]
     for _ in range(50):
         wide = [wide] * 1000
-    return [object(), cycle, deep, wide, re.compile("a"), 2**40_000, "x" * (16 << 20), datetime(2020, 1, 2), "\ud800"]
+    return [object(), cycle, deep, wide, re.compile("a"), 2**40_000, "x" * (16 << 20), "\ud800"]
 
 
 @pytest.mark.parametrize("name", ["cbor", "json"])
@@ -205,3 +205,11 @@ def test_other_codecs(db, users, choice, stored):
 def test_unsafe_and_invalid_codecs_are_refused(db, choice):
     with pytest.raises(argosy.BadInput, match='"cbor"'):
         db.mapping("users", codec=choice)
+
+
+def test_special_decimals_durations_and_naive_times_come_back_as_they_were():
+    values = [*map(Decimal, ("Infinity", "-Infinity", "NaN", "sNaN", "-0.00")), timedelta.min, timedelta.max]
+    values += [datetime(2020, 1, 2, 3, 4, 5, 6, fold=1), {datetime.min: {timedelta(microseconds=-1)}}]
+    with argosy.open(":memory:") as db:
+        db.mapping("m")[1] = values
+        assert repr(db.mapping("m")[1]) == repr(values)

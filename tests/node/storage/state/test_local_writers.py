@@ -8,10 +8,10 @@ from tests.node.support.full_disk import disk_full
 
 
 def test_a_blocked_commit_runs_once_after_the_process_has_failed_to_start(tmp_path, monkeypatch):
-    monkeypatch.setattr(sys, "executable", "/nonexistent/python")
     monkeypatch.setattr(store, "DISK_FULL_RETRY_SECONDS", 0.0)
     value = bytes(1_000_000)
     state = store.StateStore(tmp_path / "state", print, local_writers.InlineWriter)
+    monkeypatch.setattr(sys, "executable", "/nonexistent/python")
     try:
         state.put(b"key", b"", value)
         state.commit_batch(1, 7, b"replica")

@@ -17,12 +17,13 @@ from argosy.api.mapping.asynchronous import AsyncObjectMapping
 from argosy.api.mapping.rows import RowFormat, mapping_names
 from argosy.api.mapping.values import CodecChoice
 from argosy.api.recipe_methods import AsyncRecipeMethods
-from argosy.api.runners import AsyncRunner
+from argosy.api.runners import AsyncRunner, traced
 from argosy.api.transaction_base import Holder, TransactionBase, guard_with
 from argosy.node.base.clock import Duration
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.range_delete import BatchedDelete, delete_span
 from argosy.txn.client.reads.past import PointInTime, open_snapshot
+from argosy.txn.client.retries.explaining import note_commit, watched_commits
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
@@ -376,6 +377,8 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
         try:
             yield AsyncTransaction(attempt, self._runner)
             await self._runner.run(attempt.commit(find_conflict=True))
+            if watched_commits:
+                note_commit(attempt)
         finally:
             self._end(attempt)
 
@@ -430,8 +433,9 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
         try:
             while True:
                 attempt = retries.begin()
+                runner = self._runner if retries.trace is None else traced(self._runner, retries.trace)
                 try:
-                    result = await call_async(function, AsyncTransaction(attempt, self._runner), *arguments, **named)
+                    result = await call_async(function, AsyncTransaction(attempt, runner), *arguments, **named)
                     await self._runner.run(retries.commit(attempt))
                     return result
                 except Aborted as error:

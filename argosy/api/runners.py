@@ -1,11 +1,13 @@
 """The interfaces through which the API runs its coroutines. `argosy/runtime/` implements them."""
 
 from collections.abc import Callable
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol, TypeVar, cast
 
 from argosy.node.base.coroutine import Coro, Send
+from argosy.txn.client.retries.explaining import ReadTrace
 
 T = TypeVar("T")
+R = TypeVar("R", "Runner", "AsyncRunner")
 
 
 class Runner(Protocol):
@@ -38,3 +40,22 @@ class AsyncRunner(Protocol):
     def spawn(self, coroutine: Coro[Any]) -> None:
         """Start a coroutine that no task waits for. Its result or error is dropped, as is the call after a close."""
         ...
+
+
+class _TracedRunner:
+    """A runner of either kind that passes each coroutine through a trace."""
+
+    def __init__(self, runner: Runner | AsyncRunner, trace: ReadTrace) -> None:
+        self._runner = runner
+        self._trace = trace
+
+    def run(self, coroutine: Coro[object]) -> object:
+        return self._runner.run(self._trace.follow(coroutine))
+
+    def __getattr__(self, name: str) -> object:
+        return getattr(self._runner, name)
+
+
+def traced(runner: R, trace: ReadTrace) -> R:
+    """Return a runner that records where the program reads."""
+    return cast(R, _TracedRunner(runner, trace))

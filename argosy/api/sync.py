@@ -19,7 +19,7 @@ from argosy.api.mapping.rows import RowFormat, mapping_names
 from argosy.api.mapping.sync import ObjectMapping
 from argosy.api.mapping.values import CodecChoice
 from argosy.api.recipe_methods import RecipeMethods
-from argosy.api.runners import Runner
+from argosy.api.runners import Runner, traced
 from argosy.api.transaction_base import Holder, TransactionBase, guard_with
 from argosy.node.base.clock import Duration
 from argosy.node.base.errors import NodeError
@@ -28,6 +28,7 @@ from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.range_delete import BatchedDelete, delete_span
 from argosy.txn.client.reads.past import PointInTime, open_snapshot
+from argosy.txn.client.retries.explaining import note_commit, watched_commits
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
@@ -432,6 +433,8 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         try:
             yield Transaction(attempt, self._runner)
             self._runner.run(attempt.commit(find_conflict=True))
+            if watched_commits:
+                note_commit(attempt)
         finally:
             self._end(attempt)
 
@@ -487,8 +490,9 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         try:
             while True:
                 attempt = retries.begin()
+                runner = self._runner if retries.trace is None else traced(self._runner, retries.trace)
                 try:
-                    result = function(Transaction(attempt, self._runner), *arguments, **named)
+                    result = function(Transaction(attempt, runner), *arguments, **named)
                     if iscoroutine(result):  # The body of the function has not run.
                         result.close()
                         raise TypeError(

@@ -82,6 +82,7 @@ class Connected:
     user: str = ""
     wire_version: int = WIRE_VERSIONS.highest
     key_id: str = ""  # the id of the key in a client's certificate
+    peer: str = field(default="", compare=False)  # a phrase with a client's address or process id
 
 
 @dataclass(frozen=True, slots=True)

@@ -286,6 +286,8 @@ class Tag:
     AWAIT_TURN: Final = 270
     TURN_RESPONSE: Final = 271
     END_TURN: Final = 272
+    GET_RIVAL: Final = 930
+    RIVAL_RESPONSE: Final = 931
     GET_CONTENDED_KEYS: Final = 273
     CONTENDED_KEY: Final = 274
     CONTENDED_KEYS_RESPONSE: Final = 275

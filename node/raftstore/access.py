@@ -40,6 +40,8 @@ class AccessControl:
         self._create_authority = create_authority
         self._authority: Authority | None = None
         self.user_by_connection: dict[int, Sender] = {}
+        self.peer_by_connection: dict[int, str] = {}  # the `Connected.peer` of each client
+        self.on_client_requests: Callable[[list[Request]], None] | None = None  # set while there are conflicts
         self.audit = AuditLog(store.start_task)
 
     def authorize(self, sender: Sender, requests: list[Request], is_refreshed: bool = False) -> list[Request]:

@@ -88,6 +88,8 @@ def handle_frame(store: "Store", frame: Frame) -> None:
     if decoded is None:
         store.outbox.disconnect(conn_id)
     elif kind == REQUESTS:
+        if store.access.on_client_requests is not None and not node:
+            store.access.on_client_requests(decoded)
         users = store.access.user_by_connection
         store.handle_requests(store.access.authorize(users[conn_id], decoded) if conn_id in users else decoded)
     elif kind == RAFT:

@@ -365,6 +365,8 @@ class Store(StoreContext):
             self._learn_addresses(event.hello)
         elif event.user:
             self.access.user_by_connection[event.conn_id] = Sender(event.user, event.key_id)
+        if event.peer:
+            self.access.peer_by_connection[event.conn_id] = event.peer
 
     def _learn_addresses(self, hello: Hello) -> None:
         routes = self.hooks.routes
@@ -380,6 +382,7 @@ class Store(StoreContext):
                 self.liveness.on_disconnected(node)
         elif event.conn_id >= 0:
             self.access.user_by_connection.pop(event.conn_id, None)
+            self.access.peer_by_connection.pop(event.conn_id, None)
             self.dispatcher.on_client_closed(event.conn_id)
         self.reply_budget.update(SendBacklog(event.conn_id, 0, self.now))
 

@@ -21,6 +21,7 @@ from typing import Final
 
 from argosy.node.base.files import give_to_owner
 from argosy.node.base.pinned_path import as_path
+from argosy.node.transport.address import format_address
 from argosy.node.transport.sockets import BACKLOG, Listener, Poller, Socket
 
 SOCKET_FILE: Final = "node.sock"
@@ -141,3 +142,13 @@ def _is_trusted(sock: Socket, owner: int) -> bool:
         return True
     user = _UCRED.unpack(sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _UCRED.size))[1]
     return user in (os.geteuid(), owner, 0)
+
+
+def describe_peer(sock: socket.socket) -> str:
+    """Return a phrase with the address of a client, or with its process id on a local socket."""
+    with suppress(OSError):
+        if sock.family != socket.AF_UNIX:
+            return f"the client at {format_address(*sock.getpeername()[:2])}"
+        if sys.platform == "linux":
+            return f"process {_UCRED.unpack(sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _UCRED.size))[0]}"
+    return "a client"

@@ -51,7 +51,7 @@ from argosy.node.transport.handshake import (
 from argosy.node.transport.heartbeat import reason_to_close
 from argosy.node.transport.input_budget import InputBudget
 from argosy.node.transport.large_messages import LargeMessageQueue
-from argosy.node.transport.local_socket import LocalListener, connect_local
+from argosy.node.transport.local_socket import LocalListener, connect_local, describe_peer
 from argosy.node.transport.readiness import READ, WRITE
 from argosy.node.transport.sockets import (
     Endpoint,
@@ -412,7 +412,8 @@ class Transport:
             conn.large = LargeMessageQueue()
         user = conn.client_user() if remote.role == PeerRole.CLIENT else ""
         key_id = conn.tls.peer_key_id() if user and conn.tls is not None else ""
-        self._events.append(Connected(conn.conn_id, remote, user, negotiate(local, remote), key_id))
+        peer = describe_peer(conn.socket) if remote.role == PeerRole.CLIENT and conn.socket is not None else ""
+        self._events.append(Connected(conn.conn_id, remote, user, negotiate(local, remote), key_id, peer))
 
     # -- receiving -------------------------------------------------------------------------------------------------
 

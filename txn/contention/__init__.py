@@ -17,5 +17,6 @@ client's side is in `txn/client/locks/` and `txn/client/retries/`.
 - `wait_graph`: the detection of deadlocks.
 - `service`: the handlers of all requests.
 - `endpoint`: the registration of that service, which loads it on first use.
+- `rivals`: the clients behind recent writes.
 - `ranking`: a node's most contended keys.
 """

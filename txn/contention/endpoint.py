@@ -17,7 +17,7 @@ from argosy.txn.contention.lock_messages import (
     TakeOverLocks,
     UnlockKeys,
 )
-from argosy.txn.contention.messages import AwaitTurn, EndTurn, GetContendedKeys
+from argosy.txn.contention.messages import AwaitTurn, EndTurn, GetContendedKeys, GetRival
 
 if TYPE_CHECKING:
     from argosy.txn.contention.room import LockLimits
@@ -57,7 +57,7 @@ class LockEndpoint(LeaderObserver):
     def services(self) -> dict[type, Callable[[Request], Coro[Any]]]:
         """Return the handlers that the node registers, by message class."""
         for_locks = (LockKeys, LockAndRead, UnlockKeys, RenewLocks, TakeOverLocks, ListLocks, ReportWait)
-        return dict.fromkeys((AwaitTurn, EndTurn, GetContendedKeys, ListLockWaits, *for_locks), self)
+        return dict.fromkeys((AwaitTurn, EndTurn, GetContendedKeys, GetRival, ListLockWaits, *for_locks), self)
 
     def __call__(self, request: Request) -> Coro[Any]:
         """Serve a request."""

@@ -6,6 +6,7 @@ from argosy.node.base.codec import Message
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import HOSTS_VERSION
 from argosy.ranges.base.keys import is_valid_key
 from argosy.txn.protocol.replies import ReadResponse
 from argosy.txn.protocol.validation import is_valid_txn_id, require
@@ -77,6 +78,30 @@ class EndTurn(ServiceRequest, Message, frozen=True, tag=Tag.END_TURN):
     def key_access(self) -> KeyAccess:
         """Return the key."""
         return KeyAccess((self.key,))
+
+
+class GetRival(ServiceRequest, Message, frozen=True, tag=Tag.GET_RIVAL):
+    """A query to a key's leader for the client that has changed it after `start_ts`. The reply is a RivalResponse."""
+
+    key: bytes
+    start_ts: int
+    permission: ClassVar[Permission] = "keys"
+    since: ClassVar[int] = HOSTS_VERSION
+
+    def check(self) -> None:
+        """Validate the fields."""
+        require(is_valid_key(self.key) and self.start_ts >= 0, "a query for a rival has an invalid key or timestamp")
+
+    def key_access(self) -> KeyAccess:
+        """Return the key."""
+        return KeyAccess((self.key,))
+
+
+class RivalResponse(Message, frozen=True, tag=Tag.RIVAL_RESPONSE):
+    """A phrase that names the client, or an empty string if the leader does not know it."""
+
+    client: str
+    since: ClassVar[int] = HOSTS_VERSION
 
 
 class GetContendedKeys(ServiceRequest, Message, frozen=True, tag=Tag.GET_CONTENDED_KEYS):

@@ -41,12 +41,14 @@ from argosy.txn.contention.messages import (
     ContendedKeysResponse,
     EndTurn,
     GetContendedKeys,
+    GetRival,
     TurnResponse,
 )
 from argosy.txn.contention.modes import PREFIX_MODES, TURN
 from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM, RangeGate
 from argosy.txn.contention.ranking import ContentionRanking
 from argosy.txn.contention.records import Owner, Waiter
+from argosy.txn.contention.rivals import Rivals
 from argosy.txn.contention.room import LOCK_BYTES, OWNERS_MAX, LockLimits, has_room
 from argosy.txn.contention.wait_graph import WaitGraph
 from argosy.txn.protocol.replies import PRESENT, KeysChecked, ReadResponse
@@ -84,6 +86,7 @@ class LockService:
         self._store = store
         self._nodes = nodes
         self._graph = WaitGraph()
+        self._rivals = Rivals(store)
         self._is_sweeping = False
         self._has_seen_locks = False  # A range's first lock makes its leader ask every node, so all nodes learn this.
 
@@ -110,6 +113,9 @@ class LockService:
             is_leader = replica is not None and not replica.is_follower  # The sender was deposed.
             may_pack = self._store.hooks.versions.version >= PLANES_VERSION
             return LocksHandedOver((), False) if is_leader else handover.hand_over(table, message, now, may_pack)
+        if isinstance(message, GetRival):
+            gate = self._find_gate(request, message.key)
+            return self._rivals.find(request, message, gate.machine.mvcc) if isinstance(gate, RangeGate) else gate
         if isinstance(message, ReportWait):
             return self._report_wait(request, message)
         if isinstance(message, ListLocks):
@@ -201,6 +207,7 @@ class LockService:
         gate = self._find_gate(request, key)
         if not isinstance(gate, RangeGate):
             return gate
+        self._rivals.watch()
         owner = self._admit(request, message.waiter_id + key, message.priority)
         if owner is None or len(self.waiting) >= WAITERS_MAX:
             return AT_LIMIT

@@ -3,6 +3,7 @@
 - `commit_request`: the requests that a client sends to a coordinator.
 - `replies`: the replies of the commit protocol.
 - `errors`: the exceptions that applications see.
+- `key_names`: the names that those give to keys.
 - `ticket`: the identity of a write whose outcome is unknown.
 - `holds`: the requests with which active work holds back garbage collection.
 - `config`: limits, timeouts and the retention period.

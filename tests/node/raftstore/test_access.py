@@ -57,6 +57,7 @@ CLIENT_REQUESTS = {
         "GetConflictKey",
         "AwaitTurn",
         "EndTurn",
+        "GetRival",
         "GetContendedKeys",
         "GetNodeMetrics",
         "GetRangeSummaries",

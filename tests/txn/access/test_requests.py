@@ -102,6 +102,7 @@ def reads_of(key):
         make("ChangesRequest", 1, 1, key, end, key, 0, 0, 0, False),
         make("AwaitTurn", key, 0, ID, 1.0, False, True),
         make("EndTurn", key, 0, ID),
+        make("GetRival", key, 1),
         make("CheckKeys", (key,), (1,), 0),
         make("ListLocks", key, end),
         compute,

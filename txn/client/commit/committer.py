@@ -44,6 +44,7 @@ from argosy.txn.protocol.errors import (
     RequestRejected,
     Unavailable,
 )
+from argosy.txn.protocol.key_names import name_key
 from argosy.txn.protocol.replies import (
     Committed,
     Locked,
@@ -515,7 +516,7 @@ def conflict_error(range_key: bytes) -> Aborted:
     """Return the error for a key that has changed since the transaction read it."""
     key = range_key[1:]
     error = Aborted(
-        f"transaction aborted: key {key!r} was changed by another transaction after this one read it; "
+        f"transaction aborted: {name_key(range_key)} was changed by another transaction after this one read it; "
         "retry the transaction",
         key,
     )
@@ -526,7 +527,9 @@ def conflict_error(range_key: bytes) -> Aborted:
 def blocked_error(range_key: bytes) -> Aborted:
     """Return the error for a key that another transaction was writing or had locked."""
     key = range_key[1:]
-    error = Aborted(f"transaction aborted: another transaction was writing key {key!r}; retry the transaction", key)
+    error = Aborted(
+        f"transaction aborted: another transaction was writing {name_key(range_key)}; retry the transaction", key
+    )
     error.is_blocked = True
     error.space = range_key[:1]
     return error
@@ -566,7 +569,7 @@ def write_error(result: SendResult, contended: bool, conflict_key: bytes | None)
         return Unavailable(f"{result.reason}; nothing was written")
     if contended:
         key = None if conflict_key is None else conflict_key[1:]
-        where = "" if key is None else f" on key {key!r}"
+        where = "" if conflict_key is None else f" on {name_key(conflict_key)}"
         error = Aborted(
             f"transaction aborted because it conflicted with other transactions{where} until it timed out; retry the "
             "transaction",

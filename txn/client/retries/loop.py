@@ -3,10 +3,12 @@
 Only `Aborted` is retried, which includes an unknown outcome that turned out not to be a commit.
 """
 
+import logging
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
+from argosy.txn.client.retries.explaining import ReadTrace, function_name, noting_commit, watched_commits
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown
 
@@ -18,6 +20,8 @@ BACKOFF_SECONDS_MIN = 0.005
 BACKOFF_SECONDS_MAX = 0.5
 # After more failures than this the queue evidently does not help, as against plain puts, and retries also back off.
 IMMEDIATE_RETRIES_MAX: Final = 4
+
+_log = logging.getLogger("argosy")
 
 
 def backoff_seconds(failures: int, rng: Callable[[], float]) -> float:
@@ -47,6 +51,7 @@ class RetryLoop:
         self._priority = self._failures = 0
         self._extended = self._deferred = False
         self._turns: Turns | None = None
+        self.trace: ReadTrace | None = None  # of the present attempt, if an earlier one of `function` has failed
 
     @property
     def is_queued(self) -> bool:
@@ -56,6 +61,8 @@ class RetryLoop:
     def begin(self) -> KvTransaction:
         """Begin the next attempt."""
         attempt = self._database.begin(self._priority)
+        if self._failures and self._function is not None:
+            self.trace = ReadTrace(attempt)
         if self._turns is not None or self._database.contention_hints.by_key:
             self._ensure_turns().attach(attempt.state)
         return attempt
@@ -68,8 +75,12 @@ class RetryLoop:
     def commit(self, attempt: KvTransaction, may_defer: bool = True) -> Coro[int]:
         """Commit like `KvDatabase.commit_resolving`. If it `may_defer`, Aborted makes the attempt queue first."""
         if self._turns is None:
-            return self._database.commit_resolving(attempt, find_conflict=True)
-        return self._commit_in_turn(attempt, self._turns, may_defer)
+            commit = self._database.commit_resolving(attempt, find_conflict=True)
+        else:
+            commit = self._commit_in_turn(attempt, self._turns, may_defer)
+        if watched_commits and self._function is not None:
+            return noting_commit(commit, attempt, self._function)
+        return commit
 
     def _commit_in_turn(self, attempt: KvTransaction, turns: "Turns", may_defer: bool) -> Coro[int]:
         has_time = self._deadline is None or self._database.router.now() < self._deadline
@@ -92,7 +103,12 @@ class RetryLoop:
         elif self._deadline is None:
             self._deadline = router.now() + self._timeout
         elif router.now() >= self._deadline and not deferred:
+            yield from self._explain(error)
             raise error
+        if _log.isEnabledFor(logging.DEBUG):
+            yield from self._explain(error)
+            name = "a transaction" if self._function is None else function_name(self._function)
+            _log.debug("retrying %s: %s", name, str(error).replace("; retry the transaction", ""))
         if deferred:
             return
         self._failures += 1
@@ -100,6 +116,13 @@ class RetryLoop:
         if not will_queue or self._failures > IMMEDIATE_RETRIES_MAX:
             yield from self.leave_queues()
             yield Sleep(backoff_seconds(self._failures, router.rng))
+
+    def _explain(self, error: Aborted) -> Coro[None]:
+        """Add to an error's message. That can take a request, so it is done only if the message will be seen."""
+        trace, self.trace = self.trace, None
+        if trace is not None and error.space:
+            remark = yield from trace.explain(error.space + error.key)
+            error.args = (f"{error}{remark}",)
 
     def leave_queues(self) -> Coro[None]:
         """End the transaction's turns and waits in the background."""

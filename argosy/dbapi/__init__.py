@@ -28,8 +28,8 @@ Transactions
 `commit` and `rollback` do nothing if no transaction is open. While a transaction that created or dropped a table or
 index is committing, the statements of all clients wait, so commit a new table before loading many rows into it.
 
-A cursor fetches rows as they are read. They are valid until their transaction ends, except that RETURNING rows outlive
-it. A cursor may or may not see rows that its own transaction writes while the cursor is being read.
+A cursor fetches rows as they are read. They outlive a commit. Only RETURNING rows also outlive a
+rollback. A cursor may or may not see rows that its own transaction writes while the cursor is being read.
 
 Errors
 ------
@@ -52,8 +52,7 @@ open transaction and its unread rows stay with the parent, and raise `InternalEr
 
 Limitations
 -----------
-- The optional `callproc` and `nextset` are not provided. Neither are sqlite3's `executescript`, row factories and
-  adapters.
+- The optional `callproc` and `nextset` are not provided. Neither are sqlite3's adapters.
 - pandas timestamps lose their nanoseconds.
 - One `executemany` call is one transaction, and is subject to the transaction size limits.
 
@@ -65,15 +64,17 @@ Modules
 - `connection`: `Connection` and `Cursor`.
 - `directories`: the data directories that connections have open.
 - `errors`: the exception classes, and the mapping from SQLSTATE codes to them.
+- `habits`: the parts of sqlite3's interface that go beyond PEP 249.
 - `lock`: the lock that serializes calls from threads, signal handlers and finalizers.
 - `memory`: an in-memory database that the connections of a pool share.
 - `type_objects`: type objects and constructors.
 """
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack
 from functools import partial
 from os import PathLike
+from typing import TypeVar
 from weakref import WeakValueDictionary
 
 import argosy
@@ -82,6 +83,7 @@ from argosy.api.sync import Database
 from argosy.dbapi import directories
 from argosy.dbapi.aio import databases
 from argosy.dbapi.aio.connection import AsyncConnection, AsyncCursor, PendingConnection
+from argosy.dbapi.base import ConnectionBase
 from argosy.dbapi.connection import Connection, Cursor
 from argosy.dbapi.errors import (
     Aborted,
@@ -99,6 +101,7 @@ from argosy.dbapi.errors import (
     Warning,
     translate_connect_error,
 )
+from argosy.dbapi.habits import Row, check_isolation_level
 from argosy.dbapi.type_objects import (
     BINARY,
     DATETIME,
@@ -116,6 +119,7 @@ from argosy.dbapi.type_objects import (
 from argosy.node.base.clock import Clock, Duration
 from argosy.node.base.errors import ArgosyError
 from argosy.runtime.entry import MEMORY_PATH, ReadMode, check_timeout, is_address, is_nearest
+from argosy.runtime.handles.handle import DatabaseHandle
 from argosy.runtime.sql_target import DialectName, SqlTarget
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.session.sources import simulated_sources
@@ -146,6 +150,7 @@ __all__ = [
     "OperationalError",
     "OutcomeUnknown",
     "ProgrammingError",
+    "Row",
     "Time",
     "TimeFromTicks",
     "Timestamp",
@@ -163,6 +168,7 @@ apilevel = "2.0"
 threadsafety = 2
 paramstyle = "qmark"  # `:name` parameters with a mapping also work.
 
+C = TypeVar("C", bound=ConnectionBase)
 URL_PREFIX = "argosy://"
 # The keys hold the id of a router, which its engine keeps alive.
 _engines: WeakValueDictionary[tuple[int, SqlTarget, bool, float], SqlEngine] = WeakValueDictionary()
@@ -178,10 +184,10 @@ def connect(
     timeout: Duration | None = None,
     database: str = "argosy",
     dialect: DialectName = "argosy",
+    read_only: bool = False,
+    isolation_level: str | None = "",
 ) -> Connection:
-    """Open a connection. Call its `close` method when done.
-
-    `dsn` is one of the following:
+    """Open a connection. Call its `close` method when done. `dsn` is one of these:
 
     - The path of a data directory, which is opened as an embedded node unless another connection of this process has
       it open. If the name contains a colon, include a slash, as in `./a:b`.
@@ -193,11 +199,11 @@ def connect(
     `database` names one that CREATE DATABASE has made. With `dialect="postgres"`, statements are those of a PostgreSQL
     connection, and their parameters are `$1`, `$2` and so on.
 
-    `shared` has the same meaning as in `argosy.open`, and `tls_dir`, `reads` and `timeout` as in `argosy.connect`.
-    The default `timeout` is that of `argosy.connect`, or that of the database passed as `dsn`. Raises
-    `OperationalError` if the connection fails.
+    `shared` and `read_only` are as in `argosy.open`, and `tls_dir`, `reads` and `timeout` as in `argosy.connect`. A
+    database passed as `dsn` gives the default `timeout`. Raises `OperationalError` if the connection fails.
     """
     target = SqlTarget(database, dialect)
+    check_isolation_level(isolation_level)
     nearest = is_nearest(reads)
     seconds = OPERATION_TIMEOUT_SECONDS if timeout is None else check_timeout(timeout)
     _check_options(dsn, tls_dir, shared, Database)
@@ -205,11 +211,14 @@ def connect(
         try:
             if isinstance(dsn, Database):
                 seconds = dsn._core.timeout if timeout is None else seconds
-            opened = dsn if isinstance(dsn, Database) else _open_database(dsn, tls_dir, shared, seconds, stack)
+            opened = (
+                dsn if isinstance(dsn, Database) else _open_database(dsn, tls_dir, shared, read_only, seconds, stack)
+            )
             if target.needs_lookup:
                 target = opened.runner.run(target.resolve(opened._core))
             make_engine = partial(_new_engine if opened is dsn else _shared_engine, target, nearest, seconds)
-            return Connection(opened, make_engine, stack.pop_all().close, autocommit, target)
+            connection = Connection(opened, make_engine, stack.pop_all().close, autocommit, target)
+            return _configured(connection, read_only, isolation_level)
         except (ArgosyError, OSError) as error:
             raise translate_connect_error(error) from error
 
@@ -224,6 +233,8 @@ def connect_async(
     timeout: Duration | None = None,
     database: str = "argosy",
     dialect: DialectName = "argosy",
+    read_only: bool = False,
+    isolation_level: str | None = "",
 ) -> PendingConnection:
     """Open a connection for asyncio or trio. The arguments are those of `connect`, with an `AsyncDatabase`.
 
@@ -231,6 +242,7 @@ def connect_async(
     connection:`, which commits or rolls back, and then closes it.
     """
     target = SqlTarget(database, dialect)
+    check_isolation_level(isolation_level)
     nearest = is_nearest(reads)
     seconds = OPERATION_TIMEOUT_SECONDS if timeout is None else check_timeout(timeout)
     _check_options(dsn, tls_dir, shared, AsyncDatabase)
@@ -245,18 +257,45 @@ def connect_async(
             open_database = partial(argosy.connect, _seeds(dsn), tls_dir=tls_dir, timeout=seconds)
         else:
             owner = databases.SharedDatabase() if dsn in (MEMORY_PATH, "") else databases.directory(dsn)
-            open_database = partial(argosy.open, dsn, shared=shared, timeout=seconds)
+            open_database = _opener(dsn, shared, read_only, seconds)
         try:
             opened = await owner.join(open_database, shared)
         except (ArgosyError, OSError) as error:
             raise translate_connect_error(error) from error
         try:
+            _require_access(opened._core, read_only)
             return await _async_connection(opened, owner, target, nearest, seconds, autocommit)
         except BaseException:
             await owner.leave()
             raise
 
-    return PendingConnection(open_connection())
+    return PendingConnection(_configured_async(open_connection, read_only, isolation_level))
+
+
+async def _configured_async(
+    open_connection: Callable[[], Awaitable[AsyncConnection]], read_only: bool, isolation_level: str | None
+) -> AsyncConnection:
+    return _configured(await open_connection(), read_only, isolation_level)
+
+
+def _configured(connection: C, read_only: bool, isolation_level: str | None) -> C:
+    if read_only:
+        connection.read_only = True
+    if isolation_level != "" and not connection._autocommit:
+        connection.isolation_level = isolation_level
+    return connection
+
+
+def _opener(path: str | PathLike[str], shared: bool, read_only: bool, timeout: float) -> partial[DatabaseHandle]:
+    """Return the function that opens a directory. The node of a shared one must write for other processes."""
+    keeps_files = read_only and not shared and path != MEMORY_PATH
+    return partial(argosy.open, path, shared=shared, read_only=keeps_files, timeout=timeout)
+
+
+def _require_access(core: KvDatabase, read_only: bool) -> None:
+    if core.context.read_only_ts and not read_only:
+        message = "another connection of this process has opened the directory read-only"
+        raise OperationalError(message, "08001", hint="close it, or open the connection that writes first")
 
 
 async def _async_connection(
@@ -313,16 +352,19 @@ def _open_database(
     dsn: str | PathLike[str] | Sequence[str],
     tls_dir: str | PathLike[str] | None,
     shared: bool,
+    read_only: bool,
     timeout: float,
     stack: ExitStack,
 ) -> Database:
     """Return the database that `dsn` names. It stays open until `stack` is closed."""
     if not isinstance(dsn, str | PathLike) or is_address(dsn):
         return stack.enter_context(argosy.connect(_seeds(dsn), tls_dir=tls_dir, timeout=timeout))
-    open_database = partial(argosy.open, dsn, shared=shared, timeout=timeout)
+    open_database = _opener(dsn, shared, read_only, timeout)
     if dsn in (MEMORY_PATH, ""):  # The empty path is an error, although its real path is the current directory.
         return stack.enter_context(open_database())
-    return directories.acquire(dsn, shared, open_database, stack)
+    database = directories.acquire(dsn, shared, open_database, stack)
+    _require_access(database._core, read_only)
+    return database
 
 
 def _seeds(dsn: str | PathLike[str] | Sequence[str]) -> list[str]:

@@ -1,6 +1,6 @@
 """The parts of a connection and a cursor that never wait, and are therefore the same in the sync and the async form."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from operator import length_hint
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -8,9 +8,11 @@ from argosy.api.runners import AsyncRunner, Runner
 from argosy.dbapi import errors
 from argosy.dbapi.arrays import with_lists
 from argosy.dbapi.errors import InterfaceError, InternalError, ProgrammingError, translate_error
+from argosy.dbapi.habits import RowFactory, Unsupported, check_isolation_level, usable_factory
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.decimals import call_in_own_context
 from argosy.runtime.sql_target import SqlTarget
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import HeldError, SqlError
 from argosy.sql.base.types import TypesWithArrays
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import Parameters
@@ -18,6 +20,8 @@ from argosy.sql.session.joining import joined_transaction
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import Session, SqlEngine
 from argosy.sql.statements.settings import concerns_connection
+from argosy.sql.storage.transaction import SqlTransaction
+from argosy.txn.client.retries.explaining import ReadTrace
 from argosy.txn.client.transaction import KvTransaction
 
 if TYPE_CHECKING:
@@ -52,12 +56,23 @@ class ConnectionBase:
     OutcomeUnknown = errors.OutcomeUnknown
     Unavailable = errors.Unavailable
 
+    text_factory = Unsupported("convert the values in a row_factory", str)
+    cursor_factory = Unsupported("set row_factory to change the rows", None)
+    server_cursor_factory = Unsupported("set row_factory to change the rows", None)
+    deferrable = Unsupported("a read-only transaction never has a conflict", None, False)
+    prepare_threshold = Unsupported("plans are cached automatically", None)
+    prepared_max = Unsupported("plans are cached automatically")
+    readonly = Unsupported("set read_only instead")
+
+    row_factory: RowFactory | None = None  # the default of new cursors
     session: Session
     _postgres: "DirectSession | None"
     _statements: "Session | DirectSession"  # It executes the chosen dialect in the transactions of `session`.
     _engine: SqlEngine
     _runner: Runner | AsyncRunner
     _autocommit = _closed = _rollback_pending = False
+    _isolation_level = ""
+    _trace: ReadTrace | None = None
 
     def _open_session(self, engine: SqlEngine, target: SqlTarget) -> None:
         self._engine = engine
@@ -69,6 +84,38 @@ class ConnectionBase:
     def in_transaction(self) -> bool:
         """Whether a transaction is open."""
         return self.session.transaction is not None and not self._rollback_pending
+
+    @property
+    def isolation_level(self) -> str | None:
+        """None with autocommit, as in sqlite3. Assigning one of sqlite3's strings turns autocommit off."""
+        return None if self._autocommit else self._isolation_level
+
+    @isolation_level.setter
+    def isolation_level(self, level: str | None) -> None:
+        check_isolation_level(level)
+        self._switch_autocommit(level is None)
+        self._isolation_level = (level or "").upper()
+
+    def _switch_autocommit(self, enabled: bool) -> None:
+        self._require_idle("isolation_level")
+        self._autocommit = enabled
+
+    @property
+    def read_only(self) -> bool:
+        """Whether transactions refuse to write. As in psycopg, it can be set only between transactions."""
+        return self.session.session_state.settings.read_only_by_default
+
+    @read_only.setter
+    def read_only(self, enabled: bool) -> None:
+        self._require_idle("read_only")
+        self.session.session_state.set_permanently("default_transaction_read_only", "on" if enabled else "off")
+
+    def _require_idle(self, attribute: str) -> None:
+        self.require_open()
+        if self.in_transaction:
+            raise ProgrammingError(
+                f"cannot set {attribute} in a transaction", "25001", hint="commit or roll back first"
+            )
 
     def require_open(self, cursor_closed: bool = False) -> None:
         """Raise `InterfaceError` if the connection or cursor is closed."""
@@ -82,21 +129,54 @@ class ConnectionBase:
         if not self._autocommit or self._postgres is not None:
             return None
         try:
-            return self.session.execute_nowait(operation, parameters, self._runner.try_read)
+            return call_in_own_context(self.session.execute_nowait, operation, parameters, self._runner.try_read)
         except SqlError as error:
             raise translate_error(error) from error
 
     def _statement(self, execute: Callable[[str, Any], Coro[T]], operation: str, parameters: Any) -> Coro[T]:
         """Return the coroutine of the session method `execute`. Without autocommit, make sure of a transaction."""
         try:
-            coroutine = execute(operation, parameters)
+            coroutine = call_in_own_context(execute, operation, parameters)
             if self.session.transaction is not None:
                 self._continue(operation)
             elif not self._autocommit:
-                self._begin(operation)
+                call_in_own_context(self._begin, operation)
         except SqlError as error:
             raise translate_error(error) from error
         return coroutine
+
+    def _traced(self, coroutine: Coro[T]) -> Coro[T]:
+        """Record where the transaction after a conflict reads, since that is probably the program's retry."""
+        attempt = self.session.transaction
+        if attempt is not None and self.session.conflict_key:
+            self._trace = ReadTrace(attempt)
+            self.session.conflict_key = b""
+        if self._trace is None or self._trace.attempt is not attempt:
+            self._trace = None
+            return coroutine
+        return self._explained(self._trace, self._trace.follow(self._following_attempt(self._trace, coroutine)))
+
+    def _following_attempt(self, trace: ReadTrace, coroutine: Coro[T]) -> Coro[T]:
+        """Run a statement. The first one of a transaction may replace its attempt."""
+        result = yield from coroutine
+        trace.attempt = self.session.transaction or trace.attempt
+        return result
+
+    def _explained(self, trace: ReadTrace, coroutine: Coro[T]) -> Coro[T]:
+        try:
+            return (yield from coroutine)
+        except SqlError as error:
+            held = HeldError(error)
+        if self.session.conflict_key and isinstance(held.error, SqlError):
+            held.error.message += yield from trace.explain(self.session.conflict_key)
+        raise held.take()
+
+    def _bulk_statement(self, operation: str, rows: Iterable[Parameters]) -> Coro[int]:
+        """Consume `rows`, and return the coroutine of an `executemany`."""
+        try:
+            return self._statements.execute_many(operation, rows)
+        except SqlError as error:
+            raise translate_error(error) from error
 
     def _continue(self, operation: str) -> None:
         """Raise an error if the statement must not run in the open transaction."""
@@ -125,13 +205,14 @@ class CursorBase:
     """The result of a cursor's last statement."""
 
     connection: ConnectionBase
+    row_factory: RowFactory | None = None  # a function of the cursor and a tuple, which returns the row to fetch
     arraysize = 1
     rowcount = -1
     lastrowid: int | None = None  # the integer key of the last row that `execute` inserted
     _closed = False
     _result: Result | None = None
     _rows = NO_ROWS
-    _transaction: KvTransaction | None = None
+    _transaction: SqlTransaction | None = None
 
     @property
     def description(self) -> tuple[Description, ...] | None:
@@ -160,12 +241,26 @@ class CursorBase:
             raise ProgrammingError(f"a statement must be a str, not {type(operation).__name__}", "42601")
 
     def _set_result(self, result: Result) -> None:
-        self._transaction = self.connection.session.transaction
+        state = self.connection.session.state
+        self._transaction = None if state is None else state.transaction
         if rows := result.next_nowait():  # `fetchone` can then return the first rows without taking the lock again.
             self._rows = iter(python_rows(rows, result))
         self._result, self.rowcount = result, result.count
         if result.last_row_id is not None:
             self.lastrowid = result.last_row_id
+
+    def _shaped(self, rows: list[Row]) -> list[Row]:
+        """Apply the row factory. The caller must not hold the lock, because the factory may use the connection."""
+        if self.row_factory is None:
+            return rows
+        factory = usable_factory(self.row_factory)
+        return [factory(self, row) for row in rows]
+
+    def _next_batch(self, result: Result) -> Coro[list[Row]]:
+        """Return more rows, or none if the batch is empty."""
+        if self._transaction is not None:
+            self._transaction.read_on()
+        return python_rows((yield from result.next()) or [], result)
 
     def _fetch_size(self, size: int | None) -> int:
         count = self.arraysize if size is None else size
@@ -192,14 +287,16 @@ class CursorBase:
                 "no rows to fetch: this cursor has not executed a statement that returns rows", "24000"
             )
         # A statement with RETURNING has a row count, and its rows outlive the transaction.
-        ended = transaction is not None and (transaction.finished or connection._rollback_pending) and result.count < 0
+        ended = False
+        if transaction is not None and not transaction.is_committed and result.count < 0:
+            ended = transaction.finished or connection._rollback_pending
         forked = self._is_inherited()
         if (ended or forked) and (length_hint(self._rows) or not result.exhausted):
             if forked:
                 message = "cannot fetch rows of a statement that ran before this process was forked"
                 raise InternalError(message, "24000", hint="fetch all rows before the fork, or rerun the query")
-            message = "cannot fetch rows after their transaction has ended"
-            raise InternalError(message, "24000", hint="fetch all rows before COMMIT or ROLLBACK, or rerun the query")
+            message = "cannot fetch rows after their transaction has ended with a rollback"
+            raise InternalError(message, "24000", hint="fetch all rows before ROLLBACK, or rerun the query")
         return result
 
     def _reset(self) -> None:

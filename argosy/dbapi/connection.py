@@ -17,6 +17,7 @@ from argosy.api.sync import Database, Transaction
 from argosy.dbapi import errors, reservations
 from argosy.dbapi.base import ConnectionBase, CursorBase, ErrorWrapper, Row, python_rows
 from argosy.dbapi.errors import InternalError, translate_error
+from argosy.dbapi.habits import script_statements
 from argosy.dbapi.lock import CallLock, NestedCall
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.base.errors import ArgosyError, NodeError
@@ -29,9 +30,11 @@ from argosy.sql.session.joining import run_joined
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import SqlEngine
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.retries.explaining import note_commit, watched_commits
 from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
+LEGACY_TRANSACTION_CONTROL = -1  # sqlite3's third value of `autocommit`
 
 
 class Connection(ConnectionBase):
@@ -78,6 +81,13 @@ class Connection(ConnectionBase):
 
     @autocommit.setter
     def autocommit(self, enabled: bool) -> None:
+        if enabled == LEGACY_TRANSACTION_CONTROL:
+            raise errors.NotSupportedError(
+                "autocommit must be True or False", "0A000", hint="set isolation_level alone"
+            )
+        self._switch_autocommit(enabled)
+
+    def _switch_autocommit(self, enabled: bool) -> None:
         self._lock.call(self._set_autocommit, enabled)
 
     def cursor(self) -> "Cursor":
@@ -92,6 +102,10 @@ class Connection(ConnectionBase):
     def executemany(self, operation: str, rows: Iterable[Parameters]) -> "Cursor":
         """Call `executemany` on a new cursor and return the cursor, as sqlite3 does."""
         return Cursor(self).executemany(operation, rows)
+
+    def executescript(self, script: str) -> "Cursor":
+        """Call `executescript` on a new cursor and return the cursor, as sqlite3 does."""
+        return Cursor(self).executescript(script)
 
     def commit(self) -> None:
         """Commit the open transaction, if any. May raise `Aborted`, `OutcomeUnknown` or `Unavailable`."""
@@ -166,10 +180,13 @@ class Connection(ConnectionBase):
         An open transaction is replaced with a failed one, so that the child cannot commit only its second half.
         """
         was_in_transaction = self.session.transaction is not None
+        was_read_only = self.read_only
         try:
             self._start_session()
         except (ArgosyError, OSError) as error:
             raise errors.translate_connect_error(error) from error
+        if was_read_only:
+            self.read_only = True
         if was_in_transaction:
             self.session.begin()
             self.session.abort()
@@ -184,14 +201,18 @@ class Connection(ConnectionBase):
 
     def _commit(self) -> None:
         self._prepare()
-        if self.session.transaction is None:
+        if (attempt := self.session.transaction) is None:
             return
         if self._postgres is not None:
             self._run(self._postgres.commit())
         elif not self.session.end_if_read_only():
             self.run_statement(self.session.execute, "COMMIT", ())
+        self._trace = None
+        if watched_commits:
+            note_commit(attempt)
 
     def _rollback(self) -> None:
+        self._trace = None
         self.session.rollback()
         self._rollback_pending = False
 
@@ -230,7 +251,7 @@ class Connection(ConnectionBase):
 
     def _run(self, coroutine: Coro[T]) -> T:
         try:
-            return self._runner.run(coroutine)
+            return self._runner.run(self._traced(coroutine) if self._trace or self.session.conflict_key else coroutine)
         except (SqlError, NodeError) as error:
             raise translate_error(error) from error
         except ArgosyError:  # This is an error of a key-value call or a guard, which has left the session in order.
@@ -268,8 +289,8 @@ class _JoinedRunner:
 class Cursor(CursorBase):
     """A cursor, which executes statements and returns their rows.
 
-    Rows are fetched in batches as they are read, and at most one batch is held in memory. They are valid until their
-    transaction ends. With autocommit, that transaction is the statement's own snapshot, which later writes do not
+    Rows are fetched in batches as they are read, and at most one batch is held in memory. They outlive a commit,
+    but not a rollback. With autocommit, they come from the statement's own snapshot, which later writes do not
     affect. RETURNING rows arrive all at once and remain readable.
 
     Any thread may use a cursor. If several threads fetch from it at once, each row goes to one of them.
@@ -281,6 +302,7 @@ class Cursor(CursorBase):
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
         self._lock = connection._lock
+        self.row_factory = connection.row_factory
 
     def execute(self, operation: str, parameters: Parameters = ()) -> "Cursor":
         """Execute a statement and return the cursor. `parameters` is a sequence for `?` or a mapping for `:name`."""
@@ -293,37 +315,36 @@ class Cursor(CursorBase):
         `rowcount` becomes the total number of rows written.
         """
         self._lock.call(self._start_statement, operation)
-        try:  # `rows` is consumed without the lock, because it may read from this connection, even in another thread.
-            coroutine = self.connection._statements.execute_many(operation, rows)
-        except SqlError as error:
-            raise translate_error(error) from error
+        # `rows` is consumed without the lock, because it may read from this connection, even in another thread.
+        coroutine = self.connection._bulk_statement(operation, rows)
         self._lock.call(self._execute_many, operation, coroutine)
+        return self
+
+    def executescript(self, script: str) -> "Cursor":
+        """Commit the open transaction, and execute statements with autocommit until one fails, as sqlite3 does."""
+        self._lock.call(self._execute_script, script)
         return self
 
     def fetchone(self) -> Row | None:
         """Return the next row, or None if there are no more rows."""
-        self._require_result_set()
-        for row in self._rows:  # Taking a row that is already in memory is atomic, and needs no lock.
-            return row
-        rows = self._lock.call(self._fetch, 1)
-        return rows[0] if rows else None
+        return next(self, None)
 
     def fetchmany(self, size: int | None = None) -> list[Row]:
         """Return up to `size` more rows. The default is `arraysize`."""
-        return self._lock.call(self._fetch, self._fetch_size(size))
+        return self._shaped(self._lock.call(self._fetch, self._fetch_size(size)))
 
     def fetchall(self) -> list[Row]:
         """Return all remaining rows."""
-        return self._lock.call(self._fetch, None)
+        return self._shaped(self._lock.call(self._fetch, None))
 
     def __iter__(self) -> "Cursor":
         return self
 
     def __next__(self) -> Row:
-        row = self.fetchone()
-        if row is None:
-            raise StopIteration
-        return row
+        self._require_result_set()
+        for row in self._rows:  # Taking a row that is already in memory is atomic, and needs no lock.
+            return row if self.row_factory is None else self._shaped([row])[0]
+        return next(iter(self.fetchmany(1)))
 
     def close(self) -> None:
         """Close the cursor and discard its unread rows. Idempotent."""
@@ -361,6 +382,18 @@ class Cursor(CursorBase):
         self._forks = connection._forks
         self._set_result(result)
 
+    def _execute_script(self, script: str) -> None:
+        connection = self.connection
+        self._start_statement(script)
+        had_autocommit = connection._autocommit
+        try:
+            connection._set_autocommit(True)
+            for statement in script_statements(script):
+                self._execute(statement, ())
+        finally:
+            connection._autocommit = had_autocommit
+            self._reset()
+
     def _execute_many(self, operation: str, coroutine: Coro[int]) -> None:
         self.connection._prepare(self._closed)
         self.rowcount = self.connection.run_statement(lambda *_: coroutine, operation, ())
@@ -371,7 +404,7 @@ class Cursor(CursorBase):
         rows = list(islice(self._rows, count))
         while len(rows) != count and not result.exhausted:
             try:
-                batch = iter(self.connection.fetch(result))
+                batch = iter(self.connection._run(self._next_batch(result)))
             except BaseException:
                 self._reset()
                 raise

@@ -21,5 +21,6 @@ system/        the definitions of PostgreSQL's system tables and functions
 temporal.py    the text formats of dates and times, and time zones
 text_formats/  the text that PostgreSQL reads and writes
 types.py       the storage types and their compatibility
+unicode.py     case and words in a fixed version of Unicode
 values.py      the ranges of values, the rounding of NUMERIC, and LIKE
 """

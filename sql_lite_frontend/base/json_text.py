@@ -7,6 +7,7 @@ Argosy's dialect compares both as text.
 
 import json
 import re
+import sys
 from decimal import Decimal, DecimalException
 
 from argosy.sql.base.errors import SqlError
@@ -15,6 +16,7 @@ from argosy.sql.base.rows import Value
 
 DEPTH_MAX = 100
 EXPONENT_MAX = 1_000  # A number is written without an exponent, so this bounds its length.
+INTEGER_DIGITS_MAX = 4_300  # This is also the default limit of `int`, which a program can change.
 NULL = "null"
 _STRING_OR_NUMBER = re.compile(r'"(?>[^"\\]++|\\.)*+"|(-?[0-9]++)(\.[0-9]++)?')
 
@@ -27,11 +29,18 @@ def _read_number(text: str) -> Decimal:
     return number
 
 
+def _read_integer(text: str) -> int | Decimal:
+    if len(text.removeprefix("-")) > INTEGER_DIGITS_MAX:
+        raise ValueError("a number is out of range")
+    return int(text) if len(text) <= sys.int_info.str_digits_check_threshold else Decimal(text)
+
+
 def _refuse_constant(name: str) -> None:
     raise ValueError(f"{name} is not a number")
 
 
-DECODER = json.JSONDecoder(parse_float=_read_number, parse_constant=_refuse_constant)
+DECODER = json.JSONDecoder(parse_float=_read_number, parse_int=_read_integer, parse_constant=_refuse_constant)
+_QUICK_DECODER = json.JSONDecoder(parse_float=_read_number, parse_constant=_refuse_constant)
 quote = json.JSONEncoder(ensure_ascii=False).encode
 
 
@@ -43,7 +52,7 @@ def too_deep() -> SqlError:
 def load(text: str) -> Value:
     """Parse JSON text, with a `Decimal` for each fraction. Raises 22P02."""
     try:
-        value = DECODER.decode(text)
+        value = (_QUICK_DECODER if sys.get_int_max_str_digits() == INTEGER_DIGITS_MAX else DECODER).decode(text)
         # Only text with many brackets can be too deep, and only an escape can produce an unpaired surrogate.
         if "\\ud" in text or "\\uD" in text or text.count("[") + text.count("{") > DEPTH_MAX:
             dump(value).encode()

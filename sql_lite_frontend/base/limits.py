@@ -11,13 +11,17 @@ from argosy.sql.base.errors import SqlError
 STATEMENT_BYTES_MAX = 1 << 20
 RECORD_CHARS_MAX = 40 << 20  # of a row in a file or in COPY, where a byte may take two characters
 TOKENS_MAX = 300_000  # enough for a VALUES list of PARAMETERS_MAX rows
-DEPTH_MAX = 24  # nesting of brackets, CASE and consecutive unary operators
+DEPTH_MAX = 110  # nesting of brackets, CASE and consecutive unary operators
 TYPE_DEPTH_MAX = 3  # nesting of brackets that follow a type name
 BACKTRACKS_PER_TOKEN_MAX = 50  # Valid statements are known to need up to 8.
 EXPRESSION_DEPTH_MAX = 120  # tree depth: a + b + c is one level deeper than a + b
 EXPRESSION_NODES_MAX = 100_000  # per statement
-COLUMNS_MAX = 256  # per table or result
-INDEXES_MAX = 32  # per table
+CHAIN_OPERATORS_MAX = 1_000  # as in a + b - c
+NESTED_OPERATORS_MAX = 100  # A longer chain is a list of steps, which adds no depth.
+COLUMNS_MAX = 1_600  # per table
+RESULT_COLUMNS_MAX = 1_664
+INDEX_COLUMNS_MAX = 256
+INDEXES_MAX = 64  # per table
 FOREIGN_KEYS_MAX = 256  # per table
 NAME_BYTES_MAX = 64
 JOINS_MAX = 63  # per FROM clause
@@ -81,7 +85,7 @@ def check_text(text: str) -> None:
         raise SqlError("42601", "statement contains invalid UTF-8 or an unpaired surrogate", error.start) from None
 
 
-def check_tokens(tokens: Iterable[tuple[str, bool, int]]) -> None:
+def check_tokens(tokens: Iterable[tuple[str, bool, int]], depth_max: int = DEPTH_MAX) -> None:
     """Raise 54000 if there are too many tokens, or 54001 if they nest too deeply.
 
     Each token is a tuple of its upper-case text, whether it is a type or function keyword, and its offset.
@@ -98,8 +102,8 @@ def check_tokens(tokens: Iterable[tuple[str, bool, int]]) -> None:
             types += after_type
         elif (text in CLOSE_BRACKETS or text == "END") and depth:
             types -= depth.pop()
-        if len(depth) + unary_count > DEPTH_MAX:
-            raise SqlError("54001", f"statement is nested more than {DEPTH_MAX} levels deep", offset)
+        if len(depth) + unary_count > depth_max:
+            raise SqlError("54001", f"statement is nested more than {depth_max} levels deep", offset)
         if types > TYPE_DEPTH_MAX:
             raise SqlError("54001", f"type names are nested more than {TYPE_DEPTH_MAX} levels deep", offset)
         after_type = is_type

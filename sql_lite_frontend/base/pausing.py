@@ -4,13 +4,17 @@ A gateway's timer only sets a flag (argosy/gateway/postgres/preemption.py). Code
 it, like PostgreSQL's CHECK_FOR_INTERRUPTS. A long call into a library cannot do that, and so runs in a thread.
 """
 
+import _thread
 import threading
+from _queue import SimpleQueue
 from collections.abc import Callable, Iterable, Iterator
 from contextvars import ContextVar
-from queue import SimpleQueue
+from decimal import setcontext
 from re import Match, Pattern
 from typing import AnyStr, NamedTuple, TypeVar
 
+from argosy.node.base import green
+from argosy.node.base.decimals import OWN_CONTEXT
 from argosy.node.base.fork import fork_registry
 from argosy.sql.base.errors import SqlError
 
@@ -24,7 +28,10 @@ OVERDUE: list[int] = []  # the timer's signals since the running statement's tur
 pause = ContextVar[Callable[[float], object] | None]("pause", default=None)
 # Whether the `re` library is matching. It keeps the GIL, so a thread does not help, and the timer must end the call.
 is_in_re = ContextVar("is_in_re", default=False)
-_start_lock = threading.Lock()  # The size for new threads is a setting of the process.
+# The workers are real threads even under gevent, because a greenlet's stack cannot be given a size.
+_new_lock = green.original(_thread, "allocate_lock", lambda: _thread.allocate_lock)
+_start_thread = green.original(_thread, "start_new_thread", lambda: _thread.start_new_thread)
+_start_lock = _new_lock()  # The size for new threads is a setting of the process.
 
 
 def allow_pause() -> None:
@@ -81,7 +88,7 @@ class Threads:
     def release_after_fork(self) -> None:
         """Forget the parent's threads and calls, which do not exist in the child."""
         global _start_lock
-        _start_lock = threading.Lock()
+        _start_lock = _new_lock()
         self._calls.clear()
         self._idle.clear()
         fork_registry.add(self)
@@ -89,7 +96,7 @@ class Threads:
     def call(self, function: Callable[[], T], stack_bytes: int = 0) -> T:
         """Wait for a free thread, and return the result of a function in it. Raises its error, or 53200."""
         outcomes: list[T | Exception] = []
-        finished = threading.Lock()  # Ctrl-C can leave an Event locked, which would block the worker.
+        finished = _new_lock()  # Ctrl-C can leave an Event locked, which would block the worker.
         finished.acquire()
 
         def run() -> T | Exception:
@@ -150,7 +157,10 @@ class Threads:
         try:
             if not stack_bytes:
                 threading.stack_size(previous)
-            thread.start()
+            if green.is_active():
+                _start_thread(_run_tasks, (tasks,))
+            else:
+                thread.start()
         except RuntimeError:
             raise SqlError("53200", f"not enough memory to {self._purpose}") from None
         finally:
@@ -159,6 +169,7 @@ class Threads:
 
 
 def _run_tasks(tasks: SimpleQueue[Callable[[], None] | None]) -> None:
+    setcontext(OWN_CONTEXT)
     for task in iter(tasks.get, None):
         task()
         del task  # An idle thread must not keep a statement's text.

@@ -5,9 +5,9 @@ expressions may wait therefore runs on a stack of its own, which is suspended as
 """
 
 import sys
+from _queue import SimpleQueue  # gevent replaces the one in `queue`, but these are real threads.
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from queue import SimpleQueue
 from typing import NamedTuple, TypeVar, cast
 
 from argosy.node.base.coroutine import Coro

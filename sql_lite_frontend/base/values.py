@@ -6,10 +6,12 @@ passes None.
 
 import re
 from datetime import UTC, date, datetime, timedelta
-from decimal import ROUND_HALF_UP, Context, Decimal
+from decimal import ROUND_HALF_UP, Decimal
 from functools import lru_cache
 from math import isfinite, isnan
 
+from argosy.node.base.decimals import new_context
+from argosy.sql.base import unicode
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import compile_pattern, paced, paced_sub
 
@@ -19,7 +21,7 @@ NUMERIC_PLACES_MAX = 1_000  # before or after the decimal point
 NUMERIC_CHARS_MAX = NUMERIC_PLACES_MAX + NUMERIC_DIGITS_MAX + 2  # including a sign and a decimal point
 # An input with over 38 digits, such as the expansion of a float, may be rounded only if this many places remain.
 EXACT_PLACES = 18
-DECIMAL_CONTEXT = Context(prec=NUMERIC_DIGITS_MAX, rounding=ROUND_HALF_UP)
+DECIMAL_CONTEXT = new_context(prec=NUMERIC_DIGITS_MAX, rounding=ROUND_HALF_UP)
 ZERO = Decimal()
 PATTERN_CACHE_SIZE = 256
 LIKE_WORK_MAX = 1_000_000  # the length of the text times that of the pattern, in one call into C
@@ -163,15 +165,20 @@ def _compile_like(like: str, escape: str, ignore_case: bool) -> tuple[re.Pattern
             char = next(chars, "")
             if not char:
                 raise SqlError("22P02", "LIKE pattern cannot end with the escape character").for_postgres(state="22025")
-            pieces[-1] += re.escape(char)
+            pieces[-1] += _literal(char)
         elif char == "%":
             pieces.append("")
         else:
-            pieces[-1] += "." if char == "_" else re.escape(char)
+            pieces[-1] += "." if char == "_" else _literal(char)
     first, *between = pieces
     last = ".*" + between.pop() if between else ""
     regex = first + "".join(f"(?>.*?{piece})" for piece in between if piece) + last
     return compile_pattern(re.compile, regex, re.DOTALL | re.IGNORECASE if ignore_case else re.DOTALL), pieces
+
+
+def _literal(char: str) -> str:
+    """Return the pattern for a character, which never matches a case that only a later Unicode version has."""
+    return re.escape(char) if char.isascii() or unicode.has_known_cases(char) else f"(?-i:{char})"
 
 
 def _like_in_steps(value: str, pieces: list[str], flags: int) -> bool:
@@ -180,6 +187,7 @@ def _like_in_steps(value: str, pieces: list[str], flags: int) -> bool:
     for number, piece in enumerate(pieces, 1):
         search = compile_pattern(re.compile, piece, flags).search
         length = len(piece) - piece.count("\\") + piece.count("\\\\")  # without the escapes
+        length -= len("(?-i:)") * piece.count("(?-i:")
         first = max(position, len(value) - length) if number == len(pieces) else position
         last = 0 if number == 1 else len(value) - length
         step = LIKE_WORK_MAX // (length + 1) + 1

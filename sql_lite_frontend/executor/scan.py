@@ -41,6 +41,7 @@ from argosy.sql.expression.nodes import (
     split_conjuncts,
 )
 from argosy.sql.planner import effects, plan
+from argosy.sql.planner.stored.host_data import value_check
 from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, is_key_too_long
 from argosy.sql.storage.key_encoding import ENCODERS, MAX_BYTE, encode_value, prefix_end
 from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN, stored_key, widen_to_groups
@@ -169,6 +170,8 @@ class SpanEvaluator:
         self._lists = [
             [compile_scalar(each) for each in values if plan.is_subquery_values(each)] for values in span.equal
         ]
+        self._check = None if scan.index.is_plain else value_check(scan.table, scan.index)
+        self._range = [compile_scalar(each.value) for each in (span.low, span.high) if each and self._check]
         self._is_open = compile_gate(scan.condition)
         self._has_list = span.has_subquery
         self._nulls = [[NULL] if plan.NULL in values else [] for values in span.equal]
@@ -182,6 +185,8 @@ class SpanEvaluator:
             value = function(params)
             if value is None:
                 return None
+            if self._check is not None:
+                self._check((value,))
             key += ENCODERS[type(value)](value)
         return key if len(key) < LONG_KEY_LENGTH_MIN and self.buckets is None else stored_key(key, self.buckets)
 
@@ -191,6 +196,8 @@ class SpanEvaluator:
         for functions, lists, nulls in zip(self._equal, self._lists, self._nulls, strict=True):
             values = [value for function in functions if (value := function(params)) is not None]
             values += [value for function in lists for value in function(params)]
+            if self._check is not None:
+                self._check(values)
             prefixes = {key + value for key in prefixes for value in (*map(encode_value, values), *nulls)}
         return sorted(prefixes)
 
@@ -202,6 +209,8 @@ class SpanEvaluator:
         high = MAX_BYTE if self._high is None or low is None else self._high(params)
         if low is None or high is None:
             return []
+        if self._check is not None:
+            self._check([function(params) for function in self._range])
         keys = self.prefixes(params)
         # With too many values, read one span that covers them all. The scan still evaluates the whole condition.
         if self._has_list and len(keys) > SPANS_MAX:

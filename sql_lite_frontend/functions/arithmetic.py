@@ -1,8 +1,9 @@
 """Range-checked arithmetic on INTEGER, REAL and NUMERIC. No argument is ever None."""
 
 from collections.abc import Callable
-from decimal import Context, Decimal, DecimalException
+from decimal import Decimal, DecimalException
 
+from argosy.node.base.decimals import new_context
 from argosy.sql.base.datatypes.builtin.dynamic import to_any
 from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
@@ -11,7 +12,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.base.values import DECIMAL_CONTEXT, NUMERIC_PLACES_MAX, check_integer, check_real, normalize_numeric
 
 # `Context.remainder` fails unless the whole quotient fits its precision. This one fits the quotient of any NUMERICs.
-REMAINDER_CONTEXT = Context(prec=2 * NUMERIC_PLACES_MAX + 1)
+REMAINDER_CONTEXT = new_context(prec=2 * NUMERIC_PLACES_MAX + 1)
 
 
 def add(left: Value, right: Value) -> Value:

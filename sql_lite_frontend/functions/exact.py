@@ -11,7 +11,6 @@ from decimal import (
     ROUND_DOWN,
     ROUND_FLOOR,
     ROUND_HALF_UP,
-    Context,
     Decimal,
     DecimalException,
     Overflow,
@@ -19,6 +18,7 @@ from decimal import (
 from functools import partial
 from math import isinf
 
+from argosy.node.base.decimals import new_context
 from argosy.sql.base.datatypes import registry
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
@@ -29,12 +29,8 @@ from argosy.sql.functions.arithmetic import decimal_remainder
 from argosy.sql.functions.registry import in_argosy
 
 # The exponent limits keep every value, including a subnormal one, within the range of NUMERIC.
-EXACT_CONTEXT = Context(
-    prec=NUMERIC_DIGITS_MAX,
-    rounding=ROUND_HALF_UP,
-    Emin=NUMERIC_DIGITS_MAX - 1 - NUMERIC_PLACES_MAX,
-    Emax=NUMERIC_PLACES_MAX,
-)
+EXACT_CONTEXT = new_context(NUMERIC_DIGITS_MAX, ROUND_HALF_UP, exponent_max=NUMERIC_PLACES_MAX)
+EXACT_CONTEXT.Emin = NUMERIC_DIGITS_MAX - 1 - NUMERIC_PLACES_MAX
 
 
 def from_literal(text: str) -> Decimal:

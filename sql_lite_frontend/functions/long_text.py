@@ -7,6 +7,7 @@ import unicodedata
 from itertools import groupby
 from typing import AnyStr, Literal
 
+from argosy.sql.base import unicode
 from argosy.sql.base.pausing import allow_pause, paced
 from argosy.sql.functions.limits import check_length
 
@@ -62,6 +63,10 @@ def replace(text: str, old: str, new: str) -> str:
 
 def normalize(text: str, form: NormalForm) -> str:
     """Return a Unicode normal form. The library orders combining marks by insertion sort, so it gets them in order."""
+    return unicode.map_known(lambda run: _normalize_known(run, form), text)
+
+
+def _normalize_known(text: str, form: NormalForm) -> str:
     if len(text) > SHORT_CHARS and not text.isascii():
         text = _decomposed(text, "NFKD" if "K" in form else "NFD")
     return unicodedata.normalize(form, text)

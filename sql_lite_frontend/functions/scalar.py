@@ -10,6 +10,7 @@ from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decim
 from functools import partial
 from typing import AnyStr
 
+from argosy.sql.base import unicode
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN
 from argosy.sql.base.rows import Value
@@ -163,8 +164,8 @@ FUNCTIONS = (
     in_both("length", "bytea", "int4", len, pushdown=True),
     in_both("octet_length", "bytea", "int4", len, pushdown=True),
     in_both("octet_length", "text", "int4", lambda text: len(text.encode("utf-8")), pushdown=True),
-    in_both("lower", "text", "text", str.lower, pushdown=True),
-    in_both("upper", "text", "text", str.upper, pushdown=True),
+    in_both("lower", "text", "text", unicode.lower, pushdown=True),
+    in_both("upper", "text", "text", unicode.upper, pushdown=True),
     *(in_argosy("substr substring", f"{each} int8 int8?", each, _substr, pushdown=True) for each in ("text", "bytea")),
     *_trimming(in_argosy, "trim", str.strip),
     *_trimming(in_both, "btrim", str.strip),

@@ -11,6 +11,7 @@ from argosy.sql.expression.nodes import Constant, Expression, Operation, split_c
 from argosy.sql.optimizer.filter_pushdown import fold
 from argosy.sql.optimizer.implication import implies
 from argosy.sql.planner import effects, plan
+from argosy.sql.planner.stored.host_data import is_outdated
 from argosy.sql.planner.stored.indexes import bind_index_predicate, key_expressions
 from argosy.sql.storage.descriptors import Index
 from argosy.sql.storage.statistics.model import ColumnStatistics, TableStatistics
@@ -25,7 +26,7 @@ def inverted_lookups(scan: plan.Scan) -> list[plan.InvertedLookup]:
     """Return a lookup for each built GIN index that can serve the condition."""
     lookups = []
     for index in scan.table.indexes:
-        if not index.term_classes or index.building:
+        if not index.term_classes or index.building or is_outdated(scan.table, index):
             continue
         keys = [fold(each) for each in key_expressions(index, scan.all_fields)]
         tests = {each: test for each in split_conjuncts(scan.condition) if (test := _term_test(each, index, keys))}

@@ -32,6 +32,9 @@ if TYPE_CHECKING:
 STORED = "."  # the schema of a call in a stored text, where the search path has no say
 FIELD_OF = "field of"  # the call for `(value).name`, in which the name may be a `Star`
 NAMED_ARGUMENT = "named argument"  # the name of the call for `name => value`
+# The call for a long chain of operators. Its arguments are the operators' calls, in order. From the second on, their
+# left operand is a placeholder for the result so far.
+CHAIN = "chain of operators"
 GROUPING = "GROUPING"  # the name of the call for GROUPING(…), which is syntax and not a function
 
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 from decimal import Decimal, InvalidOperation
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, PARAMETERS_MAX
+from argosy.sql.base.limits import CHAIN_OPERATORS_MAX, EXPRESSION_DEPTH_MAX, NESTED_OPERATORS_MAX, PARAMETERS_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, NUMERIC_DIGITS_MAX
 from argosy.sql.functions.aggregate import AGGREGATES
@@ -22,7 +22,7 @@ from argosy.sql.parser.conversion import (
     schemas_by_alias,
     unsupported,
 )
-from argosy.sql.parser.query.budget import ExpressionBudget, expression_too_deep
+from argosy.sql.parser.query.budget import ExpressionBudget, chain_call, expression_too_deep
 from argosy.sql.parser.query.lowering import filtered
 
 __all__ = [
@@ -46,7 +46,23 @@ BITWISE = {
     exp.BitwiseLeftShift: "<<",
     exp.BitwiseRightShift: ">>",
 }
-BINARY_OPERATORS = COMPARISONS | ARITHMETIC | BITWISE
+CHAINED: dict[type, str] = {kind: name for each in (ARITHMETIC, BITWISE) for kind, name in each.items()}
+BINARY_OPERATORS = COMPARISONS | CHAINED
+
+
+def _without_parentheses(parsed: exp.Expr) -> exp.Expr:
+    while type(parsed) is exp.Paren:
+        parsed = parsed.this
+    return parsed
+
+
+def _chain_links(parsed: exp.Expr) -> list[exp.Expr]:
+    """Return the operators of a chain such as `a + b - c`, from the left."""
+    links = []
+    while type(parsed) in CHAINED:
+        links.append(parsed)
+        parsed = _without_parentheses(parsed.this)
+    return links[::-1]
 
 
 class ExpressionParser(ExpressionBudget):
@@ -67,6 +83,7 @@ class ExpressionParser(ExpressionBudget):
 
     def parse(self, parsed: exp.Expr) -> ast.Expression:
         """Convert one expression. Raises 54001 if it is too deep or the statement has too many expressions."""
+        parsed = _without_parentheses(parsed)
         self._depth += 1
         self._max_depth = max(self._max_depth, self._depth)
         if self._depth > EXPRESSION_DEPTH_MAX:
@@ -92,20 +109,29 @@ class ExpressionParser(ExpressionBudget):
         if kind in (exp.EQ, exp.NEQ) and (elements := functions_and_casts.array_elements(parsed)) is not None:
             test = ast.Call("in", tuple(map(self.parse, (parsed.this, *elements))), location_of(parsed))
             return test if kind is exp.EQ else ast.Call("not", (test,), test.location)
+        if kind in CHAINED and len(links := _chain_links(parsed)) > NESTED_OPERATORS_MAX:
+            return self._operator_chain(links)
         if kind in BINARY_OPERATORS:
             check_args(parsed, BINARY_OPERATORS[kind], "this", "expression")
             left, right = self.parse(parsed.this), self.parse(parsed.expression)
             if functions_and_casts.is_nocase(parsed.this) or functions_and_casts.is_nocase(parsed.expression):
                 left, right = (ast.Call("nocase", (each,), each.location) for each in (left, right))
             return ast.Call(BINARY_OPERATORS[kind], (left, right), location_of(parsed))
-        if kind is exp.Paren:
-            return self.parse(parsed.this)
         if kind in (exp.And, exp.Or):
             return self._boolean_chain(parsed)
         method = _HANDLERS.get(kind)
         if method is None:
             raise unsupported(parsed, kind.__name__.upper())
         return method(self, parsed)
+
+    def _operator_chain(self, links: list[exp.Expr]) -> ast.Call:
+        first = self.parse(links[0].this)
+        steps = []
+        for link in links[: CHAIN_OPERATORS_MAX + 1]:
+            check_args(link, CHAINED[type(link)], "this", "expression")
+            right = self.parse(link.expression)
+            steps.append(ast.Call(CHAINED[type(link)], (right,), right.location))
+        return chain_call(first, steps)
 
     def _boolean_chain(self, parsed: exp.Expr) -> ast.Call:
         """Flatten sqlglot's nested tree for `a AND b AND c` into one call."""

@@ -20,7 +20,8 @@ from typing import Any, ClassVar, NoReturn
 
 from argosy.sql.base.errors import LINE_BREAK, SUGGESTION_CUTOFF, UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.lexical import unterminated
-from argosy.sql.base.limits import BACKTRACKS_PER_TOKEN_MAX, check_text, check_tokens
+from argosy.sql.base.limits import BACKTRACKS_PER_TOKEN_MAX, DEPTH_MAX, check_text, check_tokens
+from argosy.sql.base.pausing import Threads
 from argosy.sql.parser import ast
 from argosy.sql.parser.dialect import quoting
 from argosy.sql.parser.dialect.grammar import OPERATOR_TOKENS, ExpressionGrammar
@@ -139,6 +140,27 @@ class Argosy(Dialect):
             super()._retreat(index)
 
 
+class _DeepParser(Argosy.Parser):
+    """A parser that goes on in a new thread every few levels, each of which takes sqlglot about 25 stack frames.
+
+    Raising the recursion limit instead would affect the whole program.
+    """
+
+    _level = 0
+
+    def _parse_unary(self) -> exp.Expr | None:
+        self._level += 1
+        try:
+            if self._level > 2 * DEPTH_MAX:
+                raise RecursionError
+            if self._level % LEVELS_PER_THREAD:
+                return super()._parse_unary()
+            return Threads("argosy-parser", 1, "parse a statement of this depth").call(super()._parse_unary)
+        finally:
+            self._level -= 1
+
+
+LEVELS_PER_THREAD = 10
 _dialect = Argosy()
 _QUOTED_TOKENS = (TokenType.STRING, TokenType.IDENTIFIER)
 _END = Token(TokenType.SEMICOLON, "")
@@ -179,6 +201,8 @@ def parse(text: str) -> ast.ParsedStatement:
         )
     except SqlError as error:
         raise error.with_text(text) from None
+    except RecursionError:
+        raise SqlError("54001", "statement is nested too deeply") from None
 
 
 def _refuse_stored_code(tokens: list[Token]) -> None:
@@ -208,7 +232,7 @@ def _syntax_text(token: Token) -> str:
     return "" if token.token_type in _QUOTED_TOKENS else token.text.upper()
 
 
-def tokenize(text: str) -> list[Token]:
+def tokenize(text: str, depth_max: int = DEPTH_MAX) -> list[Token]:
     """Return the tokens of a text that is within the limits. Raises SqlError."""
     check_text(text)
     try:
@@ -216,7 +240,8 @@ def tokenize(text: str) -> list[Token]:
     except TokenError:
         terminated = _TERMINATED_PREFIX.match(text)
         raise unterminated(terminated.end() if terminated else 0) from None
-    check_tokens((_syntax_text(token), token.token_type in parser.Parser.TYPE_TOKENS, token.start) for token in tokens)
+    words = ((_syntax_text(token), token.token_type in parser.Parser.TYPE_TOKENS, token.start) for token in tokens)
+    check_tokens(words, depth_max)
     for token in tokens:
         followed_by_letter = token.token_type is TokenType.NUMBER and text[token.end + 1 : token.end + 2].isidentifier()
         if followed_by_letter or (token.token_type is TokenType.HEX_STRING and text[token.start] == "0"):
@@ -252,7 +277,7 @@ def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) 
     if words[0] not in _STATEMENT_KEYWORDS:
         raise _unknown_statement(words[0], tokens[0].start)
     with _parse_errors(text):
-        (parsed,) = _dialect.parser().parse(tokens, text)
+        (parsed,) = _at_any_depth(lambda sql_parser: sql_parser.parse(tokens, text))
     if parsed is None:
         raise SqlError("42601", "statement could not be parsed")
     if overriding:
@@ -280,8 +305,19 @@ def _parse_prefix(rule: str, tokens: list[Token], text: str) -> tuple[exp.Expr |
         return parsed
 
     with _parse_errors(text):
-        trees = _dialect.parser()._parse(parse_rule, tokens, text)
+        trees = _at_any_depth(lambda sql_parser: sql_parser._parse(parse_rule, tokens, text))
     return next(iter(trees), None), used
+
+
+def _at_any_depth(run: Callable[[parser.Parser], list[exp.Expr | None]]) -> list[exp.Expr | None]:
+    """Run the ordinary parser, and the slower one if that runs out of stack. Raises RecursionError if both do."""
+    for new_parser in (_dialect.parser, lambda: _DeepParser(dialect=_dialect)):
+        try:
+            return run(new_parser())
+        except (ParseError, RecursionError) as error:
+            if RecursionError not in (type(error), type(error.__context__)):
+                raise
+    raise RecursionError
 
 
 @contextmanager

@@ -9,7 +9,7 @@ from dataclasses import replace
 from functools import partial
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import COLUMNS_MAX, JOINS_MAX, QUERIES_MAX
+from argosy.sql.base.limits import JOINS_MAX, QUERIES_MAX, RESULT_COLUMNS_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.expression import (
@@ -188,9 +188,9 @@ class QueryParser(QueryBudget):
 
     def parse_select_list(self, parsed: Sequence[exp.Expr]) -> tuple[ast.SelectItem, ...]:
         """Convert a select list or a RETURNING list."""
-        excess = parsed[COLUMNS_MAX:]
+        excess = parsed[RESULT_COLUMNS_MAX:]
         if excess:
-            raise SqlError("54000", f"result has more than {COLUMNS_MAX} columns", location_of(excess[0]))
+            raise SqlError("54000", f"result has more than {RESULT_COLUMNS_MAX} columns", location_of(excess[0]))
         return tuple(self._select_item(each) for each in parsed)
 
     def _select_item(self, parsed: exp.Expr) -> ast.SelectItem:

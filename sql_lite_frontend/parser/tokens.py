@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import TypeVar
 
 from argosy.sql.base.errors import UNSUPPORTED_HINTS, SqlError
+from argosy.sql.base.limits import CLOSE_BRACKETS, OPEN_BRACKETS
 from argosy.sql.parser import ast
 from argosy.sql.parser.conversion import Token
 from argosy.sql.parser.expression import exp, parse_identifier, parse_table_name
@@ -144,11 +145,23 @@ class TokenReader:
         The rules include `disjunction` for an expression, `bitwise` for one without comparisons and logic, and `types`.
         """
         start = self.index
+        if end is None and rule != "statement":
+            end = self._item_end()
         parsed, count = (None, 0) if self.at_end else self._parse_prefix(rule, self.tokens[start:end], self.text)
         if parsed is None:
             raise self.error("expected a type" if rule == "types" else "expected an expression")
         self.index += count
         return parsed, self.text_since(start)
+
+    def _item_end(self) -> int | None:
+        """Return the position after the next comma outside brackets. sqlglot copies all tokens that it is given."""
+        depth = 0
+        for position in range(self.index, len(self._words)):
+            word = self._words[position]
+            depth += (word in OPEN_BRACKETS) - (word in CLOSE_BRACKETS)
+            if word == "," and depth <= 0:
+                return position + 1
+        return None
 
     def text_since(self, start: int) -> str:
         """Return the source text from token `start` to the last token that was read."""

@@ -15,6 +15,7 @@ from argosy.sql.expression.nodes import Constant, Expression, Field, FunctionVal
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.argosy_operations import COMPARISONS
+from argosy.sql.planner.binding.chains import bind_chain
 from argosy.sql.planner.binding.clock import EnvironmentSource
 from argosy.sql.planner.binding.coercion import (
     bind_parameter,
@@ -223,11 +224,23 @@ class Binder:
     def _bind_with_shared_operands(self, node: ast.Call) -> Expression:
         if node.name == ast.GROUPING:
             raise SqlError("42803", "GROUPING is only allowed in SELECT, HAVING and ORDER BY", node.location)
+        if node.name == ast.CHAIN:
+            calls = [each for each in node.arguments if isinstance(each, ast.Call)]
+            if calls and all(len(each.arguments) == 2 for each in calls):  # A quoted function can have any name.
+                return bind_chain(self.bind(calls[0]), calls[1:], self._bind_step)
         if node.name not in CHOICES:
             return self._bind_call(node)
         shared = [each for each in _shared_operands(node) if id(each) not in self._shared]
         with self.around_choice(node):
             return self._bind_sharing(shared, node) if shared else self._bind_call(node)
+
+    def _bind_step(self, node: ast.Call, left: Expression) -> Expression:
+        """Bind an operator of a chain, with `left` for its placeholder."""
+        self._shared[id(node.arguments[0])] = left
+        try:
+            return self._bind_call(node)
+        finally:
+            del self._shared[id(node.arguments[0])]
 
     def _bind_sharing(self, shared: Sequence[ast.Expression], node: ast.Call) -> Expression:
         """Bind a call that uses some operands several times, so that each volatile one is evaluated once."""

@@ -4,17 +4,20 @@ from collections import deque
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 from decimal import Decimal
+from itertools import chain
 from math import inf
 from typing import Final, TypeVar
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.decimals import call_in_own_context
 from argosy.sql.base.datatypes.definition import Converter
 from argosy.sql.base.datatypes.parameters import check_parameter
 from argosy.sql.base.datatypes.pg_types import pg_type_of
 from argosy.sql.base.datatypes.registry import SQL_TYPES, to_text
 from argosy.sql.base.errors import HeldError, SqlError
 from argosy.sql.base.infinity import Infinity
-from argosy.sql.base.rows import Rows, Value
+from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import Parameters, ParameterSpec
@@ -25,6 +28,7 @@ from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.postgres.state import NOTICES_MAX
 from argosy.sql.postgres.statements import Prepared
 from argosy.sql.postgres.timeout import with_timeout
+from argosy.sql.session.executemany import StoredRows
 from argosy.sql.session.result import Result
 from argosy.sql.storage.login_settings import LoginSettings
 from argosy.txn.access.editing import read_rules
@@ -72,12 +76,17 @@ class DirectSession:
     def execute(self, text: str, parameters: Parameters = ()) -> Coro[Result]:
         """Return the coroutine that executes one statement, whose parameters are `$1` and so on."""
         self.session.try_sync()  # This closes the cursors of a transaction that the caller has rolled back.
-        return self._complete(text, with_timeout(self.session, self._execute(text, parameters, is_last=True)))
+        return self._complete(text, with_timeout(self.session, self._execute_one(text, parameters)))
 
     def execute_many(self, text: str, rows: Iterable[Parameters]) -> Coro[int]:
         """Return the coroutine that executes a statement for each row, atomically, and counts the written rows."""
         self.session.try_sync()
-        return self._complete(text, self._execute_each(text, list(rows)))
+        try:
+            encoded = (call_in_own_context(self._encode, text, each) for each in rows)
+            stored = StoredRows(encoded, list, self._engine.workspace)
+        except SqlError as error:
+            raise error.with_text(text) from None
+        return self._complete(text, self._execute_each(text, chain.from_iterable(stored.blocks(BATCH_ROWS))))
 
     def start_copy(self, text: str) -> Coro[Portal]:
         """Bind a COPY FROM STDIN or TO STDOUT. The caller drives the portal through `session`, and then syncs that."""
@@ -135,23 +144,32 @@ class DirectSession:
             pass  # The statement reports the outage if it needs the cluster.
         self._roles_due_at = router.now() + ROLES_FRESH_SECONDS
 
-    def _execute_each(self, text: str, rows: list[Parameters]) -> Coro[int]:
+    def _execute_each(self, text: str, rows: Iterable[Row]) -> Coro[int]:
         total = 0
         for each in rows:
             result = yield from with_timeout(self.session, self._execute(text, each, is_last=False))
             total += max(0, result.count)
         return total
 
-    def _execute(self, text: str, parameters: Parameters, is_last: bool) -> Coro[Result]:
+    def _execute_one(self, text: str, parameters: Parameters) -> Coro[Result]:
+        return (yield from self._execute(text, self._encode(text, parameters), is_last=True))
+
+    def _encode(self, text: str, parameters: Parameters) -> Row:
+        """Return the type and then the text of each parameter, in one flat row."""
+        pairs = [
+            (_oid_of(each), None if each is None else _text_of(each)) for each in self._positional(text, parameters)
+        ]
+        return tuple(chain.from_iterable(pairs))
+
+    def _execute(self, text: str, encoded: Row, is_last: bool) -> Coro[Result]:
         session = self.session
-        values = self._positional(text, parameters)
-        prepared = yield from session.prepare("", text, [_oid_of(each) for each in values])
+        prepared = yield from session.prepare("", text, list(encoded[::2]))
         self.command = prepared.tag
         if prepared.parsed.statement is None:
             return Result(())
         if prepared.tag in _PROTOCOL_COMMANDS:
             raise SqlError("0A000", f"{prepared.tag} needs PostgreSQL's protocol", hint="use psql or psycopg")
-        portal = session.bind("", prepared, self._decode(prepared, values))
+        portal = session.bind("", prepared, self._decode(prepared, encoded[1::2]))
         rows: Rows = []
         while not portal.done:
             batch = yield from session.execute(portal, last=is_last)
@@ -168,9 +186,9 @@ class DirectSession:
             error.hint = "pass a sequence with a value for each of $1, $2 and so on"
             raise
 
-    def _decode(self, prepared: Prepared, values: Sequence[Value]) -> tuple[Value, ...]:
-        pairs = zip(values, prepared.parameter_types, strict=True)
-        return tuple(None if each is None else self.session.text_decoder(kind)(_text_of(each)) for each, kind in pairs)
+    def _decode(self, prepared: Prepared, texts: Sequence[str | None]) -> tuple[Value, ...]:
+        pairs = zip(texts, prepared.parameter_types, strict=True)
+        return tuple(None if each is None else self.session.text_decoder(kind)(each) for each, kind in pairs)
 
     def _converter(self, kind: TypeInfo) -> Converter:
         """Return the function that turns a non-NULL value into the one that the caller gets."""

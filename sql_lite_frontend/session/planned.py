@@ -1,12 +1,13 @@
 """Execution of queries, INSERT, UPDATE and DELETE through cached plans."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import HeldError, SqlError
 from argosy.sql.base.rows import Row, Rows
+from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.generation.session_functions import with_calls
 from argosy.sql.executor.locks import lock_and_read, reading_at
@@ -188,7 +189,7 @@ class LongStatement:
 
 def execute_batches(
     parsed: CachedStatement,
-    batches: Sequence[ParameterBatch],
+    batches: Iterable[ParameterBatch],
     engine: EngineResources,
     state: TransactionState,
     whole: LongStatement | None = None,
@@ -198,14 +199,18 @@ def execute_batches(
     With `whole`, the rows are a part of a longer statement, which fires the statement triggers and runs the events.
     """
     schema = yield from state.current_schema()
-    plans: list[Executable] = []
+    plans: dict[tuple[TypeInfo, ...], Executable] = {}
     if creates_non_finite(parsed):
         yield from require_postgres_version(engine)
     for batch in batches:
-        plans.append((yield from bulk_plan(parsed, batch.param_types, schema, state)))
+        if batch.param_types in plans:
+            yield from engine.workspace.pace(len(batch.param_rows))
+        else:
+            plans[batch.param_types] = yield from bulk_plan(parsed, batch.param_types, schema, state)
     if not plans:
         return 0
-    reader = whole.reader if whole is not None and plans[0].prepared.runs_code else None
+    prepared = next(iter(plans.values())).prepared
+    reader = whole.reader if whole is not None and prepared.runs_code else None
 
     def run_all() -> Coro[int]:
         count = 0
@@ -217,21 +222,25 @@ def execute_batches(
                     state.undo.append(Effect.WRITES, whole.events, each)
         return count
 
-    return (yield from with_calls(run_all(), plans[0].prepared, schema, state))
+    return (yield from with_calls(run_all(), prepared, schema, state))
 
 
 def _statements(
-    plans: list[Executable], batches: Sequence[ParameterBatch], state: TransactionState
+    plans: dict[tuple[TypeInfo, ...], Executable], batches: Iterable[ParameterBatch], state: TransactionState
 ) -> Iterator[tuple[Executable, Row, Operator | None]]:
     """Yield the plan of each statement of an `executemany`, with either its parameters or the rows that it inserts."""
-    pairs = zip(plans, batches, strict=True)
-    if plans[0].bulk_rows is not None:
+    pairs = ((plans[batch.param_types], batch) for batch in batches)
+    if next(iter(plans.values())).bulk_rows is not None:
         rows = (
             each.bulk_rows(each.with_environment(batch.param_rows, state.environment))
             for each, batch in pairs
             if each.bulk_rows
         )
-        yield max(plans, key=lambda each: len(each.writer.generated if each.writer else ())), (), InMemoryScan(rows)
+        yield (
+            max(plans.values(), key=lambda each: len(each.writer.generated if each.writer else ())),
+            (),
+            InMemoryScan(rows),
+        )
         return
     for each, batch in pairs:
         if each.bulk_batches is None:

@@ -4,6 +4,7 @@ from itertools import pairwise
 from typing import Final, TypeVar
 
 from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.types import TypeInfo
@@ -21,6 +22,7 @@ from argosy.txn.protocol.errors import (
     PermissionDenied,
     Unavailable,
 )
+from argosy.txn.protocol.key_names import name_key
 
 T = TypeVar("T")
 _RETRY_HINT = "nothing was written; retry the transaction"
@@ -74,7 +76,9 @@ def deadlock_error(subject: str, process_ids: tuple[int, ...]) -> SqlError:
 
 
 def _subject(error: Exception) -> str:
-    """Return the row or table that a session has noted on an error."""
+    """Return the row or table that a session has noted on an error, or else the key of a joined call."""
+    if isinstance(error, Aborted) and error.space not in (b"", SQL_SPACE):
+        return name_key(error.space + error.key)
     notes: list[str] = getattr(error, "__notes__", ["a row"])
     return notes[-1]
 

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any, Final, NamedTuple, TypeVar
 
 from argosy.node.base.coroutine import Coro, Send
+from argosy.node.base.decimals import call_in_own_context
 from argosy.ranges.routing.router import REJECTIONS
 from argosy.sql.base.datatypes.parameters import check_parameter
 from argosy.sql.base.datatypes.registry import SQL_TYPES
@@ -20,7 +21,7 @@ from argosy.sql.executor.session_state import SessionState
 from argosy.sql.executor.transaction_state import NO_WORK, TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, Kind, Parameters
-from argosy.sql.session.executemany import batch_load_parameters, batch_parameters
+from argosy.sql.session.executemany import read_parameters
 from argosy.sql.session.loading import (
     Body,
     StorageAttempts,
@@ -125,15 +126,17 @@ class Session(Transactions):
         All rows are applied atomically in one transaction. An UPDATE or DELETE sees its changes for earlier parameter
         rows. The text and the parameters are checked immediately. Raises SqlError.
         """
-        parsed = self._engine.parse(text)
+        parsed = call_in_own_context(self._engine.parse, text)
         if not isinstance(parsed.statement, ast.Insert | ast.Update | ast.Delete):
             raise SqlError("0A000", "executemany supports only INSERT, UPDATE and DELETE")
         try:
             if returning := parsed.statement.returning:
                 message = "RETURNING is not supported in executemany"
                 raise SqlError("0A000", message, returning[0].expression.location)
-            split = batch_load_parameters if self._is_loading(parsed.statement) else batch_parameters
-            body = partial(execute_batches, parsed, split(parsed.param_spec, rows), self._engine)
+            batches = read_parameters(
+                parsed.param_spec, rows, self._engine.workspace, self._is_loading(parsed.statement)
+            )
+            body = partial(execute_batches, parsed, batches, self._engine)
         except SqlError as error:
             raise error.with_text(text) from None
         return self.run(Work(body, text, writes=True))
@@ -157,6 +160,7 @@ class Session(Transactions):
             return False
         if state.transaction.state.guards:  # One of them may object that a write is missing.
             return False
+        state.transaction.is_committed = True
         self.rollback()
         return True
 

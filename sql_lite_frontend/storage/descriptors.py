@@ -16,6 +16,7 @@ from typing import NamedTuple, TypeVar
 from argosy.node.protocol.versions import (
     APPLICATIONS_VERSION,
     FIRST_VERSION,
+    HOSTS_VERSION,
     NORMALIZED_KEYS_VERSION,
     PLANS_VERSION,
     POSTGRES_VERSION,
@@ -136,6 +137,7 @@ class Index:
     - `reversed_nulls` holds the offsets in `columns` that were declared ASC NULLS FIRST or DESC NULLS LAST. Only the
       catalog shows that.
     - `has_trigrams` repeats that `term_classes` has `gin_trgm_ops`, so that a release without it refuses the table.
+    - `host_data` names the Unicode and time zone data that the entries were computed with, if that is known.
     """
 
     id: int
@@ -161,6 +163,7 @@ class Index:
     exclusion: str = field(default="", metadata={"since": TABLE_FEATURES_VERSION})
     reversed_nulls: tuple[int, ...] = field(default=(), metadata={"since": TABLE_FEATURES_VERSION})
     has_trigrams: bool = field(default=False, metadata={"since": TRIGRAMS_VERSION})
+    host_data: tuple[str, ...] = field(default=(), metadata={"since": HOSTS_VERSION})
 
     @property
     def is_key(self) -> bool:

@@ -11,7 +11,7 @@ from itertools import product, zip_longest
 from typing import NamedTuple
 
 from argosy.node.protocol.versions import PLANS_VERSION, TEXT_SEARCH_VERSION, TRIGRAMS_VERSION
-from argosy.sql.base import json_text
+from argosy.sql.base import json_text, unicode
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.keys import END, encode_bytes, encode_integer, encode_string
 from argosy.sql.base.datatypes.text_search import queries
@@ -120,9 +120,13 @@ def _join_queries(node: queries.Connective, left: TermQuery, right: TermQuery) -
 
 def _trigrams(text: str) -> list[bytes]:
     """Return each run of three characters. All characters that ILIKE takes for equal have one form."""
-    folded = text.lower() if text.isascii() else "".join([each.lower()[0].upper()[0].lower()[0] for each in text])
+    folded = text.lower() if text.isascii() else unicode.map_known(_folded, text)
     runs = dict.fromkeys([folded[start : start + 3] for start in range(len(folded) - 2)])
     return [each.encode(errors="surrogatepass") for each in runs]
+
+
+def _folded(text: str) -> str:
+    return "".join([each.lower()[0].upper()[0].lower()[0] for each in text])
 
 
 def _with_edges(text: str) -> str:
@@ -132,6 +136,8 @@ def _with_edges(text: str) -> str:
 def _pattern_query(pattern: str) -> TermQuery:
     """Require the trigrams of a pattern in which each `%`, and nothing else, is a wildcard."""
     trigrams = [trigram for literal in _with_edges(pattern).split("%") for trigram in _trigrams(literal)]
+    # Earlier releases folded later characters as their Python did.
+    trigrams = [each for each in trigrams if unicode.is_known(each.decode(errors="surrogatepass"))]
     return _all_of(trigrams[:: -1 - len(trigrams) // PATTERN_TRIGRAMS_MAX])
 
 

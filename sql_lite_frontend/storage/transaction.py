@@ -23,6 +23,17 @@ class SqlTransaction(KvTransaction):
         self.published = published
         self.statement_ts = 0  # the snapshot of a view that outlasts the parts of a long READ COMMITTED statement
         self.loading: UnpublishedStorage | None = None
+        self.is_committed = False
+
+    def read_on(self) -> None:
+        """Become a snapshot at the commit timestamp, so that an unfinished query can go on after the commit.
+
+        The commit has validated all that the query has read so far at that timestamp.
+        """
+        if self.is_committed and self.finished:
+            self.published = self.database.read_at(self.timestamp)
+            self.state = self.published.state
+            self.loading = None
 
     def as_of(self, savepoint: Savepoint) -> "SqlTransaction":
         """Return a view for reading that hides the writes since a savepoint, which must stay open meanwhile."""

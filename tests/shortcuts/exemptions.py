@@ -9,7 +9,9 @@ EXEMPTIONS = {
         sql.planner.binding.rules:rules_of sql.storage.descriptor_encoding:_field_types
         sql.system.builtins:functions sql.system.builtins:oids_by_name sql.system.builtins:operators
         sql.system.groups:builtin_group sql.system.rows.builtin:_builtin_types sql.system.rows.builtin:_record_type
-        sql.system.rows.tables:_layout
+        sql.system.rows.tables:_layout loading:_finder sql.base.unicode:_known_run
+        sql.base.text_formats.zone_versions:database_version sql.base.text_formats.zone_versions:zone_version
+        sql.functions.pg_library.patterns:word_character_count
         node.base.optional_calls:_find_preadv2""",
     "These only put off building a part of an immutable object.": """
         backup.encryption:Passphrase.__init__ gateway.http.console.feed:Document.gzipped

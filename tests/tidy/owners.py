@@ -64,6 +64,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "sql_lite_frontend/parser/dialect/*",
     ),
     "snowballstemmer": ("sql_lite_frontend/functions/text_search/dictionaries.py",),
+    "tzdata": ("sql_lite_frontend/base/text_formats/zone_versions.py",),
     "pgparse": ("sql_lite_frontend/parser/pg_query/library.py",),
     "sqlalchemy": ("argosy/sqlalchemy/*",),
     "alembic": ("argosy/sqlalchemy/migrations.py",),
@@ -107,6 +108,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "argosy/testing/asyncio_loop.py",
         "node/storage/log/store.py",
         "node/base/fork.py",
+        "node/base/green.py",
         "node/base/interrupts.py",
         "node/transport/resolver.py",
         "node/drivers/*",
@@ -175,6 +177,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/*",
     ),
     "datetime": (
+        "node/base/codec.py",
         "txn/client/reads/past.py",
         "sql_lite_frontend/session/transactions/machine.py",
         "argosy/testing/workloads/sql/undo.py",

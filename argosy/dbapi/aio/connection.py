@@ -12,8 +12,9 @@ from argosy.api.coordination.recipes.calls import Pending
 from argosy.api.runners import AsyncRunner
 from argosy.dbapi.aio.databases import SharedDatabase
 from argosy.dbapi.aio.lock import TaskLock
-from argosy.dbapi.base import ConnectionBase, CursorBase, ErrorWrapper, Row, python_rows
+from argosy.dbapi.base import ConnectionBase, CursorBase, ErrorWrapper, Row
 from argosy.dbapi.errors import Error, translate_error
+from argosy.dbapi.habits import script_statements
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.base.errors import ArgosyError, NodeError
 from argosy.ranges.base.keys import USER_SPACE
@@ -22,6 +23,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.parser.parameters import Parameters
 from argosy.sql.session.joining import run_joined
 from argosy.sql.session.session import SqlEngine
+from argosy.txn.client.retries.explaining import note_commit, watched_commits
 from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
@@ -84,11 +86,15 @@ class AsyncConnection(ConnectionBase):
         """Call `executemany` on a new cursor and return the cursor."""
         return await AsyncCursor(self).executemany(operation, rows)
 
+    async def executescript(self, script: str) -> "AsyncCursor":
+        """Call `executescript` on a new cursor and return the cursor."""
+        return await AsyncCursor(self).executescript(script)
+
     async def commit(self) -> None:
         """Commit the open transaction, if any. May raise `Aborted`, `OutcomeUnknown` or `Unavailable`."""
         async with self._lock:
             self.require_open()
-            if self.session.transaction is None:
+            if (attempt := self.session.transaction) is None:
                 return
             if self._postgres is not None:
                 await self._run(self._postgres.commit())
@@ -96,6 +102,9 @@ class AsyncConnection(ConnectionBase):
                 self._release_locks()
             else:
                 await self._run(self.session.execute("COMMIT"))
+            self._trace = None
+            if watched_commits:
+                note_commit(attempt)
 
     async def rollback(self) -> None:
         """Discard the open transaction, if any. It works while the cluster is down, and in a cancelled task."""
@@ -150,6 +159,7 @@ class AsyncConnection(ConnectionBase):
         return UnfinishedCalls() if self.session.transaction is None else unfinished_calls(self.session.transaction)
 
     def _rollback(self) -> None:
+        self._trace = None
         self.session.rollback()
         self._release_locks()
 
@@ -160,7 +170,9 @@ class AsyncConnection(ConnectionBase):
     async def _run(self, coroutine: Coro[T]) -> T:
         """Run a coroutine of the session. The caller holds the lock."""
         try:
-            return await self._runner.run(coroutine)
+            return await self._runner.run(
+                self._traced(coroutine) if self._trace or self.session.conflict_key else coroutine
+            )
         except (SqlError, NodeError) as error:
             raise translate_error(error) from error
         except ArgosyError:  # This is an error of a key-value call or a guard, which has left the session in order.
@@ -214,6 +226,7 @@ class AsyncCursor(CursorBase):
 
     def __init__(self, connection: AsyncConnection) -> None:
         self.connection = connection
+        self.row_factory = connection.row_factory
 
     async def execute(self, operation: str, parameters: Parameters = ()) -> Self:
         """Execute a statement and return the cursor. `parameters` is a sequence for `?` or a mapping for `:name`."""
@@ -234,35 +247,50 @@ class AsyncCursor(CursorBase):
         connection = self.connection
         async with connection._lock:
             self._start(operation)
-            self.rowcount = await connection._run(
-                connection._statement(connection._statements.execute_many, operation, rows)
-            )
+            coroutine = connection._bulk_statement(operation, rows)
+            self.rowcount = await connection._run(connection._statement(lambda *_: coroutine, operation, ()))
+        return self
+
+    async def executescript(self, script: str) -> Self:
+        """Commit the open transaction, and execute statements with autocommit until one fails, as sqlite3 does."""
+        connection = self.connection
+        self._start(script)
+        await connection.commit()
+        async with connection._lock:
+            had_autocommit = connection._autocommit
+            connection._autocommit = True
+            try:
+                for statement in script_statements(script):
+                    await connection._run(connection._statement(connection._statements.execute, statement, ()))
+            finally:
+                connection._autocommit = had_autocommit
         return self
 
     async def fetchone(self) -> Row | None:
         """Return the next row, or None if there are no more rows."""
-        self._require_result_set()
-        for row in self._rows:
-            return row
-        rows = await self._fetch(1)
-        return rows[0] if rows else None
+        try:
+            return await self.__anext__()
+        except StopAsyncIteration:
+            return None
 
     async def fetchmany(self, size: int | None = None) -> list[Row]:
         """Return up to `size` more rows. The default is `arraysize`."""
-        return await self._fetch(self._fetch_size(size))
+        return self._shaped(await self._fetch(self._fetch_size(size)))
 
     async def fetchall(self) -> list[Row]:
         """Return all remaining rows."""
-        return await self._fetch(None)
+        return self._shaped(await self._fetch(None))
 
     def __aiter__(self) -> Self:
         return self
 
     async def __anext__(self) -> Row:
-        row = await self.fetchone()
-        if row is None:
-            raise StopAsyncIteration
-        return row
+        self._require_result_set()
+        for row in self._rows:
+            return row if self.row_factory is None else self._shaped([row])[0]
+        for row in await self.fetchmany(1):
+            return row
+        raise StopAsyncIteration
 
     async def close(self) -> None:
         """Close the cursor and discard its unread rows. Idempotent."""
@@ -291,10 +319,10 @@ class AsyncCursor(CursorBase):
             rows = list(islice(self._rows, count))
             while len(rows) != count and not result.exhausted:
                 try:
-                    batch = await self.connection._run(result.next())
+                    batch = await self.connection._run(self._next_batch(result))
                 except BaseException:
                     self._reset()
                     raise
-                self._rows = iter(python_rows(batch or [], result))
+                self._rows = iter(batch)
                 rows += islice(self._rows, None if count is None else count - len(rows))
             return rows

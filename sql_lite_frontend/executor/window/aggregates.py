@@ -7,10 +7,11 @@ time. Other aggregates, and frames with EXCLUDE, are recomputed whenever the fra
 
 from collections import Counter, deque
 from collections.abc import Callable, Iterator
-from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal
+from decimal import MAX_EMAX, MAX_PREC, Decimal
 from math import isfinite
 from operator import gt, lt
 
+from argosy.node.base.decimals import new_context
 from argosy.sql.base.floats import canonical_float
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.rows import Value
@@ -24,7 +25,7 @@ from argosy.sql.planner import plan
 
 # A function yields this between two results when it has worked for long, so that the operator can pause.
 BUSY = object()
-EXACT = Context(MAX_PREC, Emin=MIN_EMIN, Emax=MAX_EMAX)
+EXACT = new_context(MAX_PREC, exponent_max=MAX_EMAX)
 
 
 class SlidingCount:

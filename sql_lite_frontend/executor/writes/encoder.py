@@ -9,7 +9,7 @@ from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.types import Type
 from argosy.sql.executor.writes.store import RowStore
-from argosy.sql.planner.stored.indexes import compile_entries
+from argosy.sql.planner.stored.host_data import compile_checked_entries
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import IndexEncoder, entry_encoder
 
@@ -40,8 +40,8 @@ class RowEncoder:
         self._indexes: list[_Entries] = []
         self.has_terms = any(each.term_classes for each in indexes)
         for index in indexes:
-            of_new = compile_entries(table, index)
-            of_old = compile_entries(table, index, old_positions) if old_positions else of_new
+            of_new = compile_checked_entries(table, index)
+            of_old = compile_checked_entries(table, index, old_positions) if old_positions else of_new
             self._indexes.append(_Entries(entry_encoder(table, index), of_new, of_old))
 
     def write(self, store: RowStore, old_rows: Rows, new_rows: Rows) -> list[bytes]:

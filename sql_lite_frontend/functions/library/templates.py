@@ -3,9 +3,10 @@
 import re
 from collections.abc import Callable, Iterable, Mapping
 from datetime import date, datetime, time
-from decimal import ROUND_HALF_UP, Context, Decimal
+from decimal import ROUND_HALF_UP, Decimal
 from functools import partial
 
+from argosy.node.base.decimals import new_context
 from argosy.sql.base import temporal
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import Interval
@@ -57,7 +58,7 @@ _NUMBER_TEMPLATE = re.compile(
     r"(?:(?P<point>[.D])(?P<fraction>[90]*))?(?P<after>[%$€£ ]*)",
     re.IGNORECASE,
 )
-_WIDE_CONTEXT = Context(prec=NUMERIC_CHARS_MAX + TEMPLATE_CHARS_MAX, rounding=ROUND_HALF_UP)
+_WIDE_CONTEXT = new_context(prec=NUMERIC_CHARS_MAX + TEMPLATE_CHARS_MAX, rounding=ROUND_HALF_UP)
 
 
 def check_template(template: str) -> str:

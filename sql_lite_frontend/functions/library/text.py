@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable
 from decimal import Decimal
 
+from argosy.sql.base import unicode
 from argosy.sql.base.datatypes.registry import CASTS, to_text
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import join_surrogates, quote_text, quote_unless_plain
@@ -16,7 +17,6 @@ from argosy.sql.functions import long_text
 from argosy.sql.functions.limits import check_length, check_text_length
 from argosy.sql.functions.registry import in_argosy, in_both
 
-_WORD = re.compile(r"[^\W_]+")
 _UNICODE_ESCAPE = re.compile(r"\\(?:\\|u?([0-9a-fA-F]{4})|\+([0-9a-fA-F]{6})|U([0-9a-fA-F]{8})|)")
 _FORMAT_FIELD = re.compile(
     r"%(?:(?P<position>[1-9][0-9]{0,3})\$)?(?P<flags>[-+ 0#,]*+)"
@@ -174,7 +174,7 @@ def _format_number(value: int | float | Decimal, flags: str, width: str, places:
 FUNCTIONS = (
     in_both("split_part", "text text int4", "text", _split_part),
     in_both("translate", "text text text", "text", _translate),
-    in_both("initcap", "text", "text", lambda text: paced_sub(_WORD, lambda word: word[0].capitalize(), text)),
+    in_both("initcap", "text", "text", unicode.capitalize_words),
     in_argosy("char", "int8...", "text", _characters),
     in_argosy("unicode", "text", "int8", lambda text: ord(text[0]) if text else None, nullable=True),
     in_argosy("unistr", "text", "text", _unistr),

@@ -1,11 +1,12 @@
 """The accumulators of the aggregates whose results are particular to PostgreSQL."""
 
 from collections.abc import Callable
-from decimal import ROUND_HALF_UP, Context, Decimal
+from decimal import ROUND_HALF_UP, Decimal
 from fractions import Fraction
 from functools import reduce
 from math import ceil, floor
 
+from argosy.node.base.decimals import new_context
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import Interval, add_intervals, scale
@@ -19,8 +20,8 @@ from argosy.sql.functions.pg_library.mathematics import round_numeric
 from argosy.sql.functions.statistics import PERCENTILES
 
 FRACTIONS_MAX = 101  # Each one takes a pass over the group.
-_EXACT = Context(prec=5 * NUMERIC_PLACES_MAX)
-_ROOT = Context(prec=80, rounding=ROUND_HALF_UP)
+_EXACT = new_context(prec=5 * NUMERIC_PLACES_MAX)
+_ROOT = new_context(prec=80, rounding=ROUND_HALF_UP)
 
 
 class ExactAverage(Count):

@@ -92,7 +92,8 @@ def divide_numeric(left: Decimal, right: Decimal) -> Decimal:
     (a, b), (c, d) = left.as_integer_ratio(), right.as_integer_ratio()
     numerator, denominator = abs(a * d) * 10**places, abs(b * c)
     sign = "-" * ((a < 0) != (c < 0))
-    return normalize_numeric(Decimal(f"{sign}{(2 * numerator + denominator) // (2 * denominator)}e-{places}"))
+    quotient = Decimal((2 * numerator + denominator) // (2 * denominator))  # A program can limit the digits of an int.
+    return normalize_numeric(Decimal(f"{sign}{quotient}e-{places}"))
 
 
 _PLAIN: dict[str, Operator] = {"+": operator.add, "-": operator.sub, "*": operator.mul}

@@ -3,11 +3,12 @@
 import math
 import operator
 from collections.abc import Callable, Iterator
-from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Context, Decimal, DecimalException
+from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decimal, DecimalException
 from fractions import Fraction
 from functools import partial
 from itertools import product
 
+from argosy.node.base.decimals import new_context
 from argosy.sql.base.datatypes.builtin.integers import RANGE_CHECKS
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN, canonical_float
@@ -30,8 +31,8 @@ _FLOAT_FUNCTIONS = (
     "sin", "cos", "tan", "asin", "acos", "atan", "sinh", "cosh", "tanh", "asinh", "acosh", "atanh", "degrees",
     "radians", "cbrt", "erf", "erfc",
 )  # fmt: skip
-_WORKING = Context(prec=80, rounding=ROUND_HALF_UP)  # for irrational results, before they are rounded
-_EXACT = Context(prec=4 * NUMERIC_PLACES_MAX, rounding=ROUND_HALF_UP)
+_WORKING = new_context(prec=80, rounding=ROUND_HALF_UP)  # for irrational results, before they are rounded
+_EXACT = new_context(prec=4 * NUMERIC_PLACES_MAX, rounding=ROUND_HALF_UP)
 
 
 # -- integers ------------------------------------------------------------------------------------------------------

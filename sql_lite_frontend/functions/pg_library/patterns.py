@@ -6,7 +6,7 @@ used because, unlike `re`, it can stop a match after a time limit. It also finds
 
 import re
 from collections.abc import Iterator
-from functools import lru_cache, partial
+from functools import cache, lru_cache, partial
 from itertools import islice
 from typing import Any
 
@@ -130,6 +130,14 @@ def _compile(pattern: str, letters: str, longest: bool) -> Any:
 
 
 _TEXTS: TextBudget = TextBudget(_compile.cache_clear)
+
+
+@cache
+def word_character_count() -> int:
+    """Return a number that changes with the library's version of Unicode, which it does not publish."""
+    import regex
+
+    return len(regex.sub(r"\W+", "", "".join(map(chr, range(ord("\U00040000"))))))
 
 
 def _too_slow() -> SqlError:

@@ -3,10 +3,11 @@
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
-from decimal import ROUND_HALF_UP, Context, Decimal
+from decimal import ROUND_HALF_UP, Decimal
 from functools import lru_cache, partial
 from math import isfinite
 
+from argosy.node.base.decimals import new_context
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.values import PATTERN_CACHE_SIZE, normalize_numeric
 from argosy.sql.functions.library.templates import TEMPLATE_CHARS_MAX, check_template, ordinal_suffix
@@ -20,7 +21,7 @@ _ROMAN = {
     "I": 1,
 }  # fmt: skip
 _ROMAN_WIDTH = 15
-_WIDE = Context(prec=3 * TEMPLATE_CHARS_MAX, rounding=ROUND_HALF_UP)
+_WIDE = new_context(prec=3 * TEMPLATE_CHARS_MAX, rounding=ROUND_HALF_UP)
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,10 +3,10 @@
 The trigrams of a word are its runs of three characters, after it is put in lower case between two spaces and one.
 """
 
-import re
 from collections.abc import Callable, Iterator
 from functools import partial
 
+from argosy.sql.base import unicode
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import to_single
@@ -17,14 +17,13 @@ from argosy.sql.functions.environment import Environment
 from argosy.sql.functions.registry import Function, in_postgres
 
 Measure = Callable[[str, str], float]
-_WORD = re.compile(r"[^\W_]+")
 _LIMIT = "pg_trgm.similarity_threshold"
 
 
 def _words(text: str) -> Iterator[list[str]]:
     """Yield the trigrams of each word, in order."""
-    for word in _WORD.finditer(text):
-        padded = f"  {word[0].lower()} "
+    for word in unicode.words(text):
+        padded = f"  {word.lower()} "
         yield [padded[start : start + 3] for start in paced(range(len(padded) - 2))]
 
 

@@ -7,6 +7,7 @@ import re
 import sys
 from functools import cache
 
+from argosy.sql.base import unicode
 from argosy.sql.base.datatypes.text_search.lexemes import SPACES
 
 LETTER = "\x80"
@@ -108,5 +109,5 @@ def shape_of(text: str) -> str:
 
 
 def lower(word: str) -> str:
-    """Convert each letter by itself to one in lower case. Unicode keeps the case pairs of existing letters stable."""
-    return word.replace("İ", "i").replace("Σ", "σ").lower()
+    """Convert each letter by itself to one in lower case."""
+    return unicode.lower(word.replace("İ", "i").replace("Σ", "σ"))

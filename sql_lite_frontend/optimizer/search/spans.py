@@ -27,6 +27,7 @@ from argosy.sql.optimizer.conditions import as_comparison, is_null, is_pattern_b
 from argosy.sql.optimizer.filter_pushdown import fold
 from argosy.sql.optimizer.implication import implies
 from argosy.sql.planner import plan
+from argosy.sql.planner.stored.host_data import is_outdated
 from argosy.sql.planner.stored.indexes import bind_index_expressions, bind_index_predicate
 from argosy.sql.storage.catalog import Index
 from argosy.sql.storage.row_encoding import FIXED_WIDTH_CODES
@@ -49,7 +50,7 @@ def usable_indexes(scan: plan.Scan) -> Iterator[Index]:
 
 def _is_usable_computed(scan: plan.Scan, index: Index) -> bool:
     """Return whether `index` is a partial or expression index that has an entry for every row that the scan wants."""
-    if index.is_plain or index.building or index.method:
+    if index.is_plain or index.building or index.method or is_outdated(scan.table, index):
         return False
     predicate = bind_index_predicate(index, scan.all_fields)
     # Earlier releases computed the entries with addresses in the order of their texts.

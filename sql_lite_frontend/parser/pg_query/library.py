@@ -11,14 +11,16 @@ OpenSSL cannot start without any. The parser's threads are therefore reused, and
 
 import ctypes
 import json
+import re
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import count
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.pausing import Threads, allow_pause
+from argosy.sql.base.pausing import Threads, allow_pause, paced
+from argosy.sql.base.rows import Value
 from argosy.sql.parser.pg_query.nodes import Node
 from argosy.sql.parser.pg_query.scanner import check_script, check_tokens, too_deep
 
@@ -36,7 +38,9 @@ FREED_NODES = 1_024  # at once
 THREADS_MAX = 2  # for the long texts, and as many for the others
 KEPT_STACK_BYTES = 32 << 20
 CALLING_THREADS_MAX = 128
+TREE_DEPTH_MAX = 2_500  # Each operator of a chain takes two levels.
 
+_JSON_TOKEN = re.compile(rb'"(?>[^"\\]++|\\.)*+"|[][{}]|[-+.\w]++')
 _PURPOSE = "parse a statement of this length"
 _THREADS = Threads("argosy-parser", THREADS_MAX, _PURPOSE, KEPT_STACK_BYTES)
 _LONG_THREADS = Threads("argosy-parser", THREADS_MAX, _PURPOSE, KEPT_STACK_BYTES)
@@ -85,10 +89,12 @@ def _parse(text: str, nodes: list[Node]) -> list[Node]:
     check_script(text)
     parse: Callable[[], list[Node]] = partial(pgparse.parse, text)
     if len(text) <= SHORT_TEXT_CHARS and _caller.may_call_library:
-        return parse()
+        with suppress(RecursionError):
+            return parse()
     stack_bytes = min(BASE_STACK_MEBIBYTES + check_tokens(text) // LEVELS_PER_MEBIBYTE, STACK_MEBIBYTES_MAX) << 20
     if len(text) <= LONG_TEXT_CHARS:
-        return _THREADS.call(parse, stack_bytes)
+        with suppress(RecursionError):
+            return _THREADS.call(parse, stack_bytes)
     document = _LONG_THREADS.call(partial(_tree_as_json, text), stack_bytes)
     if document is None:
         return _LONG_THREADS.call(parse, stack_bytes)
@@ -98,7 +104,26 @@ def _parse(text: str, nodes: list[Node]) -> list[Node]:
         nodes.append(node)
         return node
 
-    return list(json.loads(document, object_hook=note)["stmts"])
+    with suppress(RecursionError):
+        return list(json.loads(document, object_hook=note)["stmts"])
+    return list(_decode_deep(document, note)["stmts"])
+
+
+def _decode_deep(document: bytes, note: Callable[[Node], Node]) -> Value:
+    """Decode valid JSON without recursion."""
+    open_containers: list[list[Value]] = [[]]  # The keys and values of an object alternate.
+    for token in paced(_JSON_TOKEN.finditer(document)):
+        if token[0] in b"[{":
+            open_containers.append([])
+        elif token[0] in b"]}":
+            items = open_containers.pop()
+            is_object = token[0] == b"}"
+            open_containers[-1].append(note(dict(zip(items[::2], items[1::2], strict=True))) if is_object else items)
+        else:
+            open_containers[-1].append(json.loads(token[0]))
+        if len(open_containers) > TREE_DEPTH_MAX:
+            raise too_deep()
+    return open_containers[0][0]
 
 
 def _tree_as_json(text: str) -> bytes | None:

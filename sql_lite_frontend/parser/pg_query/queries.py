@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import COLUMNS_MAX
+from argosy.sql.base.limits import RESULT_COLUMNS_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.expression.function_calls import sort_keys, window
@@ -173,9 +173,9 @@ class QueryTranslator(QueryBudget):
 
     def select_list(self, nodes: list[Node]) -> tuple[ast.SelectItem, ...]:
         """Translate a select list or a RETURNING list. Every item gets its name, which ORDER BY can then use."""
-        if len(nodes) > COLUMNS_MAX:
-            location = self._translator.location(nodes[COLUMNS_MAX])
-            raise SqlError("54000", f"result has more than {COLUMNS_MAX} columns", location)
+        if len(nodes) > RESULT_COLUMNS_MAX:
+            location = self._translator.location(nodes[RESULT_COLUMNS_MAX])
+            raise SqlError("54000", f"result has more than {RESULT_COLUMNS_MAX} columns", location)
         targets = [each["ResTarget"] for each in nodes]
         return tuple([ast.SelectItem(self._translator.expression(each["val"]), output_name(each)) for each in targets])
 

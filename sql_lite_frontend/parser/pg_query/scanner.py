@@ -14,7 +14,7 @@ from argosy.sql.base.pausing import allow_pause
 SCRIPT_BYTES_MAX = 64 << 20
 SCRIPT_TOKENS_MAX = 1_000_000  # The parse tree takes about 400 bytes for each.
 NESTING_MAX = 200  # brackets
-CHAIN_TOKENS_MAX = 5_000  # consecutive tokens at one level of brackets, with no separator among them
+CHAIN_TOKENS_MAX = 10_000  # consecutive tokens at one level of brackets, with no separator among them
 REREAD_CHARS_MAX = 20_000_000
 
 _OPERATOR_RUN = re.compile(r"[-+*/<>=~!@#%^&|`?]{32,}")

@@ -4,12 +4,19 @@ A WITH query is inlined at each use, and some operands appear several times in t
 the size could otherwise double with each level of nesting.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, EXPRESSION_NODES_MAX, QUERIES_MAX, QUERY_DEPTH_MAX
+from argosy.sql.base.limits import (
+    CHAIN_OPERATORS_MAX,
+    EXPRESSION_DEPTH_MAX,
+    EXPRESSION_NODES_MAX,
+    QUERIES_MAX,
+    QUERY_DEPTH_MAX,
+)
+from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.query.recursion import recursive_query
 
@@ -17,6 +24,16 @@ from argosy.sql.parser.query.recursion import recursive_query
 def expression_too_deep(location: int) -> SqlError:
     """Return the error for an expression that exceeds `EXPRESSION_DEPTH_MAX`."""
     return SqlError("54001", f"expression is nested more than {EXPRESSION_DEPTH_MAX} levels deep", location)
+
+
+def chain_call(first: ast.Expression, steps: Sequence[ast.Call]) -> ast.Call:
+    """Return an `ast.CHAIN`, given its operators with only their right operands. Raises 54001 if it is too long."""
+    if len(steps) > CHAIN_OPERATORS_MAX:
+        message = f"expression has a chain of more than {CHAIN_OPERATORS_MAX} operators"
+        raise SqlError("54001", message, first.location, "group its parts with parentheses")
+    lefts = [first, *(ast.Constant(None, Type.NULL, first.location) for _ in steps[1:])]
+    calls = tuple(replace(step, arguments=(left, *step.arguments)) for left, step in zip(lefts, steps, strict=True))
+    return ast.Call(ast.CHAIN, calls, first.location, dialect=steps[0].dialect)
 
 
 class ExpressionBudget:

@@ -9,7 +9,7 @@ from argosy.sql.base.datatypes.builtin.records import RECORD, RowValue
 from argosy.sql.base.datatypes.pg_types import pg_type_of
 from argosy.sql.base.datatypes.user_types import Composite, base_type, composite_of, record_type, reshaper
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import COLUMNS_MAX
+from argosy.sql.base.limits import RESULT_COLUMNS_MAX
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, ImplicitField, Operation
@@ -110,8 +110,8 @@ def bind_row(node: ast.Call, binder: "Binder") -> Expression:
             continue
         kind = fields_of(value, "*", node.location)
         values += (field_at(value, kind, position) for position in range(len(kind.members)))
-    if len(values) > COLUMNS_MAX:
-        raise SqlError("54011", f"ROW can have at most {COLUMNS_MAX} values", node.location)
+    if len(values) > RESULT_COLUMNS_MAX:
+        raise SqlError("54011", f"ROW can have at most {RESULT_COLUMNS_MAX} values", node.location)
     return make_row(values, record_type((f"f{number}", each) for number, each in enumerate(values, 1)))
 
 

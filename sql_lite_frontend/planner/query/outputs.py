@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import find_spelling
-from argosy.sql.base.limits import COLUMNS_MAX
+from argosy.sql.base.limits import RESULT_COLUMNS_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field, ImplicitField, Operation
@@ -68,8 +68,8 @@ def expand_stars(
             )
             continue
         expanded += _expand_star(each.expression, scope) if isinstance(each.expression, ast.Star) else (each,)
-    if len(expanded) > COLUMNS_MAX:
-        raise SqlError("54000", f"result has more than {COLUMNS_MAX} columns")
+    if len(expanded) > RESULT_COLUMNS_MAX:
+        raise SqlError("54000", f"result has more than {RESULT_COLUMNS_MAX} columns")
     return expanded
 
 

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import COLUMNS_MAX
+from argosy.sql.base.limits import RESULT_COLUMNS_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Expression, Field, Parameter, is_literal, substitute
 from argosy.sql.parser import ast
@@ -25,8 +25,8 @@ def plan_values(context: PlanContext, query: ast.Values, outer_scope: OuterScope
     query = replace(query, rows=expand_rows(query.rows, clause.binder.scope, context))
     rows = [tuple(clause.bind(each) for each in row) for row in query.rows]
     width = len(rows[0])
-    if width > COLUMNS_MAX:
-        raise SqlError("54000", f"result has more than {COLUMNS_MAX} columns", query.location)
+    if width > RESULT_COLUMNS_MAX:
+        raise SqlError("54000", f"result has more than {RESULT_COLUMNS_MAX} columns", query.location)
     for cells in query.rows:
         if len(cells) != width:
             message = f"VALUES rows must have the same length: expected {width}, got {len(cells)}"

@@ -6,7 +6,7 @@ from argosy.sql.base.datatypes.builtin.enums import reference_of
 from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.user_types import Composite, composite_of
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import COLUMNS_MAX
+from argosy.sql.base.limits import RESULT_COLUMNS_MAX
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Expression, Field, FunctionValue
@@ -28,8 +28,8 @@ def plan_function_item(context: PlanContext, item: ast.TableFunction, outer_scop
     if any(map(_composite_result, calls)):
         return _with_fields_as_columns(item, calls, clause)
     names = [each.name or (call.name if len(calls) > 1 else item.alias) for call in calls for each in call.fields]
-    if len(names) >= COLUMNS_MAX:
-        raise SqlError("54000", f"the functions in FROM have {COLUMNS_MAX} or more columns", item.location)
+    if len(names) >= RESULT_COLUMNS_MAX:
+        raise SqlError("54000", f"the functions in FROM have {RESULT_COLUMNS_MAX} or more columns", item.location)
     if len(names) == 1 and not item.ordinality:
         (value,) = calls[0].fields
         calls = [replace(calls[0], fields=(FunctionValue(value.name, value.type, True, declared=value.declared),))]
@@ -52,8 +52,8 @@ def _with_fields_as_columns(item: ast.TableFunction, calls: list[plan.SetCall], 
             columns += ((each.name or call.name, each) for each in call.fields)
         else:
             columns += ((each.name, field_at(call.fields[0], kind, at)) for at, each in enumerate(kind.members))
-    if not 0 < len(columns) < COLUMNS_MAX:
-        raise SqlError("54000", f"the functions in FROM must have 1 to {COLUMNS_MAX - 1} columns", item.location)
+    if not 0 < len(columns) < RESULT_COLUMNS_MAX:
+        raise SqlError("54000", f"the functions in FROM must have 1 to {RESULT_COLUMNS_MAX - 1} columns", item.location)
     ordinality = Field("ordinality", Type.INTEGER, False) if item.ordinality else None
     columns += [(ordinality.name, ordinality)] if ordinality else []
     root = plan.ProjectSet(clause.attach_applies(plan.Values((), ((),))), tuple(calls), ordinality)

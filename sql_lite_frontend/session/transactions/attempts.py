@@ -16,6 +16,7 @@ from argosy.sql.session.transactions.records import Client, Work
 from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.storage.catalog import SchemaCache
 from argosy.sql.storage.catalog_dependency import CatalogDependency
+from argosy.sql.storage.key_names import describe_key
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
@@ -136,7 +137,10 @@ class Transaction:
         self.failure = Failure()
         if isinstance(error, Aborted) and (self.scope.commits if self.scope.autocommit else rules.retries_blocks):
             self._client.cancellation.is_committing = False
-            conflict = Aborted(str(error), error.key)  # This copy has no traceback.
+            row = describe_key(error.key, self._client.engine.schemas.known_tables())
+            conflict = Aborted(
+                f"it had a conflict on {row}" if row else str(error), error.key
+            )  # This copy has no traceback.
             conflict.__cause__ = error.__cause__
             self.failure = Failure(conflict)
 
@@ -188,6 +192,7 @@ class Transaction:
             commit = self.retries.commit(attempt, may_defer=self.scope.autocommit) if resolves else attempt.commit()
             yield from audited_commit(commit, state) if state.pending.audited else commit
             cancellation.error = None
+        state.transaction.is_committed = True
         if session.modes is not DEFAULT_MODES:
             session.commit_settings()
         for each in session.participants:

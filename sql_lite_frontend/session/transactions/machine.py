@@ -73,6 +73,7 @@ class Transactions:
         self.session_state = session_state
         self.phase: Phase = IDLE
         self.usage = Usage()
+        self.conflict_key = b""  # the range key of the last conflict that was reported, until the caller resets it
         self.cancellation = Cancellation()
         self.locker = session_state.locker
         self.locker.on_commit_wait = self.cancellation.on_commit_wait
@@ -154,6 +155,8 @@ class Transactions:
         key = error.key if isinstance(error, Aborted | LockTimeout) else b""
         if key and (subject := describe_key(key, self._engine.schemas.known_tables())):
             error.add_note(subject)
+        if isinstance(error, Aborted) and error.space:
+            self.conflict_key = error.space + key
         return sql_error(error, text)
 
     # -- Beginning and ending ----------------------------------------------------------------------------------------

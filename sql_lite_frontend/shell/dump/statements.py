@@ -9,7 +9,7 @@ from dataclasses import replace
 from argosy.sql.base.datatypes.registry import SQL_TYPES, to_text
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_identifier
-from argosy.sql.base.limits import STATEMENT_BYTES_MAX
+from argosy.sql.base.limits import COLUMNS_MAX, STATEMENT_BYTES_MAX
 from argosy.sql.base.rows import Value
 from argosy.sql.parser.parser import parse, strip_comments
 from argosy.sql.shell.console.errors import ShellError
@@ -18,13 +18,12 @@ from argosy.sql.statements.reflection.definitions import has_statement
 from argosy.sql.statements.sql_text import format_literal
 from argosy.sql.storage.catalog import Column, Table
 
-# With the longest keys in the largest number of indexes, this many rows write 3.3 MB of keys. The limit is 5 MiB.
 INSERT_ROWS_MAX = 250
 INSERT_VALUES_MAX = 2_500  # A value has at most 12 tokens, including its comma.
 VALUES_BYTES_MAX = STATEMENT_BYTES_MAX - 8_192  # The remainder is for the keywords and names around the values.
-# A row that is too long for one statement keeps its literals up to this size in its INSERT. All keys are shorter, and a
-# row of 256 such literals fits a statement.
-INLINE_BYTES_MAX = 2_000
+# A row that is too long for one statement keeps its literals up to this size in its INSERT. A row of COLUMNS_MAX such
+# literals fits a statement, with their casts.
+INLINE_BYTES_MAX = 600
 STAGING_TABLE = "argosy_dump_long_row"
 
 
@@ -123,12 +122,13 @@ def _insert_long_row(table: Table, row: Sequence[Value], staging: str) -> Iterat
         if len(literal.encode()) <= INLINE_BYTES_MAX:
             outputs.append(f"CAST({literal} AS {column.type})")
             continue
-        name, whole = f"c{position}", to_text(value) if column.type.element else value
-        outputs.append(name)
+        name, whole = f"c{position}", value if isinstance(value, str | bytes) else to_text(value)
+        outputs.append(name if whole is value or column.type.element else f"CAST({name} AS {column.type})")
         definitions.append(f"{name} {SQL_TYPES[type(whole)]} DEFAULT {format_literal(whole[:0])}")
         pieces += [(name, each) for each in _literal_pieces(whole)]
-    yield f"CREATE TABLE {staging} (k BOOLEAN PRIMARY KEY, {', '.join(definitions)})"
-    yield f"INSERT INTO {staging} (k) VALUES (TRUE)"
+    key = ["k BOOLEAN PRIMARY KEY DEFAULT TRUE"] if len(definitions) < COLUMNS_MAX else []
+    yield f"CREATE TABLE {staging} ({', '.join(key + definitions)})"
+    yield f"INSERT INTO {staging} DEFAULT VALUES"
     for assignments in _pack_assignments(pieces):
         yield f"UPDATE {staging} SET {assignments}"
     yield f"{_insert_into(table)} SELECT {', '.join(outputs)} FROM {staging}"

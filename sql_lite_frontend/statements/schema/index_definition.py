@@ -3,7 +3,7 @@
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import COLUMNS_MAX, INDEXES_MAX
+from argosy.sql.base.limits import INDEX_COLUMNS_MAX, INDEXES_MAX
 from argosy.sql.base.system.qualified import sibling_name
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
@@ -20,8 +20,8 @@ from argosy.sql.storage.key_encoding import index_key
 
 def describe_index(table: Table, statement: CreateIndex) -> Index:
     """Return the index that a statement defines, with the name as written. Raises 42703, 42701 and others."""
-    if len(statement.keys) > COLUMNS_MAX:
-        raise SqlError("54000", f"an index can have at most {COLUMNS_MAX} columns", statement.location)
+    if len(statement.keys) > INDEX_COLUMNS_MAX:
+        raise SqlError("54000", f"an index can have at most {INDEX_COLUMNS_MAX} columns", statement.location)
     names, label = [each.name for each in table.visible_columns], statement.name or "the index"
     plain = iter(
         column_positions(names, [each.value for each in statement.keys if isinstance(each.value, ast.Column)], label)

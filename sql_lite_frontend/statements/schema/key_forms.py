@@ -6,11 +6,12 @@ The choice is made whenever an index is empty and about to be filled, and holds 
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import FINALIZE_ADVICE, NORMALIZED_KEYS_VERSION
+from argosy.node.protocol.versions import FINALIZE_ADVICE, HOSTS_VERSION, NORMALIZED_KEYS_VERSION
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.datatypes.user_types import composite_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.planner.plan import table_fields
+from argosy.sql.planner.stored.host_data import host_data
 from argosy.sql.planner.stored.indexes import bind_index_expressions
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.requirements import require_storable
@@ -21,6 +22,14 @@ from argosy.txn.client.cluster_version import has_cluster_version
 
 def with_key_form(context: SchemaContext, table: Table, index: Index) -> Coro[Index]:
     """Return an index without entries, with the form of its future keys. One that was normalized stays so."""
+    index = yield from _with_terms_or_normalized(context, table, index)
+    versions = host_data(table, index)
+    if versions and not (yield from has_cluster_version(context.transaction.database, HOSTS_VERSION, 0.0)):
+        return index
+    return replace(index, host_data=versions)
+
+
+def _with_terms_or_normalized(context: SchemaContext, table: Table, index: Index) -> Coro[Index]:
     if index.bucket_count and index.method:
         raise SqlError("0A000", f"a {index.method} index cannot be hash-sharded", hint="leave out bucket_count")
     yield from require_storable(context, index)
@@ -63,6 +72,8 @@ def with_key_forms(context: SchemaContext, table: Table) -> Coro[Table]:
     for each in table.indexes:
         # Older clients may refuse a table with a built GIN key, so TRUNCATE or a rewrite must not build one unasked.
         formed = each if each.is_inert else (yield from with_key_form(context, table, each))
+        if not each.host_data:  # They would refuse this field too.
+            formed = replace(formed, host_data=())
         pairs = zip(each.term_classes, formed.term_classes, strict=False)
         indexes.append(formed.with_terms(tuple(new if old else "" for old, new in pairs)))
         if each.term_classes and indexes[-1].is_inert:

@@ -4,13 +4,13 @@ Descriptors, their fields, types, functions, operator classes and extensions eac
 The check reads what the transaction has written to the catalog, so a statement needs no gate of its own.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sized
 from contextlib import suppress
 from functools import lru_cache
 from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import CLUSTER_VERSIONS, FIRST_VERSION, POSTGRES_VERSION
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, FIRST_VERSION, HOSTS_VERSION, POSTGRES_VERSION
 from argosy.sql.base.datatypes.builtin.bits import Bit
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.pg_types import TYPES_BY_OID
@@ -21,6 +21,8 @@ from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.base.types import Type
 from argosy.sql.functions.pg_library import bits
 from argosy.sql.parser import ast
+from argosy.sql.parser.parser import tokenize
+from argosy.sql.parser.stored import postgres_source
 from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.routines.functions import load_functions
@@ -34,6 +36,10 @@ from argosy.sql.storage.terms import OPERATOR_CLASSES
 from argosy.sql.storage.versions import TEXT_FIELDS, needs_postgres_version, parts_of, require_version
 
 CACHED_DESCRIPTORS = 1024
+# The limits before HOSTS_VERSION.
+EARLIER_COLUMNS_MAX = 256
+EARLIER_INDEXES_MAX = 32
+EARLIER_DEPTH_MAX = 24
 _TEXT_FIELDS = (*TEXT_FIELDS, "condition", "default")
 
 # Earlier releases have `||` for bit strings too, as a concatenation of texts.
@@ -85,6 +91,12 @@ def _stored_requirements(kind: Kind[object], key: bytes, stored: bytes) -> froze
 def _requirements(descriptor: object) -> Iterator[Requirement]:
     if needs_postgres_version(descriptor):
         yield Requirement(POSTGRES_VERSION, "this statement")
+    if isinstance(descriptor, Table | View):
+        yield from _width_requirements(
+            descriptor.visible_columns if isinstance(descriptor, Table) else descriptor.columns
+        )
+    if isinstance(descriptor, Table) and len(descriptor.indexes) > EARLIER_INDEXES_MAX:
+        yield Requirement(HOSTS_VERSION, f"a table with more than {EARLIER_INDEXES_MAX} indexes")
     for value, field, since in parts_of(descriptor):
         yield Requirement(since, field)
         if isinstance(value, Type | DataType):
@@ -99,10 +111,24 @@ def _requirements(descriptor: object) -> Iterator[Requirement]:
             yield Requirement(getattr(value, "since", FIRST_VERSION), "this statement")
 
 
+def _width_requirements(columns: Sized) -> Iterator[Requirement]:
+    if len(columns) > EARLIER_COLUMNS_MAX:
+        yield Requirement(HOSTS_VERSION, f"a definition with more than {EARLIER_COLUMNS_MAX} columns")
+
+
+def _depth_requirements(text: str) -> Iterator[Requirement]:
+    try:
+        if postgres_source(text) is None:
+            tokenize(text, EARLIER_DEPTH_MAX)
+    except SqlError:
+        yield Requirement(HOSTS_VERSION, f"storing a text that is nested more than {EARLIER_DEPTH_MAX} deep")
+
+
 def _type_requirements(kind: Type | DataType | None, in_rows: bool = False) -> Iterator[Requirement]:
     if isinstance(kind, Type):
         kind = PLAIN_TYPES.get(kind.element or kind)
     if isinstance(kind, Composite):
+        yield from _width_requirements(kind.members)
         for each in kind.members:
             yield from _type_requirements(each.declared or each.type, in_rows)
     elif isinstance(kind, Domain):
@@ -117,7 +143,12 @@ def _text_requirements(text: str, is_query: bool = False) -> Iterator[Requiremen
     """Yield the requirements of calls and casts. A new overload of an older name is noticed by its new types."""
     with suppress(SqlError):  # A client without PostgreSQL's parser only passes on texts that were checked before.
         tree = parse_view_query(text) if is_query else parse_stored_expression(text)
+        yield from _depth_requirements(text)
+        for select in find_nodes(tree, ast.Select):
+            yield from _width_requirements(select.outputs)
         for call in find_nodes(tree, ast.Call):
+            if call.name == ast.CHAIN:
+                yield Requirement(HOSTS_VERSION, "storing a long chain of operators")
             yield Requirement(rules_of(call.dialect).functions.since(call.name), f"storing {call.name}", call.name)
             if call.name in _BIT_OPERATORS and any(map(_is_bit_string, call.arguments)):
                 yield Requirement(_BIT_OPERATORS[call.name], f"storing {call.name} of bit strings")

@@ -111,7 +111,7 @@ class ExpressionPrinter:
                 return self._coerce(self._node(node.argument), self._type_of(node))
             case ast.Cast():
                 return self._coerce(self._node(node.argument), *type_key(node))
-            case ast.Call(name):
+            case ast.Call(name) if name != ast.CHAIN:
                 form = _FORMS.get(name.rpartition(" ")[2])
                 is_operator = name in SYMBOLS or not (name[0].isalpha() or name[0] == "_")
                 return (form or (ExpressionPrinter._operator if is_operator else ExpressionPrinter._call))(self, node)

@@ -73,8 +73,7 @@ def test_read_only_commit_sends_no_request(connect, monkeypatch):
         patched.setattr(type(connection._runner), "run", None)
         connection.commit()
     assert not connection.in_transaction
-    with pytest.raises(dbapi.InternalError, match="has ended"):
-        cursor.fetchone()
+    assert cursor.fetchall() == [(0,), (1,)]
     connection.execute("DROP TABLE IF EXISTS missing")
     connection.execute("DELETE FROM t WHERE k = 1")
     connection.commit()
@@ -306,8 +305,7 @@ def test_autocommit_cursor_keeps_the_statement_snapshot(connect):
     assert len(cursor.fetchall()) == 8_999
 
 
-@pytest.mark.parametrize("end", ["commit", "rollback"])
-def test_unfetched_rows_are_invalid_after_the_transaction_ends(connect, end):
+def test_unfetched_rows_are_invalid_after_a_rollback(connect):
     connection = connect()
     fill(connection, 9_000)
     conditions = ("k = 1", "TRUE", "k = 1", "k < 2")
@@ -317,7 +315,7 @@ def test_unfetched_rows_are_invalid_after_the_transaction_ends(connect, end):
     assert len(consumed.fetchall()) == 1
     assert started.fetchone() == partly_read.fetchone() == (0,)
     assert partly_read._result.exhausted
-    getattr(connection, end)()
+    connection.rollback()
     connection.execute("SELECT 1")
     assert consumed.fetchone() is None
     for each in (started, untouched, partly_read):

@@ -111,7 +111,7 @@ def test_executemany_row_iterator_may_end_the_transaction(connect, end, text):
         ("INSERT INTO t VALUES (7, 'a'), (7, 'b')", dbapi.IntegrityError, "23505"),
         ("SELECT (VALUES (1), (2))", dbapi.ProgrammingError, "21000"),
         ("CREATE TRIGGER g AFTER INSERT ON t BEGIN SELECT 1 END", dbapi.NotSupportedError, "0A000"),
-        ("SELECT " + "(" * 30 + "1" + ")" * 30, dbapi.OperationalError, "54001"),
+        ("SELECT " + "(" * 111 + "1" + ")" * 111, dbapi.OperationalError, "54001"),
     ],
 )
 def test_error_class_follows_the_sqlstate(connect, text, error_class, state):

@@ -33,11 +33,11 @@ def test_nested_type_names_are_rejected_before_parsing(no_parser, name):
 @pytest.mark.parametrize(
     "text",
     [
-        "SELECT " + "(" * 50 + "1" + ")" * 50,
-        "SELECT " + "NOT " * 50 + "TRUE",
-        "SELECT " + "- " * 50 + "1",
-        "SELECT " + "CASE WHEN TRUE THEN " * 50 + "1" + " END" * 50,
-        "SELECT " + "abs(" * 50 + "1" + ")" * 50,
+        "SELECT " + "(" * 111 + "1" + ")" * 111,
+        "SELECT " + "NOT " * 111 + "TRUE",
+        "SELECT " + "- " * 111 + "1",
+        "SELECT " + "CASE WHEN TRUE THEN " * 111 + "1" + " END" * 111,
+        "SELECT " + "abs(" * 111 + "1" + ")" * 111,
     ],
 )
 def test_deep_nesting_is_rejected_before_parsing(no_parser, text):
@@ -58,7 +58,7 @@ def test_byte_and_token_limits_apply_before_parsing(no_parser):
 def test_long_chains_are_accepted_and_deep_trees_rejected():
     parse.parse("SELECT 1 WHERE " + " OR ".join(["TRUE"] * 2_000))
     parse.parse("SELECT " + "+".join(["1"] * 100))
-    assert parse_error("SELECT " + "+".join(["1"] * 500)).state == "54001"
+    assert parse_error("SELECT " + "+".join(["1"] * 1_002)).state == "54001"
 
 
 def test_case_and_coalesce_may_be_long(run):

@@ -152,14 +152,15 @@ def test_query_is_rejected_and_empty_input_writes_nothing(table):
     assert table.execute_many("INSERT INTO t (k) VALUES (?)", []) == 0
 
 
-def test_number_of_parameter_rows_is_limited(table, monkeypatch):
-    monkeypatch.setattr(executemany, "TRANSACTION_KEYS_MAX", 10)
+def test_endless_parameter_rows_end_at_the_limit_of_temporary_files(table, monkeypatch):
+    monkeypatch.setattr(executemany, "KEPT_BYTES_MAX", 1_000)
+    monkeypatch.setattr(table.engine.workspace, "disk_limit", 10_000)
 
     def endless():
         while True:
             yield (1,)
 
-    assert error_state(table, "DELETE FROM t WHERE k = ?", endless()) == "54000"
+    assert error_state(table, "DELETE FROM t WHERE k = ?", endless()) == "53400"
 
 
 def test_statement_is_planned_once_for_all_rows(table, monkeypatch):

@@ -327,8 +327,8 @@ def test_json_object_with_records_and_other_keys(shell, load):
 
 def test_limits_are_enforced_at_once(load, monkeypatch):
     keys = "".join(f'{{"k{each}": 1}}\n' for each in range(10_000))
-    assert "more than 256 different keys by record 257" in load("f.jsonl", keys, "t")
-    assert "a table can have at most 256" in load("f.csv", "a," * 5_000, "t")
+    assert "more than 1600 different keys by record 1,601" in load("f.jsonl", keys, "t")
+    assert "a table can have at most 1600" in load("f.csv", "a," * 10_000, "t")
     assert "nested too deeply" in load("f.json", "[" * 100_000, "t")
     assert "zip archive of 2 files" in load("f.zip", zipped(CLEAN, CLEAN), "t")
     monkeypatch.setattr(compression, "EXPANDED_BYTES_MIN", 1_000)

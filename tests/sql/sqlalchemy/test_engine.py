@@ -57,14 +57,13 @@ def test_threads_share_an_engines_memory_until_it_is_disposed(engine):
     assert not sa.inspect(engine).has_table("t")
 
 
-def test_rows_outlive_a_commit_unless_they_are_streamed(engine):
+def test_rows_outlive_a_commit(engine):
     with engine.connect() as connection:
         fetched, streamed = connection.execute(SERIES), connection.execute(SERIES.execution_options(yield_per=10))
         assert streamed.fetchone() == (1,)
         connection.commit()
         assert len(fetched.all()) == 3000
-        with pytest.raises(sa.exc.InternalError, match="transaction has ended"):
-            streamed.all()
+        assert len(streamed.all()) == 2999
 
 
 @pytest.mark.parametrize("pre_ping", [False, True])

@@ -4,11 +4,12 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import ROW_VALUES_MAX
+from argosy.sql.base.limits import NESTED_OPERATORS_MAX, ROW_VALUES_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.expression.casts import unqualified
 from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, call, negated, path_as_text, rule
+from argosy.sql.parser.query.budget import chain_call
 from argosy.sql.parser.query.lowering import NEGATED, quantified, scalar_query, subquery_columns
 from argosy.sql.parser.query.row_values import compare_rows, row_in_list
 
@@ -17,11 +18,27 @@ if TYPE_CHECKING:
 
 PATTERN_OPERATORS = {"~~": "like", "~~*": "ilike", "!~~": "like", "!~~*": "ilike"}
 PREFIX_OPERATORS = {"+": "+", "-": "neg", "~": "~", "@": "abs", "|/": "sqrt", "||/": "cbrt", "!!": "!!"}
+_CHAINED = frozenset(("+", "-", "*", "/", "%", "||", "&", "|", "#", "<<", ">>"))
 _CONNECTIVES = {"AND_EXPR": "and", "OR_EXPR": "or", "NOT_EXPR": "not"}
 _SUBQUERY_KINDS = {"EXISTS_SUBLINK": "exists", "EXPR_SUBLINK": "scalar", "ARRAY_SUBLINK": "array"}
 
 
+def _chain_links(fields: Node) -> list[tuple[str, Node]]:
+    """Return the names and fields of the operators of a chain such as `a + b - c`, from the left."""
+    links = []
+    while fields.get("kind") == "AEXPR_OP" and "lexpr" in fields:
+        if (name := fields["name"][0]["String"]["sval"]) not in _CHAINED:
+            break
+        links.append((name, fields))
+        fields = fields["lexpr"].get("A_Expr", {})
+    return links[::-1]
+
+
 def _operator_expression(translator: "Translator", fields: Node) -> ast.Expression:
+    if len(links := _chain_links(fields)) > NESTED_OPERATORS_MAX:
+        first = translator.expression(links[0][1]["lexpr"])
+        steps = [call(name, (translator.expression(link["rexpr"]),), translator.location(link)) for name, link in links]
+        return chain_call(first, steps)
     location, names = translator.location(fields), fields["name"]
     name = names[0]["String"]["sval"] if len(names) == 1 else unqualified(names, location)
     return _FORMS[fields["kind"]](translator, name, fields.get("lexpr"), fields["rexpr"], location)

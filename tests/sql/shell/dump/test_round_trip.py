@@ -175,16 +175,17 @@ def test_row_of_the_maximum_size_loads_back_despite_its_checks(shell, row_bytes)
 
 def test_wide_rows_stay_within_the_statement_limits(shell):
     count = COLUMNS_MAX - 1
-    write(shell, f"CREATE TABLE t (k INTEGER PRIMARY KEY, {', '.join(f'c{each} BLOB' for each in range(count))})")
-    write(shell, f"INSERT INTO t VALUES (0{', ?' * count})", *(bytes([each]) * 2200 for each in range(count)))
-    shell.run(shell.session.execute_many("INSERT INTO t (k) VALUES (?)", [(each,) for each in range(1, 11)]))
+    write(shell, f"CREATE TABLE t (k NUMERIC PRIMARY KEY, {', '.join(f'c{each} BLOB' for each in range(count))})")
+    blobs = (bytes([each % 256]) * 350 for each in range(count))
+    write(shell, f"INSERT INTO t VALUES (?{', ?' * count})", Decimal("1e900"), *blobs)
+    shell.run(shell.session.execute_many("INSERT INTO t (k) VALUES (?)", [(1,), (2,)]))
     assert assert_round_trip(shell).count('INSERT INTO "t" VALUES') == 2
 
 
 def test_long_keys_in_many_indexes_stay_within_the_transaction_limits(shell):
     write(shell, f"CREATE TABLE t (k TEXT PRIMARY KEY{', UNIQUE (k)' * INDEXES_MAX})")
-    for start in (0, 210):
-        rows = [(f"{each:390}",) for each in range(start, start + 210)]
+    for start in (0, 107):
+        rows = [(f"{each:390}",) for each in range(start, start + 107)]
         shell.run(shell.session.execute_many("INSERT INTO t VALUES (?)", rows))
     assert_round_trip(shell)
 

@@ -1,0 +1,78 @@
+"""Tests of indexes that were built with other Unicode or time zone data, or by a release that did not record them."""
+
+from contextlib import closing
+
+import pytest
+
+from argosy import dbapi
+from argosy.sql.base.text_formats.zone_versions import zone_version
+from argosy.sql.planner.stored.host_data import host_data
+from argosy.sql.statements.schema import key_forms
+
+RARE = "abc\ua7dcdef"
+
+
+@pytest.fixture
+def build(monkeypatch):
+    with closing(dbapi.connect(":memory:", dialect="postgres", autocommit=True)) as connection:
+
+        def create_index(definition, record):
+            connection.execute("CREATE TABLE t (id serial PRIMARY KEY, name text, at timestamptz, zone text)")
+            connection.execute("INSERT INTO t (name) SELECT 'n' || g FROM generate_series(1, 200) g")
+            connection.execute("INSERT INTO t VALUES (0, $1, '2024-01-01 00:00+00', 'Europe/Paris')", (RARE,))
+            with monkeypatch.context() as patch:
+                patch.setattr(key_forms, "host_data", lambda table, index: record(host_data(table, index)))
+                connection.execute(f"CREATE INDEX i ON t {definition}")
+            return connection
+
+        yield create_index
+
+
+@pytest.mark.parametrize(
+    "definition",
+    [
+        "(upper(name))",
+        "(lower(name))",
+        "(normalize(name))",
+        "(id) WHERE name ILIKE 'a%'",
+        "USING gin (name gin_trgm_ops)",
+    ],
+)
+def test_index_without_a_record_refuses_only_disputed_texts(build, definition):
+    connection = build(definition, lambda _: ())
+    connection.execute("INSERT INTO t (name) VALUES ('Straße \U0001fa77')")
+    assert connection.execute("SELECT id FROM t WHERE name LIKE $1", (f"%{RARE}%",)).fetchall() == [(0,)]
+    statements = [f"INSERT INTO t (name) VALUES ('{RARE}')", "DELETE FROM t WHERE id = 0"]
+    if definition.endswith("))"):
+        statements.append(f"SELECT id FROM t WHERE {definition} = '{RARE}'")
+    for each in statements:
+        with pytest.raises(dbapi.OperationalError, match="index i needs REINDEX"):
+            connection.execute(each)
+    connection.execute("REINDEX INDEX i")
+    for each in statements:
+        connection.execute(each)
+
+
+@pytest.mark.parametrize(
+    ("key", "value"),
+    [
+        ("at AT TIME ZONE 'Europe/Paris'", "2024-01-01 01:00"),
+        ("at AT TIME ZONE zone", "2024-01-01 01:00"),
+        (r"substring(name FROM '\w\w')", "ab"),
+    ],
+)
+def test_index_with_other_data_is_not_read_until_it_is_rebuilt(build, key, value):
+    connection = build(f"(({key}))", lambda versions: tuple(f"{each} before" for each in versions))
+    query = f"SELECT id FROM t WHERE {key} = '{value}'"
+    assert connection.execute(query).fetchall() == [(0,)]
+    assert "index i is outdated" in str(connection.execute(f"EXPLAIN {query}").fetchall())
+    with pytest.raises(dbapi.OperationalError, match="index i needs REINDEX"):
+        connection.execute("DELETE FROM t WHERE id = 0")
+    connection.execute("REINDEX TABLE t")
+    assert "outdated" not in str(connection.execute(f"EXPLAIN {query}").fetchall())
+    assert connection.execute("DELETE FROM t WHERE id = 0").rowcount == 1
+
+
+def test_version_of_a_zone_follows_its_rules():
+    assert zone_version("US/Eastern") == zone_version("America/New_York") != zone_version("America/Detroit")
+    assert zone_version("UTC") == ""

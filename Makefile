@@ -10,7 +10,7 @@ WITH := $(VENV)/.with
 PYTEST := -m pytest --disable-plugin-autoload -p xdist -p pytest_trio.plugin -p hypothesispytest -p argosy.plugin
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
-.PHONY: help demo docs test test-all test-extended test-store test-sql test-gateways test-long test-system test-upgrade stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-restarts test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants lock release-check release-figures clean
+.PHONY: help demo docs test test-all test-extended test-store test-sql test-gateways test-long test-system test-upgrade stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-restarts test-hosts test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants lock release-check release-figures clean
 .DEFAULT_GOAL := help
 
 help:
@@ -40,6 +40,7 @@ help:
 	@echo "make test-postgres  Compare random SQL, writes and locks with PostgreSQL (18 minutes). Options: SEED=, COUNT=, DURATION=."
 	@echo "make test-restarts  Restart random SQL statements at each of their waits, and compare the results (6 minutes). Option: SEED=."
 	@echo "make test-apps      Install Django, dbt, Kubernetes and others, and check them on three nodes. ONLY=dbt runs one."
+	@echo "make test-hosts     Check the library under gevent, PyInstaller, -O and the lowest dependencies. ONLY=gevent runs one."
 	@echo "make release-check  Run all long checks, or resume them, and print one table (about 3 hours). Options: ONLY=soak, FULL=1."
 	@echo "make release-figures  Take all measurements of the manual, or resume them (about 3 hours)."
 	@echo "make lock           Update the locked versions after a change to pyproject.toml. UPGRADE=1 takes the newest."
@@ -125,6 +126,9 @@ test-restarts: $(WITH)-test
 APPS ?= $(VENV)/apps
 test-apps: $(WITH)-test
 	$(BIN)/python -m tests.apps --directory '$(APPS)' $(if $(ONLY),--only '$(ONLY)')
+
+test-hosts: $(WITH)-test
+	$(BIN)/python -m tests.hosts --directory '$(APPS)' $(if $(ONLY),--only '$(ONLY)')
 
 test-system: $(WITH)-test
 	$(BIN)/python -m tests.system $(if $(SEED),--seed $(SEED)) $(if $(DURATION),--seconds $(DURATION))

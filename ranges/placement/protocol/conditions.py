@@ -34,6 +34,7 @@ class NodeVitals(Message, frozen=True, tag=Tag.NODE_VITALS):
     sync: Delay = Delay()
     lag: Delay = Delay()
     round_trips: tuple[tuple[int, Delay], ...] = ()
+    since: ClassVar[int] = CONDITIONS_VERSION
 
 
 class Sickness(NamedTuple):
@@ -83,3 +84,4 @@ class HistoryResponse(Message, frozen=True, tag=Tag.HISTORY_RESPONSE):
 
     changes: tuple[RangeChange, ...]
     obstacles: tuple[str, ...]
+    since: ClassVar[int] = CONDITIONS_VERSION

@@ -344,18 +344,21 @@ class CoroutineRunner:
         """Run a coroutine until it waits or ends. Its instructions and `done` run outside its exception handling."""
         remaining = INLINE_REPLIES_MAX
         host_context = getcontext()
+        has_ended = False  # mypyc cannot compile a `break` through `finally`.
         while True:
             try:
                 setcontext(OWN_CONTEXT)
                 instruction = coroutine.send(value) if error is None else coroutine.throw(error)
             except StopIteration as end:
                 value, error = end.value, None
-                break
+                has_ended = True
             except Exception as raised:
                 value, error = None, raised
-                break
+                has_ended = True
             finally:
                 setcontext(host_context)
+            if has_ended:
+                break
             remaining -= 1
             error = None
             if type(instruction) is Send:

@@ -58,6 +58,7 @@ def check_fork():
 
 
 def run():
+    gevent.get_hub().NOT_ERROR += (KeyboardInterrupt,)  # gevent would print each one that it passes on.
     with socket.create_server(("127.0.0.1", 0)) as free:
         address = f"127.0.0.1:{free.getsockname()[1]}"
     with argosy.open("served", listen=address) as node, argosy.connect(address) as client:

@@ -1,6 +1,7 @@
 """Tests of indexes that were built with other Unicode or time zone data, or by a release that did not record them."""
 
 from contextlib import closing
+from decimal import FloatOperation, getcontext, localcontext
 
 import pytest
 
@@ -76,3 +77,10 @@ def test_index_with_other_data_is_not_read_until_it_is_rebuilt(build, key, value
 def test_version_of_a_zone_follows_its_rules():
     assert zone_version("US/Eastern") == zone_version("America/New_York") != zone_version("America/Detroit")
     assert zone_version("UTC") == ""
+
+
+def test_decimal_context_of_the_program_neither_matters_nor_changes():
+    with closing(dbapi.connect(":memory:")) as connection, localcontext(prec=6, traps=[FloatOperation]) as context:
+        query = "SELECT extract(epoch FROM interval '400 days 1 second'), CAST(? AS INTEGER)"
+        assert connection.execute(query, (1.5,)).fetchone() == (34_560_001, 2)
+        assert getcontext() is context

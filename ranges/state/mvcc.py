@@ -791,13 +791,18 @@ class MvccStorage:
         self.statistics.added_bytes += LEASE_ID_BYTES
 
     @property
+    def stored(self) -> StateView:
+        """The rows without the tombstones of endings."""
+        return self.view if self.ended is None else self.ended.stored
+
+    @property
     def endings(self) -> Sequence[Ending]:
         """The range's endings, in ascending order (rule E14)."""
         return () if self.ended is None else self.ended.endings
 
     def set_endings(self, endings: Sequence[Ending]) -> None:
         """Replace the endings, and let `statistics` cover their timestamps."""
-        stored = self.view if self.ended is None else self.ended.stored
+        stored = self.stored
         self.ended = EndedView(stored, endings) if endings else None
         self.view = stored if self.ended is None else self.ended
         self.packed_endings = b"".join([each.pack() for each in endings])
@@ -874,8 +879,7 @@ class MvccStorage:
         latest: list[tuple[bytes, bytes]] = []
         more = len(garbage) == limit
         if not more:
-            stored = self.view if self.ended is None else self.ended.stored
-            for suffix, row in stored.rows(prefix, version_suffix(safe_point)):
+            for suffix, row in self.stored.rows(prefix, version_suffix(safe_point)):
                 if not latest:
                     latest.append((suffix, row))
                 elif len(garbage) < limit:

@@ -70,7 +70,7 @@ def scan_stored(
     mvcc: MvccStorage, first: bytes, last: bytes, read_ts: int, limit: int, bytes_max: int
 ) -> StoredScan | None:
     """Scan about `limit` rows or `bytes_max` bytes on disk. Returns None if that would cover too few values."""
-    view = mvcc.view if mvcc.ended is None else mvcc.ended.stored
+    view = mvcc.stored
     if not isinstance(view, StateReader):
         return None
     read_suffix = version_suffix(read_ts)

@@ -124,7 +124,11 @@ class NodeCollector:
     def _is_worth_waiting_for(self, machine: RangeStateMachine) -> bool:
         """Return whether a range has much garbage, or a bound on its intents for which every pass must scan it."""
         summary = machine.mvcc.statistics.summary()
-        return summary.dead_bytes >= CATCH_UP_DEAD_SHARE * summary.size or summary.oldest_intent <= self.safe_point
+        if summary.oldest_intent <= self.safe_point:
+            return True
+        if endings := machine.mvcc.endings:  # Their keys count as dead before they can be removed (rule E14).
+            return endings[0].ts <= self.safe_point or self._store().dispatcher.disk.active
+        return summary.dead_bytes >= CATCH_UP_DEAD_SHARE * summary.size
 
     def _due_ranges(self) -> list[RangeStateMachine]:
         """Update the backlog, and return the ranges that are worth a scan, with the largest dead share first."""

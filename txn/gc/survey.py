@@ -25,7 +25,7 @@ class Survey:
 
     def __init__(self, machine: RangeStateMachine, newest_write: int, first: bytes = b"") -> None:
         self._mvcc = mvcc = machine.mvcc
-        self._view = mvcc.view if mvcc.ended is None else mvcc.ended.stored
+        self._view = mvcc.stored
         self.safe_point = machine.safe_point
         self._counted_ts = newest_write
         self._prefix, self._end = machine.span()

@@ -341,7 +341,7 @@ class ScanIntents(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.SCAN_INTE
         intents: list[Intent] = []
         first, last, size = encode_key(max(self.start, machine.start)), encode_key(machine.end), 0
         visits = 0
-        for prefix, suffix, row in machine.mvcc.scan_keys(first, last):
+        for prefix, suffix, row in machine.mvcc.stored.first_rows(first, last):
             if visits >= INTENT_SCAN_KEYS_MAX or len(intents) >= self.limit or size >= SCAN_BYTES_MAX:
                 return Answer(ScanIntentsResponse(tuple(intents), decode_key(prefix)))
             visits += key_weight(prefix)

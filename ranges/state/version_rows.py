@@ -14,7 +14,7 @@ VERSION_TXN_ID: Final = slice(1, 1 + TXN_ID_BYTES)
 VERSION_VALUE: Final = slice(VERSION_TXN_ID.stop, None)  # of a PLAIN version
 VERSION_LEASE: Final = slice(VERSION_TXN_ID.stop, VERSION_TXN_ID.stop + LEASE_ID_BYTES)
 _NAMED_VALUE: Final = slice(VERSION_LEASE.stop, None)
-VALUE_BY_KIND: Final = (VERSION_VALUE, VERSION_VALUE, _NAMED_VALUE, _NAMED_VALUE)
+VALUE_BY_KIND: Final[tuple[slice, ...]] = (VERSION_VALUE, VERSION_VALUE, _NAMED_VALUE, _NAMED_VALUE)
 
 
 def version_value(row: bytes) -> bytes | None:

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from math import inf
 from typing import Final
 
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Signal, Sleep, Wait
@@ -30,6 +31,9 @@ CATCH_UP_DEAD_SHARE: Final = 0.25
 CATCH_UP_ROWS: Final = 50_000
 CATCH_UP_REMOVED_SHARE: Final = 0.125
 CATCH_UP_SECONDS: Final = 1.0
+# An ending turns any number of rows into garbage at once. Their share must fit into the wait of a close, or the next
+# open would have to do it. The limit is lifted once endings pile up, so that the directory still levels off.
+ENDED_CATCH_UP_SECONDS: Final = 4.0
 
 
 @dataclass(slots=True)
@@ -113,8 +117,13 @@ class NodeCollector:
         size_goal = sum([each.size for each in due]) - CATCH_UP_REMOVED_SHARE * dead_bytes
         rows_goal = self.removed_rows + CATCH_UP_ROWS
         deadline = store.now + CATCH_UP_SECONDS
+        removed_before = self.removed_rows
+        due_endings = {ending.ts for each in due for ending in each.mvcc.endings if ending.ts <= self.safe_point}
+        stop_at = store.now + ENDED_CATCH_UP_SECONDS if len(due_endings) == 1 else inf
 
         def has_done_share() -> bool:
+            if store.now >= stop_at and self.removed_rows > removed_before:
+                return True
             return self.removed_rows >= rows_goal and sum([each.size for each in due]) <= size_goal
 
         for machine in due:

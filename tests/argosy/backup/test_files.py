@@ -63,8 +63,8 @@ def test_any_changed_truncated_or_missing_file_is_refused(tmp_path, name):
 def test_a_broken_chain_is_refused_but_spares_earlier_backups(backups):
     rewrite_manifest(backups, 2, base_id="0" * 32)
     refused(backups, "not the one")
-    (backups / "000002" / "manifest").write_bytes(b"argosy backup 4 \n")
-    refused(backups, "format 4")
+    (backups / "000002" / "manifest").write_bytes(b"argosy backup 5 \n")
+    refused(backups, "format 5")
     assert select_target(Repository(backups), None, 1).chain[0].info() == argosy.verify_backup(backups, backup=1)[0]
     shutil.copy(FIXTURE / "000002" / "manifest", backups / "000002")
     shutil.rmtree(backups / "000001")

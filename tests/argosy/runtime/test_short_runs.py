@@ -26,7 +26,7 @@ from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
 from argosy.runtime import housekeeping, local_node
 from argosy.txn.client.context import MemoryLimits
-from argosy.txn.gc import collector
+from argosy.txn.gc import collector, survey
 from argosy.txn.leases import reaper
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.naming import ending
@@ -245,6 +245,19 @@ def test_later_runs_remove_the_rows_and_then_the_ending(next_run, deletion, monk
         (machine,) = machines(db)
         stored = [decode_key(prefix) for prefix, _, _ in machine.mvcc.view.scan(USER_SPACE, ETCD_SPACE)]
         assert (stored, machine.mvcc.endings) == ([USER_SPACE + b"cache/0001", CONVERSION_KEY], ())
+
+
+def test_a_run_that_is_out_of_time_removes_some_ended_keys(next_run, monkeypatch):
+    monkeypatch.setattr(ending, "DELETED_AT_OPEN_MAX", 0)
+    monkeypatch.setattr(collector, "ENDED_CATCH_UP_SECONDS", 0.0)
+    monkeypatch.setattr(survey, "PAGE_BYTES", 20 * survey.ROW_COST_BYTES)
+    with next_run() as db:
+        fill_cache(db, 100)
+    for _ in range(4):
+        with next_run() as db:
+            assert db.count() == 0
+            node_collector = db.runner.loop._store.hooks.housekeeping.collector
+    assert 0 < node_collector.removed_rows <= 20
 
 
 def test_an_ending_spares_a_later_lease_with_the_same_id(next_run, deletion):

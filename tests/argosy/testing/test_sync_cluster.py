@@ -117,6 +117,7 @@ def test_one_way_partition_blocks_only_one_direction(c):
     c.partition({"client"}, c.nodes, one_way=True)
     with pytest.raises(argosy.OutcomeUnknown):
         c.database["k"] = "the request is lost"
+    c.run_for(10)  # A connection that has not timed out yet would still deliver it.
     c.heal()
     assert c.database["k"] == b"1"
     c.database["k"] = "2"  # A client without a recent timestamp would not even send the next put.

@@ -69,7 +69,7 @@ CLIENT_REQUESTS = {
         "GetClusterStatus",
     ),
     *("GetNodePlan", "AdminNodeOperation", "AdminMerge", "SetSettings", "AdminSplit", "MoveReplica", "MoveLeader"),
-    *("SetLeaderPreferences", "SetPdVoters"),
+    *("SetLeaderPreferences", "SetPdVoters", "SetSnapshotRate", "GetHistory"),
     *("GetNodeRoutes", "GetKnownTimestamp", "GetKnownRules", "GetNodeReport"),
     *("ComputeRequest", "FollowerCompute"),
     *("VerifyRows", "CompareReplicas"),

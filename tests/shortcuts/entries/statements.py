@@ -78,12 +78,12 @@ def _compare_plan(hook, cached, parsed, types, schema, state):
         yield from _compare_under(hook, schema, state.transaction, _essence(cached.prepared), plan_again(), parsed.text)
 
 
-def _audit_plan(hook, original, parsed, params, engine, state, reader=None):
+def _audit_plan(hook, original, parsed, params, engine, state, *rest, **options):
     """Audit a plan after its execution, so that the statement takes its snapshot in the usual way."""
     settings = state.session.settings
     key = planning.plan_key(parsed, params, settings)
     known = {schema: schema.plans.get(key) for schema in engine.schemas._versions.values()}
-    result = yield from original(parsed, params, engine, state, reader)
+    result = yield from original(parsed, params, engine, state, *rest, **options)
     types = planning.parameter_types(params) if parsed.param_types is None else parsed.param_types
     for schema, cached in known.items() if state.session.settings is settings else ():
         yield from _compare_plan(hook, cached, parsed, types, schema, state)

@@ -19,6 +19,7 @@ from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
 from decimal import Decimal
 from functools import cache, lru_cache
+from math import isfinite
 from types import UnionType
 from typing import Annotated, Any, ClassVar, Literal, Self, TypeVar, Union, get_args, get_origin
 
@@ -372,6 +373,8 @@ _REJECTED_TAGS = dict.fromkeys(_BUILTIN_TAGS, _reject_tag)
 OBJECT_INTEGER_BYTES_MAX = 4_096
 # CBOR's tag for an object of a programming language. It holds the name of a class, and the constructor's arguments.
 OBJECT_TAG = 27
+# Other decoders, and releases up to 0.5.0, skip this tag. Here it marks a Decimal that cbor2's encoding changes.
+SELF_DESCRIBED_TAG = 55_799
 _CONSTRUCTORS: dict[str, Callable[..., object]] = {
     "datetime": lambda text, fold: datetime.fromisoformat(text).replace(fold=fold),
     "timedelta": timedelta,
@@ -394,8 +397,18 @@ def _encode_decimal(encoder: cbor2.CBOREncoder, value: Decimal) -> None:
     """Encode a Decimal. cbor2 would turn NaN and the infinities into floats, and drop the sign of a zero."""
     if value.is_finite() and (value or not value.is_signed()):
         encoder.encode_decimal(value)
+    elif value.is_zero():
+        encoder.encode_semantic(SELF_DESCRIBED_TAG, value.copy_abs())
+    elif value.is_infinite() or str(value) == "NaN":
+        encoder.encode_semantic(SELF_DESCRIBED_TAG, float(value))
     else:
         encoder.encode_semantic(OBJECT_TAG, ("Decimal", OWN_CONTEXT.to_sci_string(value)))
+
+
+def _restore_decimal(value: object, _: bool) -> object:
+    if isinstance(value, float) and not isfinite(value):
+        return Decimal(str(value))
+    return value.copy_negate() if isinstance(value, Decimal) and value.is_zero() else value
 
 
 def _construct(parts: object, _: bool) -> object:
@@ -445,6 +458,7 @@ def _reject_costly_tag(*_: Any) -> Any:
 # References let a small input stand for a huge or cyclic value. Tags 35 and 36 would run a parser on the input.
 _OBJECT_TAGS: dict[int, Callable[[Any, bool], Any]] = {
     OBJECT_TAG: _construct,
+    SELF_DESCRIBED_TAG: _restore_decimal,
     2: _decode_magnitude,
     3: lambda digits, immutable: -1 - _decode_magnitude(digits, immutable),
     **dict.fromkeys((25, 28, 29, 35, 36, 256), _reject_costly_tag),

@@ -11,11 +11,13 @@ from decimal import Decimal
 from types import SimpleNamespace
 from uuid import UUID
 
+import cbor2
 import pytest
 
 import argosy
 from argosy.api.mapping import rows, sync
 from argosy.node.base import codec, interrupts
+from argosy.node.base.codec import encode_object
 from tests.txn.support.write_limit import limit_writes
 
 
@@ -213,3 +215,8 @@ def test_special_decimals_durations_and_naive_times_come_back_as_they_were():
     with argosy.open(":memory:") as db:
         db.mapping("m")[1] = values
         assert repr(db.mapping("m")[1]) == repr(values)
+
+
+def test_earlier_releases_read_special_decimals_as_they_did():
+    values = [*map(Decimal, ("Infinity", "-Infinity", "NaN", "-0.00"))]
+    assert repr(cbor2.loads(encode_object(values))) == "[inf, -inf, nan, Decimal('0.00')]"

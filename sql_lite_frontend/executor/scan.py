@@ -24,6 +24,7 @@ from argosy.sql.base.limits import (
     SPANS_MAX,
 )
 from argosy.sql.base.rows import Rows, Value
+from argosy.sql.base.types import Type
 from argosy.sql.executor.index_pages import in_full_key_order
 from argosy.sql.executor.operators import ExecutionContext, MapOperator, Operator, OperatorFactory, compile_row_count
 from argosy.sql.executor.recovery import Recovery
@@ -41,7 +42,7 @@ from argosy.sql.expression.nodes import (
     split_conjuncts,
 )
 from argosy.sql.planner import effects, plan
-from argosy.sql.planner.stored.host_data import value_check
+from argosy.sql.planner.stored.host_data import value_check, widen_range
 from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, is_key_too_long
 from argosy.sql.storage.key_encoding import ENCODERS, MAX_BYTE, encode_value, prefix_end
 from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN, stored_key, widen_to_groups
@@ -171,7 +172,10 @@ class SpanEvaluator:
             [compile_scalar(each) for each in values if plan.is_subquery_values(each)] for values in span.equal
         ]
         self._check = None if scan.index.is_plain else value_check(scan.table, scan.index)
-        self._range = [compile_scalar(each.value) for each in (span.low, span.high) if each and self._check]
+        self._widens = False
+        if self._check is not None and (span.low or span.high):
+            key = scan.key_expression(scan.index.key_columns[len(span.equal)])
+            self._widens = key.type is Type.TEXT and key in scan.index_expressions
         self._is_open = compile_gate(scan.condition)
         self._has_list = span.has_subquery
         self._nulls = [[NULL] if plan.NULL in values else [] for values in span.equal]
@@ -209,8 +213,8 @@ class SpanEvaluator:
         high = MAX_BYTE if self._high is None or low is None else self._high(params)
         if low is None or high is None:
             return []
-        if self._check is not None:
-            self._check([function(params) for function in self._range])
+        if self._widens:  # The scan of an expression index evaluates the whole condition.
+            low, high = widen_range(low, high)
         keys = self.prefixes(params)
         # With too many values, read one span that covers them all. The scan still evaluates the whole condition.
         if self._has_list and len(keys) > SPANS_MAX:

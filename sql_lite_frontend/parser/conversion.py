@@ -3,6 +3,7 @@
 from importlib.machinery import ExtensionFileLoader
 from importlib.util import find_spec
 
+from argosy.sql.base import unicode
 from argosy.sql.base.errors import FEATURE_NAMES, UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.limits import NAME_BYTES_MAX
 from argosy.sql.base.system.qualified import SYSTEM_SCHEMAS, TEMPORARY, stored_name
@@ -63,7 +64,7 @@ def parse_identifier(parsed: exp.Expr | None) -> str:
         raise SqlError("42601", "expected a name")
     if not isinstance(parsed, exp.Identifier):
         raise unsupported(parsed, f"{type(parsed).__name__} instead of a name")
-    name = str(parsed.this) if parsed.args.get("quoted") else str(parsed.this).lower()
+    name = str(parsed.this) if parsed.args.get("quoted") else unicode.lower(str(parsed.this))
     if not name or len(name.encode("utf-8")) > NAME_BYTES_MAX:
         raise SqlError("54000", f"a name must be 1 to {NAME_BYTES_MAX} bytes long", location_of(parsed))
     return name

@@ -21,6 +21,7 @@ from argosy.sql.optimizer.search.paths import Goal, Order, Path, Search
 from argosy.sql.optimizer.search.spans import constrain, usable_indexes
 from argosy.sql.optimizer.visitor import map_children
 from argosy.sql.planner import effects, plan
+from argosy.sql.planner.stored.host_data import has_doubtful_order
 from argosy.sql.planner.stored.indexes import bind_index_predicate
 from argosy.sql.storage.descriptors import Index
 
@@ -89,6 +90,8 @@ def _in_order(scan: plan.Scan, order: Order) -> plan.Scan | None:
     index = scan.index
     keys = [scan.key_expression(each) for each in index.entry_columns]
     unordered = {keys[each] for each in index.normalized}
+    if scan.index_expressions and has_doubtful_order(scan.table, index):
+        unordered.update(scan.index_expressions)
     known = {key for key, values in zip(keys, scan.span.equal, strict=False) if plan.is_single(values)}
     varying = iter([each for each in keys if each not in known])
     known -= unordered  # Values with one normalized key can still differ.

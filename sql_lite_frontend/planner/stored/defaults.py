@@ -3,6 +3,7 @@
 import re
 from collections.abc import Callable, Iterable
 
+from argosy.sql.base import unicode
 from argosy.sql.base.datatypes.user_types import Domain, TypeDescriptor
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_text, quote_unless_plain
@@ -39,7 +40,7 @@ def object_name(text: str) -> str:
 
 
 def _unquote(name: str) -> str:
-    return name[1:-1].replace('""', '"') if name.startswith('"') else name.lower()
+    return name[1:-1].replace('""', '"') if name.startswith('"') else unicode.lower(name)
 
 
 def nextval_text(sequence: str) -> str:

@@ -4,8 +4,10 @@ Case follows Argosy's own tables, but regular expressions and time zones follow 
 their versions when it is built.
 
 1. A process with other versions does not read the index, and refuses the writes whose entries could differ.
-2. An index of an earlier release has no record, and may have been built by any Python. It is read and written, except
-   for texts on which those Pythons disagree.
+2. An index of an earlier release has no record, and may have been built by any Python. It is written, except for texts
+   on which those Pythons disagree.
+3. Such an index is read only if nothing but the case of whole keys is in doubt, as in `lower(email)`. A misplaced entry
+   then shows in the key that is searched for. Its order is never used, and its ranges are widened.
 """
 
 import re
@@ -20,7 +22,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.text_formats.zone_versions import database_version, zone_version
 from argosy.sql.base.types import Type
-from argosy.sql.expression.nodes import Constant, Operation, split_conjuncts, walk
+from argosy.sql.expression.nodes import Constant, Expression, Operation, split_conjuncts, walk
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.plan import table_fields
@@ -32,7 +34,9 @@ _LOWER_CASE: Final = "lower case 14"
 _LETTERS: Final = "letters 14"
 _ZONE: Final = "zone "
 _USES_LETTERS: Final = re.compile(r"upper|initcap|.*ilike.*|!?~~\*|.*normalized?|.*similarity|show_trgm|<+->+")
-_USES_PATTERN: Final = re.compile(r"regexp_.*|similar_to|!?~\*?|substring")
+_USES_PATTERN: Final = re.compile(r"regexp_.*|similar_to|!?~\*?|(any|all) .*~.*|substring")
+_ZONE_IN_LITERAL: Final = re.compile(r":[\d.]+ *([A-Za-z][\w/+-]*)|\d-\d+ +([A-Za-z][\w/+-]*)")
+_BEYOND_LATIN: Final = re.compile(rb"[\xc6-\xff].*", re.DOTALL)  # UTF-8 from the first character above U+017F
 # Unicode 16 and 17 have added these capitals, some of them for these old letters.
 _LATER_CAPITALS: Final = re.compile(
     "[\u1c89\ua7cb\ua7cc\ua7ce\ua7d2\ua7d4\ua7da\ua7dc\U00010d50-\U00010d65\U00016ea0-\U00016eb8]"
@@ -45,15 +49,26 @@ def host_data(table: Table, index: Index) -> tuple[str, ...]:
     """Return the versions of the data with which this process computes the entries of an index."""
     if index.is_plain or index.is_inert:
         return ()
-    fields = table_fields(table)
-    roots = *bind_index_expressions(index, fields), *split_conjuncts(bind_index_predicate(index, fields))
-    calls = (each for root in roots for each in walk(root) if isinstance(each, Operation))
-    versions = {version for call in calls for version in _versions(call, index)}
+    versions = _index_versions(table, index, lambda key: key)
     return tuple(sorted(versions | {_LOWER_CASE} if index.has_trigrams else versions))
 
 
+def _index_versions(table: Table, index: Index, part_of: Callable[[Expression], Expression]) -> set[str]:
+    """Return the versions for the condition of an index, its literals, and a part of each of its expressions."""
+    fields = table_fields(table)
+    roots = *map(part_of, bind_index_expressions(index, fields)), *split_conjuncts(bind_index_predicate(index, fields))
+    calls = (each for root in roots for each in walk(root) if isinstance(each, Operation))
+    versions = {version for call in calls for version in _versions(call, index)}
+    for text in index.predicate, *(each.text for each in index.expressions):
+        zones = (zone_version(after_time or after_date) for after_time, after_date in _ZONE_IN_LITERAL.findall(text))
+        versions.update(_ZONE + each for each in zones if each)
+        if "like_regex" in text.lower():  # in a JSON path
+            versions.add(_pattern_version(index))
+    return versions
+
+
 def _versions(call: Operation, index: Index) -> Iterator[str]:
-    texts = [each for each in call.arguments if each.type is Type.TEXT]
+    texts = [each for each in call.arguments if Type.TEXT in (each.type, each.type.element)]
     if (call.name, len(texts)) in (("timezone", 1), ("date_trunc", 2), ("make_timestamptz", 1)):
         zone = texts[-1]
         if version := zone_version(str(zone.value)) if isinstance(zone, Constant) else database_version():
@@ -78,8 +93,27 @@ def _pattern_version(index: Index) -> str:
 
 
 def is_outdated(table: Table, index: Index) -> bool:
-    """Return whether an index is known to have been built with other data than this process has."""
+    """Return whether an index must not be read, because this process might compute other entries."""
+    if not index.host_data:
+        return not (index.is_plain or index.is_inert) and bool(_index_versions(table, index, _without_case))
     return not {_LOWER_CASE, _LETTERS}.issuperset(index.host_data) and index.host_data != host_data(table, index)
+
+
+def _without_case(key: Expression) -> Expression:
+    return key.arguments[0] if isinstance(key, Operation) and key.name in ("lower", "upper") else key
+
+
+def has_doubtful_order(table: Table, index: Index) -> bool:
+    """Return whether an ordered index lacks the record that its expressions need."""
+    return bool(index.expressions and not index.method and not index.host_data and host_data(table, index))
+
+
+def widen_range(low: bytes, high: bytes) -> tuple[bytes, bytes]:
+    """Widen encoded bounds so that they hold an entry whichever Python has converted its case.
+
+    Two such results first differ at a place where both have a character above U+017F.
+    """
+    return _BEYOND_LATIN.sub(b"\xc6", low), _BEYOND_LATIN.sub(b"\xff", high)
 
 
 def value_check(table: Table, index: Index) -> Callable[[Iterable[Value]], None] | None:
@@ -89,7 +123,7 @@ def value_check(table: Table, index: Index) -> Callable[[Iterable[Value]], None]
     has_other_zones = bool(zones and index.host_data)
     if changed == zones and not has_other_zones:
         return None
-    is_disputed = _LATER_CAPITALS.search if changed - zones == {_LOWER_CASE} else _has_disputed_letter
+    is_disputed = _has_disputed_lower_case if changed - zones == {_LOWER_CASE} else _has_disputed_letter
 
     def check(values: Iterable[Value]) -> None:
         for value in values:
@@ -101,6 +135,11 @@ def value_check(table: Table, index: Index) -> Callable[[Iterable[Value]], None]
                 raise _needs_reindex(index, "a text has a rare character that its Unicode tables may treat differently")
 
     return check
+
+
+def _has_disputed_lower_case(text: str) -> bool:
+    """Return whether a text has a later capital, or a sigma, whose form depends on which neighbors are letters."""
+    return bool(_LATER_CAPITALS.search(text) or (re.search("[Σσς]", text) and _has_disputed_letter(text)))
 
 
 def _has_disputed_letter(text: str) -> bool:

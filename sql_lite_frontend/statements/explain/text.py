@@ -14,7 +14,7 @@ from argosy.sql.executor.pushed.translation import Pushdown, push_aggregation, p
 from argosy.sql.executor.scan import SpanEvaluator
 from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.planner import plan
-from argosy.sql.planner.stored.host_data import is_outdated
+from argosy.sql.planner.stored.host_data import has_doubtful_order, is_outdated
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.long_keys import stored_key
 from argosy.sql.storage.terms import is_unbuilt
@@ -263,8 +263,9 @@ def _format_scan(scan: plan.Scan) -> str:
         parts.append(f"where {scan.condition}")
         unbuilt = (each.name for each in scan.table.indexes if scan.span.is_full and is_unbuilt(scan.table, each))
         parts += [f"(index {each} is unbuilt: run REINDEX)" for each in unbuilt]
-        outdated = (each.name for each in scan.table.indexes if is_outdated(scan.table, each))
-        parts += [f"(index {each} is outdated: run REINDEX)" for each in outdated]
+    for each in scan.table.indexes:
+        if is_outdated(scan.table, each) or (not scan.span.equal and has_doubtful_order(scan.table, each)):
+            parts.append(f"(index {each.name} is outdated: run REINDEX)")
     return " ".join(parts)
 
 

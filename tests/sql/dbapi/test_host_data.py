@@ -6,6 +6,7 @@ from decimal import FloatOperation, getcontext, localcontext
 import pytest
 
 from argosy import dbapi
+from argosy.sql.base import unicode
 from argosy.sql.base.text_formats.zone_versions import zone_version
 from argosy.sql.planner.stored.host_data import host_data
 from argosy.sql.statements.schema import key_forms
@@ -44,7 +45,7 @@ def test_index_without_a_record_refuses_only_disputed_texts(build, definition):
     connection.execute("INSERT INTO t (name) VALUES ('Straße \U0001fa77')")
     assert connection.execute("SELECT id FROM t WHERE name LIKE $1", (f"%{RARE}%",)).fetchall() == [(0,)]
     statements = [f"INSERT INTO t (name) VALUES ('{RARE}')", "DELETE FROM t WHERE id = 0"]
-    if definition.endswith("))"):
+    if definition in ("(upper(name))", "(lower(name))"):
         statements.append(f"SELECT id FROM t WHERE {definition} = '{RARE}'")
     for each in statements:
         with pytest.raises(dbapi.OperationalError, match="index i needs REINDEX"):
@@ -60,6 +61,9 @@ def test_index_without_a_record_refuses_only_disputed_texts(build, definition):
         ("at AT TIME ZONE 'Europe/Paris'", "2024-01-01 01:00"),
         ("at AT TIME ZONE zone", "2024-01-01 01:00"),
         (r"substring(name FROM '\w\w')", "ab"),
+        (r"(name ~ ANY (ARRAY['^a\w']))", "true"),
+        ("(at < '2030-01-01 00:00 Europe/Paris')", "true"),
+        ("""(('"' || name || '"')::jsonb @? '$ ? (@ like_regex "^a")')""", "true"),
     ],
 )
 def test_index_with_other_data_is_not_read_until_it_is_rebuilt(build, key, value):
@@ -72,6 +76,38 @@ def test_index_with_other_data_is_not_read_until_it_is_rebuilt(build, key, value
     connection.execute("REINDEX TABLE t")
     assert "outdated" not in str(connection.execute(f"EXPLAIN {query}").fetchall())
     assert connection.execute("DELETE FROM t WHERE id = 0").rowcount == 1
+
+
+@pytest.mark.parametrize(
+    ("definition", "clauses", "is_used"),
+    [
+        ("(lower(name))", "WHERE lower(name) LIKE 'abc%' ORDER BY lower(name) DESC LIMIT 1", True),
+        ("(lower(name))", "WHERE lower(name) > 'abcя' AND lower(name) < 'abd'", True),
+        ("(md5(lower(name)))", f"WHERE md5(lower(name)) = md5('{RARE}')", False),
+        ("(id) WHERE lower(name) = name", "WHERE lower(name) = name AND at IS NOT NULL", False),
+        ("((at AT TIME ZONE zone))", "WHERE at AT TIME ZONE zone = '2024-01-01 01:00'", False),
+    ],
+)
+def test_entry_that_another_python_has_misplaced_is_found(build, monkeypatch, definition, clauses, is_used):
+    with monkeypatch.context() as patch:
+        patch.setattr(unicode, "map_known", lambda function, text: function(text).replace("\ua7dc", "\u019b"))
+        connection = build(definition, lambda _: ())
+    connection.execute("INSERT INTO t (name) VALUES ('abcя')")
+    assert connection.execute(f"SELECT id FROM t {clauses}").fetchall() == [(0,)]
+    plan = str(connection.execute(f"EXPLAIN SELECT id FROM t {clauses}").fetchall())
+    assert "index i is outdated" in plan
+    assert ("by index i" in plan) == is_used
+
+
+def test_sigma_before_a_later_letter_is_disputed(build):
+    connection = build("(lower(name))", lambda _: ())
+    with pytest.raises(dbapi.OperationalError, match="index i needs REINDEX"):
+        connection.execute("SELECT id FROM t WHERE lower(name) = lower('ΔΣ\U0001df25')").fetchall()
+
+
+def test_later_capital_in_a_name_is_not_folded():
+    with closing(dbapi.connect(":memory:")) as connection:
+        assert connection.execute(f"SELECT 1 AS Ä{RARE}").description[0][0] == f"ä{RARE}"
 
 
 def test_version_of_a_zone_follows_its_rules():

@@ -54,6 +54,7 @@ HEAVY_RANGE_COST = 4  # the cost of any other range
 SUSPECT_SECONDS = 3.0  # nothing is moved to a node that has been silent for this long
 SCATTER_WIDTH = 8  # soft limit on the other nodes with which a node shares groups (copysets)
 PAIRS_COMPARED_MAX = 32  # pairs of nodes or failure domains examined before a scheduling round stops balancing
+FUTILE_COMPARISONS_MAX = 1_000  # After these, a rule searches only where a range of ordinary size could move.
 SOURCES_COMPARED_MAX = 3  # machines of one domain that try to move a replica to another domain
 LEADER_TRANSFERS_MAX = 32
 REPLICA_TOLERANCE_PERCENT = 5  # replicas move if two nodes differ by more than this share of the mean

@@ -129,6 +129,11 @@ class ClusterView:
         stats = self.stats(group_id)
         return stats.size if stats.term or group_id == PD_GROUP_ID else self.usual_size()
 
+    def leaderless_count(self) -> int:
+        """Return the least number of ranges that have neither a known leader nor an operator."""
+        ranges = len(self._ranges) - (PD_GROUP_ID in self._ranges)
+        return max(0, ranges - self.index.counts.leaders.total() - len(self.target_placements))
+
     def is_dead(self, view: NodeView) -> bool:
         """Return whether the node has been silent for the cluster's dead-node timeout."""
         return view.silent_seconds * 1000 >= self.settings.dead_milliseconds

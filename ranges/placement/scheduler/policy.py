@@ -14,6 +14,7 @@ from math import inf
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.protocol.config import (
+    FUTILE_COMPARISONS_MAX,
     LEADER_TOLERANCE_PERCENT,
     LEADER_TRANSFERS_MAX,
     LOAD_SPLIT_BUDGET,
@@ -148,7 +149,10 @@ def merge_idle(projection: ProjectedView) -> Iterator[Operator]:
 
 def diversify(projection: ProjectedView) -> Iterator[Operator]:
     """Spread each group over the failure domains, with a voter where leaders are preferred (rule FD1)."""
-    return _change_voters(projection, projection.misplaced_placements(), diversified_voters)
+    # A full domain can block thousands of placements. Only a few of those are searched for ranges that still fit.
+    first = projection.misplaced_placements()[: FUTILE_COMPARISONS_MAX // max(1, len(projection.targets))]
+    with_room = projection.misplaced_placements(projection.cluster_view.usual_size()) if first else []
+    return _change_voters(projection, dict.fromkeys(first + with_room), diversified_voters)
 
 
 def drain_leaders(projection: ProjectedView) -> Iterator[Operator]:

@@ -93,6 +93,14 @@ class ProjectedView:
         room = self.rooms[node]
         return self.conditions[node].wants_replicas and room.fill(size) < LOW_FILL and room.fits(size)
 
+    def mean_size(self, node: int) -> int:
+        """Return the mean bytes of the node's ranges."""
+        return self.range_bytes[node] // max(1, self.replicas[node])
+
+    def targets_with_room(self, size: int) -> list[int]:
+        """Return the targets on which a replica fits. An empty group, such as the placement driver, fills no disk."""
+        return [node for node in self.targets if not size or self.rooms[node].fits(size)]
+
     def shared_groups(self, one: int, other: int) -> int:
         """Return the number of ranges with a replica on both nodes."""
         return self._counts.pairs[_ordered_pair(one, other)]
@@ -115,7 +123,7 @@ class ProjectedView:
         """
         machine = self.cluster_view.machine
         taken = set(map(machine, keep))
-        candidates = [node for node in self.targets if machine(node) not in taken and self.rooms[node].fits(size)]
+        candidates = [node for node in self.targets_with_room(size) if machine(node) not in taken]
 
         def rank(node: int) -> tuple[Penalty, bool, bool, int, int, int]:
             penalty, is_reluctant = self.topology.penalty((*keep, node)), not self.welcomes(node, size)
@@ -225,11 +233,12 @@ class ProjectedView:
         unhealthy -= {placement for placement in unhealthy if index.groups[placement] == {PD_GROUP_ID}}
         return unhealthy
 
-    def misplaced_placements(self) -> list[Placement]:
-        """Return the placements that have a higher penalty than the targets allow, the highest first."""
+    def misplaced_placements(self, size: int = 0) -> list[Placement]:
+        """Return the placements with a higher penalty than the targets with this room allow, the highest first."""
+        targets = self.targets_with_room(size)
         result: list[Placement] = []
         for (count, penalty), placements in sorted(self.index.by_penalty.items(), reverse=True):
-            ideal = self.topology.ideal_voters(self.targets, count)
+            ideal = self.topology.ideal_voters(targets, count)
             if ideal and self.topology.penalty(ideal) < penalty:
                 result += sorted(placements)
         return result

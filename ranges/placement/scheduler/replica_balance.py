@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.protocol.config import (
     BYTES_TOLERANCE_PERCENT,
+    FUTILE_COMPARISONS_MAX,
     PAIRS_COMPARED_MAX,
     REPLICA_TOLERANCE_PERCENT,
     SHED_FILL,
@@ -38,15 +39,19 @@ def plan_shedding(projection: ProjectedView, source: int, failures: Counter[tupl
     """Plan to move the node's largest possible replica to the emptiest possible node.
 
     The placement driver's replica frees no room, so it moves only off a disk on which it may soon be unable to write.
-    The spread may forbid every move between two domains, so `failures` counts and limits the attempts.
+    The spread may forbid every move between two domains, so `failures` counts and limits the attempts. Shedding
+    comes to rest when each target lacks the room for one more range, so only the first attempts look for small ones.
     """
     rooms, size_of = projection.rooms, projection.cluster_view.size
     fill_max = rooms[source].remaining_fill() - SHED_MARGIN
     is_full = rooms[source].free <= 0
     pd_placement = projection.free_pd_placement()
+    ordinary_size = max(projection.mean_size(source), projection.cluster_view.usual_size())
+    attempts = failures.total()
     for target in sorted(projection.steady, key=lambda node: (rooms[node].fill(), projection.replicas[node])):
         room = rooms[target]
-        if room.fill() > fill_max or not room.fits(0) or 0 != room.shared_disk == rooms[source].shared_disk:
+        least = ordinary_size if attempts * projection.replicas[source] > FUTILE_COMPARISONS_MAX else 0
+        if room.fill(least) > fill_max or not room.fits(least) or 0 != room.shared_disk == rooms[source].shared_disk:
             continue
         domains = projection.topology.separating_domains(source, target)
         if failures[domains] == PAIRS_COMPARED_MAX:
@@ -69,6 +74,7 @@ def plan_shedding(projection: ProjectedView, source: int, failures: Counter[tupl
             if (size or is_full) and room.fits(size) and room.fill(size) <= fill_max:
                 return projection.plan_replicas(group_id, placement, voters)
         failures[domains] += 1
+        attempts += 1
     return None
 
 
@@ -98,13 +104,15 @@ class _ByteBand:
 
 def balance_bytes(projection: ProjectedView) -> Iterator[Operator]:
     """Move large replicas from the nodes with the most bytes to those with the fewest."""
-    band, sizes = _ByteBand(projection), projection.range_bytes
+    band, sizes, view = _ByteBand(projection), projection.range_bytes, projection.cluster_view
+    # A range counts as empty until its leader reports, so it could explain a difference.
+    tolerance = 2 * band.tolerance + view.leaderless_count() * view.usual_size()
 
     def is_useful(source: int, target: int, size: int) -> bool:
         is_large = 2 * size * projection.replicas[source] >= sizes[source]
         return is_large and 2 * size <= sizes[source] - sizes[target] and band.gain(source, target, size) > 0
 
-    while (operator := _next_balance_operator(projection, sizes, 2 * band.tolerance, is_useful)) is not None:
+    while (operator := _next_balance_operator(projection, sizes, tolerance, is_useful)) is not None:
         yield operator
 
 
@@ -136,6 +144,7 @@ def _next_balance_operator(
     # The spread may forbid every move between two domains, whose pairs of nodes would then use up the limit. A machine
     # therefore tries only the emptiest node of each other domain, and only a few machines of a domain try.
     failed: dict[tuple[Domain, Domain], set[int]] = {}
+    compared = 0
     for source in fullest_first:
         machine = projection.cluster_view.machine(source)
         for target in targets:
@@ -146,9 +155,14 @@ def _next_balance_operator(
                 return None
             if machine in tried or len(tried) == SOURCES_COMPARED_MAX:
                 continue
+            tried.add(machine)
+            size = projection.mean_size(source)
+            is_promising = is_useful(source, target, size) and projection.welcomes(target, size)
+            if compared > FUTILE_COMPARISONS_MAX and not is_promising:
+                continue
             if (operator := _balance_between(projection, source, target, is_useful)) is not None:
                 return operator
-            tried.add(machine)
+            compared += projection.replicas[source]
     return None
 
 

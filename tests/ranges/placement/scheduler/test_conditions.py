@@ -1,7 +1,9 @@
 """The judgement of sick nodes (rules SN), and placement by room and bytes (rules SP)."""
 
 from dataclasses import replace
+from itertools import combinations, cycle, islice
 from random import Random
+from unittest.mock import Mock
 
 import pytest
 
@@ -12,8 +14,10 @@ from argosy.ranges.placement.scheduler.nodes.sickness import SickList, leader_sh
 from argosy.ranges.placement.scheduler.nodes.view import NodeView
 from argosy.ranges.placement.scheduler.obstacles import obstacles
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas
-from argosy.ranges.placement.scheduler.policy import schedule
+from argosy.ranges.placement.scheduler.policy import diversify, schedule
+from argosy.ranges.placement.scheduler.projection import ProjectedView
 from tests.ranges.support.scheduler_harness import SchedulerHarness
+from tests.work import lines_of
 
 MIB = 1 << 20
 
@@ -177,3 +181,54 @@ def test_small_disks_that_take_no_more_do_not_hold_up_balancing():
     disks.add_ranges(60, 1, 2, 3, size=40 * MIB)
     disks.moves()
     assert disks.stored()[4:] == [40] * 36 and min(disks.stored()[:4]) >= 35 * 40
+
+
+def test_placement_driver_is_repaired_on_a_disk_that_takes_no_more_ranges():
+    disks = Disks(*[1000] * 4)
+    disks.add_ranges(16, 1, 2, 4, size=60 * MIB)
+    disks.add_range(0, 1, 2, 3)
+    disks.kill(3)
+    assert disks.moves() == [ChangeReplicas(0, (1, 2, 4))]
+
+
+def test_new_leader_does_not_take_unreported_ranges_for_empty():
+    disks = Disks(*[1 << 20] * 6)
+    disks.add_ranges(20, 1, 2, 3, size=60 * MIB)
+    for group_id in range(21, 41):
+        disks.cluster_view.set_members(group_id, (4, 5, 6))
+    assert disks.moves() == []
+
+
+def triples(disks, *contents):
+    """Give each three nodes their own ranges, with each (count, size in MiB) in turn."""
+    for first, (count, size) in zip(range(1, len(disks.sizes), 3), cycle(contents)):
+        for leader in range(first, first + 3):
+            disks.add_ranges(count // 3, first, first + 1, first + 2, leader=leader, size=size * MIB)
+    return disks
+
+
+@pytest.mark.parametrize(
+    ("sizes", "contents"),
+    [
+        pytest.param((40_000, 42_360), [(900, 40)], id="shedding has reached its margin"),
+        pytest.param((1 << 20, 1 << 20), [(1140, 30), (630, 60)], id="bytes forbid even counts"),
+    ],
+)
+def test_round_at_rest_does_not_search_the_ranges_for_each_pair_of_nodes(monkeypatch, sizes, contents):
+    disks = triples(Disks(*sizes * 9), *contents)
+    disks.report()
+    monkeypatch.setattr(disks.cluster_view, "stats", stats := Mock(wraps=disks.cluster_view.stats))
+    assert not schedule(disks.cluster_view)
+    assert stats.call_count < len(disks.cluster_view) / 2
+
+
+def test_full_zone_does_not_cost_a_search_for_each_placement():
+    def cost(placements):
+        disks = Disks(*[1 << 20] * 40, 10, hosts=("zone=a",) * 20 + ("zone=b",) * 20 + ("zone=c",))
+        for pair in islice(combinations(range(1, 21), 2), placements):
+            disks.add_ranges(1, *pair, 21, size=40 * MIB)
+        disks.report()
+        projection = ProjectedView(disks.cluster_view)
+        return lines_of(lambda: list(diversify(projection)))
+
+    assert cost(90) < 1.2 * cost(30)

@@ -149,3 +149,13 @@ def test_controls_of_the_public_cluster(calm_network):
         cluster.heal()
         cluster.run_for(20)
         assert cluster.database.status().healthy
+
+
+def test_sick_node_stops_declining_without_the_placement_driver():
+    run = UnevenCluster(disks=[AMPLE] * 3, link_model=CALM)
+    victim, *others = run.cluster.nodes
+    run.infect(1, "slow link")
+    assert run.world.run(30, lambda: victim.store.now < victim.store.avoided_until)
+    for node in others:
+        node.crash()
+    assert run.world.run(4, lambda: victim.store.now >= victim.store.avoided_until)

@@ -232,3 +232,51 @@ def test_full_zone_does_not_cost_a_search_for_each_placement():
         return lines_of(lambda: list(diversify(projection)))
 
     assert cost(90) < 1.2 * cost(30)
+
+
+def moves_with_vitals(disks, changes):
+    """Return the replica moves of one round, with these fields of each node's report changed."""
+    disks.report()
+    view = disks.cluster_view
+    nodes = {node: replace(each, vitals=each.vitals.replace(**changes(node))) for node, each in view.nodes.items()}
+    view.update_nodes(nodes, view.now)
+    return [each for each in schedule(view) if isinstance(each, ChangeReplicas)]
+
+
+@pytest.mark.parametrize(("room", "count"), [(40, 0), (5, 1)], ids=["limited by the disk", "limited by --max-disk"])
+def test_only_a_store_with_its_own_limit_sheds_within_a_file_system(room, count):
+    disks = Disks(*[1000] * 4, is_shared=True)
+    disks.add_ranges(1, 1, 2, 3, size=MIB)
+    first = {"used": 100 * MIB, "room": room * MIB}
+    assert len(moves_with_vitals(disks, lambda node: {"free": 40 * MIB, **(first if node == 1 else {})})) == count
+
+
+@pytest.mark.parametrize(("used", "count"), [(60, 1), (180, 0)])
+def test_repair_expects_a_range_to_take_as_much_disk_as_elsewhere(used, count):
+    disks = Disks(9000, 9000, 9000, 150)
+    disks.add_ranges(1, 1, 2, 3, size=60 * MIB)
+    disks.kill(3)
+    assert len(moves_with_vitals(disks, lambda node: {"used": used * MIB} if node < 4 else {})) == count
+
+
+@pytest.mark.parametrize(("capacity", "ranges"), [(100, 1), (10, 2)])
+def test_merge_fills_no_disk(capacity, ranges):
+    disks = Disks(capacity, 9000, 9000, 9000)
+    view = disks.cluster_view
+    view.update_settings(view.settings.replace(merge_bytes=16 * MIB))
+    disks.add_ranges(1, 1, 2, 3, size=5 * MIB)
+    disks.add_ranges(1, 2, 3, 4, size=5 * MIB)
+    view.set_left_neighbor(2, 1)
+    view.update_nodes(view.nodes, 1e6)
+    disks.moves()
+    assert len(view) == ranges
+
+
+def test_single_witness_evicts_nobody():
+    nodes, sick = cluster((1, 1, 1, 1), steady(150)), SickList()
+    for node in (3, 4):
+        vitals = nodes[node].vitals
+        nodes[node] = replace(nodes[node], vitals=vitals.replace(round_trips=vitals.round_trips[1:]))
+    sick.examine(nodes, 0.0)
+    sick.examine(nodes, 1.0)
+    assert not sick.restricted

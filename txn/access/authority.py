@@ -29,6 +29,7 @@ from argosy.txn.leases.requests import GrantLease
 from argosy.txn.protocol.commit_request import ConflictKeyResponse
 from argosy.txn.protocol.holds import HoldTerms
 from argosy.txn.protocol.replies import Locked, TxnStatusResponse
+from argosy.txn.requests.clear import PushWriters
 from argosy.txn.requests.sample import ChooseBlocks, ReadBlocks
 from argosy.txn.watch.messages import ChangesResponse, PollResponse, PollWatches
 
@@ -145,7 +146,7 @@ class UserCaller:
         if access is None:
             return self._deny(f"send {type(message).__name__}, which needs the admin role")
         action = rights.refused_action(access)
-        if not action or (self._sender.is_sql_gateway and _is_schema_lock(message)):
+        if not action or (self._sender.is_sql_gateway and _holds_off_writers(message)):
             return None
         if may_change and not (type(message) is GrantLease and rights.first_lease_id):
             return UNDECIDED
@@ -225,8 +226,13 @@ class UserCaller:
         )
 
 
-def _is_schema_lock(message: object) -> bool:
-    """Return whether a request locks a table as a schema change does, which can cascade to any owner (rule AC6)."""
+def _holds_off_writers(message: object) -> bool:
+    """Return whether a request locks a table or pushes its writers, as a schema change does. Neither reads a row.
+
+    The change can cascade to any owner (rule AC6). The push follows its commit, which may have ended the user's rights.
+    """
+    if type(message) is PushWriters:
+        return message.start.startswith(SQL_SPACE) and message.end.startswith(SQL_SPACE)
     return (
         type(message) is LockKeys
         and message.modes in (PREFIX_EXCLUSIVE, PREFIX_SHARE_UPDATE_EXCLUSIVE)

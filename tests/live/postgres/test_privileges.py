@@ -2,6 +2,7 @@
 
 import shutil
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 import psycopg
@@ -11,11 +12,13 @@ import argosy
 import argosy.dbapi
 from argosy.bench.harness.cluster import wait_for
 from argosy.node.base.codec import encode_plain
+from argosy.node.base.coroutine import Sleep
 from argosy.ranges.placement.protocol.access import Grant
 from argosy.sql.executor import privileges as checks
 from argosy.sql.storage.key_encoding import NOTIFICATIONS_PREFIX
 from argosy.sql.watch.lookup import sql_database
 from argosy.txn.access import editing
+from argosy.txn.client.dropped_spans import push_writers
 from argosy.txn.recipes.names import BACKUP_LOCK
 from tests.argosy.runtime.remote_support import address_of
 from tests.live.gateway_support import cli
@@ -394,3 +397,25 @@ def test_system_tables_show_no_verifier_and_no_sample(served):
 
 def test_login_cannot_turn_off_triggers(served):
     assert "denied to set" in served.refusal("writer", dbname="store", options="-c session_replication_role=replica")
+
+
+def test_cascade_finishes_after_its_commit_has_ended_the_right_to_a_table(served, monkeypatch):
+    pushed = []
+
+    def push_after_refresh(database, prefixes):
+        refresh = pool.submit(refresh_grants, served)
+        while not refresh.done():
+            yield Sleep(0.01)
+        refresh.result()
+        yield from push_writers(database, prefixes)
+        pushed.extend(prefixes)
+
+    with served.connect(dbname="argosy") as root:
+        root.execute("CREATE TYPE shade AS ENUM ('a'); ALTER TYPE shade OWNER TO guest")
+        root.execute("CREATE TABLE shades (s shade PRIMARY KEY, n int); INSERT INTO shades VALUES ('a', 1)")
+    monkeypatch.setattr("argosy.sql.statements.table.push_writers", push_after_refresh)
+    with ThreadPoolExecutor(1) as pool, served.connect("guest", dbname="argosy") as guest:
+        guest.execute("DROP TYPE shade CASCADE")
+    assert pushed
+    with client(served, "guest") as db:
+        assert is_denied(lambda: db.runner.run(push_writers(db._core, pushed)))

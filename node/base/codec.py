@@ -425,9 +425,12 @@ _ENCODERS: dict[type, Callable[..., None]] = {
 }
 
 
-def encode_object(value: object) -> bytes:
-    """Encode any value that cbor2 or `_ENCODERS` supports. The caller must have limited its depth."""
-    return cbor2.dumps(value, encoders=_ENCODERS)
+def encode_object(value: object, is_ordinary: bool = False) -> bytes:
+    """Encode any value that cbor2 or `_ENCODERS` supports. The caller must have limited its depth.
+
+    A value that `is_ordinary` holds none of the types in `_ENCODERS`, whose lookup makes cbor2 up to five times slower.
+    """
+    return cbor2.dumps(value) if is_ordinary else cbor2.dumps(value, encoders=_ENCODERS)
 
 
 def decode_object(body: bytes, depth_max: int) -> Any:

@@ -37,8 +37,8 @@ class CborCodec:
 
     def dumps(self, value: Any, /) -> bytes:
         """Encode a value, and check that it can be read back. cbor2 encodes some types that the decoder rejects."""
-        _check_nesting(value)
-        data = encode_object(value)
+        is_ordinary = _check_nesting(value)
+        data = encode_object(value, is_ordinary)
         self.loads(data)
         return data
 
@@ -81,14 +81,19 @@ def choose_codec(choice: CodecChoice) -> Codec:
     return _BUILT_IN["cbor"] if getattr(choice, "__name__", "") == "cbor2" else choice
 
 
-def _check_nesting(value: object) -> None:
-    """Raise ValueError if encoding would overflow the stack, or would visit more elements than a value can hold."""
+def _check_nesting(value: object) -> bool:
+    """Raise ValueError if encoding would overflow the stack, or would visit more elements than a value can hold.
+
+    Returns whether the value consists only of containers and common scalars.
+    """
     # Each level has its containers by id, with how often they occur. A shared one is thus visited once per level.
     level, element_count = {id(value): (value, 1)}, 0
+    is_ordinary = True
     for depth in count(1):
         below: dict[int, tuple[object, int]] = {}
         for each, times in level.values():
             if not isinstance(each, Collection) or isinstance(each, str | bytes | bytearray):
+                is_ordinary = is_ordinary and type(each) in _COMMON_SCALARS
                 continue
             if depth > DEPTH_MAX:
                 raise ValueError(f"it contains itself, or is nested more than {DEPTH_MAX} deep")
@@ -99,4 +104,5 @@ def _check_nesting(value: object) -> None:
                 if type(child) not in _COMMON_SCALARS:
                     below[id(child)] = (child, times + below.get(id(child), (child, 0))[1])
         if not (level := below):
-            return
+            break
+    return is_ordinary

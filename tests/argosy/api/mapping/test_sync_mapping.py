@@ -213,8 +213,9 @@ def test_special_decimals_durations_and_naive_times_come_back_as_they_were():
     values = [*map(Decimal, ("Infinity", "-Infinity", "NaN", "sNaN", "-0.00")), timedelta.min, timedelta.max]
     values += [datetime(2020, 1, 2, 3, 4, 5, 6, fold=1), {datetime.min: {timedelta(microseconds=-1)}}]
     with argosy.open(":memory:") as db:
-        db.mapping("m")[1] = values
-        assert repr(db.mapping("m")[1]) == repr(values)
+        for value in (values, *values, {datetime.min: 1}, [1, {"a": [Decimal("NaN")]}]):
+            db.mapping("m")[1] = value
+            assert repr(db.mapping("m")[1]) == repr(value)
 
 
 def test_earlier_releases_read_special_decimals_as_they_did():

@@ -57,6 +57,15 @@ class PendingWork:
 NO_WORK = PendingWork()
 
 
+@dataclass(slots=True)
+class IndexVerification:
+    """An engine's progress in comparing the index at `prefix` with its table. `next_key` is None at the end."""
+
+    prefix: bytes
+    next_key: bytes | None
+    has_mismatch: bool = False
+
+
 class Checkpoint(Position):
     """A position in an attempt. The writes, locks, reads and open tables are logs already, so it notes their ends."""
 
@@ -99,6 +108,7 @@ class TransactionState(codec.FastStruct, eq=False):
     sources: Sources
     workspace: Workspace
     statistics: StatisticsCache
+    verifications: dict[tuple[int, int], IndexVerification]  # by table id and index id
     session: SessionState
     undo: UndoLog
     scope: TransactionScope

@@ -3,15 +3,13 @@
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows
-from argosy.sql.expression.nodes import Field
 from argosy.sql.integrity.reader import TableReader, lookup_batches
 from argosy.sql.integrity.report import Damage, TableFindings
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index
-from argosy.sql.storage.index_entries import entry_encoder, entry_layout, format_stored_key
+from argosy.sql.storage.index_entries import entry_encoder, format_stored_key, row_keys_of
 from argosy.sql.storage.key_names import describe_key
-from argosy.sql.storage.long_keys import stored_key
-from argosy.sql.storage.row_decoder import KeyValues, compile_decoder
+from argosy.sql.storage.row_decoder import KeyValues
 
 
 class IndexComparison:
@@ -68,17 +66,6 @@ class IndexComparison:
         if count != self._matched:
             yield from self._reader.scan(stage, self._encoder.prefix, self._compare_entries)
 
-    def _row_keys(self, entries: KeyValues) -> list[bytes]:
-        table = self._reader.table
-        if self.index.term_classes:
-            return list(dict.fromkeys(stored_key(table.prefix + value, table.row_buckets) for _, value in entries))
-        positions = self.index.entry_columns
-        fields = [
-            Field("", table.columns[each].type, True, position=positions.index(each)) for each in table.primary_key
-        ]
-        primary_keys = compile_decoder(entry_layout(table, self.index), fields, None)(entries, ())
-        return list(map(table.row_key, primary_keys))
-
     def _describe_entry(self, value: bytes) -> str:
         table = self._reader.table
         if self.index.term_classes:
@@ -87,7 +74,7 @@ class IndexComparison:
 
     def _compare_entries(self, entries: KeyValues) -> Coro[None]:
         expected: set[tuple[bytes, bytes]] = set()
-        for batch in lookup_batches(self._row_keys(entries)):
+        for batch in lookup_batches(row_keys_of(self._reader.table, self.index, entries)):
             stored = yield from self._reader.snapshot.get_many(batch)
             for row in self._reader.decode([(b"", each) for each in stored if each is not None]):
                 expected.update(self._expected_entries(row) or ())

@@ -56,6 +56,16 @@ def entry_layout(table: Table, index: Index) -> RowLayout:
     return row_layout(tuple([each.type for each in columns]), (), padded_positions(columns))
 
 
+def row_keys_of(table: Table, index: Index, entries: KeyValues) -> list[bytes]:
+    """Return the keys of the rows that stored entries refer to."""
+    if index.term_classes:
+        return list(dict.fromkeys(stored_key(table.prefix + value, table.row_buckets) for _, value in entries))
+    positions = index.entry_columns
+    fields = [Field("", table.columns[each].type, True, position=positions.index(each)) for each in table.primary_key]
+    primary_keys = compile_decoder(entry_layout(table, index), fields, None)(entries, ())
+    return list(map(table.row_key, primary_keys))
+
+
 def format_key(table: Table, columns: Sequence[int], values: Row, postgres: bool = False) -> str:
     """Format key columns and their values for a message, as in `(a, b) = (1, 'x')`, or PostgreSQL's `(a, b)=(1, x)`."""
     return format_values(table.column_names(columns), values, postgres)

@@ -6,6 +6,7 @@ upsert.py       ON CONFLICT and REPLACE
 queue.py        the processing of a statement's events
 actions.py      the writes of ON DELETE and ON UPDATE
 operation.py    the row operation
+verification.py the comparison of an outdated unique index with its table
 command.py      one run of a statement, which does not see its own writes
 events.py       what a write leaves for the end of its statement
 triggers.py     the choice and the order of triggers

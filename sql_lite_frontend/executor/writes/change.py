@@ -10,6 +10,7 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.check_constraints import compile_checks
 from argosy.sql.planner.columns import changed_positions, null_violation
 from argosy.sql.planner.stored.defaults import compile_generated_columns, with_dependent_columns
+from argosy.sql.planner.stored.host_data import is_outdated
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.index_entries import tuple_getter
 
@@ -41,6 +42,11 @@ class RowChange:
             if table.triggers:
                 self.assigned = [table.columns[each].id for each in with_dependent_columns(table, change.set_positions)]
         self.encoder = RowEncoder(table, change.indexes, self.old_positions, moves_rows)
+        self.outdated_keys = [
+            each
+            for each in change.indexes
+            if self.event != "DELETE" and each.declared_unique and not each.building and is_outdated(table, each)
+        ]
         if not isinstance(change, plan.Delete):
             self._generate = compile_generated_columns(table)
             self._check = compile_checks(table, change.checks)

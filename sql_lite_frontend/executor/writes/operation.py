@@ -23,6 +23,7 @@ from argosy.sql.executor.writes.triggers import (
     fire_before_row,
     fire_for_statement,
 )
+from argosy.sql.executor.writes.verification import require_matching_entries
 from argosy.sql.storage.index_entries import split_by_terms
 from argosy.sql.storage.key_encoding import VERSION_BYTES
 from argosy.sql.storage.unpublished.fence import wait_at_fence
@@ -73,6 +74,8 @@ class RowOperation:
             found = yield from table_links(table, schema, state.transaction)
             links = found if (found.to_parents or found.to_children) and state.enforces_foreign_keys else NO_LINKS
         for change in self._changes:
+            for index in change.outdated_keys:
+                yield from require_matching_entries(table, index, state)
             if table.triggers:
                 yield from self._open_triggers(change)
             if table.triggers or change.has_deferrable_keys or links is not NO_LINKS:

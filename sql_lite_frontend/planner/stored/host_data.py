@@ -8,6 +8,7 @@ their versions when it is built.
    on which those Pythons disagree.
 3. Such an index is read only if nothing but the case of whole keys is in doubt, as in `lower(email)`. A misplaced entry
    then shows in the key that is searched for. Its order is never used, and its ranges are widened.
+4. A unique index that is not read is compared with its table before a write relies on it (executor/writes).
 """
 
 import re

@@ -61,8 +61,8 @@ class Transaction:
         self.attempt = attempt
         attempt.state.revalidation = catalog
         start_time = None if self.scope.autocommit else engine.sources.clock()
-        lasting = engine.sources, engine.workspace, engine.statistics, session, session.undo, self.scope
-        self.state = TransactionState(*lasting, SqlTransaction(attempt), catalog, start_time)
+        lasting = engine.sources, engine.workspace, engine.statistics, engine.verifications, session, session.undo
+        self.state = TransactionState(*lasting, self.scope, SqlTransaction(attempt), catalog, start_time)
 
     def run(self, work: Work[T], may_retry: bool) -> Coro[T]:
         """Execute work, and commit it if it is the whole transaction. If it `may_retry`, a conflict repeats it."""

@@ -8,6 +8,7 @@ import pytest
 from argosy import dbapi
 from argosy.sql.base import unicode
 from argosy.sql.base.text_formats.zone_versions import zone_version
+from argosy.sql.executor.writes import verification
 from argosy.sql.planner.stored.host_data import host_data
 from argosy.sql.statements.schema import key_forms
 
@@ -18,13 +19,13 @@ RARE = "abc\ua7dcdef"
 def build(monkeypatch):
     with closing(dbapi.connect(":memory:", dialect="postgres", autocommit=True)) as connection:
 
-        def create_index(definition, record):
+        def create_index(definition, record, kind="INDEX"):
             connection.execute("CREATE TABLE t (id serial PRIMARY KEY, name text, at timestamptz, zone text)")
             connection.execute("INSERT INTO t (name) SELECT 'n' || g FROM generate_series(1, 200) g")
             connection.execute("INSERT INTO t VALUES (0, $1, '2024-01-01 00:00+00', 'Europe/Paris')", (RARE,))
             with monkeypatch.context() as patch:
                 patch.setattr(key_forms, "host_data", lambda table, index: record(host_data(table, index)))
-                connection.execute(f"CREATE INDEX i ON t {definition}")
+                connection.execute(f"CREATE {kind} i ON t {definition}")
             return connection
 
         yield create_index
@@ -97,6 +98,63 @@ def test_entry_that_another_python_has_misplaced_is_found(build, monkeypatch, de
     plan = str(connection.execute(f"EXPLAIN SELECT id FROM t {clauses}").fetchall())
     assert "index i is outdated" in plan
     assert ("by index i" in plan) == is_used
+
+
+def build_with_later_case(build, monkeypatch, definition):
+    with monkeypatch.context() as patch:
+        patch.setattr(unicode, "map_known", lambda function, text: function(text).replace("\ua7dc", "\u019b"))
+        return build(definition, lambda _: (), "UNIQUE INDEX")
+
+
+@pytest.mark.parametrize(
+    ("definition", "duplicate"),
+    [
+        ("(regexp_replace(lower(name), '[^a-z0-9\u019b]', ''))", "abcdef"),
+        ("(left(name, 3)) WHERE lower(name) = name AND name < 'n'", "abc"),
+        ("(left(name, 3)) WHERE lower(name) <> name", None),  # It has a surplus entry.
+    ],
+)
+def test_unique_index_with_wrong_entries_is_refused_until_it_is_rebuilt(build, monkeypatch, definition, duplicate):
+    monkeypatch.setattr(verification, "LOOKUP_KEYS", 50)
+    monkeypatch.setattr(key_forms, "host_data", lambda table, index: ())  # as before the upgrade is finalized
+    connection = build_with_later_case(build, monkeypatch, definition)
+    insert = "INSERT INTO t (name) VALUES ('x')"
+    for each in ("BEGIN", "REINDEX INDEX i", insert, "ROLLBACK", "DELETE FROM t WHERE id = 2"):
+        connection.execute(each)
+    connection.execute("BEGIN")
+    connection.execute("ALTER TABLE t RENAME TO u")
+    with pytest.raises(dbapi.OperationalError, match="index i needs REINDEX"):
+        connection.execute("INSERT INTO u (name) VALUES ('x')")
+    connection.execute("ROLLBACK")
+    for each in (insert, f"{insert} ON CONFLICT DO NOTHING", "UPDATE t SET name = 'x' WHERE id = 1"):
+        with pytest.raises(dbapi.OperationalError, match="index i needs REINDEX"):
+            connection.execute(each)
+    connection.execute("REINDEX INDEX i")
+    connection.execute(insert)
+    if duplicate:
+        with pytest.raises(dbapi.IntegrityError):
+            connection.execute("INSERT INTO t (name) VALUES ($1)", (duplicate,))
+
+
+@pytest.mark.parametrize(
+    ("definition", "entry_count"),
+    [("(lower(name))", 0), ("((at AT TIME ZONE zone))", 201), ("(md5(lower(name))) WITH (bucket_count = 4)", 201)],
+)
+def test_correct_unique_index_is_compared_at_most_once(build, monkeypatch, definition, entry_count):
+    compared = []
+    row_keys_of = verification.row_keys_of
+
+    def note_entries(table, index, entries):
+        compared.extend(entries)
+        return row_keys_of(table, index, entries)
+
+    monkeypatch.setattr(verification, "LOOKUP_KEYS", 50)
+    monkeypatch.setattr(verification, "row_keys_of", note_entries)
+    connection = build(definition, lambda _: (), "UNIQUE INDEX")
+    for name in "ab":
+        for each in ("BEGIN", f"ALTER TABLE t ADD {name} int", f"INSERT INTO t (name) VALUES ('{name}')", "COMMIT"):
+            connection.execute(each)
+    assert len(compared) == entry_count
 
 
 def test_sigma_before_a_later_letter_is_disputed(build):

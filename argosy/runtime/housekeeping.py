@@ -99,7 +99,7 @@ class Housekeeping:
         yield Spawn(self._advance_and_clear(finished))
         yield from Wait(finished, COLLECTION_SECONDS_MAX)
         self.collector.on_safe_point(local_catalog(self.store).gc_bounds.safe_point)
-        yield from self.collector.catch_up()
+        yield from self.collector.catch_up(is_opening=not self.is_postponed)
 
     def _advance_and_clear(self, finished: Signal) -> Coro[None]:
         yield from Wait(self.tracker.has_passed)

@@ -274,6 +274,7 @@ class Tag:
     FORGET_ENDINGS: Final = 926
     EXPORT_WITH_LEASES: Final = 927
     KEEPING_BATCH: Final = 928
+    SCAN_ATTACHMENTS: Final = 929
 
     # txn/watch/messages.py
     CHANGES_REQUEST: Final = 230

@@ -45,7 +45,6 @@ from argosy.ranges.state.span_cache import CachedSpan, SpanCache
 from argosy.ranges.state.statistics import NEVER, RangeStatistics
 from argosy.ranges.state.version_rows import (
     ATTACHED,
-    KEPT,
     LEASE_ID_BYTES,
     PLAIN,
     TOMBSTONE,
@@ -387,11 +386,6 @@ class MvccStorage:
         if found is None or found[1][0] == TOMBSTONE:
             return 0, 0
         return version_commit_ts(found[0]), version_lease(found[1])
-
-    def is_kept(self, prefix: bytes, version: int) -> bool:
-        """Return whether a version has a lease without an attachment row of the same timestamp (rule E11)."""
-        row = self.view.get(prefix, version_suffix(version))
-        return row is not None and row[0] == KEPT
 
     def note_commit_bound(self, txn_id: bytes, bound: CommitBound) -> None:
         """Let queries pass or read the intents of a large transaction."""

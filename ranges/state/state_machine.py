@@ -120,6 +120,10 @@ class LeaderObserver:
     def on_clock_reading(self, clock_id: int, milliseconds: int) -> None:
         """Note that a leader's clock showed this time before it proposed the entry that any replica is applying."""
 
+    def fetch_leases(self, keys: Sequence[bytes], read_ts: int) -> Coro[list[tuple[int, int]]]:
+        """Return the version at `read_ts` and the named lease of each of the ascending keys, in whichever range."""
+        raise NotImplementedError
+
     def now(self) -> float:
         """Return the time on the node's clock. Applied rows and replies must not depend on it."""
         return inf

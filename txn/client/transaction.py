@@ -292,16 +292,9 @@ class KvTransaction:
         if range_key in state.writes:
             value: bytes | None = state.writes[range_key]
             return value, 0 if value is None else UNCOMMITTED_VERSION
-        reply = yield from state.query(
-            range_key, lambda read_ts: VersionedRead(ReadRequest((range_key,), read_ts)), optional=True
-        )
+        reply = yield from state.query(range_key, lambda read_ts: VersionedRead(ReadRequest((range_key,), read_ts)))
         if not state.read_only:
             state.reads[range_key] = None
-        if reply is None:  # Only a scan returns a kept version (rule E11).
-            reply = yield from state.query(
-                range_key, partial(_scan_query, range_key, range_key + b"\x00", 1, False, True)
-            )
-            return (reply.response.rows[0][1], reply.versions[0]) if reply.versions else (None, 0)
         return reply.response.values[0], reply.versions[0]
 
     def scan(

@@ -50,6 +50,10 @@ class LockEndpoint(LeaderObserver):
         """Pass the reading on."""
         self._observer.on_clock_reading(clock_id, milliseconds)
 
+    def fetch_leases(self, keys: Sequence[bytes], read_ts: int) -> Coro[list[tuple[int, int]]]:
+        """Pass the call on."""
+        return self._observer.fetch_leases(keys, read_ts)
+
     def now(self) -> float:
         """Return the time on the node's clock."""
         return self._observer.now()

@@ -34,6 +34,10 @@ CATCH_UP_SECONDS: Final = 1.0
 # An ending turns any number of rows into garbage at once. Their share must fit into the wait of a close, or the next
 # open would have to do it. The limit is lifted once endings pile up, so that the directory still levels off.
 ENDED_CATCH_UP_SECONDS: Final = 4.0
+# An open removes only about this many ended rows. Each further due ending multiplies them, so that the directory
+# levels off even if no run does more than open it.
+ENDED_ROWS_AT_OPEN: Final = 1_000
+ENDED_ROWS_GROWTH: Final = 4
 
 
 @dataclass(slots=True)
@@ -68,6 +72,7 @@ class NodeCollector:
         self._backlog: dict[int, _Backlog] = {}
         self._estimates: dict[int, RangeSummary] = {}  # as of the last check, by group
         self.removed_rows = 0
+        self._ended_rows = 0
         self.surveys = 0
 
     def on_safe_point(self, safe_point: int) -> None:
@@ -108,7 +113,7 @@ class NodeCollector:
                 if self._has_risen.is_set:
                     break
 
-    def catch_up(self) -> Coro[None]:
+    def catch_up(self, is_opening: bool = False) -> Coro[None]:
         """Collect a share of what is due, for a node that may exit before `run` gets to it (rule GC6)."""
         assert self.is_held, "two surveys of a range would cancel each other"
         store = self._store()
@@ -126,9 +131,16 @@ class NodeCollector:
                 return True
             return self.removed_rows >= rows_goal and sum([each.size for each in due]) <= size_goal
 
+        is_limited = is_opening and not store.dispatcher.disk.active
+        ended_goal = self._ended_rows + ENDED_ROWS_AT_OPEN * ENDED_ROWS_GROWTH ** (len(due_endings) - 1)
+
+        def has_done_ended_share() -> bool:
+            return self._ended_rows >= ended_goal or has_done_share()
+
         for machine in due:
-            if store.now < deadline and not has_done_share():
-                yield from self._collect(machine, should_stop=has_done_share)
+            should_stop = has_done_ended_share if is_limited and machine.mvcc.endings else has_done_share
+            if store.now < deadline and not should_stop():
+                yield from self._collect(machine, should_stop=should_stop)
 
     def _is_worth_waiting_for(self, machine: RangeStateMachine) -> bool:
         """Return whether a range has much garbage, or a bound on its intents for which every pass must scan it."""
@@ -194,6 +206,7 @@ class NodeCollector:
         self.surveys += 1
         waiting = self._backlog.get(machine.group_id) or _Backlog()
         survey = Survey(machine, begun.newest_write, first)
+        ended_before = self._ended_rows
         while not survey.is_done:
             if should_stop():
                 return
@@ -206,6 +219,7 @@ class NodeCollector:
                 return
             if not (yield from self._remove(machine, survey.next_page(), waiting)):
                 return
+            self._ended_rows = ended_before + survey.ended_rows
         has_spent_endings = not first and any(each.ts <= survey.safe_point for each in machine.mvcc.endings)
         if has_spent_endings and not isinstance((yield from _propose(machine, ForgetEndings(survey.safe_point))), Done):
             return

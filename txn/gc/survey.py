@@ -9,7 +9,7 @@ from argosy.ranges.state.mvcc import intent_commit_ts, intent_start_ts, record_s
 from argosy.ranges.state.split_finder import rows_from
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.statistics import NEVER, RangeSummary
-from argosy.ranges.state.version_rows import PLAIN
+from argosy.ranges.state.version_rows import PLAIN, TOMBSTONE
 
 BISECTIONS_MAX: Final = 16
 PAGE_BYTES: Final = 1 << 20
@@ -35,6 +35,14 @@ class Survey:
         pending = [each.ts for each in mvcc.endings if each.ts > self.safe_point]
         self.found = RangeSummary(oldest_garbage=min(pending, default=NEVER), newest_write=max(pending, default=0))
         self.is_done = False
+        self.ended_rows = 0  # the expired rows so far that an ending has deleted
+
+    def _expiry_of(self, prefix: bytes, suffix: bytes, row: bytes) -> int:
+        """Return the timestamp from which a tombstone or a version with a lease is garbage, and count an ended one."""
+        deleted_at = self._mvcc.deleted_at(prefix, suffix, row)
+        if row[0] != TOMBSTONE and deleted_at <= self.safe_point:
+            self.ended_rows += 1
+        return min(self._replaced_at, deleted_at)
 
     def next_footprint(self) -> Footprint:
         """Return the rows of the next page."""
@@ -58,7 +66,7 @@ class Survey:
                 commit_ts = version_commit_ts(suffix)
                 expires_at = self._replaced_at
                 if row[0] != PLAIN:
-                    expires_at = min(expires_at, self._mvcc.deleted_at(prefix, suffix, row))
+                    expires_at = self._expiry_of(prefix, suffix, row)
                 self._replaced_at = commit_ts
                 if commit_ts > self._counted_ts:
                     continue

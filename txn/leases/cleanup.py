@@ -27,8 +27,8 @@ from argosy.txn.leases.records import (
 )
 from argosy.txn.protocol.errors import PermissionDenied
 from argosy.txn.protocol.lease_names import is_window
-from argosy.txn.requests.read import ReadRequest
-from argosy.txn.requests.versioned import ReadLeases
+from argosy.txn.requests.read import ReadRequest, ScanRequest
+from argosy.txn.requests.versioned import ReadLeases, ScanAttachments
 
 ATOMIC_CLEANUP_KEYS_MAX: Final = 10_000
 PAGE_ROWS: Final = 1_000
@@ -134,7 +134,8 @@ def delete_with_only_key(transaction: KvTransaction, lease_id: int, key: bytes) 
 
 def _sweep(database: KvDatabase, lease_id: int, pacer: Pacer) -> Coro[None]:
     """Have the ranges delete the keys of an expired window lease, which no writer can starve (rule E12)."""
-    start = yield from _sweep_page(database, lease_id, attachment_span(lease_id)[0], FIRST_SWEEP_KEYS)
+    first = COORDINATION_SPACE + attachment_span(lease_id)[0]
+    start = yield from _sweep_page(database, lease_id, first, FIRST_SWEEP_KEYS)
     while start is not None:
         start = yield from pacer.run(database.router.now, _sweep_page(database, lease_id, start, BATCH_KEYS))
 
@@ -145,17 +146,21 @@ def _sweep_page(database: KvDatabase, lease_id: int, start: bytes, limit: int) -
     record = unpack_record((yield from snapshot.get(record_key(lease_id))))
     if record is None or not record.expired:
         return None
-    page = yield from snapshot.scan_versioned(start, attachment_span(lease_id)[1], limit)
+    end = COORDINATION_SPACE + attachment_span(lease_id)[1]
+    query = ScanAttachments(ScanRequest(start, end, snapshot.start_ts, limit, 0, False))
+    reply = yield from snapshot.state.query(start, lambda _: query)
+    page = [(*row, version) for row, version in zip(reply.response.rows, reply.versions, strict=True)]
     rows = [row for row in page if is_attachable(row[1]) and row[1] < ETCD_SPACE]
     keys = {key: (key, version, lease_id) for _, key, version in rows}
     yield from send_batches(database, DeleteAttached, keys.values())
-    unchanged_rows = [(COORDINATION_SPACE + row_key, version, 0) for row_key, _, version in rows]
+    unchanged_rows = [(row_key, version, 0) for row_key, _, version in rows]
     yield from send_batches(database, DeleteAttached, unchanged_rows)
-    return page[-1][0] + b"\x00" if len(page) == limit else None
+    resume_key: bytes = reply.response.resume_key or end
+    return resume_key if resume_key < end else None
 
 
 def _delete_unchanged(rows: Sequence[AttachmentRow], transaction: KvTransaction) -> Coro[None]:
-    versions = yield from _versions(transaction, [COORDINATION_SPACE + row[0] for row in rows])
+    versions = yield from read_versions(transaction, [COORDINATION_SPACE + row[0] for row in rows])
     for row, (version, _) in zip(rows, versions, strict=True):
         if version == row[2]:
             transaction.delete(row[0])
@@ -184,7 +189,7 @@ def _delete_attached(lease_id: int, transaction: KvTransaction) -> Coro[bool]:
 def _are_attached(transaction: KvTransaction, rows: Sequence[AttachmentRow]) -> Coro[list[bool]]:
     """Return for each attachment row whether its key has the row's version or names its lease (rules E5 and E10)."""
     keys = sorted({row[1] for row in rows if is_attachable(row[1])})
-    found = dict(zip(keys, (yield from _versions(transaction, keys)), strict=True))
+    found = dict(zip(keys, (yield from read_versions(transaction, keys)), strict=True))
     attached = []
     for row_key, range_key, row_version in rows:
         version, lease_id = found.get(range_key, (0, 0))
@@ -192,7 +197,7 @@ def _are_attached(transaction: KvTransaction, rows: Sequence[AttachmentRow]) -> 
     return attached
 
 
-def _versions(transaction: KvTransaction, range_keys: Sequence[bytes]) -> Coro[list[tuple[int, int]]]:
+def read_versions(transaction: KvTransaction, range_keys: Sequence[bytes]) -> Coro[list[tuple[int, int]]]:
     """Return the result of `read_leases` at any cluster version."""
     if range_keys and (yield from may_see_names(transaction)):
         return (yield from read_leases(transaction, range_keys))

@@ -15,7 +15,7 @@ from argosy.ranges.state.endings import ENDED_LEASES_MAX
 from argosy.ranges.state.state_machine import LeaderObserver, RangeStateMachine
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.checkpoints import LeaseClocks
-from argosy.txn.leases.cleanup import Pacer, clean_up
+from argosy.txn.leases.cleanup import Pacer, clean_up, read_versions
 from argosy.txn.leases.naming.conversion import convert_page
 from argosy.txn.leases.naming.ending import end_leases, is_worth_an_ending
 from argosy.txn.leases.records import LEASES_PER_MESSAGE_MAX, RECORDS_END, RECORDS_START, LeaseRecord, record_id
@@ -115,6 +115,14 @@ class LeaseKeeper(LeaderObserver):
     def on_clock_reading(self, clock_id: int, milliseconds: int) -> None:
         """Remember the reading, by which this node can tell the age of that clock's checkpoints (rule E9)."""
         self._clocks.observe(clock_id, milliseconds)
+
+    def fetch_leases(self, keys: Sequence[bytes], read_ts: int) -> Coro[list[tuple[int, int]]]:
+        """Read the keys through the node's own client. Raises Aborted or Unavailable."""
+        snapshot = self.database.read_at(read_ts)
+        try:
+            return (yield from read_versions(snapshot, keys))
+        finally:
+            snapshot.rollback()
 
     def now(self) -> float:
         """Return the time on the node's clock."""

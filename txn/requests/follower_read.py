@@ -36,7 +36,7 @@ from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.shapes import WrappingQuery
 from argosy.txn.requests.spans import ScanSpans
-from argosy.txn.requests.versioned import VersionedRead, with_versions
+from argosy.txn.requests.versioned import VersionedRead, window_rows, with_versions
 
 # A read of more keys asks for the enclosing span instead, which takes fewer bytes and one timestamp cache entry.
 POINT_KEYS_MAX = 16
@@ -139,8 +139,9 @@ class FollowerVersionedRead(FollowerQuery, Message, frozen=True, tag=Tag.FOLLOWE
         return VersionedRead(self.query).read(machine, request, now)
 
     def try_answer(self, machine: StateMachine, request: Request, granted: "FollowerReadIndex | None") -> Any:
-        """Serve the query like `FollowerQuery`, and add the versions."""
-        return with_versions(machine, self.query, super().try_answer(machine, request, granted))
+        """Serve the query like `FollowerQuery`, and add the versions. Only a leader looks up kept keys (rule E11)."""
+        reply = with_versions(machine, self.query, super().try_answer(machine, request, granted))
+        return RangeNotReady() if window_rows(self.query, reply) else reply
 
 
 class FollowerReadIndex(RangeQuery, Message, frozen=True, tag=Tag.FOLLOWER_READ_INDEX):

@@ -69,7 +69,7 @@ from argosy.txn.requests.locked_commit import LockedCommit
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.spans import ScanSpans
-from argosy.txn.requests.versioned import ScanHeads
+from argosy.txn.requests.versioned import ScanHeads, window_rows
 from argosy.txn.requests.write import OnePhaseCommit, Prewrite
 
 RequestResponse = tuple[Any, Any]  # a request and its response
@@ -107,7 +107,8 @@ class MvccModel:
         self._reads: list[RequestResponse] = []
         self._commits: list[RequestResponse] = []
         self._locked_commits: list[tuple[LockedCommit, int]] = []  # with their timestamps
-        self._versioned_reads: list[tuple[bytes, int, int]] = []  # (key, read_ts, version)
+        # The key, the key whose version it may be reported with (rule E11), read_ts, and the reported version.
+        self._versioned_reads: list[tuple[bytes, bytes, int, int]] = []
         self._refusals: list[RequestResponse] = []
         self._large_refreshes: list[LargeRefresh] = []  # those that found no change
         self.large_commit_count = 0
@@ -212,8 +213,10 @@ class MvccModel:
         inner = response.response
         self._reads.append((message, response) if type(message) is ScanHeads else (query, inner))
         keys = query.keys if type(query) is ReadRequest else [key for key, _ in inner.rows]
+        held_keys = {row.position: row.key for row in window_rows(query, response)}
         self._versioned_reads += [
-            (key, inner.read_ts, version) for key, version in zip(keys, response.versions, strict=False)
+            (key, held_keys.get(position, key), inner.read_ts, version)
+            for position, (key, version) in enumerate(zip(keys, response.versions, strict=False))
         ]
 
     def _on_condition_failed(self, request: Request, response: Any) -> None:
@@ -329,10 +332,11 @@ class MvccModel:
 
     def _check_versions(self, history: "_VersionHistory") -> None:
         """Check the versions that reads returned, and what each conditional put and add must have found."""
-        for key, read_ts, version in self._versioned_reads:
+        for key, held_key, read_ts, version in self._versioned_reads:
             if not version and history.may_be_cleared(key, read_ts):
                 continue
-            if version not in (history.version_before(key, read_ts), history.version_before(key, read_ts + 1)):
+            allowed = [history.version_before(each, ts) for each in {key, held_key} for ts in (read_ts, read_ts + 1)]
+            if version not in allowed:
                 raise Violation(f"a read of {key!r} at {read_ts} returned the wrong version, {version}")
         for message, response in self._refusals:
             version = history.version_before(message.key, response.read_ts + 1)

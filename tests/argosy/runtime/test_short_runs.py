@@ -260,6 +260,25 @@ def test_a_run_that_is_out_of_time_removes_some_ended_keys(next_run, monkeypatch
     assert 0 < node_collector.removed_rows <= 20
 
 
+def test_an_open_after_a_kill_removes_few_ended_keys(next_run, monkeypatch):
+    monkeypatch.setattr(ending, "DELETED_AT_OPEN_MAX", 0)
+    monkeypatch.setattr(collector, "ENDED_ROWS_AT_OPEN", 10)
+    monkeypatch.setattr(collector.NodeCollector, "run", lambda self: (yield from ()))
+    monkeypatch.setattr(survey, "PAGE_BYTES", 20 * survey.ROW_COST_BYTES)
+    with next_run(killed=True) as db:
+        fill_cache(db, 100)
+    for _ in range(4):
+        with next_run(killed=True) as db:
+            removed_rows = db.runner.loop._store.hooks.housekeeping.collector.removed_rows
+            assert removed_rows <= 40
+            db.put("unflushed", "")
+    assert removed_rows >= 10
+    for _ in range(12):
+        with next_run(killed=True) as db:
+            add_expiring_keys(db)
+            assert len(machines(db)[0].mvcc.endings) < 8
+
+
 def test_an_ending_spares_a_later_lease_with_the_same_id(next_run, deletion):
     for key in b"a", b"b", b"a":
         with next_run(700) as db:

@@ -7,7 +7,7 @@ import pytest
 import argosy
 import argosy.testing
 from argosy.node.base.codec import decode, encode
-from argosy.node.base.coroutine import Gather
+from argosy.node.base.coroutine import Gather, Sleep
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, LEASE_NAMES_VERSION, VersionRange
 from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE, MAX_KEY, USER_SPACE, VERSION_KIND
@@ -23,15 +23,15 @@ from argosy.txn.leases.cleanup import read_leases
 from argosy.txn.leases.naming import conversion
 from argosy.txn.leases.naming.batches import DeleteAttached, NameAttached
 from argosy.txn.leases.naming.ending import AddEnding
-from argosy.txn.leases.records import RECORDS_END, attachment_key
+from argosy.txn.leases.records import RECORDS_END, attachment_key, attachment_span
 from argosy.txn.leases.requests import InspectWindows
 from argosy.txn.protocol.lease_names import as_window
-from argosy.txn.protocol.replies import StartTsTooOld, VersionedResponse
+from argosy.txn.protocol.replies import StartTsTooOld
 from argosy.txn.requests.conditional import KeepingPut
 from argosy.txn.requests.export import ExportVersions
 from argosy.txn.requests.large import LargeNamingPrewrite
-from argosy.txn.requests.read import ReadRequest
-from argosy.txn.requests.versioned import ReadLeases, VersionedRead
+from argosy.txn.requests.read import ReadRequest, ScanRequest
+from argosy.txn.requests.versioned import ReadLeases, ScanAttachments, VersionedRead
 from argosy.txn.requests.write import Prewrite
 from tests.txn.leases.support import administer, internal_rows, range_replicas
 
@@ -102,6 +102,26 @@ def test_constant_adds_do_not_hold_up_the_expiry(cluster, db):
     assert db["calls"] == b"3"
 
 
+def test_constant_adds_do_not_starve_a_transaction(cluster, db):
+    def count():
+        while not finished:
+            yield from keeping.add_keeping(db._core, b"calls", 1, keeping.Lifetime(ttl=600))
+            assert cluster.now < deadline
+
+    def persist_slowly(transaction):
+        yield from keeping.set_lifetime(transaction, b"calls", keeping.Lifetime())
+        yield Sleep(0.05)
+
+    def persist():
+        finished.append((yield from db._core.run(persist_slowly)))
+
+    finished = []
+    db.add("calls", ttl=600)
+    deadline = cluster.now + 2
+    db.runner.run(iter(Gather((count(), count(), persist()))))
+    assert db.ttl("calls") == inf
+
+
 def test_a_window_is_deleted_in_batches_across_ranges(cluster, db):
     administer(cluster, AdminSplit(USER_SPACE + b"3"))
     db.run(lambda tx: [tx.put(str(number), "0", ttl=5) for number in range(600)])
@@ -121,14 +141,31 @@ def test_a_window_is_deleted_in_batches_across_ranges(cluster, db):
     assert len(internal_rows(db)) == 2
 
 
-def test_the_requests_of_earlier_releases_cannot_lose_a_kept_ttl(db):
+@pytest.mark.parametrize("is_split", [False, True])
+def test_earlier_releases_find_a_kept_ttl_by_comparing_versions(cluster, db, is_split):
+    if is_split:
+        administer(cluster, AdminSplit(COORDINATION_SPACE))
+    with db.transaction() as tx:
+        for key in "untouched", "kept", "detached", "moved":
+            tx.put(key, "1", ttl=600)
+    lease_id = named_lease(db, b"kept")
+    version = db.put("kept", "2", keep_ttl=True)
+    detached_version = db.put("detached", "2")
+    db.expire("moved", 6000)
+    assert db.runner.run(keeping.search_lease(db._core.begin(), b"kept", version)) == lease_id
+    assert db.runner.run(keeping.search_lease(db._core.begin(), b"detached", detached_version)) == 0
+    db.add("kept", keep_ttl=True)
+    start, end = [COORDINATION_SPACE + bound for bound in attachment_span(lease_id)]
+    scan = ScanRequest(start, end, version, 0, 0, False)
+    assert sorted(call(db, start, VersionedRead(scan)).versions) == [*[tx.timestamp] * 3, version]
+    assert call(db, start, ScanAttachments(scan)).versions == (tx.timestamp,) * 4
+
+
+def test_the_backup_of_an_earlier_release_cannot_lose_a_kept_ttl(db):
     key = USER_SPACE + b"a"
     db.add("a", ttl=600)
-    assert type(call(db, key, VersionedRead(ReadRequest((key,), 0)))) is VersionedResponse
     version = db.put("a", "2", keep_ttl=True)
-    for message in VersionedRead(ReadRequest((key,), 0)), ExportVersions(key, MAX_KEY, 0, version, 0):
-        assert "upgrade this client" in call(db, key, message).reason
-    assert db.run(lambda tx: tx.get_versioned("a")) == db.get_versioned("a") == (b"2", version)
+    assert "upgrade this client" in call(db, key, ExportVersions(key, MAX_KEY, 0, version, 0)).reason
 
 
 def test_a_range_admits_no_attachment_row_without_a_name(db):

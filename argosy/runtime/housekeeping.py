@@ -22,6 +22,7 @@ POLL_SECONDS: Final = 0.0005
 ELECTION_SECONDS_MAX: Final = 10.0  # without any progress in replaying the logs
 UPGRADE_SECONDS_MAX: Final = 5.0
 COLLECTION_SECONDS_MAX: Final = 5.0  # A pass may have to wait for the intents of a run that was killed.
+BRIEF_PASS_SECONDS: Final = 0.1
 SPLIT_SECONDS_MAX: Final = 2.0
 CLOSE_SECONDS_MAX: Final = 0.5
 POSTPONED_SECONDS: Final = 1.0
@@ -97,9 +98,16 @@ class Housekeeping:
     def _collect(self) -> Coro[None]:
         finished = Signal()
         yield Spawn(self._advance_and_clear(finished))
-        yield from Wait(finished, COLLECTION_SECONDS_MAX)
+        yield from Wait(finished, BRIEF_PASS_SECONDS if self._can_do_without_pass() else COLLECTION_SECONDS_MAX)
         self.collector.on_safe_point(local_catalog(self.store).gc_bounds.safe_point)
         yield from self.collector.catch_up(is_opening=not self.is_postponed)
+
+    def _can_do_without_pass(self) -> bool:
+        """Return whether an open can already remove all ended rows, which a pass might search for intents."""
+        if self.is_postponed or self.store.dispatcher.disk.active:
+            return False
+        newest = max([ending.ts for each in led_ranges(self.store) for ending in each.mvcc.endings], default=0)
+        return 0 < newest <= local_catalog(self.store).gc_bounds.safe_point
 
     def _advance_and_clear(self, finished: Signal) -> Coro[None]:
         yield from Wait(self.tracker.has_passed)

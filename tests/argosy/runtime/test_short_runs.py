@@ -273,6 +273,11 @@ def test_an_open_after_a_kill_removes_few_ended_keys(next_run, monkeypatch):
             assert removed_rows <= 40
             db.put("unflushed", "")
     assert removed_rows >= 10
+    with monkeypatch.context() as endless_pass:
+        endless_pass.setattr(housekeeping, "COLLECTION_SECONDS_MAX", HOUR)
+        endless_pass.setattr(housekeeping.SafePointTracker, "_run_pass", lambda self: (yield Sleep(HOUR)))
+        with next_run(killed=True) as db:
+            assert db.runner.loop._store.hooks.housekeeping.collector.removed_rows >= 10
     for _ in range(12):
         with next_run(killed=True) as db:
             add_expiring_keys(db)

@@ -81,7 +81,7 @@ def _findings(view: NodeView, room: Room, sickness: Sickness | None, is_lagging:
     if view.write_stall_reason:  # Such a node transfers its leaderships by itself.
         name = "hung disk" if DISK_STALL_TEXT in view.write_stall_reason and room.free > 0 else "full"
         yield replace(_OUT_OF_SERVICE, name=name, reason=view.write_stall_reason)
-    if (fill := room.remaining_fill()) >= LOW_FILL:
+    if (fill := room.fill(-room.incoming)) >= LOW_FILL:  # without the running moves
         reason = f"it stores {format_size(room.used)}, and has room for {format_size(max(0, room.free))} more"
         must_shed = fill >= SHED_FILL
         yield Condition("nearly full" if must_shed else "filling", reason, wants_replicas=False, must_shed=must_shed)

@@ -96,7 +96,8 @@ async def test_coroutine_transactions_queue_and_the_node_lists_the_key(cluster, 
 
 
 @simulate
-async def test_keys_in_several_ranges_and_any_order_do_not_deadlock(cluster, load, _):
+async def test_keys_in_several_ranges_and_any_order_do_not_deadlock(cluster, load, monkeypatch):
+    monkeypatch.setattr(service, "BRIEF_DELAY_SECONDS", 0.1)  # A wait under rule Q4 must not look like an expired turn.
     await cluster.split("m")
     async with trio.open_nursery() as nursery:
         for keys in 2 * list(permutations("anz", 2)):
@@ -199,6 +200,7 @@ def test_blind_writers_abort_as_soon_as_one_prewrite_has_lost(seed):
 
     async def main(cluster):
         await cluster.split("m")
+        await cluster.run_for(10)  # The balancer moves a leader after the split.
         await cluster.database.get_many(["a", "z"])
         async with trio.open_nursery() as nursery:
             for _ in range(6):

@@ -110,6 +110,7 @@ class FollowerReadHarness(ScriptHarness):
         self.read_index_requests: list[tuple[int, Send]] = []
         self.lines: list[str] = []
         self.now, self.keys_scanned = 0.0, 0
+        self.avoided_until = 0.0
         self.postponed: list[Request] = []
         self.reply_budget = ReplyBudget()
         self.coroutines = CoroutineRunner(self._send)

@@ -31,7 +31,7 @@ def overload(nodes: int, operation: str, seconds: float, runs: int, as_json: boo
     run_and_print(as_json, lambda progress: run(nodes, operation, seconds, runs, progress))
 
 
-@click.command(short_help="Measure latency during a split, move, crash, join and slow disk.")
+@click.command(short_help="Measure latency during changes and faults.")
 @click.option("--per-second", default=300.0, type=StrictFloatRange(10), help="Send requests at this rate.")
 @click.option("--ranges", default=4, type=click.IntRange(1, 64), help="Start with this many ranges.")
 @click.option("--calm", default=3.0, type=StrictFloatRange(0.5), help="Wait this many seconds after each event.")

@@ -9,6 +9,7 @@ import trio
 import argosy
 import argosy.testing
 from argosy.node.base.coroutine import Gather, Send
+from argosy.ranges.placement.controller import controller
 from argosy.txn.contention import service
 from argosy.txn.contention.messages import TURN_SECONDS_MIN, GetContendedKeys
 
@@ -186,7 +187,7 @@ async def test_full_node_falls_back_to_backoff(cluster, load, monkeypatch):
 
 
 @pytest.mark.parametrize("seed", range(2))
-def test_blind_writers_abort_as_soon_as_one_prewrite_has_lost(seed):
+def test_blind_writers_abort_as_soon_as_one_prewrite_has_lost(seed, monkeypatch):
     durations = []
 
     async def write(cluster):
@@ -199,8 +200,8 @@ def test_blind_writers_abort_as_soon_as_one_prewrite_has_lost(seed):
             durations.append(cluster.now - started)
 
     async def main(cluster):
+        monkeypatch.setattr(controller, "schedule", lambda view: {})  # The bound is for two leaders on one node.
         await cluster.split("m")
-        await cluster.run_for(10)  # The balancer moves a leader after the split.
         await cluster.database.get_many(["a", "z"])
         async with trio.open_nursery() as nursery:
             for _ in range(6):

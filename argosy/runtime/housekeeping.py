@@ -14,7 +14,7 @@ from argosy.node.raftstore.store import Store
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.routing.router import Router
-from argosy.txn.gc.collector import NodeCollector, led_ranges
+from argosy.txn.gc.collector import ENDED_CATCH_UP_SECONDS, NodeCollector, led_ranges
 from argosy.txn.gc.safe_point import SafePointTracker
 from argosy.txn.leases.reaper import LeaseKeeper
 
@@ -66,7 +66,9 @@ class Housekeeping:
         """Do the postponed work now."""
         if self.is_postponed:
             self._is_closing.set()
-            yield from Wait(self._has_finished, COLLECTION_SECONDS_MAX + SPLIT_SECONDS_MAX)
+            # The next open would have to replay the removals of a close that gave up.
+            removal_seconds = ENDED_CATCH_UP_SECONDS if self._newest_ending() else 0.0
+            yield from Wait(self._has_finished, COLLECTION_SECONDS_MAX + removal_seconds + SPLIT_SECONDS_MAX)
 
     def _maintain_ranges(self) -> Coro[None]:
         """Collect and split, on which no answer depends."""
@@ -96,18 +98,31 @@ class Housekeeping:
         return versions.version >= versions.supported.highest or local_catalog(self.store).versions.held
 
     def _collect(self) -> Coro[None]:
-        finished = Signal()
-        yield Spawn(self._advance_and_clear(finished))
-        yield from Wait(finished, BRIEF_PASS_SECONDS if self._can_do_without_pass() else COLLECTION_SECONDS_MAX)
+        yield from self._await_pass()
         self.collector.on_safe_point(local_catalog(self.store).gc_bounds.safe_point)
         yield from self.collector.catch_up(is_opening=not self.is_postponed)
 
-    def _can_do_without_pass(self) -> bool:
-        """Return whether an open can already remove all ended rows, which a pass might search for intents."""
-        if self.is_postponed or self.store.dispatcher.disk.active:
-            return False
-        newest = max([ending.ts for each in led_ranges(self.store) for ending in each.mvcc.endings], default=0)
-        return 0 < newest <= local_catalog(self.store).gc_bounds.safe_point
+    def _await_pass(self) -> Coro[None]:
+        """Wait for a pass, or for a share of one that may have to search any number of ended rows for intents."""
+        finished = Signal()
+        yield Spawn(self._advance_and_clear(finished))
+        seconds = COLLECTION_SECONDS_MAX
+        if (newest := self._newest_ending()) and not self.store.dispatcher.disk.active:
+            is_opening = not self.is_postponed
+            are_all_due = newest <= local_catalog(self.store).gc_bounds.safe_point
+            if is_opening and are_all_due:
+                seconds = BRIEF_PASS_SECONDS
+            elif is_opening or are_all_due:
+                yield Spawn(self._await_checkpoint(finished))
+        yield from Wait(finished, seconds)
+
+    def _newest_ending(self) -> int:
+        """Return the timestamp of the newest ending, or 0."""
+        return max([ending.ts for each in led_ranges(self.store) for ending in each.mvcc.endings], default=0)
+
+    def _await_checkpoint(self, finished: Signal) -> Coro[None]:
+        yield from Wait(self.tracker.has_checkpoint, COLLECTION_SECONDS_MAX)
+        finished.set()
 
     def _advance_and_clear(self, finished: Signal) -> Coro[None]:
         yield from Wait(self.tracker.has_passed)

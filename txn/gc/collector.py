@@ -36,8 +36,9 @@ CATCH_UP_SECONDS: Final = 1.0
 ENDED_CATCH_UP_SECONDS: Final = 4.0
 # An open removes only about this many ended rows. Each further due ending multiplies them, so that the directory
 # levels off even if no run does more than open it.
-ENDED_ROWS_AT_OPEN: Final = 1_000
+ENDED_ROWS_AT_OPEN: Final = 400
 ENDED_ROWS_GROWTH: Final = 4
+ENDED_PAGE_SHARE: Final = 0.25  # A whole page of a survey has several times ENDED_ROWS_AT_OPEN.
 
 
 @dataclass(slots=True)
@@ -138,17 +139,19 @@ class NodeCollector:
             return self._ended_rows >= ended_goal or has_done_share()
 
         for machine in due:
-            should_stop = has_done_ended_share if is_limited and machine.mvcc.endings else has_done_share
+            is_brief = is_limited and bool(machine.mvcc.endings)
+            page_share = ENDED_PAGE_SHARE if is_brief else 1.0
+            should_stop = has_done_ended_share if is_brief else has_done_share
             if store.now < deadline and not should_stop():
-                yield from self._collect(machine, should_stop=should_stop)
+                yield from self._collect(machine, should_stop=should_stop, page_share=page_share)
 
     def _is_worth_waiting_for(self, machine: RangeStateMachine) -> bool:
         """Return whether a range has much garbage, or a bound on its intents for which every pass must scan it."""
         summary = machine.mvcc.statistics.summary()
-        if summary.oldest_intent <= self.safe_point:
-            return True
         if endings := machine.mvcc.endings:  # Their keys count as dead before they can be removed (rule E14).
             return endings[0].ts <= self.safe_point or self._store().dispatcher.disk.active
+        if summary.oldest_intent <= self.safe_point:
+            return True
         return summary.dead_bytes >= CATCH_UP_DEAD_SHARE * summary.size
 
     def _due_ranges(self) -> list[RangeStateMachine]:
@@ -192,7 +195,11 @@ class NodeCollector:
         return [each for each in machines if earlier.get(each.group_id) == self._estimates[each.group_id]]
 
     def _collect(
-        self, machine: RangeStateMachine, first: bytes = b"", should_stop: Callable[[], bool] = bool
+        self,
+        machine: RangeStateMachine,
+        first: bytes = b"",
+        should_stop: Callable[[], bool] = bool,
+        page_share: float = 1.0,
     ) -> Coro[None]:
         """Survey a range and remove its garbage. After any failure, the next check starts again.
 
@@ -217,7 +224,7 @@ class NodeCollector:
             is_leader = replica is not None and replica.machine is machine and machine.leader_state is not None
             if not is_leader or machine.mvcc.statistics is not statistics:
                 return
-            if not (yield from self._remove(machine, survey.next_page(), waiting)):
+            if not (yield from self._remove(machine, survey.next_page(page_share), waiting)):
                 return
             self._ended_rows = ended_before + survey.ended_rows
         has_spent_endings = not first and any(each.ts <= survey.safe_point for each in machine.mvcc.endings)

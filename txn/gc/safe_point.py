@@ -106,6 +106,7 @@ class SafePointTracker:
         self._database = KvDatabase(router, SYSTEM_SPACE)
         self._holds = HoldMonitor(self._database, wall_clock)
         self.has_passed = Signal()  # set after the first pass
+        self.has_checkpoint = Signal()  # set once a pass has stored its position
         self.dropped_tables = DroppedTableCleaner(self._database.with_keyspace(SQL_SPACE))
 
     def run(self, is_leader: Callable[[], bool]) -> Coro[None]:
@@ -165,6 +166,7 @@ class SafePointTracker:
             gc_pass.target = gc_pass.target._replace(cluster=self._cluster, progress=progress)
             with suppress(*OPERATION_ERRORS):  # The pass can continue, because the previous checkpoint is still valid.
                 yield from self._save_samples(gc_pass)
+                self.has_checkpoint.set()
             gc_pass.checkpoint_at = self._router.now() + CHECKPOINT_SECONDS
 
     def _save_samples(self, gc_pass: _GcPass) -> Coro[None]:

@@ -48,11 +48,11 @@ class Survey:
         """Return the rows of the next page."""
         return Footprint(windows=(ScanWindow(self._prefix, self._end, PAGE_BYTES // ROW_COST_BYTES, PAGE_BYTES),))
 
-    def next_page(self) -> list[bytes]:
-        """Return the keys of the next page that have rows to remove. `found` leaves those rows out."""
+    def next_page(self, share: float = 1.0) -> list[bytes]:
+        """Return the keys with rows to remove in the next page, or in a `share` of it. `found` omits those rows."""
         size, dead_bytes, oldest_garbage, oldest_intent, newest_write, _ = self.found
         expired: dict[bytes, None] = {}
-        bytes_left = PAGE_BYTES
+        bytes_left = int(share * PAGE_BYTES)
         for prefix, suffix, row in rows_from(self._view, self._prefix, self._suffix, self._end):
             if prefix != self._prefix:
                 self._prefix = prefix

@@ -26,11 +26,12 @@ from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
 from argosy.runtime import housekeeping, local_node
 from argosy.txn.client.context import MemoryLimits
-from argosy.txn.gc import collector, survey
+from argosy.txn.gc import collector, safe_point, survey
 from argosy.txn.leases import reaper
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.naming import ending
 from argosy.txn.leases.records import CONVERSION_KEY
+from argosy.txn.requests import read
 from tests.work import lines_of
 
 HOUR = 3_700
@@ -282,6 +283,36 @@ def test_an_open_after_a_kill_removes_few_ended_keys(next_run, monkeypatch):
         with next_run(killed=True) as db:
             add_expiring_keys(db)
             assert len(machines(db)[0].mvcc.endings) < 8
+
+
+def test_opens_share_the_search_of_ended_keys_for_intents(next_run, monkeypatch):
+    def store_and_stall(*arguments):
+        yield from checkpoint(*arguments)
+        yield Sleep(HOUR)
+
+    checkpoint = safe_point.SafePointTracker._checkpoint
+    monkeypatch.setattr(ending, "DELETED_AT_OPEN_MAX", 0)
+    monkeypatch.setattr(collector.NodeCollector, "run", lambda self: (yield from ()))
+    with next_run() as db:
+        statistics = machines(db)[0].mvcc.statistics
+        statistics._base = statistics._base._replace(oldest_intent=1)  # as after a split during a commit
+        fill_cache(db, 100)
+    with next_run(700, killed=True) as db:
+        (ended,) = machines(db)[0].mvcc.endings
+    monkeypatch.setattr(housekeeping, "COLLECTION_SECONDS_MAX", HOUR)
+    monkeypatch.setattr(read, "INTENT_SCAN_KEYS_MAX", 80)
+    monkeypatch.setattr(safe_point, "CHECKPOINT_SECONDS", 0.0)
+    monkeypatch.setattr(safe_point.SafePointTracker, "_checkpoint", store_and_stall)
+    surveys = []
+    for _ in range(20):
+        with next_run(killed=True) as db:
+            db.put("unflushed", "")
+            node_collector = db.runner.loop._store.hooks.housekeeping.collector
+        if node_collector.safe_point >= ended.ts:
+            break
+        surveys.append(node_collector.surveys)
+    assert len(surveys) > 2 and not any(surveys)
+    assert node_collector.removed_rows >= 200
 
 
 def test_an_ending_spares_a_later_lease_with_the_same_id(next_run, deletion):

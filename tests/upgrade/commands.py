@@ -76,13 +76,17 @@ def covers(*names: str):
     return register
 
 
-@covers("put", "get", "add", "scan", "watch", "delete", "outcome", "mappings")
+@covers("put", "get", "add", "ttl", "scan", "watch", "delete", "outcome", "mappings")
 def keys(shell: Shell) -> None:
     version = int(shell.run("put", "cli/name", "Ada", "--if-version=0", "--show-version"))
     assert shell.run("get", "cli/name") == "Ada"
     assert int(shell.run("add", "cli/hits", 5)) == 5
     assert shell.run("scan", "--prefix=cli/", "--keys-only").split() == ["cli/hits", "cli/name"]
     shell.follow("watch", "--prefix", "cli/", f"--after={version}", shows="cli/hits")
+    if "ttl" in shell.known:
+        shell.run("ttl", "cli/hits", shows="permanent")
+        assert 0 < float(shell.run("ttl", "cli/hits", 600)) < 700
+        shell.run("ttl", "cli/hits", "--remove", shows="permanent")
     assert json.loads(shell.run("delete", "--prefix", "cli/", "--json")) == {"deleted": 2}
     with shell.connect() as db:
         db.mapping("people")["ada"] = 1815

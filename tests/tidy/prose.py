@@ -14,6 +14,7 @@ HEADING = re.compile(r"^#+ (.*)", re.MULTILINE)
 SLEEPERS = ("time.sleep", "trio.sleep", "asyncio.sleep")
 # real processes; simulated time
 MAY_SLEEP = ("tests/live/", "tests/chaos/", "tests/argosy/testing/test_async", "tests/examples/test_order_service.py")
+MAY_SLEEP += ("tests/compat/dataset18.py",)  # Only the recording of a fixture waits, for keys in a closed directory.
 
 
 def broken_references(root: Path) -> list[str]:

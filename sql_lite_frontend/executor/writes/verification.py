@@ -1,7 +1,8 @@
 """The comparison of an outdated unique index with its table, before an engine relies on it to find duplicates.
 
-Other Unicode or time zone data may have computed the entries (planner/stored/host_data.py). The comparison reads
-committed data outside the read set. Each page stands alone, so the next write resumes after a cancelled one.
+Other Unicode or time zone data may have computed the entries (sql_lite_frontend/planner/stored/host_data.py). The
+comparison reads committed data outside the read set. Each page stands alone, so the next write resumes after a
+cancelled one.
 """
 
 from argosy.node.base.coroutine import Coro

@@ -295,8 +295,8 @@ class CursorBase:
             if forked:
                 message = "cannot fetch rows of a statement that ran before this process was forked"
                 raise InternalError(message, "24000", hint="fetch all rows before the fork, or rerun the query")
-            message = "cannot fetch rows after their transaction has ended with a rollback"
-            raise InternalError(message, "24000", hint="fetch all rows before ROLLBACK, or rerun the query")
+            message = "cannot fetch rows after their transaction has ended with a rollback or a switch to autocommit"
+            raise InternalError(message, "24000", hint="fetch all rows before that, or rerun the query")
         return result
 
     def _reset(self) -> None:

@@ -195,7 +195,10 @@ class Connection(ConnectionBase):
 
     def _set_autocommit(self, enabled: bool) -> None:
         if enabled:
+            state = self.session.state
             self._commit()
+            if state is not None:
+                state.transaction.end_queries()
         self.require_open()
         self._autocommit = enabled
 

@@ -25,6 +25,10 @@ class SqlTransaction(KvTransaction):
         self.loading: UnpublishedStorage | None = None
         self.is_committed = False
 
+    def end_queries(self) -> None:
+        """Keep unfinished queries from going on after the commit."""
+        self.is_committed = False
+
     def read_on(self) -> None:
         """Become a snapshot at the commit timestamp, so that an unfinished query can go on after the commit.
 

@@ -70,7 +70,10 @@ class AsyncConnection(ConnectionBase):
         """Turn autocommit on or off. Turning it on commits the open transaction."""
         self.require_open()
         if enabled:
+            state = self.session.state
             await self.commit()
+            if state is not None:
+                state.transaction.end_queries()
         self._autocommit = enabled
 
     def cursor(self) -> "AsyncCursor":

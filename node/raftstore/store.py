@@ -103,7 +103,7 @@ class Store(StoreContext):
         self.on_reply: Callable[[Request, object], None] | None = None
         # Describes the node's gateway processes that do not serve. Heartbeats report them to the placement driver.
         self.gateway_problems: Callable[[], tuple[str, ...]] = tuple
-        self.outbox = Outbox(hooks.routes.address, rng, hooks.versions)
+        self.outbox = Outbox(self._peer_address, rng, hooks.versions)
         self.outbox.on_withheld = self._on_withheld
         self.admission = RequestAdmission(settings.memory_scale)
         self.local_reader = LocalReader(self)
@@ -153,6 +153,10 @@ class Store(StoreContext):
         if self.timers.earliest < earliest and (timer_at := self.timers.wake_at()) < earliest:
             earliest = timer_at
         return min(earliest, self.dispatcher.wake_at) if self.dispatcher.batched else earliest
+
+    def _peer_address(self, node: int) -> str | None:
+        """Return the address to dial. A node that dialed itself would report a broken link until its restart."""
+        return None if node == self.identity.node else self.hooks.routes.address(node)
 
     def _connection_margin(self, conn_id: int) -> float:
         return self.liveness.margin(self.outbox.node_by_connection.get(conn_id, 0))

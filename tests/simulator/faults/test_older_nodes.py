@@ -13,6 +13,7 @@ from argosy.node.protocol.events import REQUESTS
 from argosy.node.protocol.messages import Busy, Refused
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, Unsupported, VersionRange
 from argosy.node.raftstore.proxy import ProxyRequest
+from argosy.ranges.placement.protocol.admin import GetClusterStatus
 from argosy.ranges.placement.protocol.messages import SetPdVoters
 from argosy.ranges.placement.protocol.outage import GetNodeReport, NodeReport
 from argosy.runtime import wiring
@@ -105,3 +106,12 @@ def test_older_node_is_told_to_retry_after_an_internal_error(mixed, monkeypatch,
     query = GetNodeMetrics(False)
     assert reply_types(mixed, 3, query) == {Denied}
     assert reply_types(mixed, 2, ProxyRequest(3, 0, 0, encode(query))) == {Busy}
+
+
+def test_no_node_has_a_broken_link_to_itself(mixed):
+    older, _, newest = mixed.cluster.nodes
+    older.store.outbox.unreachable_nodes = lambda now, seconds: (1,)
+    newest.store.outbox.is_reachable(3, newest.clock)
+    assert not newest.store.outbox._dials
+    mixed.world.run(5.0)
+    assert execute(mixed, mixed.admin_client.client.router.call_pd(GetClusterStatus(), 5.0)).broken_links == ()

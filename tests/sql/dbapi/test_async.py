@@ -32,7 +32,8 @@ async def test_statements_cursors_and_transactions():
         assert [row async for row in cursor] == list(zip(range(3, 5000)))
         await cursor.execute("SELECT id FROM t")
         await connection.set_autocommit(True)
-        assert await cursor.fetchall() == list(zip(range(5000)))
+        with pytest.raises(dbapi.InternalError, match="transaction has ended"):
+            await cursor.fetchall()
         results = {}
 
         async def insert(number):

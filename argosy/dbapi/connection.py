@@ -345,7 +345,7 @@ class Cursor(CursorBase):
 
     def __next__(self) -> Row:
         self._require_result_set()
-        for row in self._rows:  # Taking a row that is already in memory is atomic, and needs no lock.
+        for row in self._rows:  # A row that is already in memory is fetched atomically, without the lock.
             return row if self.row_factory is None else self._shaped([row])[0]
         return next(iter(self.fetchmany(1)))
 

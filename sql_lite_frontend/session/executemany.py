@@ -65,7 +65,7 @@ class StoredRows:
 
 @dataclass(frozen=True, slots=True)
 class _SpilledBatches:
-    """Batches that are decoded anew for each iteration."""
+    """Batches that are decoded again for each iteration."""
 
     rows: StoredRows
 

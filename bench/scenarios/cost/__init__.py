@@ -2,6 +2,7 @@
 
 - `run`: the result rows.
 - `operations`: the operations, and the data that they need.
+- `bulk`: CREATE INDEX and DELETE on a larger table.
 - `sql_client`: a PostgreSQL client that is joined to the gateway's protocol code without a socket.
 - `load`: three simulated nodes with concurrent clients, and the mean calls of their operations.
 - `meter`: a simulated node and client, and the counts of their work.

@@ -6,6 +6,7 @@ from statistics import median_low
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.environment import IS_COMPILED
 from argosy.bench.results.statistics import ResultRow
+from argosy.bench.scenarios.cost.bulk import measure_bulk
 from argosy.bench.scenarios.cost.load import LoadMeter
 from argosy.bench.scenarios.cost.meter import Cost, CostMeter
 from argosy.bench.scenarios.cost.operations import Operations
@@ -14,6 +15,7 @@ from argosy.gateway.base.log import node_log
 
 WARM_UP_RUNS = range(1, 3)
 MEASURED_RUNS = range(3, 8)  # Their median leaves out the node's periodic work, which falls into only some of them.
+FIELDS = [each for each in Cost._fields if not (IS_COMPILED and each.endswith("_calls"))]
 
 
 def run(progress: ProgressFn) -> Iterator[ResultRow]:
@@ -22,6 +24,10 @@ def run(progress: ProgressFn) -> Iterator[ResultRow]:
     meter = CostMeter()
     with node_log(as_json=False) as log:
         yield from _measure(meter, Operations(meter.database, SqlClient(meter.database, log)))
+        progress("indexing and deleting rows")
+        meter = CostMeter()
+        for name, cost in measure_bulk(meter, SqlClient(meter.database, log)).items():
+            yield {"operation": name} | {field: getattr(cost, field) for field in FIELDS}
     if not IS_COMPILED:
         progress("running concurrent clients on three nodes")
         yield {"operation": "put-1-range", **LoadMeter(ranges=1).measure_puts()._asdict()}
@@ -31,9 +37,8 @@ def run(progress: ProgressFn) -> Iterator[ResultRow]:
 
 def _measure(meter: CostMeter, operations: Operations) -> Iterator[ResultRow]:
     meter.run(operations.load())
-    fields = [each for each in Cost._fields if not (IS_COMPILED and each.endswith("_calls"))]
     for name, operation in operations.by_name.items():
         for number in WARM_UP_RUNS:
             meter.run(operation(number))
         costs = [meter.measure(operation(number)) for number in MEASURED_RUNS]
-        yield {"operation": name} | {field: median_low(getattr(each, field) for each in costs) for field in fields}
+        yield {"operation": name} | {field: median_low(getattr(each, field) for each in costs) for field in FIELDS}

@@ -29,6 +29,8 @@ BUDGETS = {
     "orm-insert": Cost(client_calls=815, node_calls=523, requests=6, log_entries=2, syncs=2),
     "put-ttl": Cost(client_calls=175, node_calls=224, requests=2, log_entries=1, syncs=1),
     "add-ttl": Cost(client_calls=49, node_calls=176, requests=1, log_entries=1, syncs=1),
+    "index-10000-rows": Cost(client_calls=12_400, node_calls=10_300, requests=42, log_entries=5, syncs=5),
+    "delete-1000-rows": Cost(client_calls=3_600, node_calls=12_200, requests=9, log_entries=1, syncs=1),
 }
 LOAD_BUDGETS = {
     "put-1-range": LoadCost(client_calls=24, node_calls=64),

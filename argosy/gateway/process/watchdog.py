@@ -29,11 +29,13 @@ class Watchdog:
     1. Silence is counted in polls, not read from the clock. A pause of the whole node therefore counts as one poll.
     2. A runnable process is charged only the CPU time that it got. Starvation is then no hang, but an endless loop is.
     3. Each hang doubles the limit, so that work that is merely too slow for it succeeds in the end.
+    4. A process that is busy with its start is not silent. Its port holds the connections that arrive meanwhile.
     """
 
     def __init__(self) -> None:
         self.exits = self.hangs = 0
         self._is_down = False  # A process has exited, and its successor has sent no heartbeat yet.
+        self._is_starting = False
         self._exit_times: deque[float] = deque([-inf] * UNSTABLE_EXITS, maxlen=UNSTABLE_EXITS)
         self._exit_reason = ""
         self._started_at = self._hung_at = -inf
@@ -50,10 +52,11 @@ class Watchdog:
     def on_start(self, now: float) -> None:
         """Record the start of a process."""
         self._started_at = now
+        self._is_starting = True
 
     def on_heartbeat(self) -> None:
         """Record that the process runs its event loop."""
-        self._is_down = False
+        self._is_down = self._is_starting = False
         self._end_silence()
 
     def on_silence(self, now: float, usage: CpuUsage | None) -> bool:
@@ -63,7 +66,8 @@ class Watchdog:
             if usage.is_runnable:
                 charge = 0.0 if self._cpu_seconds is None else min(charge, usage.seconds - self._cpu_seconds)
             self._cpu_seconds = usage.seconds
-        self._silent_seconds += POLL_SECONDS
+        if not (self._is_starting and usage is not None and usage.is_runnable):
+            self._silent_seconds += POLL_SECONDS
         self._charged_seconds += charge
         if now - self._hung_at > HANG_MEMORY_SECONDS:
             self._limit = HUNG_SECONDS_MIN

@@ -42,6 +42,19 @@ def test_slow_gateway_is_reported_while_silent_and_never_killed():
         assert not watchdog.problem(start + 20)
 
 
+@pytest.mark.parametrize(
+    ("is_runnable", "has_started", "is_reported"), [(True, False, False), (False, False, True), (True, True, True)]
+)
+def test_slow_start_is_no_problem_while_the_process_works(is_runnable, has_started, is_reported):
+    watchdog = Watchdog()
+    watchdog.on_start(0.0)
+    if has_started:
+        watchdog.on_heartbeat()
+    for poll in range(20):
+        watchdog.on_silence(poll, CpuUsage(poll / 4, is_runnable))
+    assert bool(watchdog.problem(20.0)) == is_reported
+
+
 def test_each_hang_doubles_the_limit_until_a_quiet_period():
     watchdog, now, limits = Watchdog(), 0.0, []
     for pause in (0, 0, 0, 0, 0, 0, HANG_MEMORY_SECONDS):

@@ -154,10 +154,9 @@ class SpanReader:
     def next_page(self, skipped: DroppedSpans | None = None) -> Coro[ExportResponse]:
         """Read the next page, which may be empty. Raises HistoryCollected or Unavailable."""
         request, timeout = self._requests[0], PAGE_TIMEOUT_FACTOR * self._database.timeout
+        if (yield from has_cluster_version(self._database, LEASE_NAMES_VERSION)):
+            request = ExportWithLeases(**request.as_dict())
         result = yield from self._database.router.call(request.start, request, timeout)
-        if type(result.reply) is Refused and (yield from has_cluster_version(self._database, LEASE_NAMES_VERSION, 0.0)):
-            request = ExportWithLeases(request.start, request.end, request.after, request.read_ts, request.start_ts)
-            result = yield from self._database.router.call(request.start, request, timeout)
         page = result.reply
         if type(page) is BelowSafePoint:
             raise HistoryCollected(page.safe_point)

@@ -275,6 +275,8 @@ class Tag:
     EXPORT_WITH_LEASES: Final = 927
     KEEPING_BATCH: Final = 928
     SCAN_ATTACHMENTS: Final = 929
+    NAME_INTENTS: Final = 932
+    COPYING_COMMIT_REQUEST: Final = 933
 
     # txn/watch/messages.py
     CHANGES_REQUEST: Final = 230

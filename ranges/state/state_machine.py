@@ -124,6 +124,10 @@ class LeaderObserver:
         """Return the version at `read_ts` and the named lease of each of the ascending keys, in whichever range."""
         raise NotImplementedError
 
+    def serve_earlier_client(self, request: Request, message: object) -> Coro[None]:
+        """Leave in `request.progress` the reply to a message that needs other ranges, because it knows no names."""
+        raise NotImplementedError
+
     def now(self) -> float:
         """Return the time on the node's clock. Applied rows and replies must not depend on it."""
         return inf

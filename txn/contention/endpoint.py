@@ -54,6 +54,10 @@ class LockEndpoint(LeaderObserver):
         """Pass the call on."""
         return self._observer.fetch_leases(keys, read_ts)
 
+    def serve_earlier_client(self, request: Request, message: object) -> Coro[None]:
+        """Pass the call on."""
+        return self._observer.serve_earlier_client(request, message)
+
     def now(self) -> float:
         """Return the time on the node's clock."""
         return self._observer.now()

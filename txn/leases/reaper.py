@@ -8,8 +8,10 @@ from math import inf
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
+from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.keys import COORDINATION_SPACE, decode_key, encode_key
+from argosy.ranges.base.messages import RangeNotReady
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.endings import ENDED_LEASES_MAX
 from argosy.ranges.state.state_machine import LeaderObserver, RangeStateMachine
@@ -123,6 +125,15 @@ class LeaseKeeper(LeaderObserver):
             return (yield from read_versions(snapshot, keys))
         finally:
             snapshot.rollback()
+
+    def serve_earlier_client(self, request: Request, message: object) -> Coro[None]:
+        """Do the work through the node's own client."""
+        from argosy.txn.leases.naming import earlier_clients  # Most nodes never need it.
+
+        try:
+            request.progress = yield from earlier_clients.serve(self.database, message)
+        except OPERATION_ERRORS:
+            request.progress = RangeNotReady()
 
     def now(self) -> float:
         """Return the time on the node's clock."""

@@ -10,7 +10,7 @@ from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION, Unsupported
+from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SIZES_VERSION
 from argosy.ranges.base.keys import (
     ATTACHMENT_PREFIX,
@@ -44,7 +44,7 @@ from argosy.txn.protocol.replies import (
 from argosy.txn.protocol.validation import are_valid_spans, is_valid_txn_id, require
 from argosy.txn.requests.read import Refresh
 from argosy.txn.requests.resolve import ResolutionCommand
-from argosy.txn.requests.shapes import AtSpanStart
+from argosy.txn.requests.shapes import AtSpanStart, serve_earlier_client
 from argosy.txn.requests.write import NamesLeases, Prewrite, prewrite_fields, to_prewrite_response
 
 Span = tuple[bytes, bytes]
@@ -167,8 +167,7 @@ class LargePrewrite(Prewrite, Message, frozen=True, tag=Tag.LARGE_PREWRITE):
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Admit it like any prewrite, but with a log entry of its own."""
         if self.writes[-1][0] > ATTACHMENT_PREFIX and self.lacks_names(machine):
-            reason = "the cluster was upgraded; repeat this large transaction with expiring keys from a current client"
-            return Answer(Unsupported(reason))
+            return serve_earlier_client(machine, request, self)
         return intents.admit_prewrite(machine, request, now, prewrite_fields(self), None)
 
     def apply(

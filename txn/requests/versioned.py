@@ -10,14 +10,14 @@ from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SIZES_VERSION
-from argosy.ranges.base.keys import ATTACHMENT_PREFIX, USER_SPACE, encode_key, is_valid_key
+from argosy.ranges.base.keys import ATTACHMENT_PREFIX, encode_key
 from argosy.ranges.base.messages import RangeNotReady
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.config import HEAD_BYTES_MAX, SKIMMED_BYTES_MAX, SKIMMED_BYTES_PER_KEY
 from argosy.txn.protocol.errors import OPERATION_ERRORS
-from argosy.txn.protocol.lease_names import is_window, leases_named_by
+from argosy.txn.protocol.lease_names import window_of_row
 from argosy.txn.protocol.replies import KeyLeases, ReadResponse, ScanResponse, VersionedResponse
 from argosy.txn.protocol.validation import are_valid_keys, require
 from argosy.txn.requests.read import ReadRequest, ScanRequest
@@ -151,8 +151,7 @@ def window_rows(query: ReadRequest | ScanRequest, reply: object) -> list[WindowR
     rows = page.rows if isinstance(page, ScanResponse) else [(first, page.values[0] or b"")]
     found = []
     for position, (row_key, key) in enumerate(rows):
-        lease_id = leases_named_by([(row_key, key)]).get(key, 0)
-        if is_window(lease_id) and key.startswith(USER_SPACE) and is_valid_key(key):
+        if lease_id := window_of_row(row_key, key):
             found.append(WindowRow(position, key, lease_id))
     return found
 

@@ -1,6 +1,7 @@
 """Tests of versions that name their leases, on a simulated cluster: keeping, deletion in batches and conversion."""
 
 from math import inf
+from random import Random
 
 import pytest
 
@@ -10,22 +11,24 @@ from argosy.node.base.codec import decode, encode
 from argosy.node.base.coroutine import Gather, Sleep
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, LEASE_NAMES_VERSION, VersionRange
-from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE, MAX_KEY, USER_SPACE, VERSION_KIND
+from argosy.ranges.base.keys import ATTACHMENT_PREFIX, COORDINATION_SPACE, ETCD_SPACE, MAX_KEY, USER_SPACE, VERSION_KIND
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.state.version_rows import PLAIN
 from argosy.runtime import wiring
 from argosy.testing.runner import simulation
 from argosy.testing.sim import cluster as sim_cluster
+from argosy.txn.client.commit import large
 from argosy.txn.client.context import MemoryLimits
+from argosy.txn.evaluation import export
 from argosy.txn.leases import keeping
 from argosy.txn.leases.checkpoints import stored_checkpoint
 from argosy.txn.leases.cleanup import read_leases
-from argosy.txn.leases.naming import conversion
+from argosy.txn.leases.naming import conversion, earlier_clients
 from argosy.txn.leases.naming.batches import DeleteAttached, NameAttached
 from argosy.txn.leases.naming.ending import AddEnding
 from argosy.txn.leases.records import RECORDS_END, attachment_key, attachment_span
 from argosy.txn.leases.requests import InspectWindows
-from argosy.txn.protocol.lease_names import as_window
+from argosy.txn.protocol.lease_names import as_window, window_of_row
 from argosy.txn.protocol.replies import StartTsTooOld
 from argosy.txn.requests.conditional import KeepingPut
 from argosy.txn.requests.export import ExportVersions
@@ -62,12 +65,14 @@ def requests_and_entries(cluster, act):
     return leader.machine.request_count - requests, leader.raft.log.last_index - entries
 
 
-@pytest.mark.parametrize("commit", ["one phase", "two phases", "large"])
+@pytest.mark.parametrize("commit", ["one phase", "two phases", "large", "large, earlier", "large, earlier, split"])
 @pytest.mark.parametrize("count", [3, 40])
-def test_every_kind_of_commit_names_the_leases(cluster, db, commit, count):
-    if commit == "two phases":
+def test_every_kind_of_commit_names_the_leases(cluster, db, monkeypatch, commit, count):
+    if commit == "two phases" or "split" in commit:
         administer(cluster, AdminSplit(COORDINATION_SPACE))
-    if commit == "large":
+    if "earlier" in commit:
+        monkeypatch.setattr(large, "leases_named_by", lambda writes: {})
+    if "large" in commit:
         db._core.limits = MemoryLimits(keys=2)
     choices = [db.lease(600).id, None, db.lease(600).id]
     leases = {b"%02d" % number: choices[number % 3] for number in range(count)}
@@ -161,11 +166,35 @@ def test_earlier_releases_find_a_kept_ttl_by_comparing_versions(cluster, db, is_
     assert call(db, start, ScanAttachments(scan)).versions == (tx.timestamp,) * 4
 
 
-def test_the_backup_of_an_earlier_release_cannot_lose_a_kept_ttl(db):
-    key = USER_SPACE + b"a"
-    db.add("a", ttl=600)
-    version = db.put("a", "2", keep_ttl=True)
-    assert "upgrade this client" in call(db, key, ExportVersions(key, MAX_KEY, 0, version, 0)).reason
+def export_as_earlier_release(db, after, read_ts):
+    request = ExportVersions(USER_SPACE, MAX_KEY, after, read_ts, 0)
+    while request.start < MAX_KEY:
+        page = call(db, request.start, request)
+        yield from page.versions
+        request = request.replace(start=page.resume_key, start_ts=page.resume_ts)
+
+
+@pytest.mark.parametrize("small", [None, "SCAN_ROWS_MAX", "HISTORIES_PER_PAGE", "SCAN_BYTES_MAX"])
+def test_the_backup_of_an_earlier_release_has_a_row_for_each_expiring_version(cluster, db, monkeypatch, small):
+    if small:
+        administer(cluster, AdminSplit(COORDINATION_SPACE))
+        monkeypatch.setattr(export if small == "SCAN_ROWS_MAX" else earlier_clients, small, 2)
+    rng = Random(1)
+    lease_by_version = {}
+    after = 0
+    for _ in "full", "incremental", "incremental":
+        for key in rng.choices([b"a", b"b", b"c", b"d", b"e"], k=40):
+            options = rng.choice([{}, {"ttl": 600}, {"ttl": 6000}, *[{"keep_ttl": True, "ttl": 600}] * 6])
+            read_ts = db.put(key, "", **options)
+            lease_by_version[USER_SPACE + key, read_ts] = named_lease(db, key)
+        versions = list(export_as_earlier_release(db, after, read_ts))
+        positions = [(key, -ts) for key, ts, _ in versions]
+        assert positions == sorted(set(positions))
+        rows = {(key, ts): window_of_row(row, key) for row, ts, key in versions if row.startswith(ATTACHMENT_PREFIX)}
+        found = {(key, ts): rows.get((key, ts), 0) for key, ts, _ in versions if key.startswith(USER_SPACE)}
+        assert len(found) == (40 if after else 5)
+        assert found.items() <= lease_by_version.items()
+        after = read_ts
 
 
 def test_a_range_admits_no_attachment_row_without_a_name(db):

@@ -1,7 +1,7 @@
 """The commands that delete or name a batch of attached keys in the range that holds them (rules E12 and E13)."""
 
 from bisect import bisect_left
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from operator import itemgetter
 from struct import pack
 from typing import ClassVar, Final, NamedTuple
@@ -198,8 +198,34 @@ class NameAttached(_AttachedCommand, Message, frozen=True, tag=Tag.NAME_ATTACHED
         return ApplyResult(Done())
 
 
+class NameIntents(_AttachedCommand, Message, frozen=True, tag=Tag.NAME_INTENTS):
+    """A command that adds the leases to the intents of a transaction (rule E10). It ignores the versions.
+
+    Replies: Done, or Refused if an intent is missing.
+    """
+
+    txn_id: bytes
+    attachments: tuple[Attachment, ...]
+    since: ClassVar[int] = LEASE_NAMES_VERSION
+
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer:
+        """Propose the command if all intents exist. Only an abort can remove one before the reply."""
+        intents = map(machine.mvcc.get_intent, self.keys)
+        if all(each is not None and each.txn_id == self.txn_id for each in intents):
+            return machine.propose(request)
+        return Answer(Refused("the transaction has not prewritten all of these keys"))
+
+    def apply(
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+    ) -> ApplyResult:
+        """Name the intents."""
+        for key, _, lease_id in self.attachments:
+            machine.mvcc.name_intent(encode_key(key), self.txn_id, lease_id)
+        return ApplyResult(Done())
+
+
 def send_batches(
-    database: KvDatabase, kind: type[DeleteAttached | NameAttached], attachments: Iterable[Attachment]
+    database: KvDatabase, kind: Callable[[tuple[Attachment, ...]], Message], attachments: Iterable[Attachment]
 ) -> Coro[None]:
     """Apply a command to distinct keys, one range after the other. Raises Unavailable."""
     router = database.router

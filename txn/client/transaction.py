@@ -513,6 +513,7 @@ class KvTransaction:
         if type(writes) is SpilledWrites:
             return (yield from self._commit_large(reads, writes))
         commit_set = self._commit_set(reads, tuple(sorted(writes.items())), find_conflict)
+        commit_set.copies_first_value = state.copies_first_value
         commit = self.committer.commit_fresh if state.fresh_commit else self.committer.commit
         state.timestamp = yield from commit(commit_set, state.timeout)
         return state.timestamp
@@ -538,6 +539,7 @@ class KvTransaction:
         from argosy.txn.client.commit import large  # A program without large transactions never loads it.
 
         state = self.state
+        assert not state.copies_first_value, "only a coordinator can fill in a value"
         commit_set = self._commit_set(reads, (), False)
         on_cancellable = None if state.locker is None else state.locker.on_commit_wait
         commit = large.LargeCommit(

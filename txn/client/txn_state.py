@@ -135,6 +135,7 @@ class TxnState:
         self.finished = False
         self.read_only = read_ts > 0
         self.fresh_commit = False
+        self.copies_first_value = False  # as in `CommitSet`
         self.timeout = timeout
         self.writes: Any = {}  # A dict is enough for point lookups. The first scan converts it to a SortedDict.
         self.recent_writes: Any = self.writes  # the part of the write buffer that is in memory

@@ -43,6 +43,7 @@ from argosy.txn.protocol.commit_request import (
     CommitChunk,
     CommitRequest,
     ConflictKeyResponse,
+    CopyingCommitRequest,
     ExactCommitRequest,
     GetConflictKey,
 )
@@ -52,6 +53,7 @@ from argosy.txn.protocol.replies import (
     Locked,
     PrewriteResponse,
     ReadConflict,
+    ReadResponse,
     RefreshResume,
     StartTsTooOld,
     TimestampPushed,
@@ -60,7 +62,7 @@ from argosy.txn.protocol.replies import (
     TxnStatusResponse,
     is_lock,
 )
-from argosy.txn.requests.read import CheckTxnStatus, Refresh
+from argosy.txn.requests.read import CheckTxnStatus, ReadRequest, Refresh
 from argosy.txn.requests.resolve import PutTxnRecord
 
 REFRESH_KEYS_MAX = 4_096  # keys per Refresh request
@@ -99,6 +101,7 @@ class TxnCoordinator:
         return {
             CommitRequest: self._on_commit,
             ExactCommitRequest: self._on_commit,
+            CopyingCommitRequest: self._on_commit,
             CommitChunk: self._chunks.on_chunk,
             GetConflictKey: self._on_get_conflict_key,
         }
@@ -120,7 +123,18 @@ class TxnCoordinator:
         now = self._router.now()
         if now < self.avoided_until:
             return self._decline()
+        if type(commit_request) is CopyingCommitRequest:
+            return self._copy_and_commit(commit_request, now + commit_request.timeout)
         return self.commit(new_commit_state(commit_request, now + commit_request.timeout))
+
+    def _copy_and_commit(self, request: CopyingCommitRequest, deadline: float) -> Coro[object]:
+        """Fill in the value of the first write (rule E16)."""
+        key = request.writes[0][0]
+        result = yield from self._router.call(key, ReadRequest((key,), request.start_ts), request.timeout / 2)
+        if type(result.reply) is not ReadResponse:
+            return TxnAborted()  # No prewrite has been sent.
+        filled = request.replace(writes=((key, result.reply.values[0]), *request.writes[1:]))
+        return (yield from self.commit(new_commit_state(filled, deadline)))
 
     def _decline(self) -> Coro[NotLeader]:
         """Make the client choose another coordinator, because this node is sick (rule SN5)."""

@@ -1,7 +1,7 @@
 """Leases with a time to live (TTL), and the keys that are deleted with them.
 
 These are the leases of applications. They are unrelated to the leader leases in `node/raft/lease.py`, apart from
-relying on them as every read does. `docs/internals/ttl-leases.md` states the rules E1 to E15 that comments cite.
+relying on them as every read does. `docs/internals/ttl-leases.md` states the rules E1 to E16 that comments cite.
 
 - `records`: the stored rows, and the limits.
 - `table`: the deadlines in the memory of a range's leader.

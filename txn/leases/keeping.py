@@ -19,10 +19,13 @@ from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.legacy_search import search_lease
 from argosy.txn.leases.naming.conversion import conversion_position
 from argosy.txn.leases.records import CONVERTED
+from argosy.txn.protocol.config import HEAD_BYTES_MAX
 from argosy.txn.protocol.errors import Aborted, VersionMismatch
 from argosy.txn.protocol.lease_names import is_window
 from argosy.txn.protocol.replies import Added, Committed, ConditionFailed
 from argosy.txn.requests.conditional import KeepingAdd, KeepingPut
+from argosy.txn.requests.read import ScanRequest
+from argosy.txn.requests.versioned import ScanHeads
 
 Change = Callable[[bytes | None], bytes]  # from a key's value, or None, to its new value
 
@@ -82,6 +85,30 @@ def set_lifetime(transaction: KvTransaction, key: bytes, lifetime: Lifetime) -> 
     if value is not None:
         _put(transaction, key, value, lifetime)
     return value is not None
+
+
+def set_lifetime_last(
+    transaction: KvTransaction, key: bytes, lifetime: Lifetime, carried_bytes_max: int = HEAD_BYTES_MAX
+) -> Coro[bool]:
+    """Like `set_lifetime`, but a longer value stays in the cluster (rule E16).
+
+    The transaction must not use the key otherwise, or write a lower one.
+    """
+    if not (yield from has_cluster_version(transaction.database, LEASE_NAMES_VERSION)):
+        return (yield from set_lifetime(transaction, key, lifetime))
+    state = transaction.state
+    range_key = transaction.range_key(key)
+    reply = yield from state.query(range_key, partial(_head_query, range_key, carried_bytes_max))
+    state.reads[range_key] = None
+    if not reply.sizes:
+        return False
+    state.copies_first_value = reply.sizes[0] > carried_bytes_max
+    _put(transaction, key, b"" if state.copies_first_value else reply.response.rows[0][1], lifetime)
+    return True
+
+
+def _head_query(range_key: bytes, head_bytes: int, read_ts: int) -> ScanHeads:
+    return ScanHeads(ScanRequest(range_key, range_key + b"\x00", read_ts, 1, 0, False), head_bytes)
 
 
 class _Written(NamedTuple):

@@ -9,6 +9,8 @@ from argosy.node.base.codec import Message
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.requests import ErrorPolicy, ServiceRequest
 from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import LEASE_NAMES_VERSION
+from argosy.ranges.base.keys import USER_SPACE
 from argosy.txn.protocol.config import COMMIT_SECONDS_MAX, TRANSACTION_BYTES_MAX
 from argosy.txn.protocol.validation import (
     are_non_negative,
@@ -85,6 +87,21 @@ class ExactCommitRequest(CommitRequest, Message, frozen=True, tag=Tag.EXACT_COMM
     """A request for a two-phase commit on an oracle timestamp that no other transaction has (rule G1)."""
 
     since: ClassVar[int] = 2
+
+
+class CopyingCommitRequest(CommitRequest, Message, frozen=True, tag=Tag.COPYING_COMMIT_REQUEST):
+    """A commit whose first write takes the value that its key has at `start_ts` (rule E16)."""
+
+    since: ClassVar[int] = LEASE_NAMES_VERSION
+
+    def check(self) -> None:
+        """Validate the fields."""
+        CommitRequest.check(self)
+        key, placeholder = self.writes[0]
+        is_valid = key.startswith(USER_SPACE) and key in self.reads and placeholder == b""
+        require(
+            is_valid and self.is_small and self.start_ts > 0, "only a small commit can copy a user key that it read"
+        )
 
 
 class CommitChunk(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_CHUNK):

@@ -1,10 +1,10 @@
 """Leases with a time to live in the sync and async APIs, and the calls on the TTL of a key."""
 
-from collections.abc import Callable, Generator
+from collections.abc import Generator
 from contextlib import suppress
 from functools import partial
 from types import TracebackType
-from typing import Any, NoReturn, Self, TypeVar
+from typing import Any, NoReturn, Self
 
 from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.api.runners import AsyncRunner, Runner
@@ -16,12 +16,17 @@ from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.leases.attachments import Lifetime, commit_expiring, put_expiring
 from argosy.txn.leases.client import LeaseInfo as LeaseInfo
 from argosy.txn.leases.client import lease_client as lease_client
-from argosy.txn.leases.keeping import add_keeping, buffer_keeping, put_keeping, remaining_time, set_lifetime
+from argosy.txn.leases.keeping import (
+    add_keeping,
+    buffer_keeping,
+    put_keeping,
+    remaining_time,
+    set_lifetime,
+    set_lifetime_last,
+)
 from argosy.txn.leases.records import check_lease_id, check_ttl
 from argosy.txn.leases.renewal import KvLease
 from argosy.txn.protocol.errors import BadInput, BadType, Unavailable
-
-T = TypeVar("T")
 
 # The end of a block ignores these failures of its revocation. Nothing renews the lease any more, so it expires.
 REVOKE_FAILURES = (Unavailable, NodeError)
@@ -209,18 +214,21 @@ def keep_put(reader: KvDatabase | KvTransaction, key: bytes, value: bytes, ttl: 
 
 def read_ttl(reader: KvDatabase | KvTransaction, key: BytesOrStr) -> Coro[float | None]:
     """Return the coroutine of `ttl`."""
-    return _in_transaction(reader, partial(remaining_time, key=as_bytes(key)))
+    body = partial(remaining_time, key=as_bytes(key))
+    return reader.run(body) if isinstance(reader, KvDatabase) else body(reader)
 
 
 def set_ttl(reader: KvDatabase | KvTransaction, key: BytesOrStr, ttl: Duration) -> Coro[bool]:
     """Return the coroutine of `expire`."""
-    return _in_transaction(reader, partial(set_lifetime, key=as_bytes(key), lifetime=Lifetime(ttl=check_ttl(ttl))))
+    return _set_lifetime(reader, as_bytes(key), Lifetime(ttl=check_ttl(ttl)))
 
 
 def remove_ttl(reader: KvDatabase | KvTransaction, key: BytesOrStr) -> Coro[bool]:
     """Return the coroutine of `persist`."""
-    return _in_transaction(reader, partial(set_lifetime, key=as_bytes(key), lifetime=Lifetime()))
+    return _set_lifetime(reader, as_bytes(key), Lifetime())
 
 
-def _in_transaction(reader: KvDatabase | KvTransaction, body: Callable[[KvTransaction], Coro[T]]) -> Coro[T]:
-    return reader.run(body) if isinstance(reader, KvDatabase) else body(reader)
+def _set_lifetime(reader: KvDatabase | KvTransaction, key: bytes, lifetime: Lifetime) -> Coro[bool]:
+    if isinstance(reader, KvDatabase):
+        return reader.run(partial(set_lifetime_last, key=key, lifetime=lifetime))
+    return set_lifetime(reader, key, lifetime)

@@ -15,12 +15,14 @@ from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.mvcc_model import MvccModel
 from argosy.testing.workloads.base import Workload
 from argosy.testing.workloads.ttl_leases import EXPIRY_SECONDS_MAX, POLL_SECONDS
+from argosy.txn.client.context import DEFAULT_LIMITS
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.leases.attachments import Lifetime, commit_expiring
 from argosy.txn.leases.cleanup import read_leases
 from argosy.txn.leases.client import lease_client
-from argosy.txn.leases.keeping import add_keeping, buffer_keeping, put_keeping, set_lifetime
+from argosy.txn.leases.keeping import add_keeping, buffer_keeping, put_keeping, set_lifetime_last
+from argosy.txn.protocol.config import HEAD_BYTES_MAX
 from argosy.txn.protocol.errors import LeaseExpired, VersionMismatch
 
 KEY_COUNT = 8
@@ -78,6 +80,8 @@ class ExpiryWorkload(Workload):
         self, notes: dict[int, bytes | None], ts: int, before: bytes | None, after: bytes | None
     ) -> Effect | None:
         if note := notes.get(ts):
+            if after not in (None, before):
+                raise Violation(f"a change of a TTL at {ts} replaced the value {before!r} with {after!r}")
             return Effect(note.decode())
         if after == before and ts > self._last_step_ts:
             return Effect.REMOVE
@@ -148,5 +152,8 @@ class ExpiryWorkload(Workload):
 
 
 def _change_lifetime(key: bytes, lifetime: Lifetime, effect: Effect, transaction: KvTransaction) -> Coro[None]:
-    if (yield from set_lifetime(transaction, key, lifetime)):
+    # The coordinator copies the values of half of the keys, unless this client takes three writes for a large commit.
+    is_copied = key[-1] % 2 and transaction.database.limits == DEFAULT_LIMITS
+    carried_bytes_max = 0 if is_copied else HEAD_BYTES_MAX
+    if (yield from set_lifetime_last(transaction, key, lifetime, carried_bytes_max)):
         transaction.put(key + NOTE_SUFFIX, effect.value.encode())

@@ -77,7 +77,7 @@ CLIENT_REQUESTS = {
     *("VersionedRead", "FollowerVersionedRead", "Refresh", "ConditionalPut", "Add"),
     *("GrantLease", "KeepLeasesAlive", "ExpireLeases"),
     *("KeepingPut", "KeepingAdd", "ReadLeases", "InspectWindows", "DeleteAttached", "ReadConversion"),
-    *("LargeNamingPrewrite", "ExportWithLeases"),
+    *("LargeNamingPrewrite", "ExportWithLeases", "CopyingCommitRequest"),
     *("EtcdWrite", "ExactCommit", "ExactCommitRequest", "PauseWrites"),
     *("PollWatches", "FindLeader"),
     *("LockKeys", "UnlockKeys", "RenewLocks", "CheckKeys", "ReportWait", "ListLocks"),
@@ -92,7 +92,15 @@ CLIENT_REQUESTS = {
 }
 NODE_REQUESTS = {
     *("CheckpointLeases", "ResumeLeases", "StoreDeadlines", "TakeOverLocks"),
-    *("NamingPrewrite", "NameAttached", "FindUnnamed", "AdvanceConversion", "AddEnding", "ForgetEndings"),
+    *(
+        "NamingPrewrite",
+        "NameAttached",
+        "NameIntents",
+        "FindUnnamed",
+        "AdvanceConversion",
+        "AddEnding",
+        "ForgetEndings",
+    ),
     *("PollQuestion", "AnswerQuestion"),
     *("PushTxn", "AwaitLargeTxn", "FindIntents", "EndLargeTxn"),
     *(

@@ -135,6 +135,7 @@ def writes_of(key):
         make("KeepingAdd", ID, 1, key, 1, True, True),
         *([make("DeleteAttached", ((key, 1, 1),))] if key < ETCD_SPACE else []),
         *[make("LargeNamingPrewrite", ID, 1, 1, 2, ((key, b"v", False),), key, (), False, (1,))] * (key < ETCD_SPACE),
+        *[make("CopyingCommitRequest", ID, 1, 1, 1.0, 0, (key,), (), ((key, b""),))] * key.startswith(USER_SPACE),
         make("RollbackKey", key, ID, 1, True),
         make("BeginLargeTxn", key, ID, 1, ((key, key + b"\x00"),)),
         *[make("LargePrewrite", ID, 1, 1, 2, ((key, b"v", False),), key, (), False)] * (key < ETCD_SPACE),

@@ -11,6 +11,7 @@ from argosy.node.base.codec import decode, encode
 from argosy.node.base.coroutine import Gather, Sleep
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, LEASE_NAMES_VERSION, VersionRange
+from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.keys import ATTACHMENT_PREFIX, COORDINATION_SPACE, ETCD_SPACE, MAX_KEY, USER_SPACE, VERSION_KIND
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.state.version_rows import PLAIN
@@ -18,6 +19,7 @@ from argosy.runtime import wiring
 from argosy.testing.runner import simulation
 from argosy.testing.sim import cluster as sim_cluster
 from argosy.txn.client.commit import large
+from argosy.txn.client.commit.committer import TxnCommitter
 from argosy.txn.client.context import MemoryLimits
 from argosy.txn.evaluation import export
 from argosy.txn.leases import keeping
@@ -28,6 +30,7 @@ from argosy.txn.leases.naming.batches import DeleteAttached, NameAttached
 from argosy.txn.leases.naming.ending import AddEnding
 from argosy.txn.leases.records import RECORDS_END, attachment_key, attachment_span
 from argosy.txn.leases.requests import InspectWindows
+from argosy.txn.protocol.commit_request import CopyingCommitRequest
 from argosy.txn.protocol.lease_names import as_window, window_of_row
 from argosy.txn.protocol.replies import StartTsTooOld
 from argosy.txn.requests.conditional import KeepingPut
@@ -94,6 +97,25 @@ def test_keeping_takes_one_request_and_one_entry(cluster, db, ttl):
     assert requests_and_entries(cluster, lambda: db.put("a", "3", keep_ttl=True, ttl=5)) == (1, 1)
     assert requests_and_entries(cluster, lambda: db.add("a", ttl=5)) == (1, 1)
     assert (db["a"], named_lease(db, b"a")) == (b"4", lease_id)
+
+
+@pytest.mark.parametrize("size", [0, 256, 257, 100_000])
+@pytest.mark.parametrize("key", [b"a", b"k" * KEY_BYTES_MAX], ids=["short", "longest"])
+def test_a_long_value_stays_in_the_cluster_when_its_ttl_changes(db, monkeypatch, key, size):
+    value = Random(1).randbytes(size)
+    db.put(key, value)
+    sent = []
+    commit = TxnCommitter.commit
+
+    def note_values(committer, commit_set, timeout):
+        sent.append(commit_set.writes[0][1])
+        return commit(committer, commit_set, timeout)
+
+    monkeypatch.setattr(TxnCommitter, "commit", note_values)
+    assert (db.expire(key, 100), db.ttl(key), db[key]) == (True, pytest.approx(100, abs=6), value)
+    assert (db.persist(key), db.ttl(key), db[key]) == (True, inf, value)
+    assert not db.expire("missing", 100)
+    assert sent == [value if size <= 256 else b""] * 2
 
 
 def test_constant_adds_do_not_hold_up_the_expiry(cluster, db):
@@ -275,6 +297,7 @@ def test_an_upgraded_cluster_converts_its_keys(calm_network, monkeypatch):
         DeleteAttached(((b"\x10b", 1, 1), (b"\x10a", 1, 1))),
         DeleteAttached(((ETCD_SPACE + b"a", 1, 1),)),
         NameAttached(((b"\x10a", 1, -1),)),
+        CopyingCommitRequest(bytes(16), 1, 1, 1.0, 0, (), (), ((b"\x10a", b""),)),
         AddEnding(1, False, (-1,)),
         InspectWindows((5,), False),
         InspectWindows((as_window(5),), True),

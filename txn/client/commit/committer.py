@@ -26,6 +26,7 @@ from argosy.txn.protocol.commit_request import (
     CommitChunk,
     CommitRequest,
     ConflictKeyResponse,
+    CopyingCommitRequest,
     ExactCommitRequest,
     GetConflictKey,
 )
@@ -131,6 +132,7 @@ class CommitSet:
     waits_for_locks: bool = False
     min_commit_ts: int = 0
     lock_terms: LockTerms | None = None
+    copies_first_value: bool = False  # The coordinator fills it in (rule E16).
 
     @property
     def size(self) -> int:
@@ -163,7 +165,8 @@ class CommitSet:
     def request(self, txn_id: bytes, timeout: float, chunks: Sequence["ChunkData"]) -> CommitRequest:
         """Return the request for a coordinator, which carries the last of the chunks."""
         reads, spans, writes = chunks[-1]
-        return (ExactCommitRequest if self.is_exact else CommitRequest)(
+        kind = ExactCommitRequest if self.is_exact else CommitRequest
+        return (CopyingCommitRequest if self.copies_first_value else kind)(
             txn_id, self.start_ts, self.priority, timeout, len(chunks) - 1, reads, spans, writes, self.min_commit_ts
         )
 
@@ -201,6 +204,7 @@ class TxnCommitter:
         try:
             if (
                 small
+                and not commit_set.copies_first_value
                 and len(commit_set.reads) + commit_set.scanned_rows <= REFRESH_SPAN_KEYS_MAX
                 and (yield from self._is_single_range(commit_set, deadline))
             ):

@@ -43,9 +43,7 @@ class RowChange:
                 self.assigned = [table.columns[each].id for each in with_dependent_columns(table, change.set_positions)]
         self.encoder = RowEncoder(table, change.indexes, self.old_positions, moves_rows)
         self.outdated_keys = [
-            each
-            for each in change.indexes
-            if self.event != "DELETE" and each.declared_unique and not each.building and is_outdated(table, each)
+            each for each in change.indexes if each.declared_unique and not each.building and is_outdated(table, each)
         ]
         if not isinstance(change, plan.Delete):
             self._generate = compile_generated_columns(table)

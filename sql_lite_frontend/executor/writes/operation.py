@@ -23,7 +23,7 @@ from argosy.sql.executor.writes.triggers import (
     fire_before_row,
     fire_for_statement,
 )
-from argosy.sql.executor.writes.verification import require_matching_entries
+from argosy.sql.executor.writes.verification import require_matching_entries, require_same_zones
 from argosy.sql.storage.index_entries import split_by_terms
 from argosy.sql.storage.key_encoding import VERSION_BYTES
 from argosy.sql.storage.unpublished.fence import wait_at_fence
@@ -75,7 +75,9 @@ class RowOperation:
             links = found if (found.to_parents or found.to_children) and state.enforces_foreign_keys else NO_LINKS
         for change in self._changes:
             for index in change.outdated_keys:
-                yield from require_matching_entries(table, index, state)
+                if change.event != "DELETE":  # Duplicates must be deleted before a REINDEX.
+                    yield from require_matching_entries(table, index, state)
+                yield from require_same_zones(table, index, state.transaction)
             if table.triggers:
                 yield from self._open_triggers(change)
             if table.triggers or change.has_deferrable_keys or links is not NO_LINKS:

@@ -23,7 +23,7 @@ from argosy.sql.expression.nodes import Field
 from argosy.sql.planner import plan
 from argosy.sql.planner.columns import old_column_positions
 from argosy.sql.planner.plan import table_fields
-from argosy.sql.planner.stored.indexes import compile_entries
+from argosy.sql.planner.stored.host_data import compile_checked_entries
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, tuple_getter
 from argosy.sql.storage.row_decoder import compile_decoder
@@ -135,7 +135,7 @@ class _ConflictTarget:
     def __init__(self, table: Table, index: Index) -> None:
         self._table = table
         self._decode_rows = compile_decoder(table.layout, table_fields(table), None)
-        self._entries = compile_entries(table, index)
+        self._entries = compile_checked_entries(table, index)
         self._encoder = None if index.is_primary else IndexEncoder(table, index)
         self._prefix = table.index_prefix(index)
         self._nulls_conflict = index.nulls_not_distinct

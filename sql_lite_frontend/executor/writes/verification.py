@@ -10,12 +10,26 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import LOOKUP_KEYS
 from argosy.sql.executor.transaction_state import IndexVerification, TransactionState
 from argosy.sql.planner.plan import table_fields
+from argosy.sql.planner.stored.host_data import needs_reindex, unrecorded_zones
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index, Schema, Table, all_tables
 from argosy.sql.storage.index_entries import IndexEncoder, row_keys_of
-from argosy.sql.storage.key_encoding import prefix_end
+from argosy.sql.storage.key_encoding import index_zones_key, prefix_end
 from argosy.sql.storage.row_decoder import KeyValues, compile_decoder
 from argosy.txn.client.transaction import KvTransaction
+
+
+def require_same_zones(table: Table, index: Index, transaction: KvTransaction) -> Coro[None]:
+    """Raise 55000 if a process with other time zone data has written an index, which would void the comparison."""
+    zones = unrecorded_zones(table, index).encode()
+    if not zones or transaction.is_unpublished(table.index_prefix(index)):
+        return
+    key = index_zones_key(table.storage_id, index.id)
+    stored = yield from transaction.get(key)
+    if stored is None:
+        transaction.put(key, zones)
+    elif stored != zones:
+        raise needs_reindex(index, "a process with other time zone data has written it")
 
 
 def require_matching_entries(table: Table, index: Index, state: TransactionState) -> Coro[None]:

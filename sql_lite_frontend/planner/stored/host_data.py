@@ -9,6 +9,7 @@ their versions when it is built.
 3. Such an index is read only if nothing but the case of whole keys is in doubt, as in `lower(email)`. A misplaced entry
    then shows in the key that is searched for. Its order is never used, and its ranges are widened.
 4. A unique index that is not read is compared with its table before a write relies on it (executor/writes).
+5. The first writer of such an index without a record stores its time zone data, and other writers must have the same.
 """
 
 import re
@@ -43,6 +44,7 @@ _LATER_CAPITALS: Final = re.compile(
     "[\u1c89\ua7cb\ua7cc\ua7ce\ua7d2\ua7d4\ua7da\ua7dc\U00010d50-\U00010d65\U00016ea0-\U00016eb8]"
 )
 _NEWLY_PAIRED: Final = re.compile("[\u019b\u0264\ua7d3\ua7d5]")
+_LATER_SMALL_LETTERS: Final = re.compile("[\u1c8a\ua7cd\ua7cf\ua7db\U00010d70-\U00010d85\U00016ebb-\U00016ed3]")
 _PICTOGRAPHS: Final = re.compile("[\U0001f300-\U0001faff]+")  # They are letters in no version.
 
 
@@ -100,6 +102,11 @@ def is_outdated(table: Table, index: Index) -> bool:
     return not {_LOWER_CASE, _LETTERS}.issuperset(index.host_data) and index.host_data != host_data(table, index)
 
 
+def unrecorded_zones(table: Table, index: Index) -> str:
+    """Return this process's versions of the time zones that an index without a record uses."""
+    return "" if index.host_data else ",".join(each for each in host_data(table, index) if each.startswith(_ZONE))
+
+
 def _without_case(key: Expression) -> Expression:
     return key.arguments[0] if isinstance(key, Operation) and key.name in ("lower", "upper") else key
 
@@ -124,16 +131,18 @@ def value_check(table: Table, index: Index) -> Callable[[Iterable[Value]], None]
     has_other_zones = bool(zones and index.host_data)
     if changed == zones and not has_other_zones:
         return None
-    is_disputed = _has_disputed_lower_case if changed - zones == {_LOWER_CASE} else _has_disputed_letter
+    is_disputed = _has_disputed_letter
+    if changed - zones == {_LOWER_CASE}:
+        is_disputed = _may_meet_later_capital if index.declared_unique else _has_disputed_lower_case
 
     def check(values: Iterable[Value]) -> None:
         for value in values:
             if has_other_zones:
-                raise _needs_reindex(index, "it was built with other time zone data than this process has")
+                raise needs_reindex(index, "it was built with other time zone data than this process has")
             if isinstance(value, Array):
                 check(value.items)
             elif isinstance(value, str) and not value.isascii() and is_disputed(value):
-                raise _needs_reindex(index, "a text has a rare character that its Unicode tables may treat differently")
+                raise needs_reindex(index, "a text has a rare character that its Unicode tables may treat differently")
 
     return check
 
@@ -143,11 +152,17 @@ def _has_disputed_lower_case(text: str) -> bool:
     return bool(_LATER_CAPITALS.search(text) or (re.search("[Σσς]", text) and _has_disputed_letter(text)))
 
 
+def _may_meet_later_capital(text: str) -> bool:
+    """Return whether a text is disputed, or could collide with the entry of one that has a later capital."""
+    return bool(_NEWLY_PAIRED.search(text) or _LATER_SMALL_LETTERS.search(text)) or _has_disputed_lower_case(text)
+
+
 def _has_disputed_letter(text: str) -> bool:
     return bool(_NEWLY_PAIRED.search(text)) or not unicode.is_known(_PICTOGRAPHS.sub("", text))
 
 
-def _needs_reindex(index: Index, reason: str) -> SqlError:
+def needs_reindex(index: Index, reason: str) -> SqlError:
+    """Return the error for a statement that cannot rely on an index."""
     hint = f"run REINDEX INDEX {index.name}; during an upgrade, run `argosy upgrade finalize` first"
     return SqlError("55000", f"index {index.name} needs REINDEX: {reason}", hint=hint)
 

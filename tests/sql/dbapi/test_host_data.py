@@ -157,6 +157,27 @@ def test_correct_unique_index_is_compared_at_most_once(build, monkeypatch, defin
     assert len(compared) == entry_count
 
 
+def test_misplaced_entry_is_not_reported_as_a_duplicate(build, monkeypatch):
+    connection = build_with_later_case(build, monkeypatch, "(lower(name))")
+    insert = "INSERT INTO t (name) VALUES ('abc\u019bdef') ON CONFLICT DO NOTHING"
+    with pytest.raises(dbapi.OperationalError, match="index i needs REINDEX"):
+        connection.execute(insert)
+    connection.execute("REINDEX INDEX i")
+    assert connection.execute(insert).rowcount == 1
+
+
+@pytest.mark.parametrize("first", ["INSERT INTO t (name) VALUES ('a')", "DELETE FROM t WHERE id = 1"])
+@pytest.mark.parametrize("second", ["INSERT INTO t (name) VALUES ('b')", "DELETE FROM t WHERE id = 2"])
+def test_unique_index_without_a_record_is_written_with_one_version_of_its_zones(build, monkeypatch, first, second):
+    connection = build("((at AT TIME ZONE 'Europe/Paris'))", lambda _: (), "UNIQUE INDEX")
+    connection.execute(first)
+    monkeypatch.setattr(f"{host_data.__module__}.zone_version", lambda name: "another")
+    with pytest.raises(dbapi.OperationalError, match="other time zone data has written it"):
+        connection.execute(second)
+    connection.execute("REINDEX INDEX i")
+    assert connection.execute(second).rowcount == 1
+
+
 def test_sigma_before_a_later_letter_is_disputed(build):
     connection = build("(lower(name))", lambda _: ())
     with pytest.raises(dbapi.OperationalError, match="index i needs REINDEX"):

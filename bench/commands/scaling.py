@@ -21,6 +21,7 @@ from argosy.cli.support.options import StrictFloatRange
 WORKLOAD_NAMES = ("put", "get", "transfer", "ycsb-A")
 SQL_WORKLOAD_NAMES = ("insert", "tpcc", "tpcc-auto")
 SIMULATED_NODES_MAX = 1024
+EXTRA_SECONDS = 60.0
 share_option = click.option(
     "--share",
     type=StrictFloatRange(0.02, 1),
@@ -60,7 +61,11 @@ share_option = click.option(
     "--seconds", default=2.0, type=SECONDS_TYPE, help="Make each run this long, or four times as long for tpcc."
 )
 @click.option(
-    "--runs", default=3, type=click.IntRange(1), help="Report the mean of this many runs. The sizes take turns."
+    "--runs",
+    default=3,
+    type=click.IntRange(1),
+    help="Report the mean of this many runs. The sizes take turns. Without this option, runs are added for up to a "
+    "minute per workload while the speed-up is unreliable.",
 )
 @click.option(
     "--settle", default=90.0, type=SECONDS_TYPE, help="Give insert and tpcc-auto this many seconds to balance."
@@ -109,6 +114,8 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
     options["etcd_sizes"] = options["etcd_sizes"] if peer else ()
     if click.get_current_context().get_parameter_source("sizes") is ParameterSource.COMMANDLINE:
         options["sql_sizes"] = options["sizes"]
+    if click.get_current_context().get_parameter_source("runs") is ParameterSource.DEFAULT:
+        options["extra_seconds"] = EXTRA_SECONDS
     params = ScalingParams(**options)
     if connect is None:
         run_and_print(as_json, lambda progress: rows_of(throughput.run(params, progress)), scaling_tables)

@@ -19,7 +19,7 @@ def scaling_row(nodes, rate, limit="cap"):
     row = {"peer": "argosy", "operation": "scaling-put", "shape": {"nodes": nodes, "share": 0.1}}
     row |= dict.fromkeys(("per_second", "per_second_min", "per_second_max"), rate)
     row |= {"p50_us": 1500, "p99_us": 9000, "failed": 0, "limit": limit, "limited_by_load": limit != "cap"}
-    return row | {"runs": {"per_second": [rate]}}
+    return row | {"runs": {"per_second": [rate, rate]}}
 
 
 CURVE = [scaling_row(1, 900), scaling_row(3, 1000), scaling_row(9, 2700)]
@@ -53,9 +53,9 @@ def render(tables, rows, width):
 def test_terminal_gets_the_table_and_the_sentence_however_the_run_ends(monkeypatch, error, exit_code):
     result = run_scaling(monkeypatch, is_terminal=True, error=error)
     assert result.exit_code == exit_code
-    assert ["9", "2,700", "2.70", "90%", "1.5", "9.0", "0", "cap"] in words_by_line(result.stdout)
-    assert ["1", "900", "0.90", "-", "1.5", "9.0", "0", "cap"] in words_by_line(result.stdout)
-    assert result.stdout.endswith("From 3 to 9 nodes, throughput changed by a factor of 2.70 for put.\n")
+    assert ["9", "2,700", "2.70", "±", "0.00", "90%", "1.5", "9.0", "0", "cap"] in words_by_line(result.stdout)
+    assert ["1", "900", "0.90", "±", "0.00", "-", "1.5", "9.0", "0", "cap"] in words_by_line(result.stdout)
+    assert result.stdout.endswith("From 3 to 9 nodes, throughput changed by a factor of 2.70 ± 0.00 for put.\n")
 
 
 def test_pipe_gets_a_line_of_fields_for_each_row_although_progress_is_on_a_terminal(monkeypatch):
@@ -72,6 +72,13 @@ def test_sentence_warns_of_a_limit_outside_the_cluster(limit, remedy):
     sentence = conclusion([scaling_row(3, 1000, limit)])
     assert sentence.startswith("On 3 nodes, throughput was 1,000 per second for put, but some rates are only lower")
     assert remedy in sentence
+
+
+def test_sentence_names_a_wide_interval_a_slow_baseline_and_failures():
+    large = scaling_row(9, 4200) | {"failed": 715, "runs": {"per_second": [4100, 4300]}}
+    sentence = conclusion([scaling_row(3, 1000, "one node"), large])
+    assert "4.20 ± 1.27 for put (unreliable: it needs more --runs and the baseline did not use its whole" in sentence
+    assert sentence.endswith("; 715 of the operations failed.")
 
 
 def test_json_of_one_benchmark_gives_a_report_with_the_same_plot(monkeypatch, tmp_path):

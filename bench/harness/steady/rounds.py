@@ -54,8 +54,8 @@ class Trial:
 
 
 def alternate(trials: Sequence[Trial], rounds: int, progress: ProgressFn, share: float = 0, processes: int = 1) -> None:
-    """Run each trial once per round. Every other round is reversed, which cancels a steady drift."""
-    for number in range(rounds):
+    """Run each trial until it has `rounds` samples. Every other round is reversed, which cancels a steady drift."""
+    for number in range(len(trials[0].samples) if trials else 0, rounds):
         for trial in reversed(trials) if number % 2 else trials:
             progress(f"{trial.label}, run {number + 1} of {rounds}")
             trial.run(share, processes)

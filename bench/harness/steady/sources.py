@@ -86,7 +86,7 @@ class WireSource(LoadGenerator):
 
     def __init__(self, spec: LoadSpec) -> None:
         super().__init__([LoadRoute(**each) for each in spec.routes], spec.keys, spec.workload, spec.created_ts)
-        self._inflight, self._rng = max(1, spec.inflight // len(spec.routes)), Random(spec.seed)
+        self._inflight, self._rng = spec.inflight, Random(spec.seed)
 
     def run(self) -> None:
         """Send the load until `stopped` is set and the requests in flight have ended."""

@@ -8,9 +8,11 @@ import os
 import random
 import select
 import time
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache, partial
+from itertools import cycle, islice
 
 from argosy.bench.harness.closed_loop import ClosedLoop
 from argosy.bench.harness.wire.wire_client import (
@@ -68,7 +70,12 @@ class LoadGenerator(ClosedLoop):
             each.socket.close()
 
     def run_closed(self, inflight: int, rng: random.Random) -> None:
-        """Keep `inflight` requests for random keys in flight on each connection, until `stopped` is set."""
+        """Keep `inflight` requests for random keys in flight, until `stopped` is set.
+
+        Each connection keeps an equal part of them. If there is no such part, the connections take turns.
+        """
+        takes_turns = inflight % len(self._connections) != 0
+        turns = cycle(self._connections.values())
         sent_at: dict[int, float] = {}
         keys, draw = self._keys, rng.random
 
@@ -79,8 +86,8 @@ class LoadGenerator(ClosedLoop):
             self._send(connection, request_ids)
 
         running_at = time.perf_counter()
-        for each in self._connections.values():
-            submit(each, inflight, running_at)
+        for each, count in Counter(islice(turns, inflight)).items():
+            submit(each, count, running_at)
         while sent_at:
             for connection in self._readable(1.0):
                 replies, now = connection.read_replies(), time.perf_counter()
@@ -90,7 +97,7 @@ class LoadGenerator(ClosedLoop):
                         self.latencies.append(latency * 1e6)
                 if replies and not self.stopped:
                     running_at = now
-                    submit(connection, len(replies), now)
+                    submit(next(turns) if takes_turns else connection, len(replies), now)
             if self.stopped and time.perf_counter() > running_at + DRAIN_SECONDS_MAX:
                 raise BenchFailed(f"{len(sent_at)} requests received no reply")
 

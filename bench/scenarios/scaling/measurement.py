@@ -1,19 +1,24 @@
 """The measurement of one workload on one cluster, and the row that says what limited it."""
 
 import os
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import chain
 from random import Random
 from statistics import mean
 from typing import Any
 
 from argosy.bench.harness.admin import ClusterAdmin
 from argosy.bench.harness.steady.load import LoadSample, SteadyLoad
+from argosy.bench.harness.steady.rounds import Trial, alternate
 from argosy.bench.harness.steady.sources import LoadSpec
 from argosy.bench.results.console import ProgressFn
+from argosy.bench.results.intervals import ratio_interval
 from argosy.bench.results.statistics import ResultRow, round_rate, summary_row
 from argosy.bench.workloads.spread import SPREAD_WORKLOADS, KeyLayout
 
+BASE_NODES = 3  # Sizes are compared with the smallest cluster that replicates.
 BUSY_FRACTION = 0.9  # A resource is the limit if at least this fraction of it is in use.
 MACHINE_FRACTION = 0.85  # Processes that depend on each other wait for a core before all cores are busy.
 LIMITS = {
@@ -43,6 +48,7 @@ class ScalingParams:
     runs: int = 3
     seed: int = 1
     settle: float = 90.0  # The seconds of load in which a cluster that places its own ranges is not yet measured.
+    extra_seconds: float = 0.0  # No round beyond `runs` begins after this long.
 
     def total_inflight(self, workload: str, nodes: int) -> int:
         """Return the number of concurrent steps for a cluster of `nodes` nodes."""
@@ -72,6 +78,25 @@ def sample_runs(load: SteadyLoad, params: ScalingParams, label: str, progress: P
         progress(f"{label}, run {number + 1} of {params.runs}")
         samples.append(load.sample(params.seconds, until_success=True))
     return samples
+
+
+def run_rounds(
+    curves: Sequence[Sequence[Trial]], others: Sequence[Trial], params: ScalingParams, progress: ProgressFn
+) -> None:
+    """Run all trials in turns, and add rounds until the speed-up of each curve is reliable or the time is up."""
+    trials = [*chain.from_iterable(curves), *others]
+    rounds = params.runs
+    alternate(trials, rounds, progress, params.share, params.processes)
+    deadline = time.monotonic() + params.extra_seconds
+    while time.monotonic() < deadline and not all(map(_is_reliable, curves)):
+        rounds += 1
+        alternate(trials, rounds, progress, params.share, params.processes)
+
+
+def _is_reliable(curve: Sequence[Trial]) -> bool:
+    rates = {len(trial.servers): [each.per_second for each in trial.samples] for trial in curve}
+    largest = rates.pop(max(rates))
+    return not rates or ratio_interval(largest, rates.get(BASE_NODES) or rates[min(rates)]).is_narrow
 
 
 def find_limit(share: float, used: Sequence[float], load_cores: Sequence[float], machine_fraction: float) -> str:

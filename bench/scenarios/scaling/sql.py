@@ -8,13 +8,13 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 
 from argosy.bench.harness.postgres import connect
-from argosy.bench.harness.steady.rounds import Trial, alternate
+from argosy.bench.harness.steady.rounds import Trial
 from argosy.bench.harness.steady.sources import LoadSpec
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow
 from argosy.bench.scenarios.pgbench.cluster import PostgresCluster
-from argosy.bench.scenarios.scaling.measurement import ScalingParams, result_row
+from argosy.bench.scenarios.scaling.measurement import ScalingParams, result_row, run_rounds
 from argosy.bench.scenarios.tpcc.database import TpccDatabase, TpccShape, argosy_database, outcomes
 from argosy.bench.workloads import events
 from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS
@@ -47,7 +47,8 @@ def _measure(workloads: Sequence[str], params: ScalingParams, progress: Progress
             for nodes in params.sql_sizes
             for workload in workloads
         ]
-        alternate([each.trial for each in cases], params.runs, progress, params.share, params.processes)
+        trials = [each.trial for each in cases]
+        run_rounds([trials[index :: len(workloads)] for index in range(len(workloads))], (), params, progress)
         return [each.finish() for each in cases]
 
 

@@ -5,9 +5,10 @@ from collections.abc import Iterator, Sequence
 from rich.console import Group, RenderableType
 from rich.text import Text
 
+from argosy.bench.results.intervals import Interval, ratio_interval
 from argosy.bench.results.statistics import ResultRow
 from argosy.bench.results.tables import format_cell, plain_table
-from argosy.bench.scenarios.scaling.throughput import BASE_NODES
+from argosy.bench.scenarios.scaling.measurement import BASE_NODES
 
 HEADINGS = ("nodes", "per second", "speed-up", "efficiency", "p50 ms", "p99 ms", "failed", "limit")
 # The limits that make a figure a lower bound, each with its cause and its remedy.
@@ -15,6 +16,7 @@ WARNINGS = {
     "machine": ("this machine was saturated", "lower --share, or stop other programs"),
     "load": ("the load could not keep up", "raise --processes"),
     "latency": ("the load did not saturate the nodes", "raise --inflight"),
+    "one node": ("one node held back the others", "compare share_used and leaders_per_node in --json"),
 }
 
 
@@ -38,7 +40,7 @@ def scaling_tables(rows: Sequence[ResultRow], width: int) -> Iterator[Renderable
 
 
 def conclusion(rows: Sequence[ResultRow]) -> str:
-    """Return one sentence on how Argosy's throughput has grown, with a warning if the method was the limit."""
+    """Return one sentence on how Argosy's throughput has grown, with every reason to doubt it."""
     findings: dict[str, list[str]] = {}  # by the sizes that they concern
     for (peer, workload), curve in _curves(rows).items():
         base, largest = _base(curve), curve[-1]
@@ -49,13 +51,29 @@ def conclusion(rows: Sequence[ResultRow]) -> str:
             finding = f"{format_cell(base['per_second'])} per second for {workload}"
         else:
             subject = f"from {_nodes(base)} to {_format_nodes(largest)}, throughput changed by a factor of"
-            finding = f"{largest['per_second'] / base['per_second']:.2f} for {workload}"
+            finding = f"{_speed_up(largest, base)} for {workload}{_doubts(largest, base)}"
         findings.setdefault(subject, []).append(finding)
     sentence = "; ".join(f"{subject} {_listed(each)}" for subject, each in findings.items())
     limits = {row.get("limit") for row in rows}
     if causes := [f"{cause} ({remedy})" for limit, (cause, remedy) in WARNINGS.items() if limit in limits]:
         sentence += f", but some rates are only lower bounds, because {_listed(causes)}"
+    if failed := sum(row["failed"] for row in rows if "peer" in row):
+        sentence += f"; {failed:,} of the operations failed"
     return f"{sentence[:1].upper()}{sentence[1:]}."
+
+
+def _speed_up(row: ResultRow, base: ResultRow) -> Interval:
+    return ratio_interval(row["runs"]["per_second"], base["runs"]["per_second"])
+
+
+def _doubts(row: ResultRow, base: ResultRow) -> str:
+    """Return a remark in parentheses if a speed-up is unreliable."""
+    doubts = []
+    if not _speed_up(row, base).is_narrow:
+        doubts.append("it needs more --runs")
+    if base["limit"] != "cap":
+        doubts.append("the baseline did not use its whole share")
+    return f" (unreliable: {_listed(doubts)})" if doubts else ""
 
 
 def _curves(rows: Sequence[ResultRow]) -> dict[tuple[str, str], list[ResultRow]]:
@@ -73,13 +91,13 @@ def _base(curve: Sequence[ResultRow]) -> ResultRow:
 
 
 def _line(row: ResultRow, base: ResultRow) -> list[str]:
-    speed_up = row["per_second"] / base["per_second"]
+    speed_up = _speed_up(row, base)
     is_comparable = min(_nodes(row), BASE_NODES) == min(_nodes(base), BASE_NODES)  # Both keep as many copies.
     return [
         str(_nodes(row)),
         format_cell(row["per_second"]),
-        f"{speed_up:.2f}",
-        f"{speed_up * _nodes(base) / _nodes(row):.0%}" if is_comparable else "-",
+        "1.00" if row is base else str(speed_up),
+        f"{speed_up.ratio * _nodes(base) / _nodes(row):.0%}" if is_comparable else "-",
         f"{row['p50_us'] / 1000:,.1f}",
         f"{row['p99_us'] / 1000:,.1f}",
         format_cell(row["failed"]),

@@ -17,21 +17,28 @@ from argosy.bench.harness import etcd
 from argosy.bench.harness.cluster import CLUSTER_SETTINGS, ProcessCluster
 from argosy.bench.harness.cpu_cap.cap import default_share
 from argosy.bench.harness.postgres import unmet_requirement
-from argosy.bench.harness.steady.rounds import Trial, alternate
+from argosy.bench.harness.steady.rounds import Trial
 from argosy.bench.harness.steady.sources import LoadSpec, etcd_put
 from argosy.bench.harness.wire.grpc_client import connect_grpc
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
+from argosy.bench.results.intervals import ratio_interval
 from argosy.bench.results.statistics import ResultRow
 from argosy.bench.scenarios.kv import with_routes
 from argosy.bench.scenarios.scaling import sql
-from argosy.bench.scenarios.scaling.measurement import ScalingParams, load_rows, result_row, verify_rows
+from argosy.bench.scenarios.scaling.measurement import (
+    BASE_NODES,
+    ScalingParams,
+    load_rows,
+    result_row,
+    run_rounds,
+    verify_rows,
+)
 from argosy.bench.scenarios.scaling.placement import spread_evenly
 from argosy.bench.workloads.spread import Gets
 from argosy.txn.client.transaction import Row
 
 WIRE_WORKLOADS = ("put", "get")
-BASE_NODES = 3  # Sizes are compared with the smallest cluster that replicates.
 # Go's advice for a CPU limit below one core. More threads would spend the share on spinning.
 ETCD_ENVIRONMENT = {"GOMAXPROCS": "1"}
 ETCD_INFLIGHT_DIVISORS = (1, 4)  # Too many requests in flight slow a capped etcd down.
@@ -87,8 +94,7 @@ def _measure(
     progress(f"scaling: loading the rows for {workload}")
     trials = [_trial(params, workload, cluster) for cluster in ours]
     etcd_trials = [_etcd_trials(params, workload, cluster) for cluster in theirs]
-    every_trial = trials + [each for pair in etcd_trials for each in pair]
-    alternate(every_trial, params.runs, progress, params.share, params.processes)
+    run_rounds([trials], [each for pair in etcd_trials for each in pair], params, progress)
     rows = []
     for cluster, trial in zip(ours, trials, strict=True):
         leaders = Counter(cluster.leaders())
@@ -176,4 +182,7 @@ def _ratio(name: str, over: ResultRow, under: ResultRow) -> ResultRow:
     pairs = zip(over["runs"]["per_second"], under["runs"]["per_second"], strict=True)
     ratios = [round(one / other, 2) for one, other in pairs]
     row["per_second"] = round(over["per_second"] / under["per_second"], 2)
+    interval = ratio_interval(over["runs"]["per_second"], under["runs"]["per_second"])
+    if len(ratios) > 1:
+        row["per_second_margin"] = round(interval.margin, 2)
     return row | {"per_second_min": min(ratios), "per_second_max": max(ratios), "runs": {"per_second": ratios}}

@@ -275,7 +275,9 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
 
     def get(self, key: BytesOrStr, default: Any = None) -> Any:
         """Return the value of `key`, or `default` if the key does not exist."""
-        key, core = as_bytes(key), self._core
+        if type(key) is not bytes:
+            key = as_bytes(key)
+        core = self._core
         # An embedded node usually answers at once, and then needs no coroutine.
         instruction = core.point_read(key) if core.router.local_node and len(key) <= KEY_BYTES_MAX else None
         reply = None if instruction is None else self._runner.try_read(instruction)

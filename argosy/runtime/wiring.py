@@ -153,6 +153,7 @@ def build_store(
     services[PollWatches] = WatchEndpoint(lambda: store, resolver.resolve, watch_limits or limits_for(retention, scale))
     hooks = _store_hooks(lambda: store, sources, make_machine, services, versions)
     store: Store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
+    hooks.try_timestamps = partial(_local_timestamps, store, router)
     _start_tasks(store, sources, outage, coordinator, addresses, silent_seconds)
     hooks.housekeeping = Housekeeping(store, router, lease_keeper, tracker, collector)
     return store
@@ -206,9 +207,7 @@ def _store_hooks(
         GetKnownRules: rules.serve,
         RelayTimestamps: TimestampRelay(store, router).serve,
     }
-    hooks = StoreHooks(
-        make_machine, services, router.get_timestamps, partial(_local_timestamps, store, router), router.range_cache
-    )
+    hooks = StoreHooks(make_machine, services, router.get_timestamps, lambda _: None, router.range_cache)
     hooks.create_authority = lambda: _start_authority(store(), router, rules)
     hooks.versions = versions
     versions.sizes_version, versions.oversized_part = SIZES_VERSION, oversized_in_request
@@ -305,9 +304,8 @@ def _leader_task(controller: OperatorController, safe_point_tracker: SafePointTr
     return run_as_leader
 
 
-def _local_timestamps(get_store: Callable[[], Store], router: Router, count: int) -> int | None:
+def _local_timestamps(store: Store, router: Router, count: int) -> int | None:
     """Allocate timestamps locally if this node holds the placement driver's lease, otherwise return None."""
-    store = get_store()
     catalog = store.local_reader.leased_machine(PD_GROUP_ID)
     if not isinstance(catalog, ClusterCatalog):
         return None

@@ -22,26 +22,23 @@ ZERO_FILL_BYTES: Final = 1 << 20  # the largest single write where preallocation
 
 def sync_file(descriptor: int) -> None:
     """Make the data and metadata of a file or directory durable. Raises `OSError`."""
-    if not _full_sync(descriptor):
+    if not (hasattr(fcntl, "F_FULLFSYNC") and _full_sync(descriptor)):
         os.fsync(descriptor)
 
 
 def sync_data(descriptor: int) -> None:
     """Make the data of a file durable, with the metadata that is needed to read it. Raises `OSError`."""
-    if not _full_sync(descriptor):
+    if not (hasattr(fcntl, "F_FULLFSYNC") and _full_sync(descriptor)):
         getattr(os, "fdatasync", os.fsync)(descriptor)
 
 
 def _full_sync(descriptor: int) -> bool:
-    """Flush the drive's cache with `F_FULLFSYNC`. Returns False if the system or the file system lacks that call.
+    """Flush the drive's cache with `F_FULLFSYNC`. Returns False if the file system lacks that call.
 
     An I/O error is raised and never retried with fsync, because a second sync can succeed after the data was lost.
     """
-    command = getattr(fcntl, "F_FULLFSYNC", None)
-    if command is None:
-        return False
     try:
-        fcntl.fcntl(descriptor, command)
+        fcntl.fcntl(descriptor, vars(fcntl)["F_FULLFSYNC"])
     except OSError as error:
         if error.errno in UNSUPPORTED_ERRNOS:
             return False

@@ -195,9 +195,10 @@ def shown_filename(error: OSError) -> str:
 def is_replaced(path: DataPath, opened: os.stat_result) -> bool:
     """Return whether the file that was `opened` at `path` has been deleted or replaced since."""
     try:
-        return not os.path.samestat(path.stat(), opened)
+        current = path.stat()
     except OSError as error:  # A program that has given up its privileges can still use its open files.
         return error.errno in (errno.ENOENT, errno.ENOTDIR, errno.ESTALE)
+    return current.st_ino != opened.st_ino or current.st_dev != opened.st_dev
 
 
 def deleted_message(directory: DataPath) -> str:

@@ -21,6 +21,7 @@ from typing import Any, Protocol, TypeVar
 
 from argosy.node.base import green
 from argosy.node.base.clock import ClockPort
+from argosy.node.base.codec import FastStruct
 from argosy.node.base.coroutine import Coro, DoneCallback, Send
 from argosy.node.base.errors import NodeError
 from argosy.node.base.fork import fork_registry
@@ -67,7 +68,7 @@ def _check_stack_headroom() -> None:
     raise RecursionError("too little stack is left for a database call; reduce the depth of recursion")
 
 
-class _Call:
+class _Call(FastStruct, eq=False):
     """A coroutine that one thread wants to run.
 
     - `wakeup` is locked while the thread waits.
@@ -76,27 +77,16 @@ class _Call:
     - `dequeued` means that no other thread serves the call any more.
     """
 
-    __slots__ = (
-        "cancel_error",
-        "coroutine",
-        "dequeued",
-        "error",
-        "finished",
-        "is_combiner",
-        "loop",
-        "started",
-        "value",
-        "wakeup",
-    )
-
-    def __init__(self, coroutine: Coro[Any], loop: "Drivable") -> None:
-        self.coroutine = coroutine
-        self.loop = loop
-        self.started = self.finished = self.is_combiner = self.dequeued = False
-        self.wakeup: threading.Lock | None = None
-        self.value: Any = None
-        self.error: BaseException | None = None
-        self.cancel_error: BaseException | None = None
+    coroutine: Coro[Any]
+    loop: "Drivable"
+    started: bool = False
+    finished: bool = False
+    is_combiner: bool = False
+    dequeued: bool = False
+    wakeup: "threading.Lock | None" = None
+    value: Any = None
+    error: BaseException | None = None
+    cancel_error: BaseException | None = None
 
     def set_result(self, value: Any, error: BaseException | None) -> None:
         """Record the coroutine's result, or the error that stopped the node."""
@@ -163,7 +153,8 @@ class BlockingDriver:
         self._lock = threading.Lock()
         self._incoming: deque[_Call] = deque()
         self._waiting: list[_Call] = []
-        self._closed = threading.Event()
+        self._is_closed = False
+        self._closed = threading.Event()  # It ends the pauses of the daemon.
         self._daemon_wake_at = 0.0
         self._last_caller = 0  # The id of the thread that called last.
         self._sole_caller_at = 0.0  # The time from which that thread counts as the only caller.
@@ -174,7 +165,7 @@ class BlockingDriver:
 
     def start(self) -> None:
         """Start the daemon thread, unless it has been started. Any thread may call this."""
-        if not self._closed.is_set() and self._daemon_claim.acquire(blocking=False):
+        if not self._is_closed and self._daemon_claim.acquire(blocking=False):
             self._daemon.start()
 
     @uninterruptible
@@ -217,13 +208,15 @@ class BlockingDriver:
         _check_stack_headroom()
         if threading.get_ident() != self._last_caller or self._incoming or not self._lock.acquire(blocking=False):
             return None
-        has_work = True
         try:
             now = self.loop.clock.now()
             reply = self.loop.try_read(now, instruction) if now < self._next_poll_at else None
-            has_work = False
-        finally:
-            self._release_lock(has_work)
+        except BaseException:
+            self._release_lock()
+            raise
+        self._lock.release()
+        if self._incoming:
+            self._serve_latecomers()
         return reply
 
     def _enqueue(self, call: _Call) -> None:
@@ -265,6 +258,7 @@ class BlockingDriver:
 
         If this is called during another call, for example by a finalizer, a new thread does the work after that call.
         """
+        self._is_closed = True
         self._closed.set()
         if self._is_reentrant():
             threading.Thread(target=self._shut_down, args=(on_closed,), name="argosy end").start()
@@ -298,7 +292,9 @@ class BlockingDriver:
         except BaseException:
             self._release_lock()
             raise
-        self._release_lock(has_work=False)
+        self._lock.release()
+        if self._incoming:
+            self._serve_latecomers()
         return True
 
     def _combine(self, own_call: _Call) -> None:
@@ -337,7 +333,7 @@ class BlockingDriver:
             self._next_poll_at = loop.clock.now() + POLL_SECONDS
         try:
             while not own_call.finished and own_call.cancel_error is None:
-                if self._closed.is_set():
+                if self._is_closed:
                     loop.stop_reason = loop.stop_reason or CLOSED_MESSAGE
                 loop.run_once(0.0 if self._incoming else COMBINER_WAIT_SECONDS_MAX)
                 if self._incoming or self._waiting:
@@ -366,18 +362,17 @@ class BlockingDriver:
         call.dequeued = True
         call.wakeup.release()
 
-    def _release_lock(self, has_work: bool = True) -> None:
-        """Hand the lock to a waiting thread, or release it and check for a call that arrived meanwhile.
-
-        If `has_work` is false, no call is waiting and no timer has moved earlier, so the hand-off is skipped.
-        """
-        while True:
-            if has_work and self._hand_off_lock():
-                return
+    def _release_lock(self) -> None:
+        """Hand the lock to a waiting thread, or release it and check for a call that arrived meanwhile."""
+        while not self._hand_off_lock():
             self._lock.release()
             if not self._incoming or not self._lock.acquire(blocking=False):
                 return
-            has_work = True
+
+    def _serve_latecomers(self) -> None:
+        """Find a combiner for the calls that arrived just before a plain release of the lock (invariant 2)."""
+        if self._lock.acquire(blocking=False):
+            self._release_lock()
 
     def _hand_off_lock(self) -> bool:
         """Hand the lock to a waiting thread and return True. If there is none, make sure the daemon wakes in time."""
@@ -410,7 +405,7 @@ class BlockingDriver:
     @uninterruptible
     def _run_daemon(self) -> None:
         """Run the loop when work is due and no caller holds the lock."""
-        while not self._closed.is_set() and self.loop.stop_reason is None:
+        while not self._is_closed and self.loop.stop_reason is None:
             if not self._lock.acquire(blocking=False):
                 self._closed.wait(POLL_SECONDS)
                 continue
@@ -425,7 +420,7 @@ class BlockingDriver:
     def _run_until_idle(self) -> float:
         """Run the loop until it is idle or a call arrives, and return the seconds until more work is due."""
         loop = self.loop
-        while not self._incoming and not self._closed.is_set() and loop.run_once():
+        while not self._incoming and not self._is_closed and loop.run_once():
             pass
         self._daemon_wake_at = wake_at = loop.wake_at
         return max(0.0, wake_at - loop.clock.now())

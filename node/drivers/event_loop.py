@@ -28,6 +28,7 @@ POLLS_MAX = 8  # The limit of polls before a step. Polling stops earlier when a 
 # The interval for registering the writer's pipes again, since a restarted writer may reuse their descriptor numbers.
 REWATCH_SECONDS = 0.5
 PUMP_SECONDS = 0.025  # A busy loop pumps the state store this often even if it has no work, for its periodic checks.
+ACCEPT_SECONDS = 0.005  # Between its inline writes, a loop without connections polls this often for a first one.
 UNINTERRUPTED_SECONDS = 0.5
 ALONE_PAUSE_SECONDS = 0.0005
 CLOSED_MESSAGE = "the database was closed"  # The `stop_reason` of a normal shutdown.
@@ -89,6 +90,7 @@ class EventLoop:
         self.wrap_call: Callable[[Coro[object]], Coro[object]] | None = None  # It sees every coroutine of `spawn`.
         self.disk_seconds = self.busy_seconds = 0.0
         self._has_staged = False  # The log store holds a record that the loop must write.
+        self._is_step_due = False  # A caller's coroutine has left work for the store.
         self._store: LocalStorePort | None = None
         self._log_store: InlineLogStore | None = None
         self._state_store: PollableStateStore | None = None
@@ -96,6 +98,7 @@ class EventLoop:
         self._watched: tuple[int, ...] = ()
         self._rewatch_at = 0.0
         self._pump_at = 0.0
+        self._accept_at = 0.0
         # The sequences of the last record that was submitted to the log store's thread, and of the last that it synced.
         self._submitted = self._synced = 0
 
@@ -127,10 +130,12 @@ class EventLoop:
         if self.wrap_call is not None:
             coroutine = self.wrap_call(coroutine)
         try:
-            return store.spawn(self.clock.now(), coroutine, done)
+            has_work = store.spawn(self.clock.now(), coroutine, done)
         except BaseException as error:
             self._record_failure(error)
             raise
+        self._is_step_due |= has_work
+        return has_work
 
     def try_read(self, now: float, instruction: Send) -> Any:
         """Return the reply to a local caller's query if it is available at once, or None. An error stops the node."""
@@ -157,14 +162,16 @@ class EventLoop:
         An interrupt during the wait leaves the node intact. Any other exception stops it.
         """
         clock, transport = self.clock, self.transport
+        needs_poll = True
         if self._has_staged:
             self._write_staged()
+            needs_poll = bool(transport.connection_ids) or clock.now() >= self._accept_at
         elif timeout > 0.0 and not self._events and self.stop_reason is None:
             timeout = min(timeout, self.wake_at - clock.now())
             if timeout > 0.0:
                 transport.prefetch(timeout)
         started_at = clock.now()
-        has_stepped = self._guarded_step(self._poll_transport)
+        has_stepped = self._guarded_step(self._poll_transport if needs_poll else list)
         self.busy_seconds += clock.now() - started_at
         return has_stepped
 
@@ -182,6 +189,7 @@ class EventLoop:
     def _poll_transport(self) -> list[Any]:
         """Return the transport's events, including those that arrive while polling, for a single step."""
         poll, now = self.transport.poll, self.clock.now()
+        self._accept_at = now + ACCEPT_SECONDS
         events = more = poll(now)
         polls = 1
         while more and polls < POLLS_MAX:
@@ -243,10 +251,12 @@ class EventLoop:
         queue = self._events
         while queue:
             events.append(queue.popleft())
-        if not events and now < store.wake_at:
+        if not events and not self._is_step_due and now < store.wake_at:
             return False
+        self._is_step_due = False
         effects = store.step(now, events)
-        self._send(effects, now)
+        if self.transport.connection_ids or effects.dials:
+            self._send(effects, now)
         if effects.record is not None:
             if self.write_inline:
                 self._has_staged = log_store.stage(effects.record)

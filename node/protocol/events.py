@@ -122,6 +122,14 @@ class SendBacklog(FastStruct):
     last_sent_at: float
 
 
+class PendingWrite(FastStruct):
+    """An encoded record that is not durable yet, with the store's sequence and its own record number."""
+
+    sequence: int
+    number: int
+    value: bytes
+
+
 class LogSynced(FastStruct):
     """The log record with this sequence number, and all earlier ones, are durable."""
 

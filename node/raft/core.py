@@ -158,6 +158,18 @@ class Raft:
         if is_settled or accept_message(self, source, message):
             MESSAGE_HANDLERS[kind](self, source, message)
 
+    def propose(self, bodies: Sequence[bytes]) -> None:
+        """Append commands to the leader's log. The next `ready()` sends all new entries together."""
+        leader_state = self.leader_state
+        assert leader_state is not None and not leader_state.transferee, "replica does not accept proposals"
+        entries = []
+        for body in bodies:
+            entries.append(_new_tuple(m.Entry, (self.term, m.COMMAND, body)))
+        self.log.extend(entries)
+        if leader_state.followers:
+            leader_state.needs_broadcast = True
+        quiescence.unquiesce(self, leader_state, sends_appends=True)
+
     def persisted_to(self, term: int, index: int) -> bool:
         """Record that the hard state, and the log up to the entry with this term and index, are durable.
 
@@ -202,7 +214,9 @@ class Raft:
         """Take the work that has accumulated since the last call. Returns None if there is none."""
         leader_state, log = self.leader_state, self.log
         if leader_state is not None:
-            self._flush_leader_work(leader_state)
+            reads = leader_state.reads
+            if leader_state.needs_broadcast or reads.waiting or reads.confirmed:
+                self._flush_leader_work(leader_state)
         applying = self.applying
         has_unsubmitted = log.submitted < log.last_index
         committed = self.commit > applying and log.stable > applying and self.pending_snapshot is None
@@ -385,7 +399,7 @@ class Raft:
 
 INPUT_HANDLERS: dict[type, Callable[[Raft, Any], str | None]] = {
     m.Tick: Raft.on_tick,
-    m.Propose: leader.on_propose,
+    m.Propose: lambda raft, event: raft.propose(event.bodies),
     m.Checkpoint: leader.on_checkpoint,
     m.ChangeMembership: leader.on_change_membership,
     m.ReadIndex: leader.on_read_index,

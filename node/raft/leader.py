@@ -18,7 +18,6 @@ from argosy.node.raft.lease import record_support_epoch
 from argosy.node.raft.membership import encode_configuration, is_voter, leave_joint, next_configuration, node_of
 from argosy.node.raft.messages import (
     CHECKPOINT,
-    COMMAND,
     Append,
     AppendReject,
     AppendReply,
@@ -31,7 +30,6 @@ from argosy.node.raft.messages import (
     Heartbeat,
     HeartbeatReply,
     Member,
-    Propose,
     RaftMessage,
     ReadIndex,
     Resign,
@@ -48,8 +46,7 @@ from argosy.node.raft.quorum import has_quorum, quorum_value
 if TYPE_CHECKING:
     from argosy.node.raft.core import Raft
 
-# These build an Entry in half, and an EntryId in a third, of the time that their constructors take.
-_new_entry: Final[Any] = tuple.__new__
+# This builds an EntryId in a third of the time that its constructor takes.
 _new_entry_id: Final[Any] = tuple.__new__
 
 
@@ -104,7 +101,7 @@ def maybe_commit(raft: "Raft", leader: LeaderState) -> None:
         matches = []
         for each in half:
             matches.append(each.match)
-        quorum_index = quorum_value(matches)
+        quorum_index = matches[0] if len(matches) == 1 else quorum_value(matches)
         if quorum_index < index:
             index = quorum_index
     if index <= raft.commit or index < leader.term_start_index:
@@ -238,18 +235,6 @@ def send_timeout_now(raft: "Raft", leader: LeaderState) -> None:
     if progress.match == raft.log.last_index and not leader.timeout_now_sent:
         leader.lease_revoked = leader.timeout_now_sent = True
         raft.send(leader.transferee, TimeoutNow(raft.term))
-
-
-def on_propose(raft: "Raft", event: Propose) -> None:
-    """Append commands to the log. The next `ready()` sends all new entries together."""
-    leader = raft.leader_state
-    assert leader is not None and not leader.transferee, "replica does not accept proposals"
-    entries = []
-    for body in event.bodies:
-        entries.append(_new_entry(Entry, (raft.term, COMMAND, body)))
-    raft.log.extend(entries)
-    leader.needs_broadcast = True
-    unquiesce(raft, leader, sends_appends=True)
 
 
 def on_checkpoint(raft: "Raft", _: Checkpoint) -> None:

@@ -79,7 +79,8 @@ class Dispatcher(DispatchQueues):
         self.timestamp_shares: list[TimestampShare] = []
         self.deferred = DeferredRequests()
         self._batched_count = 0
-        self._last_sync_step = -1  # The step in which the log store last reported a sync.
+        # The step in which the log store last reported a sync. It may release batches even if that is still busy.
+        self.last_sync_step = -1
         self.follower_reads = FollowerReads(store)
         # The running services that have a `reply_if_cut_off`, by connection and request id.
         self.interruptible: dict[tuple[int, int], Request] = {}
@@ -157,13 +158,9 @@ class Dispatcher(DispatchQueues):
             self.dispatch(request)
             self.deferred.charge(request, store.keys_scanned - before)
 
-    def on_log_synced(self) -> None:
-        """Record a log sync, which lets this step release batched commands even if the log store is still busy."""
-        self._last_sync_step = self._store.steps
-
     def release_batches(self) -> bool:
         """Dispatch the batches that have finished waiting. Returns whether there were any."""
-        if self._store.log_batcher.is_busy and self._last_sync_step != self._store.steps:
+        if self._store.log_batcher.is_busy and self.last_sync_step != self._store.steps:
             is_stalled = self._store.log_batcher.stall_seconds > self._store.settings.disk_stall_seconds
             return is_stalled and self._redirect_batches()
         ready = list(filterfalse(self._should_wait_for_batch, self.batched))
@@ -270,7 +267,7 @@ class Dispatcher(DispatchQueues):
             kind is not None
             and message.needs_timestamp
             and not request.ts
-            and (kind == "nearby" or not replica.is_follower)
+            and (kind == "nearby" or replica.raft.leader_state is not None)
         ):
             self.awaiting_timestamp.append((replica, request))
             return

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, cast
 from argosy.node.base.config import KEYS_SCANNED_PER_STEP
 from argosy.node.base.coroutine import LOCAL_NODE, Send
 from argosy.node.protocol.requests import QueryRequest
-from argosy.node.protocol.state_machine import Answer, Request, StateMachine
+from argosy.node.protocol.state_machine import WAIT_FOR_TIMESTAMP, Answer, Request, StateMachine
 from argosy.node.protocol.versions import FIRST_VERSION
 
 if TYPE_CHECKING:
@@ -59,6 +59,9 @@ class LocalReader:
             if store.state.is_cold and not store.page_waits.is_known_cached(machine.request_footprint(request)):
                 return None
             outcome = machine.read(request, now)
+            if outcome is WAIT_FOR_TIMESTAMP and (timestamp := store.hooks.try_timestamps(1)):
+                request.ts = timestamp
+                outcome = machine.read(request, now)
         except Exception as error:
             outcome = Answer(store.failure_reply(request, error, machine))
         store.keys_scanned += request.keys_scanned

@@ -69,6 +69,7 @@ class Outbox(PeerConnections):
         self._dial_slow_at: dict[int, float] = {}
         self.unfragmented: set[int] = set()  # The connections whose wire version has no fragments.
         self.detector = FailureDetector()
+        self.is_unused = False  # An embedded node has nothing to send until its first dial or connection.
         self.rejections = 0  # The frames of which some or all requests were rejected.
 
     def is_reachable(self, node: int, now: float) -> bool:
@@ -221,6 +222,7 @@ class Outbox(PeerConnections):
         pause = DIAL_SLOW_SECONDS if node in self._awaiting_dial else self._backoff.delay(node)
         if address is not None and now - dialed_at >= pause:
             self._last_dial[node] = now, address
+            self.is_unused = False
             self._dials.append((node, address))
             self._awaiting_dial.setdefault(node, [])
             if node not in self._lost_since:

@@ -20,7 +20,7 @@ from argosy.node.base.config import (
     NodeSettings,
 )
 from argosy.node.base.containment import contain
-from argosy.node.base.coroutine import LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
+from argosy.node.base.coroutine import LARGE_TRANSFER_BYTES, LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
 from argosy.node.protocol.access import Sender
 from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.events import (
@@ -94,6 +94,7 @@ class Store(StoreContext):
     ) -> None:
         super().__init__(identity, settings, state, now)
         self.hooks = hooks
+        self.state_disk = disk_monitor_of(state)
         self.stop_reason: str | None = None
         # The address of another process that runs with this node id, if that is why the node stopped.
         self.superseded_by = ""
@@ -104,6 +105,7 @@ class Store(StoreContext):
         # Describes the node's gateway processes that do not serve. Heartbeats report them to the placement driver.
         self.gateway_problems: Callable[[], tuple[str, ...]] = tuple
         self.outbox = Outbox(self._peer_address, rng, hooks.versions)
+        self.outbox.is_unused = settings.is_embedded
         self.outbox.on_withheld = self._on_withheld
         self.admission = RequestAdmission(settings.memory_scale)
         self.local_reader = LocalReader(self)
@@ -238,13 +240,14 @@ class Store(StoreContext):
         effects = Effects(
             [], [], [], self.log_batcher.pop_record() if self.log_batcher.batch else None, self.stop_reason
         )
-        if effects.record is not None and self.state.load() >= FLUSH_LOAD:
+        if effects.record is not None and not self.has_ample_room and self.state.load() >= FLUSH_LOAD:
             self.dispatcher.flush_early()
         if self.admission.completed:
             self.admission.end_step()
         if self.reply_budget.total:
             self._close_stalled_clients()
-        self.outbox.drain_into(effects, now)
+        if not self.outbox.is_unused:
+            self.outbox.drain_into(effects, now)
         self._has_pending_sends = False
         return effects
 
@@ -361,6 +364,7 @@ class Store(StoreContext):
                 self.dispatcher.dispatch(request)
 
     def _on_connected(self, event: Connected) -> None:
+        self.outbox.is_unused = False
         if event.wire_version < FRAGMENTS_WIRE_VERSION:
             self.outbox.unfragmented.add(event.conn_id)
         if event.hello.role == PeerRole.NODE:
@@ -398,8 +402,9 @@ class Store(StoreContext):
 
     def _on_log_synced(self, event: LogSynced) -> None:
         self.log_batcher.on_synced(event.sequence)
-        self.replicas.on_log_synced(event.sequence)
-        self.dispatcher.on_log_synced()
+        self.dispatcher.last_sync_step = self.steps
+        if self.replicas.destroying:
+            self.replicas.on_log_synced(event.sequence)
 
     def on_state_flushed(self, event: StateFlushed) -> None:
         """Compact the logs whose entries the state store now holds."""
@@ -456,7 +461,7 @@ class Store(StoreContext):
     def refuse_command(self, request: Request) -> Busy | None:
         """Return the reply to a command for which the disk or the memtables have no room, or None."""
         load = self.state.load()
-        monitor = disk_monitor_of(self.state)
+        monitor = self.state_disk
         if load < AMPLE_ROOM_LOAD and (monitor is None or not monitor.write_stall_reason()):
             self.has_ample_room = True
             return None
@@ -512,7 +517,8 @@ class Store(StoreContext):
         if node in (LOCAL_NODE, self.identity.node):
             is_command = instruction.message.kind == "command"
             body = encode(instruction.message) if is_command else b""
-            self.coroutines.record_transfer(node, len(body))
+            if len(body) >= LARGE_TRANSFER_BYTES:
+                self.coroutines.record_transfer(node, len(body))
             self._inbox.append(
                 Request(
                     LOCAL_CONNECTION,

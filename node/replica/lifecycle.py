@@ -53,7 +53,7 @@ class ReplicaManager:
        side of a split is recreated by replaying the split. That happens in the first steps, before the left side could
        receive a snapshot from after the split.
     3. A log is deleted only after its tombstone is durable, and the group gets no new replica until that deletion is
-       durable too. Otherwise a crash could leave the new replica's state beside the old replica's log. `_destroying`
+       durable too. Otherwise a crash could leave the new replica's state beside the old replica's log. `destroying`
        maps such a group to the sequence of the log record that deletes its log, or to 0 until there is one.
     4. `quarantined` maps a group to the id of its damaged replica here (node/storage/integrity/repair.py). That replica
        takes no part in its group, as if its node were down. The group gets no other replica here until `remove`
@@ -84,7 +84,7 @@ class ReplicaManager:
         # The commit index of each log at the start. It is filled only if a split has to be replayed.
         self._replay_targets: dict[int, int] = {}
         self._disk_monitors: tuple[DiskSpaceMonitor, ...] = ()
-        self._destroying: dict[int, int] = {}
+        self.destroying: dict[int, int] = {}
         self._logs_without_state: dict[int, RecoveredLog] = {}
         # The groups that retain a sizeable log for lagging followers, keyed by whether any such follower is live. The
         # group that was compacted longest ago comes first.
@@ -108,7 +108,7 @@ class ReplicaManager:
                 if decode_quarantine(replica_state):
                     self.quarantined[group_id] = decode_quarantine(replica_state)
                 elif has_log:
-                    self._destroying[group_id] = self._store.log_batcher.delete_log(group_id)
+                    self.destroying[group_id] = self._store.log_batcher.delete_log(group_id)
                 continue
             log = logs.pop(group_id, RecoveredLog())
             if applied == 0 and log.base == INITIAL_ENTRY_ID:
@@ -209,7 +209,7 @@ class ReplicaManager:
         if (
             not replica_id
             or self.tombstones.get(group_id, 0) > replica_id
-            or group_id in self._destroying
+            or group_id in self.destroying
             or group_id in self.quarantined
             or (existing is not None and existing.machine is not None)
         ):
@@ -263,11 +263,7 @@ class ReplicaManager:
 
     def create_uninitialized(self, group_id: int, replica_id: int) -> Replica | None:
         """Create a replica that is addressed for the first time. Returns None if it must not be created."""
-        if (
-            self.tombstones.get(group_id, 0) > replica_id
-            or group_id in self._destroying
-            or group_id in self.quarantined
-        ):
+        if self.tombstones.get(group_id, 0) > replica_id or group_id in self.destroying or group_id in self.quarantined:
             return None
         log = self._logs_without_state.get(group_id, RecoveredLog())
         if log.base != (0, 0):
@@ -314,7 +310,7 @@ class ReplicaManager:
     def _end_quarantine(self, group_id: int, replica_id: int) -> None:
         """End a quarantine: a healthy quorum has removed the replica, so its log and its old rows are not needed."""
         del self.quarantined[group_id]
-        self.tombstones[group_id], self._destroying[group_id] = replica_id + 1, 0
+        self.tombstones[group_id], self.destroying[group_id] = replica_id + 1, 0
         self._state.destroy_group(group_id, encode_tombstone(replica_id + 1), None)
         if not self.quarantined:
             self._state.discard_corrupt_files()
@@ -341,22 +337,21 @@ class ReplicaManager:
         del self.by_group[group_id]
         self._store.mark_changed(group_id)
         self.tombstones[group_id] = replica_id + 1
-        self._destroying[group_id] = 0
+        self.destroying[group_id] = 0
         self._clear_lagging(group_id)
         self._liveness.on_replica_removed(replica)
         return encode_tombstone(replica_id + 1)
 
     def on_log_synced(self, sequence: int) -> None:
         """Finish destroying the groups whose log deletion is in a record up to `sequence`."""
-        if self._destroying:
-            for group_id in [group_id for group_id, record in self._destroying.items() if 0 < record <= sequence]:
-                del self._destroying[group_id]
+        for group_id in [group_id for group_id, record in self.destroying.items() if 0 < record <= sequence]:
+            del self.destroying[group_id]
 
     def on_state_flushed(self, group_id: int, index: int) -> None:
         """Compact a group's log after its state has become durable up to `index`, or delete it after a tombstone."""
         replica = self.by_group.get(group_id)
-        if index == TOMBSTONE_INDEX and group_id in self._destroying:
-            self._destroying[group_id] = self._store.log_batcher.delete_log(group_id)
+        if index == TOMBSTONE_INDEX and group_id in self.destroying:
+            self.destroying[group_id] = self._store.log_batcher.delete_log(group_id)
         if replica is None or index <= replica.flushed_index:
             return
         replica.flushed_index = index

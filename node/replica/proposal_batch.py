@@ -22,8 +22,6 @@ def build_entries(admitted: Sequence[AdmittedRequest]) -> list[tuple[bytes, Requ
     Consecutive requests with the same `combine` function and range version share an entry. The request returned for
     such an entry lists them in its `batch` field.
     """
-    if len(admitted) == 1:
-        return [_build_entry(admitted)]
     entries: list[tuple[bytes, Request]] = []
     batch: list[AdmittedRequest] = []
     size = 0
@@ -35,7 +33,7 @@ def build_entries(admitted: Sequence[AdmittedRequest]) -> list[tuple[bytes, Requ
             or size + len(request.body) > BATCH_BYTES_MAX
             or len(batch) == BATCH_REQUESTS_MAX
         ):
-            entries.append(_build_entry(batch))
+            entries.append(build_entry(batch))
             batch, size = [], 0
         if proposal.combine is None:
             entries.append((proposal.header + (proposal.body or request.body), request))
@@ -43,11 +41,12 @@ def build_entries(admitted: Sequence[AdmittedRequest]) -> list[tuple[bytes, Requ
             batch.append(item)
             size += len(request.body)
     if batch:
-        entries.append(_build_entry(batch))
+        entries.append(build_entry(batch))
     return entries
 
 
-def _build_entry(batch: Sequence[AdmittedRequest]) -> tuple[bytes, Request]:
+def build_entry(batch: Sequence[AdmittedRequest]) -> tuple[bytes, Request]:
+    """Return the body and the request of one entry, for a single request or for several that can share it."""
     proposal, first = batch[0]
     if len(batch) == 1:
         return proposal.header + (proposal.body or first.body), first

@@ -12,20 +12,21 @@ from argosy.node.replica.context import OutgoingMessages, StoreContext
 from argosy.node.replica.log_writes import LogWrite
 from argosy.node.replica.replica import NEXT_ENTRY_TOKEN, Replica
 
+Readies = list[tuple[Replica, Ready]]
+
 
 def handle_readies(store: StoreContext, scheduled: Sequence[Replica]) -> list[Replica]:
     """Handle one `Ready` of each replica, and schedule those that may have another. Returns those that still exist."""
     by_group = store.replicas.by_group
     replicas = [each for each in scheduled if by_group.get(each.group_id) is each]
     _sync_roles(replicas)
-    readies = _take_readies(replicas)
-    if readies:
-        _persist_and_send(store, readies)
-        applying = [(replica, ready) for replica, ready in readies if ready.committed or ready.has_uncommon]
-        if applying:
-            _apply(store, applying)
-            replicas = [each for each in replicas if by_group.get(each.group_id) is each]
-            _sync_roles(replicas)
+    persisting, applying = _take_readies(replicas)
+    if persisting:
+        _persist_and_send(store, persisting)
+    if applying:
+        _apply(store, applying)
+        replicas = [each for each in replicas if by_group.get(each.group_id) is each]
+        _sync_roles(replicas)
     for replica in replicas:
         if replica.leader_term and replica.machine is not None and replica.machine.may_have_tasks:
             for coroutine in replica.machine.background_tasks(store.now):
@@ -46,9 +47,13 @@ def _sync_roles(replicas: list[Replica]) -> None:
             replica.sync_role(leader_term)
 
 
-def _take_readies(replicas: list[Replica]) -> list[tuple[Replica, Ready]]:
-    """Pass the admitted commands and queued reads to the Raft cores, and return the work of the cores."""
-    readies = []
+def _take_readies(replicas: list[Replica]) -> tuple[Readies, Readies]:
+    """Pass the admitted commands and queued reads to the Raft cores.
+
+    Returns the work of the cores that have something to persist or send, and of those that have something to apply.
+    """
+    persisting: Readies = []
+    applying: Readies = []
     for replica in replicas:
         queues = replica.queues
         if queues is not None:
@@ -60,11 +65,14 @@ def _take_readies(replicas: list[Replica]) -> list[tuple[Replica, Ready]]:
                 replica.start_read_round(queues)
         ready = replica.raft.ready()
         if ready is not None:
-            readies.append((replica, ready))
-    return readies
+            if ready.hard_state is not None or ready.messages or ready.messages_after_append:
+                persisting.append((replica, ready))
+            if ready.committed or ready.has_uncommon:
+                applying.append((replica, ready))
+    return persisting, applying
 
 
-def _persist_and_send(store: StoreContext, readies: list[tuple[Replica, Ready]]) -> None:
+def _persist_and_send(store: StoreContext, readies: Readies) -> None:
     """Collect the log writes and the messages. Both complete in a later step, so they give no core more work now."""
     writes: list[LogWrite] = []
     outgoing: list[OutgoingMessages] = []
@@ -82,7 +90,7 @@ def _persist_and_send(store: StoreContext, readies: list[tuple[Replica, Ready]])
         store.send_raft(outgoing)
 
 
-def _apply(store: StoreContext, readies: list[tuple[Replica, Ready]]) -> None:
+def _apply(store: StoreContext, readies: Readies) -> None:
     """Apply the committed entries, serve the confirmed reads, and start the snapshots."""
     by_group = store.replicas.by_group
     for replica, ready in readies:

@@ -46,7 +46,6 @@ from argosy.node.raft.messages import (
     Entry,
     EntryId,
     EntryKind,
-    Propose,
     ReadIndex,
     Ready,
     Resign,
@@ -54,7 +53,7 @@ from argosy.node.raft.messages import (
     Unquiesce,
 )
 from argosy.node.replica.context import OutgoingMessages, StoreContext
-from argosy.node.replica.proposal_batch import AdmittedRequest, BatchWindow, build_entries, split_outcomes
+from argosy.node.replica.proposal_batch import AdmittedRequest, BatchWindow, build_entries, build_entry, split_outcomes
 from argosy.node.storage.disk.space import command_rejection_reason
 
 
@@ -205,7 +204,7 @@ class Replica:
     def handle_request(self, request: Request) -> None:
         """Handle a new or retried request. A retried request goes through all checks again (rule L4)."""
         store, raft, self.had_request = self.store, self.raft, True
-        if self.is_follower:
+        if raft.leader_state is None:
             if raft.quiesced or not raft.leader:
                 raft.step(Unquiesce())  # Check whether the group still has a leader (rule Z4).
             if raft.leader or request.arrived_at < store.now or request.message.kind == "command":
@@ -246,7 +245,8 @@ class Replica:
             if outcome.can_wait and self._may_hold(request):
                 self.park(request, Wait(NEXT_ENTRY_TOKEN, timeout=RIDE_WAIT_SECONDS))
             else:
-                self.pending().unproposed.append((outcome, request))
+                pending = self.queues or self.pending()
+                pending.unproposed.append((outcome, request))
         elif type(outcome) is Answer:
             store.reply(request, outcome.reply)
         else:
@@ -371,11 +371,12 @@ class Replica:
         is_alone = len(admitted) == 1 and not pending.proposed
         self.batch_window = None if is_alone else BatchWindow(self.proposed_at)
         bodies, index = [], self.raft.log.last_index
-        for body, request in build_entries(admitted):
+        entries = [build_entry(admitted)] if len(admitted) == 1 else build_entries(admitted)
+        for body, request in entries:
             index += 1
             pending.proposed[index] = request
             bodies.append(body)
-        self.raft.step(Propose(bodies))
+        self.raft.propose(bodies)
         assert index == self.raft.log.last_index, "the Raft core must append all proposed entries"
 
     def start_read_round(self, pending: PendingRequests) -> None:
@@ -461,7 +462,7 @@ class Replica:
     def on_committed(self, first_index: int, entries: Sequence[Entry]) -> None:
         """Apply newly committed entries. They pass through the apply queue if they are large or may have to wait."""
         store = self.store
-        pending = self.pending()
+        pending = self.queues or self.pending()
         is_small = sum([len(entry.body) for entry in entries]) < store.settings.deferred_apply_bytes
         if is_small and not pending.apply_queue and not store.state.is_cold:
             self._apply_entries(first_index, entries, pending.proposed)
@@ -547,7 +548,8 @@ class Replica:
 
     def _reply_applied(self, request: Request, applied: ApplyResult) -> None:
         """Answer the requests of an applied entry."""
-        for each, outcome in split_outcomes(request, applied):
+        outcomes = split_outcomes(request, applied) if request.batch else ((request, applied),)
+        for each, outcome in outcomes:
             if outcome.wait is not None:
                 self.park(each, outcome.wait, outcome.reply)
             else:

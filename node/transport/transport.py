@@ -110,6 +110,7 @@ class Transport:
         self.unwatch = self._poller.unwatch
         self.prefetch = self._poller.prefetch
         self._connections: dict[int, Connection] = {}
+        self.connection_ids = self._connections.keys()  # This view follows all changes.
         self._handshaking: dict[int, Connection] = {}
         self._by_node: dict[int, Connection] = {}
         self._clients: set[int] = set()

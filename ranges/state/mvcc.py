@@ -323,7 +323,7 @@ class MvccStorage:
         Returns (intent row, None) if an intent at or below `read_ts` blocks the read. Otherwise returns (None, value),
         where the value is None if the key is absent or deleted.
         """
-        seek = version_suffix(read_ts)
+        seek = VERSION_SUFFIX if read_ts == TIMESTAMP_MAX else version_suffix(read_ts)
         first = self.view.first_row(prefix)
         if first is None:
             return None, None

@@ -357,11 +357,10 @@ class RangeStateMachine:
         return self.request_count * REQUEST_WORK + self.keys_read + self.command_work
 
     def _record_request(self, request: Request) -> None:
-        """Count the request, and let its timestamp pay for the gets that preceded its arrival (rule R8)."""
+        """Sample the request, and let its timestamp pay for the gets that preceded its arrival (rule R8)."""
         message, leader_state = request.message, self.leader_state
         if request.ts and leader_state is not None and leader_state.owed_reads is not None:
             leader_state.pay_owed_reads(request.ts, request.arrived_at)
-        self.request_count += 1
         if self._load_finder is not None and isinstance(message, KeyedRequest):
             try:
                 self._load_finder.record(message.key_bounds())
@@ -438,7 +437,9 @@ class RangeStateMachine:
         )
         if not leader_state.writes_enabled and command.needs_low_water_mark:
             return Wait(("open", self.group_id), self._enable_writes(leader_state))
-        self._record_request(request)
+        self.request_count += 1
+        if leader_state.owed_reads is not None or self._load_finder is not None:
+            self._record_request(request)
         rows = command.row_count or 0
         self.command_work += COMMAND_WORK + ROW_WORK * rows + len(request.body) // COMMAND_BYTES_PER_WORK
         return command.admit(self, request, now)
@@ -450,7 +451,9 @@ class RangeStateMachine:
             return Answer(self.routing_error(request.range_version))
         if self.frozen_merge_id:
             return Answer(RangeNotReady())
-        self._record_request(request)
+        self.request_count += 1
+        if request.ts or self._load_finder is not None:
+            self._record_request(request)
         outcome = query.read(self, request, now)
         self.keys_read += request.keys_scanned
         return outcome

@@ -32,7 +32,8 @@ def admit_put(
     row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
     if row is not None:
         return machine.wait_for_intent(decode_intent(key, row))
-    leader_state = machine.active_leader_state
+    leader_state = machine.leader_state
+    assert leader_state is not None, "only a leader admits puts"
     gate = leader_state.write_gate
     if gate is not None and (delay := gate.delay(((key, None),), 0, request.arrived_at, LOCKED_WRITE_SECONDS)):
         return delay

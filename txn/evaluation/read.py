@@ -57,7 +57,8 @@ def evaluate_get(machine: RangeStateMachine, request: Request, keys: tuple[bytes
         if request.ts < machine.read_floor:
             return Answer(BelowSafePoint(machine.read_floor))
         return evaluate_read(machine, request, keys, request.ts)
-    leader_state = machine.active_leader_state
+    leader_state = machine.leader_state
+    assert leader_state is not None, "only a leader serves gets"
     owed = leader_state.owed_reads
     if owed is None:
         owed = leader_state.owed_reads = OwedReads()

@@ -13,7 +13,7 @@ import queue
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, NamedTuple
+from typing import Any
 
 import lmdb
 from mypy_extensions import mypyc_attr
@@ -24,7 +24,7 @@ from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
 from argosy.node.base.files import make_directory
 from argosy.node.base.fork import fork_registry
 from argosy.node.base.pinned_path import DataPath, as_path, deleted_message, is_replaced
-from argosy.node.protocol.events import DiskFailed, LogRecord, LogSynced, RecoveredLog
+from argosy.node.protocol.events import DiskFailed, LogRecord, LogSynced, PendingWrite, RecoveredLog
 from argosy.node.storage.disk.integrity import ID_KEY, check_environment, ensure_environment_id, write_environment_id
 from argosy.node.storage.disk.lmdb_environment import (
     LOG_MAP_DIVISOR,
@@ -48,14 +48,6 @@ from argosy.node.storage.log.wal import WAL_BYTES, WriteAheadLog
 
 WAL_GROWTH_DIVISOR = 8  # The WAL grows if a checkpoint has to write more than this fraction of the WAL's size.
 BALLAST_RELEASE_BYTES_MIN = 256 << 10
-
-
-class PendingWrite(NamedTuple):
-    """An encoded record that is not durable yet, with the store's sequence and its own record number."""
-
-    sequence: int
-    number: int
-    value: bytes
 
 
 @mypyc_attr(weakrefs=True)

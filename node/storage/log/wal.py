@@ -159,7 +159,7 @@ class WriteAheadLog:
                 return  # A copy-on-write file system is full. The previous checkpoint is still true.
             raise DiskError(f"{self._path}: {error}") from error
         try:
-            _sync(self._fd)
+            sync_data(self._fd)
         except OSError as error:
             raise DiskError(f"{self._path}: {error}") from error
 
@@ -177,7 +177,7 @@ class WriteAheadLog:
                 _write_all(self._fd, bytes(_BATCH_HEADER.size), offset)  # The next start must not report it again.
             for begin, end in ((0, PAGE_BYTES), (self._last_batch_offset, self._write_offset)):
                 _write_all(self._fd, os.pread(self._fd, end - begin, begin), begin)
-            _sync(self._fd)
+            sync_data(self._fd)
         except OSError as error:
             raise DiskError(f"{self._path}: {error}") from error
 
@@ -222,7 +222,7 @@ class WriteAheadLog:
                 raise
             raise DiskError(f"{self._path}: {error}") from error
         try:
-            _sync(self._fd)
+            sync_data(self._fd)
         except OSError as error:
             raise DiskError(f"{self._path}: {error}") from error
         # Assign both without a call in between, so that no interrupt can separate them.
@@ -240,9 +240,9 @@ class WriteAheadLog:
             return
         try:
             _write_all(self._fd, bytes(size - self.size), self.size)
-            _sync(self._fd)
+            sync_data(self._fd)
             _write_all(self._fd, self._file_header(size), 0)
-            _sync(self._fd)
+            sync_data(self._fd)
         except OSError as error:
             if error.errno in DISK_FULL_ERRNOS:
                 return
@@ -263,7 +263,3 @@ def _write_all(fd: int, data: bytes, offset: int) -> None:
     while view:
         written = os.pwrite(fd, view, offset)
         view, offset = view[written:], offset + written
-
-
-def _sync(fd: int) -> None:
-    sync_data(fd)

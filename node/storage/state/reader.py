@@ -45,6 +45,8 @@ SEEKS_PER_SAMPLE: Final = 32  # The page faults are counted after this many seek
 LARGE_ROWS_MAX: Final = 4096
 SEEK_CACHE_MAX: Final = 32_768  # About 5 MiB with short keys.
 HEAD_CACHE_MAX: Final = 65_536
+ROW_CACHE_MAX: Final = 8192  # At most 6 MiB.
+CACHED_ROW_BYTES_MAX: Final = 512
 LONG_KEYS_CACHED_MAX: Final = 1024  # A long key enters a cache only while that has fewer entries.
 ROWS_PER_MARKER: Final = 4  # In a bulk read, each marker of a long key counts as this many rows.
 CHUNK_ROWS_MAX: Final = 64  # rows that a bulk read takes before it checks its limit on bytes
@@ -99,6 +101,7 @@ class StateReader(MemtableStack):
         self._large_rows: set[bytes] = set()
         self._seek_cache: dict[bytes, bytes] = {}  # The key at which each checked seek of this transaction landed.
         self._head_cache: dict[bytes, bytes] = {}  # The results of `_disk_heads` in this transaction.
+        self._row_cache: dict[bytes, tuple[bytes, bytes] | None] = {}  # The small first rows of this transaction.
         self.is_read_only = False
         self.is_corrupt = False
 
@@ -124,6 +127,7 @@ class StateReader(MemtableStack):
             self._large_rows.clear()
             self._seek_cache.clear()
             self._head_cache.clear()
+            self._row_cache.clear()
             self._verifier = None
             self._search = None
 
@@ -309,8 +313,17 @@ class StateReader(MemtableStack):
             row: tuple[bytes, bytes] | None = (suffix, value)
             break
         else:
-            row = self._first_disk_row(prefix, b"")
+            row = self._row_cache[prefix] if prefix in self._row_cache else self._load_first_row(prefix)
         self._last_lookup = (prefix, SUFFIX_END if row is None else row[0])
+        return row
+
+    def _load_first_row(self, prefix: bytes) -> tuple[bytes, bytes] | None:
+        """Read a prefix's first row from the disk, and cache the result if it is small. A put looks it up twice."""
+        row = self._first_disk_row(prefix, b"")
+        if len(prefix) + (0 if row is None else len(row[1])) <= CACHED_ROW_BYTES_MAX:
+            if len(self._row_cache) >= ROW_CACHE_MAX:
+                self._row_cache.clear()
+            self._row_cache[prefix] = row
         return row
 
     def first_heads(self, prefixes: list[bytes]) -> list[bytes]:

@@ -674,6 +674,7 @@ class StateStore(StateReader):
         self._failure = f"this process is a fork of the node that owns {self._path}, and must not access it"
         self._transaction = self._cursor = self._trees = None
         self._memtables = ()
+        self._row_cache.clear()
         self._first_pass = None
         self._fetcher = None
         self._writer.close_in_child()

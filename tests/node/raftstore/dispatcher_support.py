@@ -1,6 +1,7 @@
 """The helpers that test_dispatcher.py shares with other tests."""
 
 from dataclasses import dataclass
+from types import SimpleNamespace
 from typing import Any
 
 from argosy.node.base.config import NodeSettings
@@ -34,6 +35,7 @@ class FakeReplica:
         self.delivered = delivered
         self.proposed = False
         self.queues = self
+        self.raft = SimpleNamespace(leader_state=object())
 
     def handle_request(self, request: Request) -> None:
         self.delivered.append(("handle_request", self.group_id, request.request_id, request.ts))

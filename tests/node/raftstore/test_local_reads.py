@@ -10,9 +10,10 @@ from argosy.node.base.config import DEFERRED_QUERIES_MAX, KEYS_SCANNED_PER_STEP,
 from argosy.node.base.coroutine import INLINE_REPLIES_MAX, LOCAL_NODE, Coro, CoroutineRunner, Send, Sleep, Spawn
 from argosy.node.protocol.events import Connected, Frame, FrameKind, Hello, LogSynced, PeerRole
 from argosy.node.protocol.messages import OVERLOADED, Done, GetProgress
-from argosy.node.protocol.state_machine import Answer, Request
+from argosy.node.protocol.state_machine import WAIT_FOR_TIMESTAMP, Answer, Request
 from argosy.node.raftstore.local_reads import LocalReader
 from argosy.node.raftstore.store import COROUTINE_ROUNDS_MAX
+from argosy.txn.requests.get import GetRequest
 from argosy.txn.requests.read import ScanRequest
 from tests.node.raftstore.local_reads_support import (
     COMMAND,
@@ -114,6 +115,16 @@ def test_coroutine_with_only_local_reads_needs_no_step() -> None:
     node.spawn(send(UNTIMED_READ), send(TIMED_READ))
     assert node.results == [[Done(), Done()]]
     assert node.store.wake_at == due, "no work is left"
+
+
+def test_get_that_meets_a_writer_takes_a_local_timestamp(monkeypatch: pytest.MonkeyPatch) -> None:
+    store, get = FakeLeaseholder(), GetRequest((b"\x10a",))
+    monkeypatch.setattr(
+        store.machine, "read", lambda request, _: Answer(request.ts) if request.ts else WAIT_FOR_TIMESTAMP
+    )
+    assert store.try_read(get) == store.timestamp
+    store.timestamp = None
+    assert store.try_read(get) is None
 
 
 def test_try_read_answers_unless_a_step_is_needed() -> None:

@@ -95,7 +95,7 @@ def test_incoming_frame_does_not_shorten_export_retry_delay():
 
 def test_snapshot_that_exceeds_the_room_of_its_receiver_waits(tmp_path):
     node = LeaderNode()
-    space = node.store.state.space = DiskSpaceMonitor(tmp_path)
+    space = node.store.state.space = node.store.state_disk = DiskSpaceMonitor(tmp_path)
     space.snapshot_room = {1: 3}
     replica_state = encode_replica_state(2, TWO_VOTERS, b"echo", INITIAL_ENTRY_ID)
     node.step(SnapshotExported(node.start_export(), 1, replica_state, [b"rows"]))

@@ -85,10 +85,18 @@ SHORTCUTS = (
     Shortcut(
         "seeks",
         "The row before a seek stays intact during a read transaction.",
-        "gets",
+        "long-gets",
         never(f"{READER}._seek", "self._seek_cache.get(target) == key"),
         recomputing(f"{READER}._seek", lambda reader, cursor, target: (reader._seek_cache, target)),
         (f"{READER}._seek_cache",),
+    ),
+    dict_cache(
+        "first-rows",
+        "The disk does not change during a read transaction.",
+        "gets",
+        f"{READER}.first_row",
+        lambda reader, prefix: (reader._row_cache, prefix),
+        f"{READER}._row_cache",
     ),
     dict_cache(
         "heads",

@@ -102,7 +102,10 @@ SHORTCUTS = (
         "untimed-gets",
         "A later write of the key commits above a timestamp from after the get (rule R8).",
         "remote-gets",
-        never(f"{DATABASE}._sends_gets", "self.keyspace.prefix == USER_SPACE"),
+        together(
+            never(f"{DATABASE}._sends_gets", "self.keyspace.prefix == USER_SPACE"),
+            never(f"{DATABASE}.point_read", "self.keyspace.prefix == USER_SPACE"),
+        ),
     ),
     Shortcut(
         "direct-puts",

@@ -19,6 +19,12 @@ def gets(lab):
     return lambda: list(map(lab.db.get, keys))
 
 
+def long_gets(lab):
+    """Read values that are too long for the cache of rows."""
+    keys = lab.store(b"wide/", 300, value_bytes=600)
+    return lambda: list(map(lab.db.get, keys))
+
+
 def transaction_reads(lab):
     keys = lab.stored[:300]
     return lambda: lab.db.run(lambda transaction: list(map(transaction.get, keys)))

@@ -7,10 +7,10 @@ from queue import SimpleQueue
 
 import pytest
 
-from argosy.node.protocol.events import DiskFailed, GroupRecord, LogRecord, LogSynced
+from argosy.node.protocol.events import DiskFailed, GroupRecord, LogRecord, LogSynced, PendingWrite
 from argosy.node.raft.messages import Entry
 from argosy.node.storage.log import wal
-from argosy.node.storage.log.store import LogStore, PendingWrite
+from argosy.node.storage.log.store import LogStore
 
 
 class StagingHarness:
@@ -131,14 +131,14 @@ def test_interrupt_after_commit_does_not_repeat_the_write(harness: StagingHarnes
 def test_interrupt_right_after_sync_does_not_duplicate_the_record(
     harness: StagingHarness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    sync = wal._sync
+    sync = wal.sync_data
 
     def interrupted(file: int) -> None:
         sync(file)
-        monkeypatch.setattr(wal, "_sync", sync)
+        monkeypatch.setattr(wal, "sync_data", sync)
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(wal, "_sync", interrupted)
+    monkeypatch.setattr(wal, "sync_data", interrupted)
     assert harness.log_store.stage(record(1))
     with pytest.raises(KeyboardInterrupt):
         harness.log_store.write_staged()

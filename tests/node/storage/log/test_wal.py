@@ -75,9 +75,9 @@ class FailingDisk:
         self.durable = (path / "front").read_bytes()
         self.syncs_left = failing
         self._unsynced: list[tuple[int, bytes]] = []
-        self._write, self._sync = wal_module._write_all, wal_module._sync
+        self._write, self._sync = wal_module._write_all, wal_module.sync_data
         monkeypatch.setattr(wal_module, "_write_all", self.write)
-        monkeypatch.setattr(wal_module, "_sync", self.sync)
+        monkeypatch.setattr(wal_module, "sync_data", self.sync)
 
     def write(self, file: int, content: bytes, offset: int) -> None:
         self._write(file, content, offset)
@@ -99,7 +99,7 @@ class FailingDisk:
         (copy / "front").write_bytes(self.durable)
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(wal_module, "_write_all", self._write)
-            patch.setattr(wal_module, "_sync", self._sync)
+            patch.setattr(wal_module, "sync_data", self._sync)
             return recover_logs(copy)
 
 

@@ -267,16 +267,20 @@ class MvccStorage:
                 return commit_ts, rolled_back, intent, latest, None
         return 0, rolled_back, intent, latest, None
 
-    def touched_after(self, keys: Sequence[bytes], ts: int) -> list[bytes]:
+    def heads_of(self, keys: Sequence[bytes]) -> list[bytes]:
+        """Look up the `first_heads` of range keys. A command can pass them to `touched_after` and `put_versions`."""
+        return self.view.first_heads(encode_keys(keys))
+
+    def touched_after(self, keys: Sequence[bytes], ts: int, heads: Sequence[bytes] = ()) -> list[bytes]:
         """Return those keys, in their order, that have an intent, a record, or a version above `ts`."""
-        heads, bound = self.view.first_heads(encode_keys(keys)), version_suffix(max(ts, 0))
+        heads, bound = heads or self.heads_of(keys), version_suffix(max(ts, 0))
         if not any(heads):
             return []
         return [key for key, head in zip(keys, heads, strict=True) if head and (head < bound or ts < 0)]
 
     def settled_presence(self, keys: Sequence[bytes], ts: int) -> list[bool | None]:
         """Return for each key whether it has a value, or None if it is one of those of `touched_after`."""
-        heads, bound = self.view.first_heads(encode_keys(keys)), version_suffix(ts)
+        heads, bound = self.heads_of(keys), version_suffix(ts)
         return [(None if head < bound else head[HEAD_FIRST_BYTE] != TOMBSTONE) if head else False for head in heads]
 
     def writers_since(self, prefix: bytes, min_ts: int) -> dict[bytes, int]:
@@ -639,10 +643,16 @@ class MvccStorage:
         if self.observer is not None:
             self.observer.on_version(prefix, commit_ts, txn_id, value)
 
-    def put_versions(self, writes: Sequence[tuple[bytes, bytes | None]], commit_ts: int, txn_id: bytes) -> None:
+    def put_versions(
+        self,
+        writes: Sequence[tuple[bytes, bytes | None]],
+        commit_ts: int,
+        txn_id: bytes,
+        heads: list[bytes] | None = None,
+    ) -> None:
         """Write a version of each of the ascending range keys, as `put_version` would, but in one call of the store."""
         prefixes = encode_keys([write[0] for write in writes])
-        self._count_all_replaced(prefixes, self.view.first_heads(prefixes), commit_ts)
+        self._count_all_replaced(prefixes, heads or self.view.first_heads(prefixes), commit_ts)
         self._write_versions(prefixes, [write[1] for write in writes], commit_ts, txn_id)
 
     def put_tombstones(self, head_by_prefix: dict[bytes, bytes], commit_ts: int, txn_id: bytes) -> None:

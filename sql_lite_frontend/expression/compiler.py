@@ -13,6 +13,7 @@ from operator import itemgetter
 from typing import TypeVar
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.native_operators import native_operator
 from argosy.sql.base.pausing import OVERDUE, allow_pause, paced
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.types import Type
@@ -68,6 +69,24 @@ def _and(parts: list[ast.expr]) -> ast.expr:
 
 def _or(parts: list[ast.expr]) -> ast.expr:
     return parts[0] if len(parts) == 1 else ast.BoolOp(ast.Or(), parts)
+
+
+def _is_plain_read(code: ast.expr) -> bool:
+    """Return whether code is a constant, a variable or a fixed item of one, and can therefore be repeated."""
+    if isinstance(code, ast.Subscript):
+        return isinstance(code.value, ast.Name) and isinstance(code.slice, ast.Constant)
+    return isinstance(code, ast.Name | ast.Constant)
+
+
+def _set_locations(root: ast.AST) -> None:
+    """Give each node a location. `ast.fix_missing_locations` cannot pause, and takes several calls for each node."""
+    parts: list[object] = [root]
+    for part in paced(parts):
+        if isinstance(part, ast.AST):
+            parts += [each for each in vars(part).values() if isinstance(each, (ast.AST, list))]
+            vars(part).update(lineno=1, col_offset=0)
+        elif isinstance(part, list):
+            parts += part
 
 
 def pause_check() -> ast.expr:
@@ -168,6 +187,9 @@ class CodeGenerator:
     def _call(self, expr: Operation, *arguments: ast.expr) -> ast.expr:
         """Return the call of a function. A pause may follow, unless the call is quick because all values are small."""
         code = call(self.add_global(expr.function), *arguments)
+        if (native := native_operator(expr.function)) is not None and all(map(_is_plain_read, arguments)):
+            left, right = arguments
+            return native.code(left, right, otherwise=code)
         if all(each.type in SMALL_TYPES for each in (expr, *expr.arguments)):
             return code
         return subscript(ast.Tuple([code, pause_check()], ast.Load()), 0)
@@ -355,8 +377,7 @@ class CodeGenerator:
             decorator_list=[],
         )
         module = ast.Module([definition], [])
-        for node in paced(ast.walk(module)):  # `ast.fix_missing_locations` cannot pause.
-            vars(node).update(lineno=1, col_offset=0)
+        _set_locations(module)
         exec(compile(module, "<plan>", "exec"), self.namespace)
         function = self.namespace.pop("run")  # Otherwise only the cycle collector could free a plan.
         assert callable(function), "the module defines the function"

@@ -7,24 +7,35 @@ from argosy.node.base.decimals import new_context
 from argosy.sql.base.datatypes.builtin.dynamic import to_any
 from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.native_operators import native
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import DECIMAL_CONTEXT, NUMERIC_PLACES_MAX, check_integer, check_real, normalize_numeric
+from argosy.sql.base.values import (
+    DECIMAL_CONTEXT,
+    INTEGER_MIN,
+    NUMERIC_PLACES_MAX,
+    check_integer,
+    check_real,
+    normalize_numeric,
+)
 
 # `Context.remainder` fails unless the whole quotient fits its precision. This one fits the quotient of any NUMERICs.
 REMAINDER_CONTEXT = new_context(prec=2 * NUMERIC_PLACES_MAX + 1)
 
 
+@native("+", -INTEGER_MIN)
 def add(left: Value, right: Value) -> Value:
     """Add two INTEGERs. Raises 22003 on overflow."""
     return check_integer(left + right)
 
 
+@native("-", -INTEGER_MIN)
 def subtract(left: Value, right: Value) -> Value:
     """Subtract two INTEGERs. Raises 22003 on overflow."""
     return check_integer(left - right)
 
 
+@native("*", -INTEGER_MIN)
 def multiply(left: Value, right: Value) -> Value:
     """Multiply two INTEGERs. Raises 22003 on overflow."""
     return check_integer(left * right)
@@ -38,6 +49,7 @@ def divide(left: int, right: int) -> int:
     return check_integer(quotient if (left < 0) == (right < 0) else -quotient)
 
 
+@native("%", -INTEGER_MIN)
 def remainder(left: int, right: int) -> int:
     """Return the remainder of two INTEGERs, with the sign of `left`."""
     if left >= 0 < right:

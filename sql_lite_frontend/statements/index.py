@@ -59,7 +59,7 @@ from argosy.sql.storage.catalog_writes import Rng, mark_dropped, put_table, unre
 from argosy.sql.storage.index_entries import IndexEncoder, entry_encoder
 from argosy.sql.storage.key_encoding import backfill_key, prefix_end
 from argosy.sql.storage.row_decoder import KeyValues, compile_decoder
-from argosy.sql.storage.statistics.sampling import estimate_rows
+from argosy.sql.storage.statistics.sampling import has_more_rows
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.locks.locker import Locker
@@ -160,7 +160,7 @@ def _wait_for_writers(context: SchemaContext, table: Table) -> Coro[None]:
 
 
 def _is_large(context: SchemaContext, table: Table) -> Coro[bool]:
-    return (yield from estimate_rows(table, context.transaction)) > context.loading.limits.online_index_rows
+    return has_more_rows(table, context.transaction, context.loading.limits.online_index_rows)
 
 
 def _can_resume(existing: Index, wanted: Index) -> bool:

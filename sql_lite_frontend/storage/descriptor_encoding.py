@@ -163,7 +163,7 @@ def _to_plain(value: object) -> object:
     if isinstance(value, DataType):
         return spell_declared(value)
     if is_dataclass(value):
-        return tuple((name, _to_plain(item)) for name, item in _stored_fields(value))
+        return tuple([(name, _to_plain(item)) for name, item in _stored_fields(value)])
     if isinstance(value, tuple):
         return tuple(map(_to_plain, value))
     return value.value if isinstance(value, Type) else value

@@ -126,9 +126,7 @@ class SpanSampler:
     def read_blocks(self) -> Coro[Sample]:
         """Read random blocks of random ranges."""
         rng = self._rng
-        ranges = yield from self._list_ranges()
-        chosen = spread(ranges, self._effort.ranges, rng)
-        parts = [part for each in (yield from Gather(tuple(map(self._divide, chosen)))) for part in each]
+        parts, scale = yield from self._divide_some_ranges()
         ends = list(accumulate(each.total for each in parts))
         owners = [bisect_right(ends, each) for each in spread(range(ends[-1]), self._effort.blocks, rng)]
         batches = []
@@ -139,8 +137,20 @@ class SpanSampler:
             batches += [blocks[each::count] for each in range(count)]
         rng.shuffle(batches)
         yield from Gather(tuple(self._read_batches(batches) for _ in range(CONCURRENT_READS)))
-        self._sample.scale_up(len(ranges) / len(chosen) * ends[-1] / len(self._blocks_read))
+        self._sample.scale_up(scale * ends[-1] / len(self._blocks_read))
         return self._sample
+
+    def count_blocks(self) -> Coro[float]:
+        """Estimate the number of blocks, without reading any."""
+        parts, scale = yield from self._divide_some_ranges()
+        return scale * sum(each.total for each in parts)
+
+    def _divide_some_ranges(self) -> Coro[tuple[list[ChosenBlocks], float]]:
+        """Return the blocks of random ranges, and the number of ranges for which each of those stands."""
+        ranges = yield from self._list_ranges()
+        chosen = spread(ranges, self._effort.ranges, self._rng)
+        divided = yield from Gather(tuple(map(self._divide, chosen)))
+        return [part for each in divided for part in each], len(ranges) / len(chosen)
 
     def _list_ranges(self) -> Coro[list[Span]]:
         start, end = self._span

@@ -512,7 +512,8 @@ class KvTransaction:
             reads = yield from self._bounded(reads)
         if type(writes) is SpilledWrites:
             return (yield from self._commit_large(reads, writes))
-        commit_set = self._commit_set(reads, tuple(sorted(writes.items())), find_conflict)
+        in_order = tuple(sorted(dict.items(writes)))  # The view of a SortedDict makes a call for each item.
+        commit_set = self._commit_set(reads, in_order, find_conflict)
         commit_set.copies_first_value = state.copies_first_value
         commit = self.committer.commit_fresh if state.fresh_commit else self.committer.commit
         state.timestamp = yield from commit(commit_set, state.timeout)

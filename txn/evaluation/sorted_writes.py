@@ -9,6 +9,7 @@ from operator import itemgetter
 from typing import Final
 
 from argosy.ranges.base.messages import Intent
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.ranges.state.observer import KeyWrite
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
@@ -27,16 +28,22 @@ def keys_to_check(mvcc: MvccStorage, keys: Sequence[bytes], ts: int) -> Sequence
 
 
 def keys_to_admit(
-    mvcc: MvccStorage, leader_state: RangeLeaderState, keys: list[bytes], min_commit_ts: int, start_ts: int
+    mvcc: MvccStorage,
+    leader_state: RangeLeaderState,
+    keys: list[bytes],
+    min_commit_ts: int,
+    start_ts: int,
+    since_ts: int = TIMESTAMP_MAX,
 ) -> list[bytes]:
     """Return, in order, at least those written keys that can block the commit or push it above `min_commit_ts`.
 
     The first key is always among them. It stands for the low-water mark, which applies to all keys alike.
+    The result also has each key with a version above `since_ts`.
     """
     if len(keys) < SORTED_WRITES_MIN:
         return keys
     selected = leader_state.keys_in_use(keys, min_commit_ts, start_ts)
-    selected.update(keys_to_check(mvcc, keys, min_commit_ts))
+    selected.update(keys_to_check(mvcc, keys, min(min_commit_ts, since_ts + 1)))
     selected.add(keys[0])
     return sorted(selected)
 

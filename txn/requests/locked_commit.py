@@ -75,9 +75,10 @@ class LockedCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.LOC
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Choose the commit timestamp, check the dependencies there, and propose the ordinary commit."""
-        newest_versions: dict[bytes, int] = {}
+        oldest_ts = min(self.dependencies.since_ts)
+        newest_versions = {key: oldest_ts for key, _ in self.commit.writes}  # The lookup corrects any that are newer.
         min_commit_ts = max(request.ts, self.commit.min_commit_ts)
-        commit_ts = self.commit.choose_timestamp(machine, request, min_commit_ts, newest_versions)
+        commit_ts = self.commit.choose_timestamp(machine, request, min_commit_ts, newest_versions, oldest_ts)
         if not isinstance(commit_ts, int):
             return commit_ts
         leader_state = machine.active_leader_state

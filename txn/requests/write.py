@@ -25,6 +25,7 @@ from argosy.ranges.base.keys import (
     encode_keys,
     is_valid_key,
 )
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import BLOCKED, RefreshResult, decode_intent
 from argosy.ranges.state.requests import RangeCommand
 from argosy.ranges.state.split_finder import KeyedRequest
@@ -121,11 +122,17 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         return self.propose(machine, request, txn_commit_ts)
 
     def choose_timestamp(
-        self, machine: RangeStateMachine, request: Request, min_commit_ts: int, newest_versions: dict[bytes, int]
+        self,
+        machine: RangeStateMachine,
+        request: Request,
+        min_commit_ts: int,
+        newest_versions: dict[bytes, int],
+        since_ts: int = TIMESTAMP_MAX,
     ) -> int | Answer | Wait:
         """Check the GC bound, wait for locks and intents, and return the lowest timestamp that suits all writes.
 
         `newest_versions` receives the timestamp of the newest version, or 0, of each key that had to be looked up.
+        Those include all keys with a version above `since_ts`.
         """
         if machine.write_floor >= self.start_ts:
             return Answer(StartTsTooOld(0))
@@ -136,7 +143,7 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
             return delay
         keys = keys_of(self.writes)
         txn_commit_ts = min_commit_ts
-        selected = keys_to_admit(machine.mvcc, leader_state, keys, min_commit_ts, self.start_ts)
+        selected = keys_to_admit(machine.mvcc, leader_state, keys, min_commit_ts, self.start_ts, since_ts)
         for key, prefix in zip(selected, encode_keys(selected), strict=True):
             row, latest_ts = machine.mvcc.intent_and_latest(prefix)
             if row is not None and row[:TXN_ID_BYTES] != self.txn_id:
@@ -179,8 +186,10 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
             return ApplyResult(StartTsTooOld(0))
         mvcc = machine.mvcc
         txn_id = self.txn_id
-        first, *others = keys_of(self.writes)
-        checked = [first, *keys_to_check(mvcc, others, commit_ts)]
+        keys = keys_of(self.writes)
+        first = keys[0]
+        heads = mvcc.heads_of(keys) if len(self.writes) >= SORTED_WRITES_MIN else []
+        checked = [first, *mvcc.touched_after(keys[1:], commit_ts - 1, heads[1:])] if heads else keys
         prefixes = encode_keys(checked)
         own_commit_ts, rolled_back, row, latest_ts, replaced = mvcc.check_write(prefixes[0], txn_id, self.start_ts)
         if own_commit_ts:
@@ -201,8 +210,8 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
             return rejection
         if latest_ts >= commit_ts:
             return ApplyResult(TimestampPushed())
-        if len(self.writes) >= SORTED_WRITES_MIN:
-            mvcc.put_versions(self.writes, commit_ts, txn_id)
+        if heads:
+            mvcc.put_versions(self.writes, commit_ts, txn_id, heads)
         else:
             for (_, value), prefix, replaced in zip(self.writes, prefixes, replaced_bytes, strict=True):
                 mvcc.put_version(prefix, commit_ts, txn_id, value, replaced)

@@ -10,6 +10,7 @@ from math import inf, isfinite
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN, to_single
+from argosy.sql.base.native_operators import native
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import NUMERIC_PLACES_MAX, normalize_numeric
@@ -24,9 +25,10 @@ def division_by_zero() -> SqlError:
     return SqlError("22012", "division by zero", hint="use x / NULLIF(y, 0) to get NULL instead")
 
 
-def _integer_operator(operation: Operator, type_name: str, high: int) -> Operator:
+def _integer_operator(symbol: str, operation: Operator, type_name: str, high: int) -> Operator:
     low = -high
 
+    @native(symbol, high)
     def calculate(left: int, right: int) -> int:
         result: int = operation(left, right)
         if low <= result < high:
@@ -101,7 +103,7 @@ _DOUBLE = {name: _float_operator(each) for name, each in (_PLAIN | {"/": operato
 # The operators of each number type.
 OPERATORS: dict[str, dict[str, Operator]] = {
     **{
-        kind: {name: _integer_operator(each, *limit) for name, each in (_PLAIN | {"/": divide}).items()}
+        kind: {name: _integer_operator(name, each, *limit) for name, each in (_PLAIN | {"/": divide}).items()}
         | {"%": remainder}
         for kind, limit in (("int2", ("smallint", 1 << 15)), ("int4", ("integer", 1 << 31)))
     },

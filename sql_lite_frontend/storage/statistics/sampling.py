@@ -1,6 +1,7 @@
 """Samples of a table, with the rows that a transaction has not committed yet."""
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.protocol.state_machine import BLOCK_ROWS
 from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.sql.storage.descriptors import Table
 from argosy.sql.storage.key_encoding import prefix_end
@@ -75,3 +76,15 @@ class TableSampler:
 def estimate_rows(table: Table, transaction: KvTransaction) -> Coro[int]:
     """Return the approximate number of rows that a table has now. Raises Unavailable."""
     return round((yield from TableSampler(table, transaction, transaction.database).sample(COUNTING)).rows)
+
+
+def has_more_rows(table: Table, transaction: KvTransaction, count: int) -> Coro[bool]:
+    """Estimate whether a table has more than `count` rows. One with far too few blocks is not read."""
+    database = transaction.database
+    loading = loading_of(transaction)
+    has_own_rows = transaction.state.is_large or (loading and loading.is_unpublished(table.prefix))
+    if not has_own_rows and (yield from has_cluster_version(database, PLANS_VERSION)):
+        blocks = yield from SpanSampler(database, prefix_span(table.prefix), COUNTING).count_blocks()
+        if 2 * blocks * BLOCK_ROWS <= count:
+            return False
+    return (yield from estimate_rows(table, transaction)) > count

@@ -85,6 +85,12 @@ SHORTCUTS = (
         declining("sql.executor.pushed.translation:push_join"),
     ),
     Shortcut(
+        "native-operators",
+        "Within its declared range, an integer function equals Python's operator.",
+        "SELECT sum(o_custkey + 1) FROM orders WHERE o_orderkey % 10 = 0",
+        never("sql.expression.compiler:CodeGenerator._call", "native_operator(expr.function)"),
+    ),
+    Shortcut(
         "early-locks",
         "The first row that a statement reads is the one that it locks.",
         "tpcb-like",

@@ -3,9 +3,9 @@
 The node itself still writes, to replay its log and to expire keys, but only in memory.
 """
 
-from dataclasses import replace
 from typing import Final, TypeVar
 
+from argosy.node.base.codec import replace_fields
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.versions import UnservableRequest
@@ -30,4 +30,4 @@ def without_writes(coroutine: Coro[T]) -> Coro[T]:
 
 def _check(send: Send) -> Send:
     is_refused = send.message.kind in ("command", None) or isinstance(send.message, _REFUSED_SERVICES)
-    return replace(send, message=_REFUSAL) if is_refused else send
+    return replace_fields(send, message=_REFUSAL) if is_refused else send

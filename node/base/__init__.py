@@ -7,6 +7,7 @@ codec.py          the `Message` base class, and the MessagePack and CBOR encodin
 permissions.py    the declarations of who may send a request, and user names
 footprint.py      the rows that a request is expected to read
 coroutine.py      generator-based coroutines that wait for replies and timers
+send.py           their instruction to send a request
 clock.py          the node's monotonic clock, and wall time
 pauses.py         margins for timeouts, from the observed pauses of a process
 files.py          portable sync, preallocation and atomic replacement of files

@@ -121,6 +121,7 @@ class FastStruct(msgspec.Struct, array_like=True):
 
 
 field = msgspec.field  # declares a field of a `FastStruct` with a `default_factory`
+replace_fields = msgspec.structs.replace  # returns a copy of a `FastStruct` with some fields changed
 
 
 class _Head(msgspec.Struct, array_like=True):

@@ -23,9 +23,9 @@ from functools import partial
 from math import inf
 from typing import Any, TypeVar
 
-from argosy.node.base.codec import Dispatchable
 from argosy.node.base.decimals import OWN_CONTEXT
 from argosy.node.base.errors import InternalError, PermissionDenied
+from argosy.node.base.send import Send as Send
 
 T = TypeVar("T")
 Coro = Generator[Any, Any, T]
@@ -36,27 +36,6 @@ INLINE_REPLIES_MAX = 64  # After so many local replies in a row, the next reques
 LARGE_TRANSFER_BYTES = 4 << 10  # Smaller transfers do not extend timeouts.
 BYTES_PER_SECOND_MIN = 8 << 20  # The lowest transfer rate expected of a node.
 BUSY_SECONDS_MAX = 4.0  # The longest extension of a timeout, and so of mistaking a dead node for a busy one.
-
-
-@dataclass(slots=True)
-class Send:
-    """An instruction to send a request once to a group on a node. The result is the reply, or None after `timeout`.
-
-    Every operation creates one. The class is not frozen and has an explicit `__init__`, each of which halves the cost.
-    """
-
-    node: int
-    group_id: int
-    range_version: int
-    message: Dispatchable
-    timeout: float
-
-    def __init__(self, node: int, group_id: int, range_version: int, message: Dispatchable, timeout: float) -> None:
-        self.node = node
-        self.group_id = group_id
-        self.range_version = range_version
-        self.message = message
-        self.timeout = timeout
 
 
 @dataclass(slots=True)

@@ -1,7 +1,9 @@
 """The router's retry policy: the choice of the next node, the RPC timeout and the backoff delay."""
 
 from collections.abc import Callable
+from typing import Any
 
+from argosy.node.base.codec import FastStruct, Message
 from argosy.node.base.coroutine import LOCAL_NODE, Sleep
 
 RPC_TIMEOUT_SECONDS_MAX = 4.0
@@ -16,28 +18,33 @@ REDIRECTS_MAX = 4  # redirects before the placement driver is asked for a newer 
 ATTEMPTS_MIN = 2 * REDIRECTS_MAX
 
 
-class RetryState:
+class SendResult(FastStruct):
+    """The outcome of all attempts to send one request.
+
+    `reply` is the reply to the last attempt, or None if none arrived in time. `ambiguous` counts the attempts without a
+    definite reply, each of which may still be executed at any later time. `range_version` is the largest version under
+    which an attempt was sent.
+    """
+
+    reply: Any = None
+    ambiguous: int = 0
+    range_version: int = 0
+    reason: str = ""  # for error messages: why the leader refused, such as a full disk or overload
+    failure: Message | None = None  # the internal error that has ended the attempts of a node's router
+
+
+class RetryState(FastStruct):
     """The retry state of one request: unresponsive nodes, the next node to try, and the current timeout and delay."""
 
-    __slots__ = (
-        "_delay",
-        "_skipped_delay",
-        "_used_fallback",
-        "cursor",
-        "redirect_count",
-        "rng",
-        "timeout",
-        "timeout_count",
-        "unresponsive",
-    )
-
-    def __init__(self, rng: Callable[[], float], timeout: float, unresponsive: set[int]) -> None:
-        self.rng, self.timeout = rng, timeout
-        self.cursor = -1
-        self.timeout_count = self.redirect_count = 0
-        self.unresponsive = unresponsive
-        self._skipped_delay = self._used_fallback = False
-        self._delay = RETRY_DELAY_SECONDS_MIN
+    rng: Callable[[], float]
+    timeout: float
+    unresponsive: set[int]
+    cursor: int = -1
+    timeout_count: int = 0
+    redirect_count: int = 0
+    _skipped_delay: bool = False
+    _used_fallback: bool = False
+    _delay: float = RETRY_DELAY_SECONDS_MIN
 
     def next_node(
         self, hint: int, nodes: tuple[int, ...], fallback_nodes: Callable[[], tuple[int, ...]] | None = None
@@ -104,17 +111,17 @@ class Backoff:
     ten times a second for the rest of the outage.
     """
 
-    __slots__ = ("_latest_wakeup", "_now", "_outages", "_rng")
+    __slots__ = ("_latest_wakeup", "_now", "_rng", "outages")
 
     def __init__(self, rng: Callable[[], float], now: Callable[[], float]) -> None:
         self._rng, self._now = rng, now
         self._latest_wakeup = 0.0  # the latest end of any delay so far
         # Group id -> times of the first and the latest failure, ordered by the latest.
-        self._outages: dict[int, tuple[float, float]] = {}
+        self.outages: dict[int, tuple[float, float]] = {}
 
     def end_outage(self, group_id: int) -> None:
         """Record that the group's leader has answered."""
-        self._outages.pop(group_id, None)
+        self.outages.pop(group_id, None)
 
     def sleep(self, retry: RetryState, deadline: float, leaderless_group: int | None = None) -> Sleep:
         """Return the next delay of a request. `leaderless_group` is the group whose leader it failed to reach."""
@@ -133,7 +140,7 @@ class Backoff:
 
     def _outage_delay(self, group_id: int, now: float) -> float:
         """Record a failure to reach the group's leader, and return a delay based on the duration of the outage."""
-        outages = self._outages
+        outages = self.outages
         while outages and now - outages[oldest := next(iter(outages))][1] > OUTAGE_EXPIRY_SECONDS:
             del outages[oldest]  # the group may be gone and never answer again
         first, _ = outages.pop(group_id, (now, now))

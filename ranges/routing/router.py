@@ -34,6 +34,7 @@ from argosy.ranges.placement.protocol.messages import (
 from argosy.ranges.placement.protocol.outage import GetNodeRoutes
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX, Backoff, RetryState
+from argosy.ranges.routing.retry import SendResult as SendResult
 
 # The timeout of one attempt, and so the delay that a dead leader causes. Large requests get more.
 RPC_TIMEOUT_SECONDS = 0.8
@@ -63,22 +64,6 @@ REJECTIONS = (Denied, Unsupported)
 ROUTING_ERRORS = frozenset((NotLeader, GroupNotFound, Busy, RangeNotReady, EpochNotMatch, *REJECTIONS))
 
 
-@dataclass(slots=True)
-class SendResult:
-    """The outcome of all attempts to send one request.
-
-    `reply` is the reply to the last attempt, or None if none arrived in time. `ambiguous` counts the attempts without a
-    definite reply, each of which may still be executed at any later time. `range_version` is the largest version under
-    which an attempt was sent.
-    """
-
-    reply: Any = None
-    ambiguous: int = 0
-    range_version: int = 0
-    reason: str = ""  # for error messages: why the leader refused, such as a full disk or overload
-    failure: Message | None = None  # the internal error that has ended the attempts of a node's router
-
-
 @dataclass(frozen=True, slots=True)
 class Background:
     """A driver's services for code that may run outside its coroutines, in the application's thread.
@@ -97,6 +82,11 @@ def _no_nearest(nodes: Sequence[int]) -> int:
 def _leaderless_group(group_id: int, reply: Any) -> int | None:
     """Return the group id if the attempt did not reach the group's leader, and otherwise None."""
     return group_id if reply is None or type(reply) is NotLeader else None
+
+
+def _next_replica(descriptor: RangeDescriptor, leader: int, retry: RetryState) -> int:
+    """Return the node to try in place of a cached leader that is unresponsive or unknown."""
+    return retry.next_node(leader, tuple([each.node for each in descriptor.replicas]))
 
 
 def write_timeout(write_count: int) -> float:
@@ -188,11 +178,8 @@ class Router:
         """Whether the placement driver has recently left a lookup unanswered."""
         return self.now() - self._pd_failed_at < 2 * PD_BYPASS_SECONDS
 
-    def _new_retry_state(self, timeout: float = RPC_TIMEOUT_SECONDS) -> RetryState:
-        unresponsive: set[int] = set()
-        if self._unresponsive_until:
-            unresponsive = {node for node, deadline in self._unresponsive_until.items() if deadline > self.now()}
-        return RetryState(self.rng, timeout, unresponsive)
+    def _unresponsive_nodes(self) -> set[int]:
+        return {node for node, deadline in self._unresponsive_until.items() if deadline > self.now()}
 
     def _record_success(self, group_id: int, node: int) -> None:
         self._unresponsive_until.pop(node, None)
@@ -247,7 +234,8 @@ class Router:
         """
         result = result or SendResult()
         result.reply = result.failure = None
-        deadline, retry = self.now() + timeout, self._new_retry_state(rpc_timeout)
+        deadline, leaders = self.now() + timeout, self.range_cache.leaders
+        retry = RetryState(self.rng, rpc_timeout, self._unresponsive_nodes() if self._unresponsive_until else set())
         while True:
             descriptor = self.range_cache.find(key)
             if descriptor is None or descriptor.range_version <= newer_than_version:
@@ -261,30 +249,24 @@ class Router:
             if not follow_range_change and result.range_version and descriptor.range_version != result.range_version:
                 result.reply = MOVED
                 return result
-            node = self._choose_node(descriptor, retry)
+            leader = leaders.get(descriptor.group_id, 0)
+            node = leader if leader and leader not in retry.unresponsive else _next_replica(descriptor, leader, retry)
             result.range_version = max(result.range_version, descriptor.range_version)
             result.ambiguous += 1
             wait = min(retry.timeout, remaining)
             reply = yield Send(node, descriptor.group_id, descriptor.range_version, message, wait)
-            if reply is not None:
-                result.ambiguous -= 1
-                if type(reply) not in ROUTING_ERRORS:
+            result.ambiguous -= reply is not None
+            if reply is not None and type(reply) not in ROUTING_ERRORS:
+                if node != leaders.get(descriptor.group_id) or self._unresponsive_until or self._backoff.outages:
                     self._record_success(descriptor.group_id, node)
-                    result.reply = reply
-                    return result
+                result.reply = reply
+                return result
             deadline += self._stall_seconds(deadline - remaining + wait)
             if (yield from self._handle_routing_error(result, retry, key, descriptor, node, reply)):
                 yield self._backoff.sleep(retry, deadline, _leaderless_group(descriptor.group_id, reply))
             if not follow_range_change and type(reply) is EpochNotMatch:
                 result.reply = MOVED
                 return result
-
-    def _choose_node(self, descriptor: RangeDescriptor, retry: RetryState) -> int:
-        """Return the cached leader if it is responsive, and otherwise the next replica."""
-        node = self.range_cache.leaders.get(descriptor.group_id, 0)
-        if not node or node in retry.unresponsive:
-            node = retry.next_node(node, tuple([each.node for each in descriptor.replicas]))
-        return node
 
     def _stall_seconds(self, due: float) -> float:
         """Return for how long the process was suspended, given that a wait scheduled to end at `due` has just ended.
@@ -563,7 +545,7 @@ class Router:
         at_most_once: bool = False,
     ) -> Coro[Any]:
         range_cache, deadline = self.range_cache, self.now() + timeout
-        retry = self._new_retry_state()
+        retry = RetryState(self.rng, RPC_TIMEOUT_SECONDS, self._unresponsive_nodes())
         while True:
             members = range_cache.pd_nodes if nodes is None else nodes
             hint = range_cache.leaders.get(group_id, 0)

@@ -327,10 +327,10 @@ class MvccStorage:
         Returns (intent row, None) if an intent at or below `read_ts` blocks the read. Otherwise returns (None, value),
         where the value is None if the key is absent or deleted.
         """
-        seek = VERSION_SUFFIX if read_ts == TIMESTAMP_MAX else version_suffix(read_ts)
         first = self.view.first_row(prefix)
         if first is None:
             return None, None
+        seek = VERSION_SUFFIX if read_ts == TIMESTAMP_MAX else version_suffix(read_ts)
         suffix, row = first
         if suffix[0] == VERSION_KIND and suffix >= seek:  # the common case needs no second lookup
             return None, (None if row[0] == TOMBSTONE else row[VALUE_BY_KIND[row[0]]])

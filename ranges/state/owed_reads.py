@@ -27,6 +27,7 @@ class OwedReads:
         "_start",
         "diverted_until",
         "get_count",
+        "is_empty",
         "weight",
     )
 
@@ -38,11 +39,7 @@ class OwedReads:
         self._diverted_seconds = GETS_DIVERTED_SECONDS
         self.diverted_until = -inf
         self.get_count = self.weight = 0
-
-    @property
-    def is_empty(self) -> bool:
-        """Whether no key is owed an entry."""
-        return not self._read_at and not self._end
+        self.is_empty = True  # whether no key is owed an entry
 
     def add(self, keys: Sequence[bytes], now: float) -> None:
         """Note a get of the keys."""
@@ -52,6 +49,7 @@ class OwedReads:
             if read_at.pop(key, None) is None:
                 self.weight += 1 if len(key) < HEAVY_KEY_BYTES else key_weight(key)
             read_at[key] = now
+            self.is_empty = False
         if self.weight > OWED_KEYS_MAX:
             self.coarsen()
 
@@ -79,6 +77,7 @@ class OwedReads:
         if len(keys) == len(self._read_at):  # A dictionary keeps its memory when its keys are deleted.
             self._read_at = {}
             self.weight = 0
+            self.is_empty = not self._end
         elif keys:
             for key in keys:
                 del self._read_at[key]
@@ -92,6 +91,7 @@ class OwedReads:
         span = self._start, self._end
         self._start = self._end = b""
         self._span_read_at = inf
+        self.is_empty = not self._read_at
         return span
 
     def divert_gets(self, now: float) -> None:

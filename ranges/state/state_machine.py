@@ -438,7 +438,7 @@ class RangeStateMachine:
         if not leader_state.writes_enabled and command.needs_low_water_mark:
             return Wait(("open", self.group_id), self._enable_writes(leader_state))
         self.request_count += 1
-        if leader_state.owed_reads is not None or self._load_finder is not None:
+        if (leader_state.owed_reads and not leader_state.owed_reads.is_empty) or self._load_finder is not None:
             self._record_request(request)
         rows = command.row_count or 0
         self.command_work += COMMAND_WORK + ROW_WORK * rows + len(request.body) // COMMAND_BYTES_PER_WORK
@@ -452,7 +452,8 @@ class RangeStateMachine:
         if self.frozen_merge_id:
             return Answer(RangeNotReady())
         self.request_count += 1
-        if request.ts or self._load_finder is not None:
+        owed = self.leader_state and self.leader_state.owed_reads
+        if (request.ts and owed and not owed.is_empty) or self._load_finder is not None:
             self._record_request(request)
         outcome = query.read(self, request, now)
         self.keys_read += request.keys_scanned

@@ -23,14 +23,15 @@ class SpanTimestampCache:
     Invariants:
 
     - `starts` is strictly ascending. Step i covers [starts[i], starts[i + 1]), and the last step is zero.
-    - Adjacent steps have different timestamps.
+    - Adjacent steps have different timestamps, and none is above `newest_ts`.
     """
 
-    __slots__ = ("starts", "timestamps")
+    __slots__ = ("newest_ts", "starts", "timestamps")
 
     def __init__(self) -> None:
         self.starts: list[bytes] = []
         self.timestamps: list[int] = []
+        self.newest_ts = 0
 
     def __len__(self) -> int:
         return len(self.starts)
@@ -44,6 +45,7 @@ class SpanTimestampCache:
         """Record a read of [start, end) at `read_ts`."""
         if start >= end:
             return
+        self.newest_ts = max(self.newest_ts, read_ts)
         first, last = self._split_at(start), self._split_at(end)
         self.timestamps[first:last] = [max(each, read_ts) for each in self.timestamps[first:last]]
         self._coalesce(max(first - 1, 0), last + 1)
@@ -217,7 +219,7 @@ class RangeLeaderState:
             read_ts = self._older.get(key, 0)
             if read_ts > ts:
                 ts = read_ts
-        if self._spans is not None:
+        if self._spans is not None and self._spans.newest_ts > ts:
             read_ts = self._spans.get(key)
             if read_ts > ts:
                 ts = read_ts
@@ -231,9 +233,9 @@ class RangeLeaderState:
         It is at least `min_commit_ts`, and above all reads, all in-flight writes and the newest version, `latest_ts`.
         Returns 0 if the logical part is exhausted, or if the key may be pinned or owed an entry.
         """
-        if self.is_pinned(key):
+        if PINNABLE_START <= key < PINNABLE_END and self.is_pinned(key):
             return 0
-        if self.owed_reads is not None and self.owed_reads.covers(key):
+        if self.owed_reads is not None and not self.owed_reads.is_empty and self.owed_reads.covers(key):
             return 0
         max_ts = self.max_read_ts(key)
         if max_ts == start_ts:

@@ -13,6 +13,7 @@ interval.py    INTERVAL values and their text formats
 json_text.py   reading and writing of JSON
 lexical.py     the quoting of names and strings
 limits.py      size limits and tuning constants, and the checks that run before parsing
+native_operators.py  the ranges in which integer functions equal Python's operators
 pausing.py     pauses inside plain functions, and threads for long calls into C
 rows.py        the annotations for SQL values and rows
 settings.py    the settings of SET and PRAGMA

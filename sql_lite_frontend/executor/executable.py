@@ -12,6 +12,7 @@ from argosy.sql.executor.operators import (
     ExecutionContext,
     Operator,
     OperatorFactory,
+    StoredRow,
     all_rows,
 )
 from argosy.sql.executor.recovery import ErrorTest
@@ -26,7 +27,8 @@ from argosy.sql.executor.undo import Effect
 from argosy.sql.executor.writes.command import Command
 from argosy.sql.executor.writes.merge import MergePlan
 from argosy.sql.executor.writes.queue import EventRunner
-from argosy.sql.executor.writes.statement import Outcome, WritePlan
+from argosy.sql.executor.writes.records import Outcome
+from argosy.sql.executor.writes.statement import WritePlan
 from argosy.sql.expression.compiler import ParamRows
 from argosy.sql.functions.environment import Environment
 from argosy.sql.optimizer.estimates.knowledge import value_class, with_environment
@@ -61,6 +63,7 @@ class Executable:
     - `point_plan` is set if the whole query is a read of one row by key.
     - `first_lock` is set if the statement locks the row at `point_span`, or reads nothing else.
     - `reads_before_effects` says that a run which its first read ends has done nothing, such as drawing a value.
+    - `reads_before_writes` says that a write has read all its rows before anything is written.
     - `variants` holds the plans to use instead for each class of parameter values, if this one has measures.
     """
 
@@ -75,6 +78,7 @@ class Executable:
     point_plan: PointPlan | None = None
     first_lock: FirstRow | None = None
     reads_before_effects: bool = field(init=False)
+    reads_before_writes: bool = field(init=False)
     variants: "dict[tuple[int, ...], Executable]" = field(init=False)
 
     def __post_init__(self) -> None:
@@ -82,6 +86,10 @@ class Executable:
         draws = self.writer is not None and self.writer.draws_values and not self.writer.draws_only_hidden_keys
         writers = draws or any(each.writer for each in self.init_plans)
         self.reads_before_effects = not (writers or self.prepared.uses_session)
+        root = self.prepared.root
+        has_values = isinstance(root, plan.Insert) and isinstance(root.source, plan.Values)
+        reads_once = isinstance(root, plan.RowWrite) and (has_values or isinstance(self.factory, PointPlan))
+        self.reads_before_writes = reads_once and not (self.init_plans or self.prepared.runs_code)
 
     @property
     def held_bytes(self) -> int:
@@ -134,6 +142,7 @@ class Executable:
         params: Row,
         command: Command,
         source: Operator | None = None,
+        first_row: StoredRow | None = None,
     ) -> Coro[Outcome]:
         """Execute the statement to its end, as a command that has not begun yet.
 
@@ -141,7 +150,9 @@ class Executable:
         """
         state = command.state
         with command:
-            execution = yield from self.start(command.reader, params, state, command)
+            reader = state.transaction if self.reads_before_writes else command.reader
+            execution = yield from self.start(reader, params, state, command)
+            execution.first_row = first_row
             source = source or self.factory(execution)
             if self.writer is not None:
                 outcome = yield from self.writer.execute(source, execution, command)

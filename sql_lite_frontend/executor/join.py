@@ -2,9 +2,9 @@
 
 from collections import deque
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from itertools import chain
 
+from argosy.node.base.codec import replace_fields
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.identity import value_identity
 from argosy.sql.base.limits import BATCH_ROWS, HASH_ENTRY_BYTES
@@ -205,7 +205,7 @@ def build_filtering_join(node: plan.Join, left: OperatorFactory, right: Operator
 
     def make(execution: ExecutionContext) -> Operator:
         tables: list[RowsByKey] = []
-        join = HashJoin(execution, left(replace(execution, join_tables=tables)), right(execution), matcher)
+        join = HashJoin(execution, left(replace_fields(execution, join_tables=tables)), right(execution), matcher)
         join.complete_tables = tables
         return join
 

@@ -23,7 +23,10 @@ class RunningCommand(Protocol):
 
     schema: Schema
     tables: tuple[Table, ...]
-    reader: SqlTransaction
+
+    @property
+    def reader(self) -> SqlTransaction:
+        """The transaction as it was when the command began."""
 
 
 class StatementState(FastStruct):

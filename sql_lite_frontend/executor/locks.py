@@ -10,8 +10,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.qualified import is_temporary
 from argosy.sql.executor.restart import Restart, StaleSnapshot
 from argosy.sql.storage.catalog import Table
-from argosy.sql.storage.catalog_dependency import dependency_of
-from argosy.sql.storage.index_entries import is_key_too_long
+from argosy.sql.storage.catalog_dependency import TableHandle, dependency_of
 from argosy.sql.storage.key_encoding import (
     ENUMS_PREFIX,
     ROUTINES_PREFIX,
@@ -24,7 +23,7 @@ from argosy.sql.storage.key_encoding import (
     table_prefix,
     writers_key,
 )
-from argosy.sql.storage.transaction import loading_of
+from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.locks.barriers import raise_barrier, wants_barrier
 from argosy.txn.client.locks.held import locks_of
 from argosy.txn.client.locks.records import Acquired
@@ -71,14 +70,14 @@ class FirstRow(NamedTuple):
     is_only_read: bool  # whether the statement reads no other key
 
 
-def locks_writes(transaction: KvTransaction, table: Table) -> bool:
+def locks_writes(transaction: SqlTransaction, table: Table) -> bool:
     """Return whether a write of `table` locks what it changes. No other transaction can see unpublished storage."""
-    return transaction.state.is_read_committed and is_lockable(transaction, table)
+    return transaction.state.is_read_committed and (transaction.loading is None or is_lockable(transaction, table))
 
 
-def is_lockable(transaction: KvTransaction, table: Table) -> bool:
+def is_lockable(transaction: SqlTransaction, table: Table) -> bool:
     """Return whether the transaction takes locks, and the table's storage is published."""
-    loading = loading_of(transaction)
+    loading = transaction.loading
     return transaction.state.locker is not None and not (loading and loading.is_unpublished(table.prefix))
 
 
@@ -99,7 +98,7 @@ def require_room(transaction: KvTransaction, acquired: Acquired) -> None:
 
 
 def lock_keys(
-    transaction: KvTransaction,
+    transaction: SqlTransaction,
     table: Table,
     keys: Collection[bytes],
     mode: Mode,
@@ -113,9 +112,9 @@ def lock_keys(
     """
     state = transaction.state
     catalog = dependency_of(transaction)
-    catalog.open(table).is_kept = True
+    catalog.handles[table.name].is_kept = True
     held = locks_of(transaction)
-    if loading := loading_of(transaction):  # The nodes lack the entries of a new index, and a lock would block a spill.
+    if loading := transaction.loading:  # The nodes lack the entries of a new index, and a lock would block a spill.
         keys = loading.published_keys(keys)
     scope, *range_keys = transaction.keyspace.range_keys([table.prefix, *keys])
     acquired = yield from held.acquire(range_keys, mode, scope, will_write=will_write)
@@ -157,7 +156,7 @@ def protect_large_write(transaction: KvTransaction, table: Table, only_adds_keys
         raise Restart(StaleSnapshot(table, modes.PREFIX_BARRIER))
 
 
-def _protect_retry(transaction: KvTransaction, table: Table, contested: Collection[bytes]) -> None:
+def _protect_retry(transaction: SqlTransaction, table: Table, contested: Collection[bytes]) -> None:
     """Raise Restart if a write may be part of the retry of a large transaction, and lacks its barriers."""
     if transaction.state.is_read_committed or not is_lockable(transaction, table) or is_temporary(table.name):
         return
@@ -198,14 +197,13 @@ def _require_unchanged(transaction: KvTransaction, table: Table, locked_ts: int)
 
 
 def announce_write(
-    state: "TransactionState", table: Table, contested: Collection[bytes], is_early: bool = False
+    state: "TransactionState", table: Table, handle: TableHandle, contested: Collection[bytes], is_early: bool = False
 ) -> Coro[None]:
     """Make the transaction a writer of the table (rule N11). Every write calls this first. Raises Restart.
 
     `contested` holds the keys that the write may delete from a unique index which is still being built.
     A call that `is_early` takes the lock at every level: code or a client may run before the first row is written.
     """
-    handle = state.catalog.open(table)
     if handle.outdated and not handle.may_write(table):
         raise Restart(StaleSnapshot())
     if state.session.locker.contested:
@@ -239,22 +237,21 @@ def lock_for_user(
 
 def lock_and_read(
     transaction: KvTransaction, key: bytes, table: Table, mode: Mode | None, is_only_read: bool
-) -> Coro[None]:
-    """Give a READ COMMITTED statement its snapshot together with its first row, as `FirstRow` describes that.
+) -> Coro[bytes | None]:
+    """Return the first row of a READ COMMITTED statement, as `FirstRow` describes that, and give it its snapshot.
 
     A row that the transaction has locked needs no request (rule N14). Otherwise one request locks and reads it, so that
     the statement need not start again.
     """
     held = transaction.state.locks
-    if (held is None and mode is None) or is_key_too_long(key):
-        return
     scope, range_key = transaction.keyspace.range_keys((table.prefix, key))
     if is_only_read and held is not None and range_key in held.wanted:
         earlier_ts = dependency_of(transaction).reusable_snapshot(table)
         if earlier_ts and held.reread(range_key, mode or modes.SHARE, earlier_ts):
-            return
+            return transaction.get(key)
     if mode is not None:  # The statement runs under a pin, which came with the same cluster version as this request.
-        yield from locks_of(transaction).acquire_early(range_key, mode, scope)
+        return locks_of(transaction).acquire_early(range_key, mode, scope, partial(transaction.get, key))
+    return transaction.get(key)
 
 
 def lock_storage(transaction: KvTransaction, table: Table, mode: Modes, wait: bool = True) -> Coro[Acquired]:

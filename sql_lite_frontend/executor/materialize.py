@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
 
+from argosy.node.base.codec import replace_fields
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
@@ -134,7 +135,7 @@ def build_materialize(node: plan.Materialize, source: OperatorFactory, fallback:
         cache = execution.materialized.get(id(node))
         if not isinstance(cache, MaterializedRows):
             # A reference cycle would keep the temporary file open. No other run may proceed while the cache is read.
-            own = replace(execution, materialized={}, runs=1)
+            own = replace_fields(execution, materialized={}, runs=1)
             cache = execution.materialized[id(node)] = MaterializedRows(own, source(own), keys, avoids)
         return MaterializeOperator(execution, cache, tuple(value(execution.params) for value in values), fallback)
 

@@ -8,9 +8,9 @@ The functions of a node are generated once, when the plan is compiled, and are s
 """
 
 from collections.abc import Callable, Hashable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Protocol, TypeVar, cast
 
+from argosy.node.base.codec import FastStruct, field, replace_fields
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.spans import Span
 from argosy.sql.base.errors import SqlError
@@ -33,11 +33,11 @@ if TYPE_CHECKING:
     from argosy.txn.client.reads.metering import ReadMeter
 
 T = TypeVar("T")
+StoredRow = tuple[bytes, bytes | None]  # a key, and its value if it has one
 HashTable = tuple[dict[Row, Rows], Reservation]
 
 
-@dataclass(slots=True)
-class ExecutionContext:
+class ExecutionContext(FastStruct):
     """The state of one execution of a plan: its transaction, its parameters and its materialized scans.
 
     For an adaptive scan, `materialized` holds the number of its probes, and for a join its shared hash table.
@@ -47,6 +47,7 @@ class ExecutionContext:
     `scan_page` and their plurals, which merge the reads of all runs.
     `meter` counts the reads of a scan for EXPLAIN ANALYZE.
     For the left scan of a hash join, `join_tables` receives the hash table once that holds all right rows.
+    `first_row` is the result of the plan's only scan, if the statement has read that before it began.
     """
 
     transaction: SqlTransaction
@@ -58,6 +59,7 @@ class ExecutionContext:
     runs: int = 1
     meter: "ReadMeter | None" = None
     join_tables: list[dict[Row, Rows]] | None = None
+    first_row: StoredRow | None = None
 
     def read(self, request: Coro[T]) -> Coro[T]:
         """Return the result of a read that cannot be merged. It still shares its round trip with the other runs."""
@@ -116,7 +118,7 @@ class ExecutionContext:
 
     def with_params(self, params: Sequence[Value]) -> "ExecutionContext":
         """Return the context for a part of the plan that runs with other parameters."""
-        return replace(self, params=params, hash_tables=None)
+        return replace_fields(self, params=params, hash_tables=None)
 
     def spool(self) -> Spool:
         """Return an empty sequence of rows that uses memory up to the limit, and then a temporary file."""

@@ -374,6 +374,8 @@ class PointGet:
             return None
         self.exhausted = True
         params = self._execution.params
+        if (first_row := self._execution.first_row) is not None:
+            return self._point_plan.decode_row(first_row[0], first_row[1], params)
         key = self._point_plan.span.point_key(params)
         if key is None:
             return []

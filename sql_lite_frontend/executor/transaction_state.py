@@ -66,16 +66,15 @@ class IndexVerification:
     has_mismatch: bool = False
 
 
-class Checkpoint(Position):
+class Checkpoint(Position, dict=True):
     """A position in an attempt. The writes, locks, reads and open tables are logs already, so it notes their ends."""
-
-    __slots__ = ("_command_number", "_reads", "_search_count", "_state", "_table_count", "_writes")
 
     def attach(self, state: "TransactionState") -> "Checkpoint":
         """Let the checkpoint stand for the present state of an attempt, and return it."""
         self._state = state
         self._writes = state.transaction.open_savepoint()
-        self._reads = state.transaction.state.read_position()
+        attempt = state.transaction.state
+        self._reads = attempt.read_position() if attempt.reads or attempt.spans or attempt.key_spans else None
         self._table_count = len(state.catalog.handles)
         self._search_count = len(state.catalog.searches)
         self._command_number = state.numbers.latest

@@ -9,6 +9,8 @@ from enum import IntEnum, auto
 from functools import partial
 from typing import Final, TypeVar
 
+from argosy.node.base.codec import FastStruct, field
+
 K = TypeVar("K")
 V = TypeVar("V")
 Action = Callable[[], object]
@@ -39,20 +41,17 @@ ONLY_LOCKS: Final = frozenset((Effect.LOCKS,))
 ON_COMMIT: Final = frozenset((Effect.LOCKS, Effect.MODES))
 
 
-class Position:
+class Position(FastStruct, eq=False):
     """A state to which the session can return, while it `is_open`.
 
     `actions` undoes the changes up to the next position. It has only the first change of each thing, so the log does
     not grow with the number of statements. Work that has started here can be repeated while it `is_repeatable`.
     """
 
-    __slots__ = ("actions", "is_open", "is_repeatable", "is_savepoint")
-
-    def __init__(self, is_savepoint: bool = False) -> None:
-        self.actions: dict[Hashable, tuple[Effect, Action]] = {}
-        self.is_savepoint = is_savepoint
-        self.is_open = True
-        self.is_repeatable = True
+    is_savepoint: bool = False
+    is_open: bool = True
+    is_repeatable: bool = True
+    actions: dict[Hashable, tuple[Effect, Action]] = field(default_factory=dict)
 
     def restore(self, effects: Effects) -> None:
         """Undo the effects that the layers below have logged themselves."""

@@ -39,6 +39,7 @@ COMPARISON_OPS = {"=": ast.Eq, "<>": ast.NotEq, "<": ast.Lt, "<=": ast.LtE, ">":
 LITERAL_TYPES = (int, float, str, bytes, bool, type(None))
 SMALL_TYPES = (Type.BOOLEAN, Type.INTEGER, Type.REAL, Type.DATE, Type.TIMESTAMP, Type.TIMESTAMPTZ, Type.INTERVAL)
 ROWS_VAR, ROW_VAR, PARAMS_VAR = "rows", "row", "given"
+NATIVE_OPERATORS_MAX = 8  # of one function. Their code is longer than a call, and compiling it cannot pause.
 
 
 def load(name: str) -> ast.expr:
@@ -124,6 +125,7 @@ class CodeGenerator:
         self._field_refs = field_refs
         self._count = 0
         self._effect_count = 0
+        self._native_count = 0
         self._let_names: dict[Expression, str] = {}  # by slot
         self._prologue: list[ast.stmt] = []  # statements that run once, before the rows
         self.namespace: dict[str, object] = {"__builtins__": {}, "overdue": OVERDUE, "allow_pause": allow_pause}
@@ -187,7 +189,9 @@ class CodeGenerator:
     def _call(self, expr: Operation, *arguments: ast.expr) -> ast.expr:
         """Return the call of a function. A pause may follow, unless the call is quick because all values are small."""
         code = call(self.add_global(expr.function), *arguments)
-        if (native := native_operator(expr.function)) is not None and all(map(_is_plain_read, arguments)):
+        native = native_operator(expr.function) if self._native_count < NATIVE_OPERATORS_MAX else None
+        if native is not None and all(map(_is_plain_read, arguments)):
+            self._native_count += 1
             left, right = arguments
             return native.code(left, right, otherwise=code)
         if all(each.type in SMALL_TYPES for each in (expr, *expr.arguments)):

@@ -230,7 +230,7 @@ class CopyIn:
             raise SqlError("42P01", f'relation "{name.name}" does not exist')
         if not (yield from may_write_directly(table, INSERT, schema, state)):
             raise SqlError("0A000", "COPY FROM is not supported with row-level security")
-        yield from announce_write(state, table, contested=(), is_early=True)
+        yield from announce_write(state, table, state.catalog.open(table), contested=(), is_early=True)
         keep_open(state.transaction, table)
         columns = _copied_columns(self._statement, table)
         self._transactions.note_result()

@@ -1,6 +1,7 @@
 """Errors and notices as PostgreSQL's clients expect them."""
 
-from typing import NamedTuple
+from collections.abc import Callable
+from typing import NamedTuple, TypeVar
 
 from argosy.sql.base.errors import SQLSTATE_NAMES, SqlError, shown
 from argosy.sql.base.system.qualified import bare_name, schema_of
@@ -18,6 +19,30 @@ class Notice(NamedTuple):
     message: str
     detail: str = ""
     hint: str = ""
+
+
+T = TypeVar("T")
+
+
+class ByName(dict[str, T]):
+    """Named objects of a session. The lookup of an unknown name raises the error that `missing` returns for it."""
+
+    def __init__(self, missing: Callable[[str], SqlError]) -> None:
+        self._missing = missing
+
+    def __missing__(self, name: str) -> T:
+        raise self._missing(name)
+
+
+def no_statement(name: str) -> SqlError:
+    """Return the error for a prepared statement that does not exist."""
+    subject = f'prepared statement "{name[:80]}"' if name else "unnamed prepared statement"
+    return SqlError("26000", f"{subject} does not exist")
+
+
+def no_portal(name: str, kind: str = "portal") -> SqlError:
+    """Return the error for a portal or a cursor that does not exist."""
+    return SqlError("34000", f'{kind} "{name[:80]}" does not exist')
 
 
 def client_error(

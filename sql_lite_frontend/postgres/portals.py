@@ -1,6 +1,6 @@
 """Portals, and the tables in which a session keeps them and its prepared statements."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, Generic, TypeVar
 
@@ -11,6 +11,7 @@ from argosy.sql.base.rows import Row
 from argosy.sql.executor.session_state import SessionState
 from argosy.sql.executor.undo import Effect, Position, UndoLog
 from argosy.sql.postgres.cursors import Cursor
+from argosy.sql.postgres.errors import ByName, no_portal, no_statement
 from argosy.sql.postgres.statements import Prepared
 
 if TYPE_CHECKING:
@@ -68,9 +69,11 @@ class Namespace(Generic[T]):
     The unnamed object is exempt from the limits, and registers no undo.
     """
 
-    def __init__(self, kind: str, count_max: int, bytes_max: int, undo: UndoLog) -> None:
+    def __init__(
+        self, kind: str, count_max: int, bytes_max: int, undo: UndoLog, missing: Callable[[str], SqlError]
+    ) -> None:
         self._kind, self._count_max, self._bytes_max, self._undo = kind, count_max, bytes_max, undo
-        self.by_name: dict[str, T] = {}
+        self.by_name: ByName[T] = ByName(missing)
         self._sizes: dict[str, int] = {}
         self._bytes = 0
 
@@ -124,19 +127,17 @@ class NamedObjects:
     """
 
     def __init__(self, session: SessionState) -> None:
-        self.statements = Namespace[Prepared]("prepared statement", PREPARED_MAX, PREPARED_BYTES_MAX, session.undo)
-        self.portals = Namespace[Portal]("portal", PORTALS_MAX, PORTAL_BYTES_MAX, session.undo)
+        self.statements = Namespace[Prepared](
+            "prepared statement", PREPARED_MAX, PREPARED_BYTES_MAX, session.undo, no_statement
+        )
+        self.portals = Namespace[Portal]("portal", PORTALS_MAX, PORTAL_BYTES_MAX, session.undo, no_portal)
         self.mark: Position | None = None
         self._session = session
         self._portal_count = 0
 
     def statement(self, name: str) -> Prepared:
         """Return a prepared statement. Raises 26000."""
-        prepared = self.statements.by_name.get(name)
-        if prepared is None:
-            subject = f'prepared statement "{name[:80]}"' if name else "unnamed prepared statement"
-            raise SqlError("26000", f"{subject} does not exist")
-        return prepared
+        return self.statements.by_name[name]
 
     def add_statement(self, name: str, prepared: Prepared) -> None:
         """Add a prepared statement, or replace the unnamed one. Raises 42P05 or 54000."""
@@ -144,11 +145,11 @@ class NamedObjects:
             raise SqlError("42P05", f'prepared statement "{name[:80]}" already exists')
         self.statements.put(name, prepared, len(prepared.parsed.text) + 8 * len(prepared.parameter_types))
 
-    def portal(self, name: str, kind: str = "portal") -> Portal:
-        """Return a portal or a cursor. Raises 34000."""
+    def cursor(self, name: str) -> Portal:
+        """Return the portal that a statement names as its cursor. Raises 34000."""
         portal = self.portals.by_name.get(name)
         if portal is None:
-            raise SqlError("34000", f'{kind} "{name[:80]}" does not exist')
+            raise no_portal(name, "cursor")
         return portal
 
     def add_portal(self, name: str, portal: Portal) -> None:
@@ -177,7 +178,7 @@ class NamedObjects:
 
     def prepare_commit(self) -> Coro[None]:
         """Compute the rows of the portals that outlast the commit."""
-        for _, portal in self.portals:
+        for portal in list(self.portals.by_name.values()):
             if portal.holds and portal.cursor is not None:
                 yield from portal.cursor.detach(defer_errors=False)
 

@@ -80,8 +80,9 @@ class PostgresSession:
         self.notices, self.locker, self.usage = state.notices, state.locker, self._transactions.usage
         self.listener = state.listener
         self._tree_memory = HeldMemory(engine.workspace.pool, maxsize, "a syntax tree", None)
-        self.statement = self._objects.statement
-        self.portal = self._objects.portal
+        self.statement = self._objects.statements.by_name.__getitem__
+        self.portal = self._objects.portals.by_name.__getitem__
+        self.awaits_sending = False  # whether `sent` has a mark or memory to release
         self._reported: dict[str, str] = {}
 
     # -- Statements and portals --------------------------------------------------------------------------------------
@@ -102,6 +103,7 @@ class PostgresSession:
 
     def _parse_ahead(self, text: str) -> Coro[None]:
         """Wait until there is memory for the tree. It stays reserved until the next long text, or the next answer."""
+        self.awaits_sending = True
         self._tree_memory.release()
         yield from self._engine.workspace.pool.wait_for_room()
         self._tree_memory.add_bytes(len(text) * (TREE_BYTES_PER_CHAR + GRAMMAR_BYTES_PER_CHAR))
@@ -188,7 +190,7 @@ class PostgresSession:
         return portal.cursor.read_nowait(limit or FETCH_ALL)
 
     def _start_statement(self) -> None:
-        self._engine.workspace.start_turn()
+        self._engine.workspace.has_new_statement = True
         if self._transactions.cancellation.is_committing:
             self._transactions.cancellation.clear()
 
@@ -312,12 +314,13 @@ class PostgresSession:
         if self.state.savepoint and (mark := self._objects.mark) and mark.is_open:  # ROLLBACK TO would end a later one.
             return False
         self._objects.set_mark()
+        self.awaits_sending = True
         return True
 
     def sent(self) -> None:
         """Note that the client has got the answers so far, which rules out `retry` until the next `mark`."""
-        if self._objects.mark is not None:
-            self._objects.forget_mark()
+        self.awaits_sending = False
+        self._objects.forget_mark()
         if self._tree_memory.size:
             self._tree_memory.release()
 

@@ -34,7 +34,7 @@ def schema_context(state: TransactionState, engine: EngineResources) -> SchemaCo
     loading = state.transaction.loading
     if loading is None:
         loading = UnpublishedStorage(state.transaction.published, engine.load_limits, engine.ended_leases)
-        state.transaction.loading = loading
+        state.transaction.set_loading(loading)
         loading.locks_tables = state.is_read_committed
     state.statement.kept_reads = ALL_KEYS
     return SchemaContext(state, loading, engine.rng)

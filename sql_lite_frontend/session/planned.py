@@ -11,7 +11,7 @@ from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.generation.session_functions import with_calls
 from argosy.sql.executor.locks import lock_and_read, reading_at
-from argosy.sql.executor.operators import ExecutionContext, Operator, PacedScan
+from argosy.sql.executor.operators import ExecutionContext, Operator, PacedScan, StoredRow
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.stored_code import require_detached
 from argosy.sql.executor.transaction_state import TransactionState
@@ -24,12 +24,19 @@ from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.session.executemany import ParameterBatch
 from argosy.sql.session.literal_insert import insert_literals
-from argosy.sql.session.planning import bulk_plan, is_outdated, new_plan, parameter_types, plan_key, plan_variant
+from argosy.sql.session.planning import (
+    bulk_plan,
+    is_outdated,
+    new_plan,
+    parameter_types,
+    plan_key,
+    plan_variant,
+)
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
 from argosy.sql.session.versions import creates_non_finite, require_postgres_version
 from argosy.sql.statements.definition.sqlite_sequence import write_sqlite_sequence
-from argosy.sql.storage.catalog import Schema
+from argosy.sql.storage.catalog import PlanKey, Schema
 from argosy.sql.storage.key_encoding import table_key
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.transaction import KvTransaction
@@ -53,14 +60,28 @@ def execute_planned(
         parsed = parsed.packed.parsed
     transaction = state.transaction
     cache_key = plan_key(parsed, params, state.session.settings)
+    look_up = partial(_look_up_and_run, cache_key, parsed, params, engine, state, reader, as_written)
     if not (transaction.loading or reader) and (pinned := state.catalog.pinned_schema(transaction.state)):
         presumed: Executable | None = pinned[0].plans.get(cache_key)
         if presumed is not None and presumed.prepared.measures:
             presumed = presumed.variants.get(presumed.class_of(params, state))
         if presumed is not None and presumed.reads_before_effects:
             state.presume_schema(*pinned)
-            if (result := (yield from _run_presumed(presumed, params, pinned[0], state))) is not None:
-                return result
+            return _run_presumed(presumed, params, pinned[0], state, look_up)
+    return look_up()
+
+
+def _look_up_and_run(
+    cache_key: PlanKey,
+    parsed: CachedStatement,
+    params: Row,
+    engine: EngineResources,
+    state: TransactionState,
+    reader: SqlTransaction | None,
+    as_written: Callable[[], CachedStatement] | None,
+) -> Coro[Result]:
+    """Execute a statement with a plan for the schema of its snapshot."""
+    transaction = state.transaction
     schema = yield from state.current_schema()
     compiled: Executable | None = schema.plans.get(cache_key)
     if compiled is None or (compiled.prepared.statistics and (yield from is_outdated(compiled.prepared, state))):
@@ -95,22 +116,27 @@ def _were_redefined(prepared: PreparedPlan, reader: SqlTransaction, state: Trans
 
 
 def _run_presumed(
-    compiled: Executable, params: tuple[Any, ...], schema: Schema, state: TransactionState
-) -> Coro[Result | None]:
-    """Execute a plan before the snapshot has confirmed its schema. Returns None if the plan must be replaced.
+    compiled: Executable,
+    params: tuple[Any, ...],
+    schema: Schema,
+    state: TransactionState,
+    look_up: Callable[[], Coro[Result]],
+) -> Coro[Result]:
+    """Execute a plan before the snapshot has confirmed its schema. If the plan is outdated, `look_up` takes over.
 
     Neither a result nor an error counts until the statement has a snapshot.
     """
     transaction, prepared, result = state.transaction, compiled.prepared, None
-    held = None
+    held = first_row = None
     try:
         try:
             if prepared.takes_locks:
                 state.allow_row_locks()
-            if compiled.first_lock and state.is_read_committed and (key := compiled.first_key(params)) is not None:
-                yield from lock_and_read(transaction, key, *compiled.first_lock)
+            span = compiled.point_span
+            if span and compiled.first_lock and state.is_read_committed and (key := span.point_key(params)):
+                first_row = key, (yield from lock_and_read(transaction, key, *compiled.first_lock))
             if not (prepared.statistics and (yield from is_outdated(prepared, state))):
-                result = yield from _run(compiled, params, schema, state)
+                result = yield from _run(compiled, params, schema, state, first_row=first_row)
         except SqlError as error:
             held = HeldError(error)
         if not transaction.state.start_ts:
@@ -119,7 +145,7 @@ def _run_presumed(
         transaction.state.on_snapshot = None
     if held is not None:
         raise held.take()
-    return result
+    return result or (yield from look_up())
 
 
 def _writes_sqlite_sequence(statement: Any, schema: Schema, state: TransactionState) -> Coro[bool]:
@@ -129,17 +155,26 @@ def _writes_sqlite_sequence(statement: Any, schema: Schema, state: TransactionSt
 
 
 def _run(
-    compiled: Executable, params: Row, schema: Schema, state: TransactionState, reader: SqlTransaction | None = None
+    compiled: Executable,
+    params: Row,
+    schema: Schema,
+    state: TransactionState,
+    reader: SqlTransaction | None = None,
+    first_row: StoredRow | None = None,
 ) -> Coro[Result]:
     """Execute a plain query up to its first batch. Any other statement has effects, and so runs to its end."""
     prepared = compiled.prepared
     columns = prepared.columns
     if prepared.targets or prepared.uses_session:
-        outcome = yield from compiled.run(params, Command(state, schema, prepared, reader=reader))
+        outcome = yield from compiled.run(params, Command(state, schema, prepared, reader=reader), first_row=first_row)
         returned = outcome.rows if columns or compiled.writer is None else None
         return Result(columns, outcome.row_count, returned, None, compiled.column_types, outcome.last_row_id)
+    if first_row is not None and compiled.point_plan is not None:
+        found = compiled.point_plan.decode_row(*first_row, params)
+        return Result(columns, first_batch=found, column_types=compiled.column_types)
     reader = reader or state.transaction
     execution = yield from compiled.start(reader, params, state)
+    execution.first_row = first_row
     source = compiled.factory(execution)
     if compiled.prepared.takes_locks:  # The statement may have to start again until it has its last lock.
         source = yield from _spooled(source, execution)
@@ -217,6 +252,8 @@ def execute_batches(
         for compiled, params, source in _statements(plans, batches, state):
             command = Command(state, schema, compiled.prepared, EventQueue(is_part=whole is not None), reader)
             count += (yield from compiled.run(params, command, source)).row_count
+            if state.workspace.clock is not None:
+                yield from state.workspace.pace(1)
             if whole is not None:
                 for each in command.queue.pending:
                     state.undo.append(Effect.WRITES, whole.events, each)

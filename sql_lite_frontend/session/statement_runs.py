@@ -36,7 +36,7 @@ def run_statement(body: Body[T], state: TransactionState) -> Coro[T]:
             if state.is_read_committed and state.statement.kept_reads:
                 state.catalog.keep_tables(table_count)
                 next_snapshot(transaction, state.statement.kept_reads)
-            elif state.is_read_committed:
+            elif state.is_read_committed and len(state.catalog.handles) > table_count:
                 state.catalog.close_tables(table_count, even_kept=False)
             return result
         except BaseException as error:

@@ -5,6 +5,7 @@ transaction compares the descriptors of the tables that it has opened at the two
 version if they are compatible. docs/internals/schema-changes.md gives the argument.
 """
 
+from collections import defaultdict
 from collections.abc import Callable, Hashable
 from functools import partial
 from typing import TypeVar, cast
@@ -90,7 +91,7 @@ class CatalogDependency(VersionReader):
        The others follow from the schemas in `_used`, and are added only when the version has changed.
     3. A version that the attempt has written itself names a cached schema. It is `_outdated` once another transaction
        has changed the catalog, and must then neither be used nor be committed.
-    4. `handles` holds the open tables by name, oldest first.
+    4. `handles` holds the open tables by name, oldest first. A lookup opens its table, as `open` does.
     """
 
     def __init__(self, schemas: SchemaCache, pinned: PinnedKey, pace: Callable[[int], Coro[None]]) -> None:
@@ -98,7 +99,7 @@ class CatalogDependency(VersionReader):
         self._pinned = pinned
         self._pace = pace
         self.newest: Schema | None = None  # the last result of `current`
-        self.handles: dict[str, TableHandle] = {}
+        self.handles: defaultdict[str, TableHandle] = defaultdict(TableHandle)
         self.searches: dict[Hashable, CatalogQuery] = {}
         self.queries: dict[object, CatalogQuery] = {}
         self.recheck_constraints: Callable[[], Coro[None]] | None = None
@@ -129,7 +130,7 @@ class CatalogDependency(VersionReader):
 
     def open(self, table: Table) -> TableHandle:
         """Return the handle of a table. Unless the table is open already, it must come from the `current` schema."""
-        return self.handles.get(table.name) or self.handles.setdefault(table.name, TableHandle())
+        return self.handles[table.name]
 
     def keep_tables(self, count: int) -> None:
         """Keep the handles that follow the first `count`."""
@@ -164,7 +165,8 @@ class CatalogDependency(VersionReader):
         self._version = schema.version
         self.version_ts = state.start_ts
         self._used[schema] = None
-        state.record_keys((self.key,))
+        if not state.is_read_committed:  # That level checks the version when it commits.
+            state.reads[self.key] = None
 
     def reusable_snapshot(self, table: Table) -> int:
         """Return a snapshot that has had the `pinned_schema`, for a statement on a locked row of `table` (rule N14).

@@ -106,9 +106,7 @@ def sequence_counter(sequence: Sequence) -> Counter:
 
 def row_counter(table: Table, schema_ts: int) -> Counter:
     """Return the counter for the generated keys of a table that has no sequence, as of the snapshot `schema_ts`."""
-    return Counter(
-        row_counter_key(table.storage_id), f"the key of table {table.name}", owner=table.name, schema_ts=schema_ts
-    )
+    return Counter(table.counter_key, f"the key of table {table.name}", owner=table.name, schema_ts=schema_ts)
 
 
 def _may_create(counter: Counter, transaction: KvTransaction) -> Coro[bool]:

@@ -34,7 +34,7 @@ from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.storage.buckets import Buckets
-from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_keys, encode_tuple, index_prefix
+from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_keys, encode_tuple, index_prefix, row_counter_key
 from argosy.sql.storage.padding import padded_positions
 from argosy.sql.storage.routines import Trigger
 from argosy.sql.storage.row_encoding import OlderRows, RowLayout, row_layout
@@ -356,6 +356,11 @@ class Table:
     def prefix(self) -> bytes:
         """The key prefix of the table's rows."""
         return index_prefix(self.storage_id, PRIMARY_INDEX_ID)
+
+    @cached_property
+    def counter_key(self) -> bytes:
+        """The key of the counter for the table's generated keys."""
+        return row_counter_key(self.storage_id)
 
     @cached_property
     def unique_prefixes(self) -> tuple[bytes, ...]:

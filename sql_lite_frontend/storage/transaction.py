@@ -25,6 +25,11 @@ class SqlTransaction(KvTransaction):
         self.loading: UnpublishedStorage | None = None
         self.is_committed = False
 
+    def set_loading(self, loading: UnpublishedStorage | None) -> None:
+        """Replace the unpublished storage, which then follows the savepoints."""
+        self.loading = loading
+        self.follower = loading
+
     def end_queries(self) -> None:
         """Keep unfinished queries from going on after the commit."""
         self.is_committed = False
@@ -37,7 +42,7 @@ class SqlTransaction(KvTransaction):
         if self.is_committed and self.finished:
             self.published = self.database.read_at(self.timestamp)
             self.state = self.published.state
-            self.loading = None
+            self.set_loading(None)
 
     def as_of(self, savepoint: Savepoint) -> "SqlTransaction":
         """Return a view for reading that hides the writes since a savepoint, which must stay open meanwhile."""
@@ -50,7 +55,7 @@ class SqlTransaction(KvTransaction):
         """Return whether `key` is in storage that the transaction has created."""
         return self.loading is not None and self.loading.is_unpublished(key)
 
-    # -- Writes and savepoints ---------------------------------------------------------------------------------------
+    # -- Writes ------------------------------------------------------------------------------------------------------
 
     def put(self, key: bytes, value: bytes) -> None:
         """Buffer a write."""
@@ -69,25 +74,6 @@ class SqlTransaction(KvTransaction):
             self.published.write_many(published)
             changes = {key: value for key, value in changes.items() if key not in published}
         self.loading.write(changes)
-
-    def open_savepoint(self) -> Savepoint:
-        """Push a savepoint and return it."""
-        savepoint = super().open_savepoint()
-        if self.loading is not None:
-            self.loading.mark(savepoint)
-        return savepoint
-
-    def rollback_to_savepoint(self, savepoint: Savepoint) -> None:
-        """Undo the writes since `savepoint`, and remove all later savepoints. This sends no request."""
-        super().rollback_to_savepoint(savepoint)
-        if self.loading is not None:
-            self.loading.restore(savepoint)
-
-    def release_savepoint(self, savepoint: Savepoint) -> None:
-        """Remove `savepoint` and all later ones. Their writes stay."""
-        super().release_savepoint(savepoint)
-        if self.loading is not None:
-            self.loading.release(savepoint)
 
     def checkpoint(self) -> Coro[None]:
         """Let unpublished storage spill. Long work calls this between its batches."""
@@ -110,7 +96,8 @@ class SqlTransaction(KvTransaction):
         """Return the value of `key`, or None."""
         if self.loading is not None and self.loading.is_unpublished(key):
             return self._get_unpublished(self.loading, key)
-        return self.state.get(self.keyspace, key, prefetch, self._earlier_writes())
+        earlier = None if self.read_savepoint is None else self._earlier_writes()
+        return self.state.get(self.keyspace, key, prefetch, earlier)
 
     def _get_unpublished(self, loading: UnpublishedStorage, key: bytes) -> Coro[bytes | None]:
         return (yield from loading.find([key], self.read_savepoint)).get(key)

@@ -1,7 +1,9 @@
 """Savepoints in a transaction's write buffer."""
 
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
+
+from argosy.node.base.codec import FastStruct, field
 
 if TYPE_CHECKING:
     from argosy.txn.client.spill.writes import SavedWrites
@@ -9,13 +11,10 @@ if TYPE_CHECKING:
 _ABSENT: Any = object()
 
 
-class UndoLog:
+class UndoLog(FastStruct, eq=False, kw_only=True):
     """The earlier state of the keys that have changed in a buffer. A full copy would cost more as the buffer grows."""
 
-    __slots__ = ("_undo_log",)
-
-    def __init__(self) -> None:
-        self._undo_log: dict[bytes, Any] = {}
+    _undo_log: dict[bytes, Any] = field(default_factory=dict)
 
     def record(self, keys: Iterable[bytes], writes: Mapping[bytes, bytes | None]) -> None:
         """Save the current state of `keys`. Call this before writing them."""
@@ -57,15 +56,12 @@ class Savepoint(UndoLog):
     file, `saved` holds that state instead. The parent of such a savepoint has one too.
     """
 
-    __slots__ = ("guard_count", "hook_position", "lock_position", "parent", "saved", "size")
-
-    def __init__(self, size: int, parent: "Savepoint | None", lock_position: int = 0) -> None:
-        self._undo_log = {}
-        self.lock_position = lock_position
-        self.guard_count = self.hook_position = 0
-        self.parent = parent
-        self.size = size  # the bytes that the buffer had in memory
-        self.saved: SavedWrites | None = None
+    size: int  # the bytes that the buffer had in memory
+    parent: "Savepoint | None"
+    lock_position: int = 0
+    guard_count: int = 0
+    hook_position: int = 0
+    saved: "SavedWrites | None" = None
 
     def is_present_state(self, newest: "Savepoint | None") -> bool:
         """Return whether the buffer is known to be unchanged since this savepoint, given the newest savepoint."""
@@ -79,3 +75,16 @@ class Savepoint(UndoLog):
         """Empty the undo log, because the changes were undone, or because `saved` takes its place."""
         self.saved = saved
         self._undo_log.clear()
+
+
+class SavepointFollower(Protocol):
+    """A further buffer of writes, which follows the savepoints of a transaction."""
+
+    def mark(self, savepoint: Savepoint) -> None:
+        """Note a new savepoint."""
+
+    def restore(self, savepoint: Savepoint) -> None:
+        """Undo the writes since `savepoint`."""
+
+    def release(self, savepoint: Savepoint) -> None:
+        """Forget `savepoint` and all later ones."""

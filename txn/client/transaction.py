@@ -18,7 +18,7 @@ from argosy.txn.client.keyspace import Keyspace, check_value, checked_size
 from argosy.txn.client.reads.count import SpanCount
 from argosy.txn.client.reads.earlier_writes import EarlierWrites
 from argosy.txn.client.revalidation import ALL_KEYS, commit_revalidating, move_to_present, next_snapshot
-from argosy.txn.client.savepoint import Savepoint
+from argosy.txn.client.savepoint import Savepoint, SavepointFollower
 from argosy.txn.client.spill.reads import cover_unwritten, find_listed, listed_keys, unlisted_spans
 from argosy.txn.client.spill.runs import RunFile, RunSet
 from argosy.txn.client.spill.spans import coalesce_spans, condense_keys
@@ -61,6 +61,7 @@ class KvTransaction:
         self.keyspace = keyspace
         # If this is set, the view reads the transaction as it was at that savepoint, which must stay open meanwhile.
         self.read_savepoint: Savepoint | None = None
+        self.follower: SavepointFollower | None = None  # It hears of the savepoints that this view handles.
         self._earlier: EarlierWrites | None = None
 
     def _earlier_writes(self) -> EarlierWrites | None:
@@ -185,6 +186,8 @@ class KvTransaction:
         savepoint.guard_count = len(state.guards)
         if state.commit_hook is not None:
             savepoint.hook_position = state.commit_hook.position()
+        if self.follower is not None:
+            self.follower.mark(savepoint)
         return savepoint
 
     def rollback_to_savepoint(self, savepoint: Savepoint) -> None:
@@ -203,8 +206,10 @@ class KvTransaction:
             newest.forget_changes(None)
             state.write_bytes = newest.size
             if newest is savepoint:
-                return
+                break
             state.savepoint = newest.parent
+        if self.follower is not None:
+            self.follower.restore(savepoint)
 
     def release_savepoint(self, savepoint: Savepoint) -> None:
         """Remove `savepoint` and all later ones. Their writes stay."""
@@ -213,6 +218,8 @@ class KvTransaction:
             if state.savepoint.parent is not None:
                 state.savepoint.merge_into(state.savepoint.parent)
             state.savepoint = state.savepoint.parent
+        if self.follower is not None:
+            self.follower.release(savepoint)
 
     def _write(self, key: bytes, value: bytes | None) -> None:
         state = self.state

@@ -340,8 +340,9 @@ class TxnState:
         """Return the present state of the read set, for `restore_reads`."""
         return ReadPosition(self.reads, len(self.reads), self.spans, len(self.spans), self.key_spans, self.scanned_rows)
 
-    def restore_reads(self, position: ReadPosition) -> None:
-        """Forget the reads since `position`. No result or write may depend on them."""
+    def restore_reads(self, position: ReadPosition | None) -> None:
+        """Forget the reads since `position`, or for None all. No result or write may depend on them."""
+        position = position or ReadPosition({}, 0, [], 0, (), 0)
         self.reads = position.keys
         while len(self.reads) > position.key_count:
             self.reads.popitem()
@@ -423,7 +424,8 @@ class TxnState:
 
     def accept_read_ts(self, read_ts: int) -> bool:
         """Return whether a read was served at `start_ts`. The first read's timestamp becomes `start_ts`."""
-        self._router.observe_timestamp(read_ts)
+        if read_ts > self._router.latest_ts:
+            self._router.observe_timestamp(read_ts)
         if not self.start_ts:
             self.start_ts = self.timestamp = read_ts
             self.priority = self.priority or read_ts

@@ -61,6 +61,8 @@ _CONFLICTS: Final = {
     TURN: TURN,
     PREFIX_BARRIER: EXCLUSIVE_MODES | PREFIX_BARRIER,
 }
+# Each mode together with those that it implies. Each mode of a key implies the ones before it.
+WITH_WEAKER: Final[dict[Mode, Modes]] = {mode: 2 * mode - 1 if mode & KEY_MODES else mode for mode in Mode}
 
 
 def conflicts(modes: Modes) -> Modes:
@@ -69,8 +71,3 @@ def conflicts(modes: Modes) -> Modes:
     for mode, lower in _CONFLICTS.items():
         found |= (lower if modes & mode else 0) | (mode if modes & lower else 0)
     return found
-
-
-def with_weaker(mode: Mode) -> Modes:
-    """Return a mode together with those that it implies. Each mode of a key implies the ones before it."""
-    return 2 * mode - 1 if mode & KEY_MODES else mode

@@ -132,7 +132,7 @@ class LockService:
         if replica is None:
             return GroupNotFound(request.group_id)
         machine = replica.machine
-        if replica.is_follower:
+        if replica.raft.leader_state is None:
             return replica.not_leader_reply()
         if not isinstance(machine, RangeStateMachine):
             return Refused("a request for a lock or a turn must be sent to a range")

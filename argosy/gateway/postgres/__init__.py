@@ -21,4 +21,5 @@ The logic, without I/O:
 - `scram`: the server's side of SCRAM-SHA-256.
 - `framing`: cuts the input into messages, within the limits on memory.
 - `frontend_messages`, `backend_messages`: the contents of the messages from and to the client.
+- `records`: the decoded form of a Bind.
 """

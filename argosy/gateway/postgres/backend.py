@@ -22,6 +22,7 @@ from argosy.sql.base.text_formats.encodings import UTF8, decode_text, find_encod
 from argosy.sql.postgres.copying import CopyIn
 from argosy.sql.postgres.portals import Portal
 from argosy.sql.postgres.session import PostgresSession
+from argosy.sql.session.transactions.machine import Active
 
 OUTPUT_BYTES: Final = 64 << 10  # More answers than this are sent, after which a conflict is reported.
 REPLAY_BYTES_MAX: Final = 4 << 20  # the messages of a transaction that are kept for a retry
@@ -66,6 +67,7 @@ class Backend:
         self.input = MessageQueue()
         self.is_ready = self.is_closed = False
         self._session, self._link, self._formats = session, link, Formats(session)
+        self._transactions = session.transactions
         self._tracker = tracker
         self._output = bytearray()
         self._must_flush = False
@@ -195,15 +197,13 @@ class Backend:
             self._replay_bytes += len(body[0].text if kind == _STATEMENT else body)
         self._replay = replay if self._replay_bytes <= REPLAY_BYTES_MAX else None
 
-    def _begin_work(self, step: Message, last: Portal | None) -> None:
-        """Prepare for a step that can begin a transaction or take long. `last` is its portal if that may commit."""
-        if (step[0] != framing.PARSE or self._session.is_in_transaction) and self._session.mark(last):
+    def _mark(self, step: Message, last: Portal | None) -> None:
+        """Begin a replay at a step if the session allows that. `last` is the step's portal if that may commit."""
+        if self._session.mark(last):
             self._replay_position = len(self._output)
             self._replay_bytes = 0
             self._record([], step)
             self._tracker.mark()
-        if seconds := self._session.state.settings.statement_timeout:
-            self._set_timer(seconds)
 
     def _set_timer(self, seconds: float) -> None:
         self._is_timed = bool(seconds)
@@ -214,7 +214,8 @@ class Backend:
     def _take_output(self) -> bytearray:
         output, self._output = self._output, bytearray()
         self._must_flush, self._replay = False, None
-        self._session.sent()
+        if self._session.awaits_sending:
+            self._session.sent()
         return output
 
     def _request_flush(self, _: bytes) -> None:
@@ -334,7 +335,10 @@ class Backend:
     # -- The extended protocol ---------------------------------------------------------------------------------------
 
     def _parse(self, body: bytes) -> Coro[None]:
-        self._begin_work((framing.PARSE, body), None)
+        if self._session.is_in_transaction:
+            self._mark((framing.PARSE, body), None)
+        if seconds := self._session.state.settings.statement_timeout:
+            self._set_timer(seconds)
         name, data, type_oids = frontend.read_parse(body)
         text = decode_text(data, self._formats.encoding)
         self._tracker.begin(text)
@@ -353,15 +357,17 @@ class Backend:
         self._output += out.BIND_COMPLETE
 
     def _describe(self, body: bytes) -> None:
-        is_portal, name = frontend.read_target(body, self._formats.encoding)
+        is_usual = body == frontend.UNNAMED_PORTAL
+        is_portal, name = (True, "") if is_usual else frontend.read_target(body, self._formats.encoding)
         portal = self._session.portal(name) if is_portal else Portal(self._session.statement(name))
-        rows = self._formats.rows(portal)
+        rows = None if portal.columns is None else self._formats.rows(portal)
         if not is_portal:
             self._output += out.parameter_description(portal.prepared.parameter_oids)
         self._output += out.NO_DATA if rows is None else rows.description
 
     def _execute(self, body: bytes) -> Coro[None]:
-        name, limit = frontend.read_execute(body, self._formats.encoding)
+        is_usual = body == frontend.ALL_OF_UNNAMED
+        name, limit = ("", 0) if is_usual else frontend.read_execute(body, self._formats.encoding)
         following = self._steps or self.input.messages
         is_last = bool(following) and following[0][0] == framing.SYNC
         portal = self._session.portal(name)
@@ -381,7 +387,10 @@ class Backend:
         # A write must not commit by itself if its result may turn out to have no form in the client's encoding.
         may_fail_later = self._formats.encoding.codec != UTF8.codec and portal.command in _DATA_COMMANDS
         may_commit = is_last and not may_fail_later
-        self._begin_work(step, portal if may_commit else None)
+        if not isinstance(self._transactions.phase, Active):  # A transaction with results cannot be repeated.
+            self._mark(step, portal if may_commit else None)
+        if seconds := self._session.state.settings.statement_timeout:
+            self._set_timer(seconds)
         if portal.prepared.parsed.statement is None:
             self._output += out.EMPTY_QUERY
             return
@@ -434,7 +443,8 @@ class Backend:
     def _write_complete(self, portal: Portal, count: int) -> None:
         if self._session.notices:
             self._write_notices()
-        self._output += out.command_complete(portal.tag(count))
+        tag = portal.tag(count)
+        self._output += out.USUAL_COMPLETIONS.get(tag) or out.command_complete(tag)
         self._tracker.finish(portal, count)
 
     # -- COPY --------------------------------------------------------------------------------------------------------

@@ -116,3 +116,10 @@ def error_response(error: SqlError, severity: str = "ERROR", encoding: Encoding 
     fields = [(b"C", error.state), (b"M", error.message), (b"H", error.hint), (b"P", position)]
     fields += [(code, error.fields.get(name, "")) for name, code in _FIELD_CODES.items()]
     return _report(b"E", severity, fields, encoding)
+
+
+# Most statements end with one of these.
+USUAL_COMPLETIONS: Final = {
+    tag: command_complete(tag)
+    for tag in ("BEGIN", "COMMIT", "SELECT 0", "SELECT 1", "INSERT 0 1", "UPDATE 1", "DELETE 1")
+}

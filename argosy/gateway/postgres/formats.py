@@ -15,6 +15,7 @@ from argosy.sql.base.datatypes.pg_types import binary_decoder, binary_encoder
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.text_formats.encodings import UTF8, Encoding, decode_text, encode_text
+from argosy.sql.base.text_formats.numbers import safe_digits
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.system.origins import TypesWithOrigins
 from argosy.sql.postgres.copying import CopyOut
@@ -34,6 +35,7 @@ class Decoder(NamedTuple):
 
     read: Callable[..., Value]
     is_binary: bool
+    digits_max: int = 0  # So many plain digits are an integer in the type's range, in every encoding.
 
 
 @mypyc_attr(weakrefs=True)
@@ -134,8 +136,13 @@ class Formats:
             held = self._parameters.get((types, codes)) or self._add_parameters(types, codes)
             prepared.parameter_format = ref(held)
         row: list[Value] = []
-        for (read, is_binary), data in zip(held.decoders, values, strict=True):
-            row.append(None if data is None else read(data if is_binary else decode_text(data, self.encoding)))
+        for (read, is_binary, digits_max), data in zip(held.decoders, values, strict=True):
+            if data is None:
+                row.append(None)
+            elif len(data) <= digits_max and data.isdigit():
+                row.append(int(data))
+            else:
+                row.append(read(data if is_binary else decode_text(data, self.encoding)))
         return tuple(row)
 
     def _add_parameters(self, types: Types, codes: Codes) -> _ParameterFormat:
@@ -178,7 +185,8 @@ class Formats:
     def _decoder(self, info: TypeInfo, code: int) -> Decoder:
         if code:
             return Decoder(binary_decoder(info, self.encoding), is_binary=True)
-        return Decoder(self._session.text_decoder(info), is_binary=False)
+        read = self._session.text_decoder(info)
+        return Decoder(read, is_binary=False, digits_max=safe_digits(read))
 
     def _encoder(self, info: TypeInfo, code: int) -> Sender | Writer:
         encoding = self.encoding

@@ -3,8 +3,9 @@
 import struct
 from collections.abc import Callable
 from functools import wraps
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, TypeVar
 
+from argosy.gateway.postgres.records import Bind
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.text_formats.encodings import Encoding, decode_text
 
@@ -15,19 +16,11 @@ GSSENC_REQUEST: Final = 80877104
 CANCEL_REQUEST: Final = 80877102
 PROTOCOL_3_0: Final = 3 << 16
 
-_UNNAMED: Final = b"\0"
+UNNAMED_PORTAL: Final = b"P\0"  # the usual Describe
+ALL_OF_UNNAMED: Final = bytes(5)  # the usual Execute, for all rows of the unnamed portal
+
 _CODES: Final = "!2x%dH"  # the layout of format codes, which follow their number
 _UINT16, _INT32 = struct.Struct("!H").unpack_from, struct.Struct("!i").unpack_from
-
-
-class Bind(NamedTuple):
-    """A Bind message. The formats are as sent: none for all text, one for all, or one for each."""
-
-    portal: str
-    statement: str
-    parameter_formats: tuple[int, ...]
-    values: list[bytes | None]
-    result_formats: tuple[int, ...]
 
 
 def _malformed() -> SqlError:
@@ -80,8 +73,8 @@ def read_bind(body: bytes, encoding: Encoding) -> Bind:
         result_formats = struct.unpack(_CODES % _UINT16(rest, position), rest[position:])
     except (ValueError, struct.error):
         raise _malformed() from None
-    portal_name = decode_text(portal, encoding) if portal else ""
-    statement_name = decode_text(statement, encoding) if statement else ""
+    portal_name = portal.decode() if portal.isascii() else decode_text(portal, encoding)
+    statement_name = statement.decode() if statement.isascii() else decode_text(statement, encoding)
     return Bind(portal_name, statement_name, parameter_formats, values, result_formats)
 
 
@@ -89,12 +82,12 @@ def read_target(body: bytes, encoding: Encoding) -> tuple[bool, str]:
     """Return whether a Describe or a Close is for a portal rather than a statement, and its name."""
     if body[:1] not in (b"P", b"S"):
         raise _malformed()
-    return body[:1] == b"P", "" if body[1:] == _UNNAMED else read_string(body[1:], encoding)
+    return body[:1] == b"P", read_string(body[1:], encoding)
 
 
 def read_execute(body: bytes, encoding: Encoding) -> tuple[str, int]:
     """Return the portal of an Execute, and its row limit, which is 0 for none."""
-    name = "" if body[:-4] == _UNNAMED else read_string(body[:-4], encoding)
+    name = read_string(body[:-4], encoding)
     return name, max(_INT32(body, -4)[0], 0)
 
 

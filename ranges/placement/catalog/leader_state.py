@@ -158,11 +158,11 @@ class CatalogLeaderState:
             if self.silent_seconds(node, now) > SUSPECT_SECONDS:
                 del self.write_stall_reasons[node]
 
-    def allocate_timestamps(self, count: int, now: float) -> int | None:
+    def allocate_timestamps(self, count: int, now: float, reserve: int = 0) -> int | None:
         """Allocate `count` timestamps and return the first, or None if the window holds too few."""
         if now >= self.timestamp_samples.next_sample_at:
             self.timestamp_samples.record(now, self.window.next)
-        return self.window.allocate(count)
+        return self.window.allocate(count, reserve)
 
     def node_view(self, row: NodeRecord, now: float, linked: bool) -> NodeView:
         """Return the scheduler's current view of a node."""

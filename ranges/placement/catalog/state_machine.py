@@ -506,11 +506,11 @@ class ClusterCatalog:
         `GetTimestamps`, which causes the window to be extended or an idle period to be stored.
         """
         leader_state = self.leader_state
-        if leader_state is None or leader_state.window.is_low:
+        if leader_state is None:
             return None
         if now >= leader_state.next_period_at and self.versions.version >= TIMELINE_VERSION:
             return None
-        return leader_state.allocate_timestamps(count, now)
+        return leader_state.allocate_timestamps(count, now, reserve=leader_state.window.low_count)
 
     def _present_period(self, leader_state: CatalogLeaderState) -> PastTimestamp:
         self.timeline.clock.latest(self.now)  # Ages must allow for a step since the last heartbeat.

@@ -88,17 +88,21 @@ class TimestampWindow:
     bound that the log held when this leader took over, which is above the windows of all earlier leaders (rule O1).
     """
 
-    __slots__ = ("inherited_ts", "next", "upper_bound")
+    __slots__ = ("inherited_ts", "low_count", "next", "upper_bound")
 
     def __init__(self, upper_bound: int) -> None:
         self.inherited_ts = (upper_bound << LOGICAL_BITS) - 1  # It covers all that earlier leaders have allocated.
+        self.low_count = WINDOW_TIMESTAMPS // 2  # A window with fewer timestamps `is_low`.
         self.next = upper_bound
         self.upper_bound = upper_bound
 
-    def allocate(self, count: int) -> int | None:
-        """Allocate `count` consecutive timestamps and return the first, or None if the window holds too few."""
+    def allocate(self, count: int, reserve: int = 0) -> int | None:
+        """Allocate `count` consecutive timestamps and return the first, or None if the window holds too few.
+
+        A window with fewer than `reserve` timestamps gives none.
+        """
         first = self.next
-        if first + count > self.upper_bound:
+        if first + max(count, reserve) > self.upper_bound:
             return None
         self.next = first + count
         return first << LOGICAL_BITS
@@ -120,7 +124,7 @@ class TimestampWindow:
     @property
     def is_low(self) -> bool:
         """Whether less than half a window is left, so that it should be extended before it runs out."""
-        return self.upper_bound - self.next < WINDOW_TIMESTAMPS // 2
+        return self.upper_bound - self.next < self.low_count
 
     @property
     def next_upper_bound(self) -> int:

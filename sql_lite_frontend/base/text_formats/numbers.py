@@ -3,6 +3,7 @@
 import re
 from collections.abc import Callable
 from decimal import Decimal, InvalidOperation
+from functools import partial
 from math import inf, isfinite
 
 from argosy.sql.base.errors import SqlError
@@ -37,6 +38,13 @@ def _read_whole(type_name: str, text: str, low: int, high: int) -> int:
     if len(text) > NUMERIC_CHARS_MAX or not low <= (value := int(match[0], 10 if match[1] else 0)) < high:
         raise _out_of_range(type_name, text)
     return value
+
+
+def safe_digits(read: object) -> int:
+    """Return up to how many plain digits a type's reader gives the same as `int`. That is 0 for most types."""
+    if isinstance(read, partial) and read.func is read_integer:
+        return len(str(1 << INTEGER_BITS[read.args[0]] - 1)) - 1
+    return 0
 
 
 def read_integer(type_name: str, text: str) -> int:

@@ -13,7 +13,7 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.planner.plan import GeneratedValue
 from argosy.sql.storage.catalog import Schema, Sequence, Table
 from argosy.sql.storage.counters import Counter, Position, row_counter, sequence_counter
-from argosy.sql.storage.key_encoding import prefix_end, row_counter_key
+from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.transaction import KvTransaction, ScanPage
 
@@ -107,7 +107,7 @@ class KeyGenerator:
         Once this engine's values are above the last stored id, they stay clear of those, and no scan is needed.
         """
         transaction, counters, prefix = self._state.transaction, self._state.session.counters, self._table.prefix
-        counter_key = row_counter_key(self._table.storage_id)
+        counter_key = self._table.counter_key
         if counters.is_past_stored(counter_key):
             return (yield from self._free_keys(count, 0, set(), written))
         if self._highest_stored is None:

@@ -1,7 +1,6 @@
 """The operator that fetches the rows which a scan's key sources find, in the order of the primary key."""
 
-from dataclasses import replace
-
+from argosy.node.base.codec import replace_fields
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.rows import Rows
@@ -72,7 +71,9 @@ def build_key_source_scan(node: plan.Scan) -> OperatorFactory:
 
     def make(execution: ExecutionContext) -> Operator:
         limit_hint = row_count(execution.params)
-        sharing = replace(execution, runs=max(2, execution.runs))  # The streams are runs that share their requests.
+        sharing = replace_fields(
+            execution, runs=max(2, execution.runs)
+        )  # The streams are runs that share their requests.
         streams = []  # An invalid operand is an error only if the condition reaches it for some row.
         with Recovery(execution.code_state, avoids):
             streams = [stream for each in sources if (stream := each.open(sharing, limit_hint)) is not None]

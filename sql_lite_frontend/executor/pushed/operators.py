@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import cache
 from typing import NamedTuple
 
+from argosy.node.base.codec import replace_fields
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.ranges.base.config import SCAN_ROWS_MAX
@@ -118,7 +119,7 @@ class PushedPlan:
             return PushedScan(execution, transaction, self, calls, spans, limit_hint)
         spans = buckets.stored_spans(spans)
         width = min(buckets.count, AGGREGATED_BUCKETS_MAX) if self.aggregates else buckets.count
-        sharing = replace(execution, runs=execution.runs * width)
+        sharing = replace_fields(execution, runs=execution.runs * width)
         scans = [PushedScan(sharing, transaction, self, calls, spans[at::width], limit_hint) for at in range(width)]
         if self.aggregates:
             return UnorderedBuckets(execution, scans)

@@ -48,6 +48,7 @@ class Workspace:
         self.new_stack: Callable[[], Stack] = ThreadStack  # A host whose steps all run in one thread has a faster one.
         self._work = 0
         self._pause_at = 0.0
+        self.has_new_statement = False  # Its first `pace` starts its turn, so a short one never reads the clock.
 
     @property
     def allowance(self) -> int:
@@ -66,6 +67,7 @@ class Workspace:
 
     def start_turn(self) -> None:
         """Note that a statement has just got the CPU, so that a short one never pauses."""
+        self.has_new_statement = False
         if self.clock is not None:
             self._pause_at = self.clock() + self.turn_seconds
 
@@ -77,6 +79,8 @@ class Workspace:
         """
         if transaction is not None:
             transaction.state.activity.note()
+        if self.has_new_statement:
+            self.start_turn()
         self._work += rows + BATCH_WORK
         if self._work >= WORK_PER_STEP if self.clock is None else self.clock() >= self._pause_at:
             self._work = 0

@@ -1,8 +1,8 @@
 """The operator that reads a system table."""
 
 from collections.abc import Callable, Iterator
-from dataclasses import replace
 
+from argosy.node.base.codec import replace_fields
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
@@ -39,7 +39,7 @@ def build_system_scan(node: plan.SystemScan, build: Callable[[plan.Node], Operat
         for column, factory in sources:
             # The query itself reports an invalid value or name, if a row reaches the expression.
             with Recovery(execution.code_state, avoids):
-                source = factory(replace(execution, runs=1))  # A wait on the stack cannot share its requests.
+                source = factory(replace_fields(execution, runs=1))  # A wait on the stack cannot share its requests.
                 if (found := system.wait(_collect(source))) is not None:
                     among[column] = found & among.get(column, found)
         equal = tuple(value(execution.params) for value in values)

@@ -14,4 +14,5 @@ change.py       a compiled insert, update or delete, with the checks of its rows
 encoder.py      from rows to keys and values
 store.py        from keys and values to the transaction, with locks and uniqueness
 numbers.py      command numbers, and which command has changed a row
+records.py      a batch of rows, and the outcome of a statement
 """

@@ -29,7 +29,7 @@ class Command:
 
         A query of code that is not volatile passes the `reader` of its caller.
         """
-        self._inherited = reader
+        self._reader = reader
         self._savepoint: Savepoint | None = None  # The first command of a statement shares that of the statement.
         self.state = state
         self.schema = schema
@@ -47,7 +47,8 @@ class Command:
         self._outer_trackers = len(state.numbers.trackers)
         state.numbers.latest += 1
         self.number = state.numbers.latest
-        self.reader = self._inherited or transaction.as_of(savepoint)
+        self._start = savepoint
+        self._loading = transaction.loading
         state.statement.commands.append(self)
         if self.prepared.runs_code or len(self.prepared.targets) > 1:
             for table in {each.id: each for each in self.prepared.targets}.values():
@@ -62,6 +63,14 @@ class Command:
             self.stop_tracking()
         if self._savepoint is not None:
             state.transaction.release_savepoint(self._savepoint)
+
+    @property
+    def reader(self) -> SqlTransaction:
+        """The transaction as it was when the command began. Most writes of one row never need this view."""
+        if self._reader is None:
+            self._reader = self.state.transaction.as_of(self._start)
+            self._reader.loading = self._loading
+        return self._reader
 
     def track(self, table: Table) -> ChangeTracker:
         """Return a tracker of the changes to a table from now on."""

@@ -9,6 +9,7 @@ from functools import partial
 from itertools import chain, zip_longest
 from typing import NamedTuple
 
+from argosy.node.base.codec import FastStruct, field
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.records import RowValue
 from argosy.sql.base.identity import is_same_value
@@ -148,7 +149,7 @@ def _old_values(positions: Sequence[int], old_positions: tuple[int, ...], old_ro
     return list(map(tuple_getter([old_positions.index(each) for each in positions]), old_rows))
 
 
-class EventQueue:
+class EventQueue(FastStruct):
     """The events of one statement and of the actions that it causes.
 
     `pending` holds those whose actions have not run, and `unchecked` those whose checks have not. `latest` has a key
@@ -158,11 +159,10 @@ class EventQueue:
     A queue that `is_part` has one batch of a COPY. Its events wait for the end, and it has no statement triggers.
     """
 
-    def __init__(self, is_part: bool = False) -> None:
-        self.is_part = is_part
-        self.pending: deque[TableEvents] = deque()
-        self.unchecked: list[TableEvents] = []
-        self.latest: dict[tuple[int, str], TableEvents | None] = {}
+    is_part: bool = False
+    pending: deque[TableEvents] = field(default_factory=deque)
+    unchecked: list[TableEvents] = field(default_factory=list)
+    latest: dict[tuple[int, str], TableEvents | None] = field(default_factory=dict)
 
     def add(self, events: TableEvents) -> None:
         """Append the events of a write that has ended."""

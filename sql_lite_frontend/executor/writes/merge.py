@@ -11,7 +11,8 @@ from argosy.sql.executor.spill.key_map import KeyMap
 from argosy.sql.executor.writes.change import RowChange
 from argosy.sql.executor.writes.command import Command
 from argosy.sql.executor.writes.operation import RowOperation
-from argosy.sql.executor.writes.statement import Outcome, WritePlan
+from argosy.sql.executor.writes.records import Outcome
+from argosy.sql.executor.writes.statement import WritePlan
 from argosy.sql.planner import plan
 
 TRIGGER_ORDER = ("INSERT", "UPDATE", "DELETE")  # of BEFORE statement triggers, whatever the order of the clauses

@@ -3,7 +3,6 @@
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from sys import maxsize
-from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.records import RowValue
@@ -15,6 +14,7 @@ from argosy.sql.executor.references.links import NO_LINKS, table_links
 from argosy.sql.executor.writes.change import RowChange
 from argosy.sql.executor.writes.command import Command
 from argosy.sql.executor.writes.events import TableEvents
+from argosy.sql.executor.writes.records import Batch
 from argosy.sql.executor.writes.store import RowStore
 from argosy.sql.executor.writes.triggers import (
     NO_TRIGGERS,
@@ -30,13 +30,6 @@ from argosy.sql.storage.unpublished.fence import wait_at_fence
 from argosy.txn.contention.modes import NO_KEY_UPDATE, UPDATE, Mode
 
 BATCH_ROWS_MAX = maxsize  # Tests set it to 1, which must change no result.
-
-
-class Batch(NamedTuple):
-    """Rows that are ready to be stored. `old_rows` are source rows. An insert has none, and a delete no `new_rows`."""
-
-    old_rows: Rows
-    new_rows: Rows
 
 
 class RowOperation:
@@ -83,7 +76,9 @@ class RowOperation:
             if table.triggers or change.has_deferrable_keys or links is not NO_LINKS:
                 self._events = self._events or TableEvents(table, links, self._triggers, state)
         if self.is_observed:
-            yield from announce_write(state, table, contested=(), is_early=state.is_read_committed)
+            yield from announce_write(
+                state, table, state.catalog.open(table), contested=(), is_early=state.is_read_committed
+            )
 
     def _open_triggers(self, change: RowChange) -> Coro[None]:
         triggers = yield from choose_triggers(self.table, change.event, self._state, change.assigned)
@@ -117,7 +112,7 @@ class RowOperation:
 
     def store(self, change: RowChange, batch: Batch) -> Coro[list[bytes]]:
         """Write rows and their index entries, and record their events. Returns the keys of the new rows."""
-        old_rows, new_rows = batch
+        old_rows, new_rows = batch.old_rows, batch.new_rows
         keys = change.encoder.write(self.keys, old_rows, new_rows)
         if new_rows and not old_rows:
             self.last_inserted = new_rows[-1]
@@ -137,14 +132,16 @@ class RowOperation:
 
     def close(self) -> Coro[None]:
         """Pass the last rows to the transaction, and the events to the statement's queue."""
-        yield from self.keys.finish(self._refuse_changes_by_code) if self._frees_keys else self.keys.pass_on()
-        if self._events is None:
-            return
+        last_rows = self.keys.finish(self._refuse_changes_by_code) if self._frees_keys else self.keys.pass_on()
+        return last_rows if self._events is None else self._queue_after(last_rows, self._events)
+
+    def _queue_after(self, last_rows: Coro[None], events: TableEvents) -> Coro[None]:
+        yield from last_rows
         for event, triggers in reversed(self._triggers.items()):
             for firing in triggers.after_statement:
                 if (yield from firing.applies(None, None)):
-                    self._events.after_statement.setdefault(event, []).append(firing)
-        self.command.queue.add(self._events)
+                    events.after_statement.setdefault(event, []).append(firing)
+        self.command.queue.add(events)
 
     def lock(self, keys: Collection[bytes], mode: Mode) -> Coro[None]:
         """Lock rows at READ COMMITTED. Raises Restart if another transaction has changed one of them."""

@@ -1,9 +1,9 @@
 """INSERT, UPDATE and DELETE, which pass the rows of their plan to the row operation."""
 
 from collections.abc import Callable, Sequence
-from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.memory import HeldMemory
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.types import Type
 from argosy.sql.executor.generation.keys import KeyGenerator, retire_keys
@@ -11,8 +11,9 @@ from argosy.sql.executor.operators import ExecutionContext, Operator, all_rows
 from argosy.sql.executor.spill.key_map import KeyMap
 from argosy.sql.executor.writes.change import RowChange
 from argosy.sql.executor.writes.command import Command
-from argosy.sql.executor.writes.operation import Batch, RowOperation
+from argosy.sql.executor.writes.operation import RowOperation
 from argosy.sql.executor.writes.queue import EventRunner
+from argosy.sql.executor.writes.records import Batch, Outcome
 from argosy.sql.executor.writes.upsert import Conflicts
 from argosy.sql.expression.compiler import BatchFunction, compile_projection
 from argosy.sql.planner import plan
@@ -20,17 +21,6 @@ from argosy.sql.storage.catalog import Table
 
 # Writes source rows, given the keys of the rows written so far and the parameters. Returns the input of RETURNING.
 BatchWriter = Callable[[RowOperation, Rows, KeyMap | None, Sequence[Value]], Coro[Rows]]
-
-
-class Outcome(NamedTuple):
-    """The rows that a statement returns, and the number that it wrote, which is -1 for a query.
-
-    `last_row_id` is the integer key of the last row that it inserted, if there is one.
-    """
-
-    row_count: int
-    rows: Rows
-    last_row_id: int | None = None
 
 
 class WritePlan:
@@ -77,8 +67,8 @@ class WritePlan:
         operation = RowOperation(command, self._changes, self._frees_keys)
         yield from operation.open()
         seen = KeyMap(state.transaction.database.limits) if self._can_repeat else None
-        memory = None if self._returning is None else state.workspace.hold("RETURNING", state.transaction)
-        count = 0
+        memory: HeldMemory | None = None
+        count = source_count = 0
         returned = Rows()
         while (rows := (yield from source.next())) is not None:
             if count:
@@ -88,7 +78,7 @@ class WritePlan:
             for generator in generators:
                 if generator.is_row_key:  # It must avoid the keys that later rows bring.
                     rows = yield from generator.fill(rows, operation.keys)
-            for batch in operation.batches(rows):
+            for batch in [rows] if len(rows) == 1 else operation.batches(rows):
                 if operation.has_terms:
                     yield from operation.keys.make_room()
                 for generator in generators:
@@ -96,10 +86,14 @@ class WritePlan:
                         batch = yield from generator.fill(batch, operation.keys)
                 written = yield from self._write_batch(operation, batch, seen, execution.params)
                 count += len(written)
-                if self._returning is not None and memory is not None:
-                    output: Rows = self._returning(written, execution.params)
+                output: Rows = [] if self._returning is None else self._returning(written, execution.params)
+                returned += output
+                source_count += len(batch)
+                if source_count == 1:  # A single row needs neither a reservation nor a pause.
+                    continue
+                if output:
+                    memory = memory or state.workspace.hold("RETURNING", state.transaction)
                     yield from memory.hold(output)
-                    returned += output
                 if state.workspace.clock is not None:
                     yield from state.workspace.pace(len(batch))
             if source.exhausted:
@@ -120,7 +114,7 @@ class WritePlan:
         if seen is not None:
             seen.update(dict.fromkeys(self.change.encoder.old_keys(batch.old_rows)))
         if self._other_columns and batch.new_rows:
-            return [new + old[-self._other_columns :] for old, new in zip(*batch, strict=True)]
+            return [new + old[-self._other_columns :] for old, new in zip(batch.old_rows, batch.new_rows, strict=True)]
         return batch.new_rows or batch.old_rows
 
     def _write_matches(

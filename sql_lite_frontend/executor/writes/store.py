@@ -51,7 +51,7 @@ class RowStore:
         self._state = state
         self._transaction = state.transaction
         self._frees_keys = frees_keys
-        self._handle = state.catalog.open(table)
+        self._handle = state.catalog.handles[table.name]
         self._handle.removals += frees_keys
         self._has_removed = self._is_large = self._is_waiting = self._is_stale = False
         self.known_absent: set[bytes] = set()
@@ -123,7 +123,7 @@ class RowStore:
         transaction = self._transaction
         if not (self._puts or self._deletes or self._is_stale):
             return
-        yield from announce_write(self._state, self._table, self.conditional_deletes)
+        yield from announce_write(self._state, self._table, self._handle, self.conditional_deletes)
         self._handle.is_kept = True
         if self.has_infinite_time:
             yield from require_infinite_times(transaction)
@@ -171,8 +171,10 @@ class RowStore:
             yield from transaction.ensure_start_ts()
         if transaction.state.is_large and is_lockable(transaction, self._table):  # The commit would fail much later.
             yield from require_large_transactions(transaction.database)
-        transaction.write_many(changes)
-        if transaction.loading is not None:
+        if transaction.loading is None:
+            transaction.published.write_many(changes)
+        else:
+            transaction.write_many(changes)
             yield from transaction.loading.checkpoint()
         if self._state.workspace.clock is not None:
             yield from self._state.reserve_writes(0, 0)

@@ -17,7 +17,8 @@ from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.executor.spill.key_map import KeyMap
 from argosy.sql.executor.writes.change import RowChange
 from argosy.sql.executor.writes.encoder import require_short_key
-from argosy.sql.executor.writes.operation import Batch, RowOperation
+from argosy.sql.executor.writes.operation import RowOperation
+from argosy.sql.executor.writes.records import Batch
 from argosy.sql.expression.compiler import compile_filter, compile_projection
 from argosy.sql.expression.nodes import Field
 from argosy.sql.planner import plan

@@ -110,14 +110,15 @@ class Commands:
 
     def _run_in_engine(
         self, portal: Portal, prepared: Prepared, values: Row, as_written: Callable[[], CachedStatement] | None = None
-    ) -> Coro[Result]:
+    ) -> Coro[Result | None]:
         parsed, objects = prepared.parsed, self._objects
         is_query, locks_version = parsed.kind is Kind.QUERY, self._state.locks.version
         if len(objects.portals.by_name) > 1 or portal is not objects.portals.by_name.get(""):
             # A portal must not see the writes that follow its start.
             yield from objects.detach_portals(ATTACHED_PORTALS_MAX - 1 if is_query else 0)
         is_explain = isinstance(parsed.statement, ast.Explain)
-        check = prepared.check_columns if prepared.is_described and not is_explain else None
+        returns_nothing = isinstance(parsed.statement, ast.Write) and not parsed.statement.returning
+        check = prepared.check_columns if prepared.is_described and not (is_explain or returns_nothing) else None
         is_first = isinstance(self._transactions.phase, Fresh)
         try:
             result = yield from self._transactions.execute_parsed(parsed, values, check, as_written)
@@ -131,9 +132,9 @@ class Commands:
         if result.columns or is_query:
             portal.columns, portal.column_types = EXPLAIN_COLUMNS if is_explain else result.columns, result.column_types
         portal.count = result.count
-        return result
+        return None if returns_nothing else result
 
-    def _run_template(self, portal: Portal, statement: TemplateUse) -> Coro[Result]:
+    def _run_template(self, portal: Portal, statement: TemplateUse) -> Coro[Result | None]:
         template = statement.template
         plan = template.plans.get(path := self._state.settings.path_inputs)
         if plan is None or plan.version != self._engine.schemas.latest.version:
@@ -351,11 +352,12 @@ class Commands:
         cursor.mark = self._objects.mark
         cursor.holds, cursor.binary = statement.hold, statement.binary
         result = yield from self._run_in_engine(cursor, prepared, portal.values)
+        assert result is not None, "a query has a result"
         cursor.cursor = Cursor(result, self._engine.workspace, scroll=statement.scroll is not False)
         self._objects.add_portal(statement.name, cursor)
 
     def _fetch(self, portal: Portal, statement: pg.Fetch) -> Coro[Result | None]:
-        source = self._objects.portal(statement.name, "cursor")
+        source = self._objects.cursor(statement.name)
         query = source.prepared.parsed.statement
         if source.cursor is None and (source.done or planned_part(query) is query):
             result = None if source.done else (yield from self.start(source, last=False))
@@ -376,7 +378,7 @@ class Commands:
         yield from ()
         portals = self._objects.portals
         if statement.name:
-            self._objects.portal(statement.name, "cursor")
+            self._objects.cursor(statement.name)
         for name in [statement.name] if statement.name else [name for name, _ in portals if name]:
             portals.remove(name)
 
@@ -426,7 +428,7 @@ class Commands:
     def _alter_database(self, _: Portal, statement: pg.AlterDatabase) -> Coro[None]:
         return self._transactions.within(partial(alter_database, statement, self._state.backend), writes=True)
 
-    def _do(self, portal: Portal, _: Program) -> Coro[Result]:
+    def _do(self, portal: Portal, _: Program) -> Coro[Result | None]:
         self._transactions.open()
         return self._run_in_engine(portal, portal.prepared, ())
 

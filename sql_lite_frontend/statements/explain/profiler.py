@@ -5,8 +5,9 @@ the time of the operator's inputs. Each scan has a meter for its reads. Other st
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
+from argosy.node.base.codec import replace_fields
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.rows import Rows
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
@@ -47,7 +48,7 @@ class Profiler:
 
         def make_profiled(execution: ExecutionContext) -> Operator:
             stats.loops += 1
-            execution = replace(execution, meter=meter or execution.meter)
+            execution = replace_fields(execution, meter=meter or execution.meter)
             return ProfiledOperator(factory(execution), stats, self.now)
 
         return make_profiled

@@ -77,4 +77,4 @@ def test_outage_of_a_group_that_never_answers_expires():
         now += OUTAGE_EXPIRY_SECONDS / 4
         backoff.sleep(retry_state(0), inf, 0)
         backoff.sleep(retry_state(0), inf, group)
-    assert sorted(backoff._outages) == [0, 95, 96, 97, 98, 99]
+    assert sorted(backoff.outages) == [0, 95, 96, 97, 98, 99]

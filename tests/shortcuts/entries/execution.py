@@ -87,7 +87,7 @@ SHORTCUTS = (
     Shortcut(
         "native-operators",
         "Within its declared range, an integer function equals Python's operator.",
-        "SELECT sum(o_custkey + 1) FROM orders WHERE o_orderkey % 10 = 0",
+        "SELECT count(*) FROM generate_series(1, 20000) n WHERE n % 10 < n - 1",
         never("sql.expression.compiler:CodeGenerator._call", "native_operator(expr.function)"),
     ),
     Shortcut(

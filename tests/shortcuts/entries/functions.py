@@ -68,6 +68,7 @@ SHORTCUTS = (
         "table-attributes",
         "new-order",
         """sql.storage.descriptors:Table.prefix sql.storage.descriptors:Table.unique_prefixes
+        sql.storage.descriptors:Table.counter_key
         sql.storage.descriptors:Table.row_buckets sql.storage.descriptors:Table.row_keys
         sql.storage.descriptors:Table.visible_columns sql.storage.descriptors:Table.has_hidden_key
         sql.storage.descriptors:Table.primary_index""",

@@ -57,6 +57,12 @@ SHORTCUTS = (
         (f"{FORMATS}._rows",),
     ),
     Shortcut(
+        "digit-parameters",
+        "A few plain digits are an integer in its type's range.",
+        "new-order",
+        never(f"{FORMATS}.parameters", "data.isdigit()"),
+    ),
+    Shortcut(
         "fingerprints",
         "Texts with one hash or one template have one fingerprint.",
         "orm-select",

@@ -282,7 +282,7 @@ SHORTCUTS = (
         "tpcb-like",
         together(
             never(EXECUTE, "pinned[0].plans.get(cache_key)"),
-            never(EXECUTE, "schema.plans.get(cache_key)"),
+            never("sql.session.planned:_look_up_and_run", "schema.plans.get(cache_key)"),
             always(POINT_QUERY, "compiled is None"),
             never("sql.session.planning:plan_ahead", "schema.plans.get(key)"),
             never("sql.session.planning:bulk_plan", "schema.plans.get(key)"),

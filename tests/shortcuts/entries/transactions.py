@@ -43,8 +43,8 @@ def _audit_pin(hook, original, pinned, state):
     return value
 
 
-def _audit_presumed_pin(hook, original, compiled, params, schema, state):
-    result = yield from original(compiled, params, schema, state)
+def _audit_presumed_pin(hook, original, compiled, params, schema, state, look_up):
+    result = yield from original(compiled, params, schema, state, look_up)
     yield from _compare_with_stored(hook, state.transaction.state, state.catalog.key, schema.version)
     return result
 
@@ -58,6 +58,13 @@ def _audit_early_value(hook, original, state, keyspace, key, *arguments):
         is_reread = state.is_read_committed and lock and lock.is_value_known and lock.value == value
         yield from _compare_with_stored(hook, state, range_key, value, lock.valid_from if is_reread else 0)
     return (yield from original(state, keyspace, key, *arguments))
+
+
+def _audit_locked_value(hook, original, locks, key, *arguments):
+    value = yield from original(locks, key, *arguments)
+    if key not in locks._state.writes:
+        yield from _compare_with_stored(hook, locks._state, key, value)
+    return value
 
 
 def _audit_remaining_count(hook, original, counts, transaction, start, end):
@@ -151,8 +158,14 @@ SHORTCUTS = (
         "early-values",
         "A value that came with a lock or with another key holds at the snapshot.",
         "tpcb-like",
-        never(f"{STATE}.get", "range_key in self._prefetched"),
-        around(f"{STATE}.get", _audit_early_value),
+        together(
+            never(f"{STATE}.get", "range_key in self._prefetched"),
+            never("sql.executor.scan:PointGet.next", "self._execution.first_row"),
+        ),
+        together(
+            around(f"{STATE}.get", _audit_early_value),
+            around("txn.client.locks.held:HeldLocks.acquire_early", _audit_locked_value),
+        ),
     ),
     Shortcut(
         "locked-rereads",

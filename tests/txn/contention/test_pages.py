@@ -11,11 +11,11 @@ from argosy.txn.client.locks import key_log
 from argosy.txn.contention import handover, packed_keys
 from argosy.txn.contention.lock_messages import TakeOverLocks
 from argosy.txn.contention.lock_table import LockTable
-from argosy.txn.contention.modes import KEY_SHARE, NO_KEY_UPDATE, PREFIX_SHARE, SHARE, UPDATE, with_weaker
+from argosy.txn.contention.modes import KEY_SHARE, NO_KEY_UPDATE, PREFIX_SHARE, SHARE, UPDATE, WITH_WEAKER
 from argosy.txn.contention.room import has_room
 
 KEYS = sorted(b"\x10%d" % n for n in range(60))  # Some are parts of others.
-MODES = [with_weaker(each) for each in (KEY_SHARE, SHARE, NO_KEY_UPDATE, UPDATE)]
+MODES = [WITH_WEAKER[each] for each in (KEY_SHARE, SHARE, NO_KEY_UPDATE, UPDATE)]
 
 
 def holdings(table):

@@ -38,6 +38,14 @@ def test_skipped_keys_cannot_block_or_push(seed):
         assert key in admitted or (intent is None and leader_state.choose_commit_ts(key, TS, 1, latest_ts) == TS)
 
 
+def test_a_key_that_has_changed_since_its_lock_is_selected():
+    mvcc = MvccStorage(FakeView())
+    mvcc.put_versions([(key, b"v") for key in KEYS], 3, TXN_ID)
+    mvcc.put_versions([(KEYS[50], b"changed")], 4, TXN_ID)
+    assert keys_to_admit(mvcc, RangeLeaderState(), KEYS, TS, 1, since_ts=3) == [KEYS[0], KEYS[50]]
+    assert keys_to_admit(mvcc, RangeLeaderState(), KEYS, TS, 1, since_ts=4) == KEYS[:1]
+
+
 def test_old_versions_and_the_transactions_own_reads_select_no_key():
     mvcc, leader_state = MvccStorage(FakeView()), RangeLeaderState()
     mvcc.put_versions([(key, b"v") for key in KEYS], TS - 1, TXN_ID)

@@ -297,7 +297,8 @@ class Client:
             self._on_replies(conn_id, kind, payload, effects)
         elif payload == RECEIVING:
             self.coroutines.note_busy(self._node_by_connection.get(conn_id, LOCAL_NODE))
-        self._monitor(conn_id)
+        if self._windows.in_flight and conn_id not in self._outgoing:  # Sending monitors the connection anyway.
+            self._monitor(conn_id)
 
     def _node_margin(self, node: int) -> float:
         return self._connection_margin(self._connection_by_node.get(LOCAL_NODE if self._via_relay else node, -1))

@@ -79,7 +79,7 @@ class SendWindows:
         self._send = send
         self._rng = rng
         self._windows: dict[int, _Window] = {}
-        self._in_flight: dict[int, tuple[_Window, RequestRow, float]] = {}
+        self.in_flight: dict[int, tuple[_Window, RequestRow, float]] = {}
         self.backlogged: dict[int, _Window] = {}  # the windows whose queue is not empty, by key
 
     @property
@@ -103,7 +103,7 @@ class SendWindows:
             window = self._windows[key] = _Window(node, key)
         if window.count < window.limit and window.size < WINDOW_BYTES_MAX and not window.queue:
             # This is `has_room` and `_transmit`, written out because every request passes here.
-            self._in_flight[row[0]] = window, row, self._coroutines.now
+            self.in_flight[row[0]] = window, row, self._coroutines.now
             window.peak = window.count = window.count + 1
             window.size += len(row[3])
             self._send(node, row)
@@ -112,7 +112,7 @@ class SendWindows:
 
     def finish(self, request_id: int) -> None:
         """Free the slot of a request that was answered or has timed out."""
-        entry = self._in_flight.pop(request_id, None)
+        entry = self.in_flight.pop(request_id, None)
         if entry is not None:
             window, row, _ = entry
             window.count -= 1
@@ -121,7 +121,7 @@ class SendWindows:
 
     def requeue(self, request_id: int) -> bool:
         """Queue a request that its node has rejected, and shrink the window. Returns False if it is not in flight."""
-        entry = self._in_flight.pop(request_id, None)
+        entry = self.in_flight.pop(request_id, None)
         if entry is None:
             return False
         window, row, submitted_at = entry
@@ -167,7 +167,7 @@ class SendWindows:
         self._coroutines.start_timeout(row[0], submitted_at + QUEUE_TIMEOUT_SECONDS)
 
     def _transmit(self, window: _Window, row: RequestRow, submitted_at: float) -> None:
-        self._in_flight[row[0]] = window, row, submitted_at
+        self.in_flight[row[0]] = window, row, submitted_at
         window.peak = window.count = window.count + 1
         window.size += len(row[3])
         self._send(window.node, row)

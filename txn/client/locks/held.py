@@ -1,7 +1,7 @@
 """The locks of one attempt (rules N2, N4, N10 and N15). All keys are range keys."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from itertools import chain
 from math import inf
@@ -36,10 +36,10 @@ from argosy.txn.contention.modes import (
     PREFIX_BARRIER,
     PREFIX_MODES,
     SHARE,
+    WITH_WEAKER,
     Mode,
     Modes,
     conflicts,
-    with_weaker,
 )
 from argosy.txn.protocol.config import CHECK_KEYS_MAX, TRANSACTION_KEYS_MAX
 from argosy.txn.protocol.errors import LockTimeout, Unavailable
@@ -101,7 +101,7 @@ class HeldLocks:
         state = self._state
         if state.before_snapshot is not None or not state.is_read_committed:
             yield from state.ensure_start_ts()
-        modes = with_weaker(mode)
+        modes = WITH_WEAKER[mode]
         result = Acquired()
         held: list[bytes] = []
         missing: list[bytes] = []
@@ -132,33 +132,37 @@ class HeldLocks:
         if not was_read:
             self._state.reads.pop(key, None)
 
-    def acquire_early(self, key: bytes, mode: Mode, scope: bytes) -> Coro[None]:
+    def acquire_early(
+        self, key: bytes, mode: Mode, scope: bytes, read: Callable[[], Coro[bytes | None]]
+    ) -> Coro[bytes | None]:
         """Lock and read a key in one request, which gives a READ COMMITTED statement its snapshot.
 
-        The lock stays unwanted until `acquire` asks for it. Raises like `acquire`.
+        The lock stays unwanted until `acquire` asks for it. Without that request, the value comes from `read`.
+        Raises like `acquire`.
         """
         state = self._state
-        demand = Demand(with_weaker(mode), self.scopes[scope])
-        if state.start_ts or key in state.writes or len(self.wanted) >= self._records_max:
-            return
-        if not demand.modes & ~self._locks[key].held:
-            return
+        demand = Demand(WITH_WEAKER[mode], self.scopes[scope])
+        is_possible = not state.start_ts and key not in state.writes and len(self.wanted) < self._records_max
+        if not (is_possible and demand.modes & ~self._locks[key].held):
+            return (yield from read())
         message = self._message(LockAndRead, (key,), demand)
         reply = yield from self._send(message, demand)
         if not isinstance(reply, LockedAndRead):
-            return
+            return (yield from read())
         self._kept_value_bytes += len(reply.value or b"")
         if self._record(message, reply, demand.scope, Acquired()) and self._kept_value_bytes <= KEPT_VALUE_BYTES_MAX:
             lock = self._locks[key]
             lock.value = reply.value
             lock.is_value_known = True
-        state.keep_value(key, reply.value)
+        if reply.value is None or self.prefixes:  # Otherwise the key's own lock becomes the dependency.
+            state.reads[key] = None
+        return reply.value
 
     def acquire_free(self, keys: Iterable[bytes], mode: Mode, scope: bytes, limit: int) -> Coro[Acquired]:
         """Lock the first `limit` of `keys` that no other transaction has locked, and skip the others."""
         yield from self._state.ensure_start_ts()
         result = Acquired()
-        demand = Demand(with_weaker(mode), self.scopes[scope], wait=False, limit=limit)
+        demand = Demand(WITH_WEAKER[mode], self.scopes[scope], wait=False, limit=limit)
         yield from self._request(list(dict.fromkeys(keys)), demand, result)
         return result
 
@@ -173,7 +177,7 @@ class HeldLocks:
             return
         position = self.position
         result = Acquired()
-        demand = Demand(with_weaker(mode), Scope(), wait=False, limit=len(keys))
+        demand = Demand(WITH_WEAKER[mode], Scope(), wait=False, limit=len(keys))
         groups = yield from requests.split_by_range(self._router, keys, self._state.timeout)
         yield from Gather(tuple([self._request(each, demand, result, needs_record=True) for each in groups]))
         if len(result.keys) < len(keys) or result.lacks_room:
@@ -252,7 +256,9 @@ class HeldLocks:
         position = 0
         while position < len(keys) and not 0 < demand.limit <= len(result.keys):
             self._state.activity.note()
-            batch = yield from requests.first_batch(self._router, keys, position, self._state.timeout)
+            batch: tuple[bytes, ...] = (keys[position],)
+            if position + 1 < len(keys):
+                batch = yield from requests.first_batch(self._router, keys, position, self._state.timeout)
             message = self._message(LockKeys, batch, demand)
             if demand.limit:
                 message = message.replace(limit=demand.limit - len(result.keys))
@@ -429,7 +435,7 @@ class HeldLocks:
         """
         state = self._state
         assert state.is_read_committed and not state.start_ts, "the statement must not have a snapshot yet"
-        assert with_weaker(mode) & SHARE, f"{mode!r} does not keep writers out"
+        assert WITH_WEAKER[mode] & SHARE, f"{mode!r} does not keep writers out"
         lock = self.wanted[key]
         is_written = key in state.writes
         if not lock.held & lock.wanted & mode or not (is_written or lock.is_value_known):

@@ -33,8 +33,8 @@ class Activity:
     def begin(self, timestamp: int) -> None:
         """Record that the work has taken its first snapshot."""
         assert not self.timestamp, "the hold stays at the first snapshot"
+        self.timestamp = timestamp
         if self._background is not None:
-            self.timestamp = timestamp
             self._began_at = self._background.clock()
             self._report_at = self._began_at + REPORT_SECONDS
 

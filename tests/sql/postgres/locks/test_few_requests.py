@@ -67,6 +67,15 @@ def test_serializable_commit_checks_the_rows_that_it_has_not_locked(both):
     assert both.send("a", "COMMIT") == "40001"
 
 
+def test_commit_of_many_rows_finds_the_one_that_changed_while_its_lock_was_lost(both, cluster):
+    both.send("a", "INSERT INTO t (id, v) SELECT n, 0 FROM generate_series(101, 150) n")
+    assert both.send("a", "BEGIN; UPDATE t SET v = 1 WHERE id > 100") == "UPDATE 50"
+    for owner in list(lock_table(cluster).owners.values()):
+        lock_table(cluster).remove(owner, 0.0)
+    assert both.send("b", "UPDATE t SET v = 2 WHERE id = 125") == "UPDATE 1"
+    assert both.send("a", "COMMIT") == "40001"
+
+
 def test_older_cluster_gets_separate_requests(both, monkeypatch):
     monkeypatch.setattr(committing, "LOCKED_COMMIT_VERSION", 1_000)
     both.send("a", f"BEGIN; {INCREMENT}")

@@ -1,0 +1,13 @@
+"""The instruction that sends a request. mypyc cannot compile it, so it is apart from those in `coroutine.py`."""
+
+from argosy.node.base.codec import Dispatchable, FastStruct
+
+
+class Send(FastStruct):
+    """An instruction to send a request once to a group on a node. The result is the reply, or None after `timeout`."""
+
+    node: int
+    group_id: int
+    range_version: int
+    message: Dispatchable
+    timeout: float

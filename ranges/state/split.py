@@ -99,6 +99,9 @@ class FindSizeSplitKey(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.FIND
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Advance the scan. The timestamp cache is not updated."""
+        if machine.mvcc.endings and 2 * machine.mvcc.statistics.summary().live_bytes < machine.size:
+            # Each short run would start the scan again, and take that time from the removal of the rows (rule E14).
+            return Answer(Refused(f"most rows of range {machine.group_id} have expired, and await their removal"))
         done, key = machine.find_size_split_key()
         return Answer(_no_split_key(machine, "bytes") if done and key is None else SplitKeyResponse(key))
 

@@ -24,6 +24,7 @@ from argosy.ranges.base.keys import ETCD_SPACE, USER_SPACE, decode_key
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
+from argosy.ranges.state.split import FindSizeSplitKey
 from argosy.runtime import housekeeping, local_node
 from argosy.txn.client.context import MemoryLimits
 from argosy.txn.gc import collector, safe_point, survey
@@ -259,6 +260,16 @@ def test_a_run_that_is_out_of_time_removes_some_ended_keys(next_run, monkeypatch
             assert db.count() == 0
             node_collector = db.runner.loop._store.hooks.housekeeping.collector
     assert 0 < node_collector.removed_rows <= 20
+
+
+def test_a_range_of_ended_keys_is_split_only_once_it_has_grown(next_run, monkeypatch):
+    monkeypatch.setattr(ending, "DELETED_AT_OPEN_MAX", 0)
+    with next_run() as db:
+        fill_cache(db, 100)
+    with next_run() as db:
+        assert "have expired" in db.runner.run(db.router.call(USER_SPACE, FindSizeSplitKey(), 60.0)).reply.reason
+        rewrite_keys(db)
+        assert db.runner.run(db.router.call(USER_SPACE, FindSizeSplitKey(), 60.0)).reply.key
 
 
 def test_an_open_after_a_kill_removes_few_ended_keys(next_run, monkeypatch):

@@ -4,7 +4,6 @@ from typing import TYPE_CHECKING
 
 from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.api.runners import AsyncRunner, Runner
-from argosy.txn.client.cluster_version import fetch_cluster_version
 from argosy.txn.client.database import KvDatabase
 
 if TYPE_CHECKING:
@@ -19,6 +18,8 @@ class ClusterMethods:
 
     def cluster_version(self) -> int:
         """Return the cluster version, which never decreases. An operation of a later one raises `ClusterTooOld`."""
+        from argosy.txn.client.cluster_version import fetch_cluster_version
+
         return self._runner.run(fetch_cluster_version(self._core))
 
     def status(self) -> "ClusterStatus":
@@ -54,6 +55,8 @@ class AsyncClusterMethods:
 
     async def cluster_version(self) -> int:
         """Return the cluster version, as `Database.cluster_version` does."""
+        from argosy.txn.client.cluster_version import fetch_cluster_version
+
         return await self._runner.run(fetch_cluster_version(self._core))
 
     async def status(self) -> "ClusterStatus":

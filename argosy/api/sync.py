@@ -14,10 +14,6 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Self, TypeVar, ca
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
 from argosy.api.backup_methods import BackupMethods
 from argosy.api.cluster_methods import ClusterMethods
-from argosy.api.joining import SqlConnection, join
-from argosy.api.mapping.rows import RowFormat, mapping_names
-from argosy.api.mapping.sync import ObjectMapping
-from argosy.api.mapping.values import CodecChoice
 from argosy.api.recipe_methods import RecipeMethods
 from argosy.api.runners import Runner, traced
 from argosy.api.transaction_base import Holder, TransactionBase, guard_with
@@ -26,11 +22,6 @@ from argosy.node.base.errors import NodeError
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.range_delete import BatchedDelete, delete_span
-from argosy.txn.client.reads.past import PointInTime, open_snapshot
-from argosy.txn.client.retries.explaining import note_commit, watched_commits
-from argosy.txn.client.retries.loop import RetryLoop
-from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
 from argosy.txn.protocol.replies import ReadResponse
 
@@ -39,6 +30,11 @@ if TYPE_CHECKING:
     from argosy.api.coordination.leases import Lease, LeaseBase, LeaseInfo
     from argosy.api.coordination.table_watch import TableWatch
     from argosy.api.coordination.watch import Watch
+    from argosy.api.joining import SqlConnection
+    from argosy.api.mapping.sync import ObjectMapping
+    from argosy.api.mapping.values import CodecChoice
+    from argosy.txn.client.reads.past import PointInTime
+    from argosy.txn.client.transaction import KvTransaction
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -49,7 +45,7 @@ class KeyValueBase:
     """The reads, the calls on TTLs and the `db[key]` syntax that databases and transactions share."""
 
     _runner: Runner
-    _reader: KvDatabase | KvTransaction  # serves point reads
+    _reader: "KvDatabase | KvTransaction"  # serves point reads
 
     @overload
     def get(self, key: BytesOrStr) -> bytes | None: ...
@@ -69,7 +65,7 @@ class KeyValueBase:
         """Delete `key`. A missing key is not an error."""
         raise NotImplementedError
 
-    def _read_txn(self) -> KvTransaction:
+    def _read_txn(self) -> "KvTransaction":
         """Return the transaction whose snapshot serves a multi-key read."""
         raise NotImplementedError
 
@@ -147,15 +143,20 @@ class KeyValueBase:
         """
         return self._runner.run(self._read_txn().count(*as_span(start, end, prefix)))
 
-    def mapping(self, name: str, *, codec: CodecChoice = "cbor") -> ObjectMapping:
+    def mapping(self, name: str, *, codec: "CodecChoice" = "cbor") -> "ObjectMapping":
         """Return the mapping of Python objects called `name`. It need not be created first.
 
         `codec` encodes the values. It is "cbor", "json", or an object with `dumps` and `loads`.
         """
+        from argosy.api.mapping.rows import RowFormat
+        from argosy.api.mapping.sync import ObjectMapping
+
         return ObjectMapping(self, RowFormat(name, codec))
 
     def mapping_names(self) -> list[str]:
         """Return the names of the mappings that have items, in order and from one snapshot."""
+        from argosy.api.mapping.rows import mapping_names
+
         return self._runner.run(mapping_names(self._read_txn()))
 
     def __getitem__(self, key: BytesOrStr) -> bytes:
@@ -181,7 +182,7 @@ class Transaction(TransactionBase, KeyValueBase):
 
     _runner: Runner
 
-    def __init__(self, attempt: KvTransaction, runner: Runner) -> None:
+    def __init__(self, attempt: "KvTransaction", runner: Runner) -> None:
         self._txn = self._reader = attempt
         self._runner = runner
 
@@ -207,6 +208,8 @@ class Transaction(TransactionBase, KeyValueBase):
         self, start: BytesOrStr | None = None, end: BytesOrStr | None = None, *, prefix: BytesOrStr | None = None
     ) -> int:
         """Delete the keys that `scan` would yield when the transaction commits, and return their number."""
+        from argosy.txn.client.range_delete import delete_span
+
         return self._runner.run(delete_span(self._txn, *as_delete_span(start, end, prefix)))
 
     def guard(self, holder: Holder) -> None:
@@ -261,7 +264,7 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         """The runner of this node or connection, for other front ends such as SQL."""
         return self._runner
 
-    def _read_txn(self) -> KvTransaction:
+    def _read_txn(self) -> "KvTransaction":
         return self._core.begin()
 
     def _atomically(self, function: Callable[[Transaction], T]) -> T:
@@ -346,6 +349,8 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         Any number of keys is deleted in batches, so the call is not atomic. After an exception, calling it again is
         safe. `progress` is called after each batch with the number of keys deleted so far.
         """
+        from argosy.txn.client.range_delete import BatchedDelete
+
         batches = BatchedDelete(self._core, *as_delete_span(start, end, prefix))
         while not batches.done:
             self._runner.run(batches.step())
@@ -431,6 +436,8 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         The transaction commits at the end of the block, or rolls back if the block raises. A conflict raises `Aborted`,
         and nothing is written. Use `run` to retry automatically.
         """
+        from argosy.txn.client.retries.explaining import note_commit, watched_commits
+
         attempt = self._core.begin()
         try:
             yield Transaction(attempt, self._runner)
@@ -440,21 +447,23 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         finally:
             self._end(attempt)
 
-    def join(self, connection: SqlConnection) -> Transaction:
+    def join(self, connection: "SqlConnection") -> Transaction:
         """Return the transaction of a SQL connection or a SQLAlchemy session, for keys, mappings and guards.
 
         It begins if none is open, and the connection commits it or rolls it back. Savepoints cover these calls too.
         """
+        from argosy.api.joining import join
+
         return cast(Transaction, join(self._core, connection))
 
-    def _end(self, attempt: KvTransaction) -> None:
+    def _end(self, attempt: "KvTransaction") -> None:
         attempt.rollback()
         if attempt.has_locks:
             with suppress(NodeError):  # A closed database must not hide the application's own exception.
                 self._runner.run(attempt.release_locks())
 
     @contextmanager
-    def snapshot(self, at: PointInTime | None = None, *, staleness: Duration = 0.0) -> Iterator[Transaction]:
+    def snapshot(self, at: "PointInTime | None" = None, *, staleness: Duration = 0.0) -> Iterator[Transaction]:
         """Open a read-only snapshot for one block: `with db.snapshot(staleness=10) as past:`.
 
         Pass one of these arguments, or neither to read the present:
@@ -469,6 +478,8 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         Reads go to the nearest replica, and to the leader only if that replica cannot answer. Raises `BadInput` if `at`
         is in the future. A read raises `Aborted` if the snapshot has been idle beyond the retention period.
         """
+        from argosy.txn.client.reads.past import open_snapshot
+
         attempt, time = self._runner.run(open_snapshot(self._core, at, staleness))
         try:
             snapshot = Transaction(attempt, self._runner)
@@ -484,6 +495,8 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         the transaction. `Unavailable` is not retried. If the commit's outcome is unknown, it is looked up as by
         `outcome`, so `OutcomeUnknown` is raised only if the cluster stays unreachable for a second timeout.
         """
+        from argosy.txn.client.retries.loop import RetryLoop
+
         if isgeneratorfunction(function):
             raise TypeError(
                 f"{function} is a generator function, so its body would never run; use return instead of yield"

@@ -7,20 +7,20 @@ from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.api.runners import AsyncRunner, Runner
 from argosy.node.base.clock import Duration
 from argosy.node.base.coroutine import Coro
-from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import BadType
 
 if TYPE_CHECKING:
     from argosy.api.coordination.leases import LeaseBase
+    from argosy.txn.client.transaction import KvTransaction
 
 
 class Holder(Protocol):
     """A lock, a permit, a term or a taken queue item."""
 
-    def _guard(self, transaction: KvTransaction) -> Coro[None]: ...
+    def _guard(self, transaction: "KvTransaction") -> Coro[None]: ...
 
 
-def guard_with(transaction: KvTransaction, holder: Holder) -> Coro[None]:
+def guard_with(transaction: "KvTransaction", holder: Holder) -> Coro[None]:
     """Guard a transaction, and return the coroutine that checks the guard at once."""
     if not hasattr(holder, "_guard"):
         raise BadType(f"guard takes a lock, a permit, a term or a taken queue item, not {type(holder).__name__}")
@@ -30,12 +30,12 @@ def guard_with(transaction: KvTransaction, holder: Holder) -> Coro[None]:
 class TransactionBase:
     """The timestamp and the buffered writes of a `Transaction` or an `AsyncTransaction`."""
 
-    _txn: KvTransaction
+    _txn: "KvTransaction"
     _runner: Runner | AsyncRunner
     _is_async = False
     _time: datetime | None = None
 
-    def _read_txn(self) -> KvTransaction:
+    def _read_txn(self) -> "KvTransaction":
         return self._txn
 
     def _get_for_update(self, key: BytesOrStr) -> Coro[bytes | None]:

@@ -2,4 +2,4 @@
 
 # A build with `--optimize` loads the source, which still has the assertions (argosy/loading.py).
 module_collection_mode = "pyz+py"
-hiddenimports = ["argosy.node.base.version"]
+hiddenimports = ["argosy.node.base.version", "argosy.runtime.preload"]

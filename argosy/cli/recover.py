@@ -13,7 +13,7 @@ from typing import Any
 
 import click
 
-import argosy.runtime.wiring  # noqa: F401  (registers the message types that Raft logs contain)
+import argosy.runtime.preload  # noqa: F401  (registers the message types that Raft logs contain)
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.errors import Malformed, NodeError
 from argosy.node.base.files import write_atomic

@@ -12,7 +12,9 @@
 - `local_node`: startup and shutdown of a node in this process.
 - `housekeeping`: the work of an embedded node when it opens and closes.
 - `read_only`: the refusal of writes to a read-only directory.
-- `wiring`: assembly of a node's store, state machines, services and background tasks.
+- `wiring`: assembly of a node's store, state machines and background tasks.
+- `services`: the handlers of a node's service requests.
+- `preload`: the modules that a short run does without.
 - `addresses`: the addresses of other nodes that a node stores.
 - `memory`: the memory budget of a node.
 - `monitoring`: a node's answers to the queries for its metrics and health.

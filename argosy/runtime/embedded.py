@@ -20,7 +20,6 @@ from argosy.ranges.routing.router import Background, Router
 from argosy.runtime.closing import open_database
 from argosy.runtime.housekeeping import finish_commits, local_catalog
 from argosy.runtime.local_node import EMBEDDED_SETTINGS, LocalNode, NodeOptions
-from argosy.runtime.read_only import without_writes
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 
@@ -41,7 +40,8 @@ def make_core(node: LocalNode, nearest: bool, timeout: float = OPERATION_TIMEOUT
 
     def start_in_background(task: Coro[None]) -> None:
         if node.event_loop.stop_reason is None:
-            node.store.start_task(without_writes(task) if node.read_only else task)
+            wrap = node.event_loop.wrap_call
+            node.store.start_task(task if wrap is None else wrap(task))
             node.event_loop.transport.wake()
 
     router.nearest_node = nearest_node
@@ -49,6 +49,8 @@ def make_core(node: LocalNode, nearest: bool, timeout: float = OPERATION_TIMEOUT
     core = KvDatabase(router, timeout=timeout, nearest=nearest)
     core.context.on_close += [node.housekeeping.finish, partial(finish_commits, node.store)]
     if node.read_only:
+        from argosy.runtime.read_only import without_writes
+
         leader_state = local_catalog(node.store).leader_state
         assert leader_state is not None, "a read-only node must lead the placement driver"
         core.context.read_only_ts = leader_state.window.inherited_ts

@@ -126,7 +126,8 @@ class Housekeeping:
 
     def _advance_and_clear(self, finished: Signal) -> Coro[None]:
         yield from Wait(self.tracker.has_passed)
-        yield from self.tracker.dropped_tables.finish()
+        if self.tracker.has_advanced:
+            yield from self.tracker.dropped_tables.finish()
         finished.set()
 
     def _split_largest(self) -> Coro[None]:

@@ -18,7 +18,7 @@ from pathlib import Path
 from argosy.node.base.clock import Clock, boot_name, wall_time
 from argosy.node.base.config import INPUT_BYTES_MAX, NodeSettings
 from argosy.node.base.errors import AddressError, CorruptionError, DirectoryError, DiskError, NodeError
-from argosy.node.base.pinned_path import PinnedPath, as_path, pinned
+from argosy.node.base.pinned_path import DataPath, PinnedPath, as_path, pinned
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE, EventLoop
 from argosy.node.protocol.events import Hello, PeerRole, StateFlushed
 from argosy.node.protocol.messages import Refused
@@ -32,20 +32,17 @@ from argosy.node.storage.disk.data_dir import (
     open_stopped_data_dir,
     store_directories,
 )
-from argosy.node.storage.integrity.repair import open_state_store
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.state.local_writers import InlineWriter, NoWriter
+from argosy.node.storage.state.store import open_state_store
 from argosy.node.storage.state.writer_client import WriterClient
 from argosy.node.transport.address import format_address, is_wildcard, parse_address, parse_address_list
-from argosy.node.transport.handshake import foreign_node_message
-from argosy.node.transport.input_budget import InputBudget
 from argosy.node.transport.resolver import DnsResolver
 from argosy.node.transport.transport import Transport
 from argosy.ranges.placement.protocol.config import JOIN_TOKEN_BYTES, MERGE_IDLE_SECONDS
 from argosy.ranges.placement.protocol.decommission import duplicate_node_message
 from argosy.ranges.placement.protocol.messages import JoinCluster, JoinResponse
 from argosy.ranges.placement.protocol.requests import require_labels
-from argosy.ranges.placement.recovery.quarantine import affected_groups
 from argosy.runtime.addresses import NodeAddresses, SavedAddresses
 from argosy.txn.protocol.config import DEFAULT_RETENTION, KEEP_EVERYTHING_SECONDS, Retention
 
@@ -98,9 +95,19 @@ def validate_options(options: NodeOptions) -> None:
         raise NodeError(str(error)) from error
 
 
-def _import_wiring() -> None:
+def _import_wiring(settings: NodeSettings) -> None:
     """Import the logic of a node. That takes about as long as the start of the writer process, so they overlap."""
-    import argosy.runtime.wiring  # noqa: F401
+    from argosy.runtime.wiring import import_node_modules
+
+    if not settings.is_embedded:
+        import_node_modules()
+
+
+def _repair(path: DataPath) -> None:
+    from argosy.node.storage.integrity.repair import repair_or_upgrade
+    from argosy.ranges.placement.recovery.quarantine import affected_groups
+
+    repair_or_upgrade(path, affected_groups)
 
 
 def require_cores(options: NodeOptions) -> None:
@@ -195,9 +202,9 @@ class LocalNode:
         state_store = self._state_store = open_state_store(
             directory.state_path,
             self.event_loop.notify,
-            affected_groups,
+            _repair,
             inspect_first,
-            _import_wiring,
+            partial(_import_wiring, settings),
             settings.memory_scale,
             _writer_class(options, settings),
         )
@@ -299,6 +306,8 @@ class LocalNode:
             busy_seconds=lambda: self.event_loop.busy_seconds,
             versions=_version_gate(stored, directory),
         )
+        if options.listen is not None or options.shared or options.tls_dir is not None:
+            self.store.hooks.load_services()
         if settings.memory_scale < 1:
             self._limit_input(settings.memory_scale)
         if options.listen is not None or options.shared:
@@ -313,12 +322,15 @@ class LocalNode:
 
     def _limit_input(self, scale: float) -> None:
         """Bound the memory of the snapshots and the requests that are still arriving."""
+        from argosy.node.transport.input_budget import InputBudget
+
         store = self.store
 
         def is_busy() -> bool:
             admission, now = store.admission, store.now
             return admission.is_exhausted(now) or not admission.admit_large_command(store.state.load(), now)
 
+        store.start_serving()
         store.snapshots.new_chunk_list = self._state_store.new_chunk_list
         self.event_loop.transport.input_budget = InputBudget(int(INPUT_BYTES_MAX * scale), is_busy)
 
@@ -421,6 +433,8 @@ class LocalNode:
         while transport.foreign_hello is None and clock.now() < deadline:
             transport.poll(clock.now(), deadline - clock.now())
         if transport.foreign_hello is not None:
+            from argosy.node.transport.handshake import foreign_node_message
+
             raise DirectoryError(
                 f"{foreign_node_message(transport.foreign_hello)}, but {directory.path} is empty; check that its "
                 f"disk is mounted. If the disk is lost, start with --join {transport.foreign_hello.address}. To "

@@ -1,74 +1,67 @@
 """Assembly of a node from the node, range and transaction layers.
 
-This module chooses each group's state machine, and registers the node's services and background tasks. Embedded nodes,
-`argosy start` and the simulator all build their store here.
+This module chooses each group's state machine, and starts the node's services and background tasks. Embedded nodes,
+`argosy start` and the simulator all build their store here. An embedded node without peers loads its services only when
+it needs one, or has outlasted a short run (docs/internals/short-runs.md).
 """
 
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable
+from dataclasses import dataclass, field
 from functools import partial
 from hashlib import blake2b
-from math import inf
-from typing import Any
+from typing import TYPE_CHECKING
 
-import argosy.ranges.state.unsafe_recovery
-import argosy.txn.requests.etcd
-import argosy.txn.requests.export
-import argosy.txn.requests.locked_commit
-import argosy.txn.requests.pin
-import argosy.txn.requests.sample
-import argosy.txn.requests.skipped  # noqa: F401  (these register the requests for locks, etcd's API, backups and SQL)
+from argosy.node.base.codec import message_loaders
 from argosy.node.base.config import PD_GROUP_ID, NodeSettings
-from argosy.node.base.coroutine import Coro, Spawn
-from argosy.node.protocol.access import Authority
+from argosy.node.base.containment import containing
+from argosy.node.base.coroutine import Coro, Signal, Sleep, Spawn, Wait
+from argosy.node.base.imports import OnFirstUse, import_tree
 from argosy.node.protocol.ports import LogStorePort, NodeIdentity, StateStorePort, StoreHooks
-from argosy.node.protocol.state_machine import Request, StateMachine
+from argosy.node.protocol.state_machine import StateMachine
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
 from argosy.node.raft.messages import Configuration, Member
 from argosy.node.raftstore.store import Store
 from argosy.node.replica.lifecycle import initial_replica_state
 from argosy.ranges.base.config import SIZES_VERSION
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE
+from argosy.ranges.base.messages import Intent
 from argosy.ranges.base.sizes import oversized_in_request
-from argosy.ranges.placement.catalog.state_machine import ClusterCatalog, RunController
-from argosy.ranges.placement.controller.controller import OperatorController
+from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.controller.heartbeat_sender import HeartbeatSender, LocalReplicas
 from argosy.ranges.placement.controller.outage import OutageService
-from argosy.ranges.placement.controller.timestamp_relay import TimestampRelay
 from argosy.ranges.placement.metadata.format import CatalogRow, bootstrap_rows
-from argosy.ranges.placement.protocol.config import MERGE_IDLE_SECONDS, SUSPECT_SECONDS
-from argosy.ranges.placement.protocol.messages import ClusterSettings, NodeHeartbeatResponse, RelayTimestamps
-from argosy.ranges.placement.protocol.outage import GetKnownRules
+from argosy.ranges.placement.protocol.config import MERGE_IDLE_SECONDS
+from argosy.ranges.placement.protocol.messages import ClusterSettings, NodeHeartbeatResponse
 from argosy.ranges.placement.scheduler.relays import DEFAULT_RELAY_LIMITS, RelayLimits
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.blocks import BlockCache
+from argosy.ranges.state.large_txns import CommitBound, LargeTxnAgent
 from argosy.ranges.state.state_machine import ClusterKnowledge, RangeState, RangeStateMachine
 from argosy.ranges.state.statistics import EMPTY_SUMMARY
 from argosy.runtime.addresses import SavedAddresses
 from argosy.runtime.housekeeping import Housekeeping
-from argosy.runtime.memory.timestamp_caches import limit_timestamp_caches
-from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
-from argosy.txn.access.follower import RulesFollower
-from argosy.txn.access.size_monitor import enforce_sizes, monitor_sizes
-from argosy.txn.activity.relay import GatewayRelay
-from argosy.txn.contention.endpoint import LockEndpoint
-from argosy.txn.coordinator.coordinator import TxnCoordinator
-from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.collector import NodeCollector
-from argosy.txn.gc.hold_service import HoldService
-from argosy.txn.gc.safe_point import SafePointTracker
-from argosy.txn.gc.worker import GcWorker
+from argosy.txn.gc.safe_point import GcProgress, SafePointTracker
 from argosy.txn.leases.checkpoints import LeaseClocks
 from argosy.txn.leases.reaper import LeaseKeeper
 from argosy.txn.protocol.config import DEFAULT_RETENTION, TXN_LIVENESS_SECONDS, Retention
 from argosy.txn.protocol.programs import PROGRAM_LOADERS, ProgramRun
-from argosy.txn.watch.endpoint import WatchEndpoint
-from argosy.txn.watch.limits import WatchLimits, limits_for
-from argosy.txn.watch.messages import PollWatches
+
+if TYPE_CHECKING:
+    from argosy.runtime.services import NodeServices
+    from argosy.txn.coordinator.intent_resolver import IntentResolver
+    from argosy.txn.gc.worker import GcWorker
+    from argosy.txn.watch.limits import WatchLimits
 
 FIRST_NODE = 1
 FIRST_RANGE = 1
+SHORT_RUN_SECONDS = 1.0
+
+
+def import_node_modules() -> None:
+    """Import the modules and the message classes that a short run does without."""
+    import_tree("argosy.runtime.preload")
 
 
 def _load_sql_program(program: bytes, arguments: bytes) -> ProgramRun:
@@ -78,6 +71,7 @@ def _load_sql_program(program: bytes, arguments: bytes) -> ProgramRun:
 
 
 PROGRAM_LOADERS[SQL_SPACE] = _load_sql_program
+message_loaders.append(import_node_modules)
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,6 +100,70 @@ def bootstrap_data(
     )
 
 
+@dataclass
+class NodeParts:
+    """The parts of a node above its store. `build_store` sets those that refer to each other."""
+
+    router: Router
+    log_store: LogStorePort
+    retention: Retention
+    wall_clock: Callable[[], float]
+    busy_seconds: Callable[[], float]
+    intent_timeout: float
+    watch_limits: "WatchLimits | None"
+    has_services: Signal = field(default_factory=Signal)
+    store: Store = field(init=False)
+    lease_keeper: LeaseKeeper = field(init=False)
+    tracker: SafePointTracker = field(init=False)
+    outage: OutageService = field(init=False)
+    collector: NodeCollector = field(init=False)
+
+    @OnFirstUse
+    def resolver(self) -> "IntentResolver":
+        """The resolver of the intents that requests meet."""
+        from argosy.txn.coordinator.intent_resolver import IntentResolver
+
+        return IntentResolver(self.router, self.intent_timeout)
+
+    @OnFirstUse
+    def gc_worker(self) -> "GcWorker":
+        """The worker that raises the safe point."""
+        from argosy.txn.gc.worker import GcWorker
+
+        return GcWorker(self.router, self.resolver)
+
+    @OnFirstUse
+    def services(self) -> "NodeServices":
+        """The node's services, which start on first use."""
+        import_node_modules()
+        from argosy.runtime.services import NodeServices
+
+        services = NodeServices(self)
+        self.has_services.set()
+        return services
+
+
+class _LateAgent(LargeTxnAgent):
+    """A stand-in for the resolver and the GC worker, so that neither is loaded before it has work."""
+
+    def __init__(self, parts: NodeParts) -> None:
+        self._parts = parts
+
+    def push(self, intent: Intent, read_ts: int) -> Coro[CommitBound | None]:
+        return self._parts.resolver.large.push(intent, read_ts)
+
+    def finish(self, primary: bytes, txn_id: bytes, start_ts: int) -> Coro[None]:
+        return self._parts.resolver.large.finish(primary, txn_id, start_ts)
+
+    def sweep(self, txn_id: bytes, start_ts: int, commit_ts: int, spans: tuple[tuple[bytes, bytes], ...]) -> Coro[bool]:
+        return self._parts.resolver.large.sweep(txn_id, start_ts, commit_ts, spans)
+
+    def advance(
+        self, safe_point: int, resume_from: GcProgress, on_progress: Callable[[GcProgress], Coro[None]]
+    ) -> Coro[bool]:
+        return self._parts.gc_worker.advance(safe_point, resume_from, on_progress)
+
+
 def build_store(
     identity: NodeIdentity,
     log_store: LogStorePort,
@@ -119,7 +177,7 @@ def build_store(
     intent_timeout: float = TXN_LIVENESS_SECONDS,
     cold_seconds: float = MERGE_IDLE_SECONDS,
     store_class: type[Store] = Store,
-    watch_limits: WatchLimits | None = None,
+    watch_limits: "WatchLimits | None" = None,
     busy_seconds: Callable[[], float] = float,
     versions: VersionGate | None = None,
     relay_limits: RelayLimits = DEFAULT_RELAY_LIMITS,
@@ -129,33 +187,29 @@ def build_store(
     `wall_clock` measures `retention`. `intent_timeout` is how long an intent's owner may take before it is aborted
     (rule X3). Small ranges merge after `cold_seconds` without use. `busy_seconds` returns the driver's total busy time.
     """
-    router, scale = _node_router(identity, addresses, rng, lambda: store.now), settings.memory_scale
+    router = _node_router(identity, addresses, rng, lambda: store.now)
     silent_seconds: dict[int, float] = {}  # how long each node has gone without a heartbeat
-    resolver, controller = IntentResolver(router, intent_timeout), OperatorController(router)
-    gc_worker, lease_keeper = GcWorker(router, resolver), _lease_keeper(identity, router, settings, now, wall_clock)
-    tracker = SafePointTracker(router, gc_worker, retention, wall_clock, identity.cluster)
-    locks = LockEndpoint(lambda: store, router.range_cache.nodes, lease_keeper)
+    parts = NodeParts(router, log_store, retention, wall_clock, busy_seconds, intent_timeout, watch_limits)
+    parts.lease_keeper = _lease_keeper(identity, router, settings, now, wall_clock)
+    parts.tracker = SafePointTracker(router, _LateAgent(parts), retention, wall_clock, identity.cluster)
+    parts.outage = OutageService(lambda: store, router, retention.max_staleness_seconds)
+    parts.collector = NodeCollector(lambda: store, rng, busy_seconds, retention.gc_interval_seconds)
     versions = versions or VersionGate()
-    outage = OutageService(lambda: store, router, retention.max_staleness_seconds)
-    make_range = _range_factory(router, resolver, locks, versions, outage, scale)
+    make_range = _range_factory(parts, versions, settings.memory_scale)
 
     def make_machine(group_id: int, state: bytes, view: StateStorePort) -> StateMachine:
         if group_id != PD_GROUP_ID:
             return make_range(group_id, view, state)
-        catalog = ClusterCatalog(view, state, _leader_task(controller, tracker, router), identity.node, wall_clock)
+        catalog = ClusterCatalog(view, state, partial(_run_as_leader, parts), identity.node, wall_clock)
         return _configure_catalog(catalog, lambda: store, router, retention, silent_seconds, cold_seconds, relay_limits)
 
-    coordinator = TxnCoordinator(router, resolver, scale, versions)
-    services = {**coordinator.services(), **controller.services, **locks.services()}
-    services |= HoldService(router, retention, wall_clock).services() | outage.services()
-    collector = NodeCollector(lambda: store, rng, busy_seconds, retention.gc_interval_seconds)
-    sources = MetricSources(log_store, router, gc_worker, collector, tracker.dropped_tables, lease_keeper, busy_seconds)
-    services[PollWatches] = WatchEndpoint(lambda: store, resolver.resolve, watch_limits or limits_for(retention, scale))
-    hooks = _store_hooks(lambda: store, sources, make_machine, services, versions)
+    hooks = _store_hooks(parts, make_machine, versions)
     store: Store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
+    parts.store = store
+    router.now = partial(getattr, store, "now")
     hooks.try_timestamps = partial(_local_timestamps, store, router)
-    _start_tasks(store, sources, outage, coordinator, addresses, silent_seconds)
-    hooks.housekeeping = Housekeeping(store, router, lease_keeper, tracker, collector)
+    _start_tasks(parts, addresses, silent_seconds)
+    hooks.housekeeping = Housekeeping(store, router, parts.lease_keeper, parts.tracker, parts.collector)
     return store
 
 
@@ -172,85 +226,77 @@ def _lease_keeper(
 
 
 def _range_factory(
-    router: Router,
-    resolver: IntentResolver,
-    locks: LockEndpoint,
-    versions: VersionGate,
-    outage: OutageService,
-    scale: float,
+    parts: NodeParts, versions: VersionGate, scale: float
 ) -> Callable[[int, StateStorePort, bytes], RangeStateMachine]:
     """Return the function that creates a range from its group id, rows and state. All ranges share the rest."""
+    router = parts.router
     return partial(
         RangeStateMachine,
-        resolve_intent=resolver.resolve,
+        resolve_intent=lambda intent: parts.resolver.resolve(intent),
         get_timestamps=router.get_timestamps,
-        leader_observer=locks,
-        large_txn_agent=resolver.large,
-        cluster=ClusterKnowledge(versions, lambda: router.min_start_ts, outage.owing_leaders, BlockCache(scale)),
+        leader_observer=parts.lease_keeper,
+        large_txn_agent=_LateAgent(parts),
+        cluster=ClusterKnowledge(versions, lambda: router.min_start_ts, parts.outage.owing_leaders, BlockCache(scale)),
     )
 
 
 def _store_hooks(
-    store: Callable[[], Store],
-    sources: MetricSources,
-    make_machine: Callable[[int, bytes, StateStorePort], StateMachine],
-    services: Mapping[type, Callable[[Request], Coro[Any]]],
-    versions: VersionGate,
+    parts: NodeParts, make_machine: Callable[[int, bytes, StateStorePort], StateMachine], versions: VersionGate
 ) -> StoreHooks:
-    """Return the hooks of a store. `store` returns that store, which is built after them."""
-    router = sources.router
-    rules = RulesFollower(router)
-    services = {
-        **services,
-        **MonitoringEndpoint(store, sources).services(),
-        **GatewayRelay(store, router.range_cache).services(),
-        GetKnownRules: rules.serve,
-        RelayTimestamps: TimestampRelay(store, router).serve,
-    }
-    hooks = StoreHooks(make_machine, services, router.get_timestamps, lambda _: None, router.range_cache)
-    hooks.create_authority = lambda: _start_authority(store(), router, rules)
+    """Return the hooks of a store, except for those that need the store itself."""
+    hooks = StoreHooks(make_machine, {}, parts.router.get_timestamps, lambda _: None, parts.router.range_cache)
+    hooks.load_services = lambda: parts.services
+    hooks.create_authority = lambda: parts.services.start_authority()
     hooks.versions = versions
     versions.sizes_version, versions.oversized_part = SIZES_VERSION, oversized_in_request
     return hooks
 
 
-def _start_tasks(
-    store: Store,
-    sources: MetricSources,
-    outage: OutageService,
-    coordinator: TxnCoordinator,
-    addresses: SavedAddresses,
-    silent_seconds: dict[int, float],
-) -> None:
+def _start_tasks(parts: NodeParts, addresses: SavedAddresses, silent_seconds: dict[int, float]) -> None:
     """Start the background tasks that every node runs."""
-    update_routes = partial(addresses.update, store.identity.node, sources.router.range_cache)
+    store, router = parts.store, parts.router
+    update_routes = partial(addresses.update, store.identity.node, router.range_cache)
     replicas = LocalReplicas(store, update_routes, silent_seconds)
-    collector = sources.gc_collector
-    sources.router.is_reachable = lambda node: store.outbox.is_reachable(node, store.now)
+    router.is_reachable = lambda node: store.outbox.is_reachable(node, store.now)
 
     def on_response(response: NodeHeartbeatResponse) -> None:
-        collector.on_safe_point(response.safe_point)
-        enforce_sizes(store.dispatcher.disk, response.full_databases)
-        sources.router.timestamp_relay = response.timestamp_relay
-        coordinator.avoided_until = store.avoided_until = store.now + SUSPECT_SECONDS if response.is_avoided else -inf
+        parts.collector.on_safe_point(response.safe_point)
+        router.timestamp_relay = response.timestamp_relay
+        if parts.has_services.is_set:
+            parts.services.on_heartbeat_response(response)
 
-    heartbeat_sender = HeartbeatSender(
-        replicas, outage.send_heartbeat, sources.busy_seconds, store.hooks.versions, on_response
+    sender = HeartbeatSender(
+        replicas, parts.outage.send_heartbeat, parts.busy_seconds, store.hooks.versions, on_response
     )
-    for task in (heartbeat_sender.run(), store.scrubber.verify_forever(), store.scrubber.compare_forever()):
-        store.start_task(task)
-    store.start_task(collector.run())
+    store.start_task(sender.run())
+    if store.settings.is_embedded and len(router.range_cache.nodes()) == 1:
+        store.start_task(_load_services_later(parts))
+    else:
+        store.hooks.load_services()
+    store.start_task(parts.collector.run())
     if store.settings.memory_scale < 1:
+        from argosy.runtime.memory.timestamp_caches import limit_timestamp_caches
+
         store.start_task(limit_timestamp_caches(store))
 
 
-def _start_authority(store: Store, router: Router, follower: RulesFollower) -> Authority:
-    """Start following the access rules. Only a node whose clients can have users imports the checks."""
-    from argosy.txn.access.authority import NodeAuthority
-    from argosy.txn.access.grants_follower import GrantsFollower
+def _load_services_later(parts: NodeParts) -> Coro[None]:
+    """Load the services once the run is no longer short. That fails while the program has no free descriptor."""
+    while not parts.has_services.is_set:
+        yield Sleep(SHORT_RUN_SECONDS)
+        with containing("the start of the node's services"):
+            parts.store.hooks.load_services()
 
-    store.start_task(follower.run())
-    return NodeAuthority(follower, GrantsFollower(router, follower, store.start_task), store.access.audit)
+
+def _run_as_leader(parts: NodeParts, catalog: ClusterCatalog, term: int) -> Coro[None]:
+    """Advance the safe point and run the controller. A pending merge cannot wait, because it has frozen a range."""
+    yield Spawn(parts.tracker.run(lambda: catalog.is_leader_in(term)))
+    first_round_at = parts.store.now
+    if not (parts.has_services.is_set or catalog.merges.pending):
+        first_round_at += SHORT_RUN_SECONDS  # An earlier round would compete with the split of the housekeeping.
+        yield from Wait(parts.has_services)
+    if catalog.is_leader_in(term):
+        yield from parts.services.lead(catalog, term, first_round_at - parts.store.now)
 
 
 def _node_router(
@@ -291,17 +337,6 @@ def _learn_member_addresses(range_cache: RangeCache, catalog: ClusterCatalog) ->
     """Copy unknown addresses from the catalog, in case all placement driver members restarted without them."""
     members = [row for row in catalog.nodes.values() if row.state != "removed"]
     range_cache.add_unknown_addresses((row.node, row.address) for row in members)
-
-
-def _leader_task(controller: OperatorController, safe_point_tracker: SafePointTracker, router: Router) -> RunController:
-    """Return the task of the placement driver's leader, which advances the safe point and runs the controller."""
-
-    def run_as_leader(catalog: ClusterCatalog, term: int) -> Coro[None]:
-        yield Spawn(safe_point_tracker.run(lambda: catalog.is_leader_in(term)))
-        yield Spawn(monitor_sizes(router, catalog, term))
-        yield from controller.run(catalog, term)
-
-    return run_as_leader
 
 
 def _local_timestamps(store: Store, router: Router, count: int) -> int | None:

@@ -10,6 +10,7 @@ import logging  # noqa: F401  (a fork must wait for `fork_lock` before the handl
 import os
 import sys
 import threading
+from types import FrameType
 from typing import Any, Protocol, cast
 from weakref import WeakSet
 
@@ -47,23 +48,31 @@ def holds_fork_lock() -> bool:
     return bool(cast(Any, fork_lock)._is_owned())
 
 
-def _is_codec_running() -> bool:
+def _holds_hidden_lock(frame: FrameType) -> bool:
+    """Return whether a thread is in cbor2, or in an import that Argosy has begun."""
+    importer = find_frame(frame, lambda code: code.co_name == "_find_and_load")
+    while importer is not None and not importer.f_globals.get("__name__", "").startswith("argosy."):
+        importer = importer.f_back
+    return importer is not None or find_frame(frame, CODEC_FUNCTIONS.__contains__) is not None
+
+
+def _is_hidden_lock_held() -> bool:
     # In Python 3.11, reading a frame can start a collection, during which the frame's thread can run and free it.
     was_enabled = gc.isenabled()
     gc.disable()
     try:
         frames = sys._current_frames()
         del frames[green.original(_thread, "get_ident", lambda: _thread.get_ident)()]
-        return any(find_frame(each, CODEC_FUNCTIONS.__contains__) for each in frames.values())
+        return any(_holds_hidden_lock(each) for each in frames.values())
     finally:
         if was_enabled:
             gc.enable()
 
 
-def _wait_for_codec() -> None:
-    """Wait until no other thread is in cbor2, which can hold a lock that the child would never see released."""
+def _wait_for_hidden_locks() -> None:
+    """Wait until no other thread is in cbor2 or in an import, whose locks the child would never see released."""
     for _ in range(POLLS_MAX):
-        if not _is_codec_running():
+        if not _is_hidden_lock_held():
             return
         threading.Event().wait(POLL_SECONDS)
 
@@ -72,7 +81,7 @@ def _prepare() -> None:
     fork_lock.acquire()
     for each in list(pause_registry):
         each.pause_for_fork()
-    _wait_for_codec()
+    _wait_for_hidden_locks()
 
 
 def _release_all() -> None:

@@ -24,7 +24,6 @@ from argosy.node.protocol.requests import CommandRequest, QueryRequest, ServiceR
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.lease import is_sole_voter
 from argosy.node.raftstore.proxy import ProxyRequest, serve_proxy_request
-from argosy.node.replica.admin import handle_admin_request
 from argosy.node.replica.follower_reads import FollowerReads
 from argosy.node.replica.proposal_batch import BatchWindow
 
@@ -98,6 +97,10 @@ class Dispatcher(DispatchQueues):
         replicas = self._store.replicas.by_group
         windows = [replicas[group_id].batch_window if group_id in replicas else None for group_id in self.batched]
         return min([self._store.now if each is None else each.deadline for each in windows])
+
+    def add_services(self, services: Mapping[type, Callable[[Request], Coro[Any]]]) -> None:
+        """Register further handlers, by message class."""
+        self._services.update(services)
 
     def on_client_closed(self, conn_id: int) -> None:
         """Record that a client has disconnected, so that its waiting requests are dropped instead of dispatched.
@@ -273,6 +276,8 @@ class Dispatcher(DispatchQueues):
             return
         store.schedule(replica)
         if kind is None:
+            from argosy.node.replica.admin import handle_admin_request
+
             reply = handle_admin_request(replica, request)
             if reply is not None:
                 store.reply(request, reply)
@@ -293,7 +298,14 @@ class Dispatcher(DispatchQueues):
         return self._store.redirect(0, pd_nodes[request.request_id % len(pd_nodes)][0])
 
     def _run_service(self, request: Request) -> None:
-        store, service = self._store, self._services.get(type(request.message))
+        store = self._store
+        if type(request.message) not in self._services:
+            try:
+                store.hooks.load_services()
+            except (ImportError, OSError, RecursionError) as error:
+                store.reply(request, Busy(f"node {store.identity.node} cannot load its services: {error}"))
+                return
+        service = self._services.get(type(request.message))
         if service is None:
             name = type(request.message).__name__
             store.reply(request, Refused(f"node {store.identity.node} has no handler for {name} requests"))

@@ -548,8 +548,7 @@ class Replica:
 
     def _reply_applied(self, request: Request, applied: ApplyResult) -> None:
         """Answer the requests of an applied entry."""
-        outcomes = split_outcomes(request, applied) if request.batch else ((request, applied),)
-        for each, outcome in outcomes:
+        for each, outcome in split_outcomes(request, applied):
             if outcome.wait is not None:
                 self.park(each, outcome.wait, outcome.reply)
             else:

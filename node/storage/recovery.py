@@ -23,9 +23,9 @@ from argosy.node.protocol.events import GroupRecord, LogRecord, LogSynced, Recov
 from argosy.node.protocol.tags import Tag
 from argosy.node.raft.messages import Entry, EntryId
 from argosy.node.storage.disk.data_dir import DataDir, StoredIdentity, open_stopped_data_dir
-from argosy.node.storage.integrity.repair import FindAffected, open_state_store
+from argosy.node.storage.integrity.repair import FindAffected, repair_or_upgrade
 from argosy.node.storage.log.store import LogStore
-from argosy.node.storage.state.store import StateStore
+from argosy.node.storage.state.store import StateStore, open_state_store
 
 
 class LogRewrite(Message, frozen=True, tag=Tag.LOG_REWRITE):
@@ -91,7 +91,9 @@ def open_stopped_node(path: str | DataPath, find_affected: FindAffected) -> Iter
             )
         identity = _identity(directory)
         logs = read_logs(directory)
-        state = open_state_store(directory.state_path, lambda _: None, find_affected)
+        state = open_state_store(
+            directory.state_path, lambda _: None, lambda path: repair_or_upgrade(path, find_affected)
+        )
         try:
             yield StoppedNode(identity, logs, state.replica_states(), state)
         finally:

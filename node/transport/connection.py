@@ -7,7 +7,14 @@ from argosy.node.base.config import OUTBOX_BYTES_MAX
 from argosy.node.base.errors import Malformed, VersionMismatch
 from argosy.node.base.permissions import DIRECTORY_OWNER, NODE_CERTIFICATE
 from argosy.node.protocol.events import FrameKind, Hello
-from argosy.node.transport.frame import FRAGMENT_BYTES, FrameDecoder, encode_fragment, encode_frame, encode_payload
+from argosy.node.transport.frame import (
+    FRAGMENT_BYTES,
+    FrameDecoder,
+    encode_fragment,
+    encode_frame,
+    encode_frames,
+    encode_payload,
+)
 from argosy.node.transport.handshake import HELLO_BYTES_MAX
 from argosy.node.transport.large_messages import LargeMessageQueue
 
@@ -79,6 +86,11 @@ class Connection:
         self.is_paused = False  # The connection is not read, because it waits for the input budget.
         self.last_sent_at = 0.0  # The time at which the kernel last accepted bytes.
         self.reported_backlog = 0  # The size in the last `SendBacklog` event.
+
+    def enqueue_payload(self, kind: int, payload: object) -> None:
+        """Buffer a payload in as many frames as it needs. Raises `ValueError` if it is too large."""
+        for frame in encode_frames(kind, payload):
+            self.enqueue(frame)
 
     def enqueue(self, frame: bytes) -> None:
         """Append a frame to the outbox."""

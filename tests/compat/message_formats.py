@@ -14,7 +14,7 @@ from argosy.node.base.codec import Message
 from tests.compat.contract import Contract
 
 # Between them, these two modules import every message class.
-import_module("argosy.runtime.wiring")
+import_module("argosy.runtime.preload")
 import_module("argosy.ranges.placement.recovery.plan")
 
 

@@ -18,7 +18,7 @@ from zlib import crc32
 
 from msgspec import inspect
 
-import argosy.runtime.wiring  # noqa: F401 - importing it defines every message class
+import argosy.runtime.preload  # noqa: F401 - importing it defines every message class
 from argosy.node.base import codec
 from argosy.node.base.errors import DiskError, Malformed
 from argosy.node.protocol import raft_codec

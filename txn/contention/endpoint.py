@@ -28,39 +28,18 @@ class LockEndpoint(LeaderObserver):
     """The handler of the service's requests, and the observer that tells it of new leaderships.
 
     `store` returns the node's store, which is built after its services. `nodes` returns the cluster's nodes.
-    `observer` gets all calls that this observer gets.
     """
 
-    def __init__(
-        self, store: Callable[[], Store], nodes: Callable[[], Sequence[int]], observer: LeaderObserver
-    ) -> None:
+    def __init__(self, store: Callable[[], Store], nodes: Callable[[], Sequence[int]]) -> None:
         self.service: LockService | None = None
         self.limits: LockLimits | None = None  # The simulator sets lower ones before the first request.
         self._store = store
         self._nodes = nodes
-        self._observer = observer
 
     def on_lead(self, machine: RangeStateMachine) -> None:
         """Let the service take over the locks of a range."""
-        self._observer.on_lead(machine)
         if self.service is not None:
             self.service.on_lead(machine)
-
-    def on_clock_reading(self, clock_id: int, milliseconds: int) -> None:
-        """Pass the reading on."""
-        self._observer.on_clock_reading(clock_id, milliseconds)
-
-    def fetch_leases(self, keys: Sequence[bytes], read_ts: int) -> Coro[list[tuple[int, int]]]:
-        """Pass the call on."""
-        return self._observer.fetch_leases(keys, read_ts)
-
-    def serve_earlier_client(self, request: Request, message: object) -> Coro[None]:
-        """Pass the call on."""
-        return self._observer.serve_earlier_client(request, message)
-
-    def now(self) -> float:
-        """Return the time on the node's clock."""
-        return self._observer.now()
 
     def services(self) -> dict[type, Callable[[Request], Coro[Any]]]:
         """Return the handlers that the node registers, by message class."""

@@ -5,26 +5,26 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import chain, islice
 from math import inf
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
+from argosy.node.base.imports import OnFirstUse
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.keys import COORDINATION_SPACE, decode_key, encode_key
 from argosy.ranges.base.messages import RangeNotReady
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.endings import ENDED_LEASES_MAX
-from argosy.ranges.state.state_machine import LeaderObserver, RangeStateMachine
+from argosy.ranges.state.state_machine import NO_OBSERVER, LeaderObserver, RangeStateMachine
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.checkpoints import LeaseClocks
-from argosy.txn.leases.cleanup import Pacer, clean_up, read_versions
-from argosy.txn.leases.naming.conversion import convert_page
-from argosy.txn.leases.naming.ending import end_leases, is_worth_an_ending
 from argosy.txn.leases.records import LEASES_PER_MESSAGE_MAX, RECORDS_END, RECORDS_START, LeaseRecord, record_id
-from argosy.txn.leases.requests import ExpireLeases, StoreDeadlines, send_to
 from argosy.txn.leases.table import CHECKPOINT_SECONDS, LeaseCounters, LeaseEntry, LeaseTable, stored_record
 from argosy.txn.protocol.config import TTL_SECONDS_MIN
 from argosy.txn.protocol.errors import OPERATION_ERRORS
+
+if TYPE_CHECKING:
+    from argosy.txn.leases.cleanup import Pacer
 
 SCAN_PAGE_KEYS: Final = 1_000  # records that a new leader reads in one step
 # The shortest sleep of a reaper. Leases that become due within it share one step and one log entry.
@@ -51,10 +51,17 @@ class LeaseKeeper(LeaderObserver):
         self._rate_error = rate_error
         self.is_held = False  # No cleanup begins, because an open may give the leases an ending instead.
         self._database: KvDatabase | None = None
-        self.pacer = Pacer()
+        self.next_observer = NO_OBSERVER  # It learns of each leadership after this keeper.
         self._is_converting = False
         self._is_converted = False
         self._tables: list[LeaseTable] = []
+
+    @OnFirstUse
+    def pacer(self) -> "Pacer":
+        """The turns of the node's sweeps."""
+        from argosy.txn.leases.cleanup import Pacer
+
+        return Pacer()
 
     @property
     def lease_count(self) -> int:
@@ -89,6 +96,9 @@ class LeaseKeeper(LeaderObserver):
         self, ended: dict[LeaseTable, list[int]], led_ranges: Callable[[], Iterable[RangeStateMachine]]
     ) -> Coro[None]:
         """Do a share of the conversion. If that is complete, and the leases have many keys, give them an ending."""
+        from argosy.txn.leases.naming.conversion import convert_page
+        from argosy.txn.leases.naming.ending import end_leases, is_worth_an_ending
+
         for _ in range(CONVERTED_PAGES_AT_OPEN):
             self._is_converted = self._is_converted or (yield from convert_page(self.database))
         lease_ids = sorted(chain.from_iterable(ended.values()))[:ENDED_LEASES_MAX]
@@ -107,6 +117,8 @@ class LeaseKeeper(LeaderObserver):
             yield Spawn(self._convert())
 
     def _convert(self) -> Coro[None]:
+        from argosy.txn.leases.naming.conversion import convert_page
+
         while not self._is_converted:
             pause = CONVERSION_RETRY_SECONDS
             with suppress(*OPERATION_ERRORS):
@@ -120,6 +132,8 @@ class LeaseKeeper(LeaderObserver):
 
     def fetch_leases(self, keys: Sequence[bytes], read_ts: int) -> Coro[list[tuple[int, int]]]:
         """Read the keys through the node's own client. Raises Aborted or Unavailable."""
+        from argosy.txn.leases.cleanup import read_versions
+
         snapshot = self.database.read_at(read_ts)
         try:
             return (yield from read_versions(snapshot, keys))
@@ -141,6 +155,10 @@ class LeaseKeeper(LeaderObserver):
 
     def on_lead(self, machine: RangeStateMachine) -> None:
         """Start over in a range with a new leader or a new span (rules E2 and E8)."""
+        self._create_table(machine)
+        self.next_observer.on_lead(machine)
+
+    def _create_table(self, machine: RangeStateMachine) -> None:
         leader_state = machine.active_leader_state
         leader_state.ttl_leases = None
         first, last = _record_span(machine)
@@ -178,9 +196,12 @@ def _store_checkpoints(table: LeaseTable) -> Coro[list[int]]:
             ended.append(lease_id)
         elif entry.stored_until == inf or entry.checkpoint_at <= now:
             unstored.append(lease_id)
-    while unstored and table.machine.cluster_version >= StoreDeadlines.since:
-        yield send_to(table.machine, StoreDeadlines(tuple(unstored[:LEASES_PER_MESSAGE_MAX])))
-        del unstored[:LEASES_PER_MESSAGE_MAX]
+    if unstored:
+        from argosy.txn.leases.requests import StoreDeadlines, send_to
+
+        while unstored and table.machine.cluster_version >= StoreDeadlines.since:
+            yield send_to(table.machine, StoreDeadlines(tuple(unstored[:LEASES_PER_MESSAGE_MAX])))
+            del unstored[:LEASES_PER_MESSAGE_MAX]
     return ended
 
 
@@ -274,6 +295,8 @@ class Reaper:
 
         Those for which that fails are due again after RETRY_SECONDS.
         """
+        from argosy.txn.leases.requests import ExpireLeases, StoreDeadlines, send_to
+
         table, now = self._table, self._table.now()
         ended = tuple(sorted([lease_id for lease_id in versions if table.entries[lease_id].deadline <= now]))
         others = tuple(sorted(versions.keys() - ended))
@@ -286,6 +309,8 @@ class Reaper:
                 entry.checkpoint_at = now + CHECKPOINT_SECONDS
 
     def _clean(self) -> Coro[None]:
+        from argosy.txn.leases.cleanup import clean_up
+
         table = self._table
         self._cleaner_count += 1
         while self._keeper.is_held:

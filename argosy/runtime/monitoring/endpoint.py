@@ -93,6 +93,7 @@ class MonitoringEndpoint:
 
 def monitoring_of(store: Store) -> MonitoringEndpoint:
     """Return the endpoint that a store has registered."""
+    store.hooks.load_services()
     endpoint = store.hooks.services[GetNodeMetrics]
     assert isinstance(endpoint, MonitoringEndpoint), "every node registers a monitoring endpoint"
     return endpoint

@@ -2,7 +2,7 @@
 
 import sys
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from types import FrameType
 
@@ -13,7 +13,7 @@ COMPREHENSIONS = frozenset(("<listcomp>", "<setcomp>", "<dictcomp>"))
 
 
 @contextmanager
-def count_calls() -> Iterator[Counter[str]]:
+def count_calls(entry_points: Mapping[str, str] = SIDES) -> Iterator[Counter[str]]:
     """Count the calls within the context, by side. The simulator's code, and all that it calls, is left out."""
     counts: Counter[str] = Counter()
     sides: dict[FrameType | None, str] = {}  # of the running frames that belong to a side
@@ -21,7 +21,7 @@ def count_calls() -> Iterator[Counter[str]]:
     def on_event(frame: FrameType, event: str, _: object) -> None:
         if event == "return":
             sides.pop(frame, None)
-        elif event == "call" and (side := sides.get(frame.f_back) or SIDES.get(frame.f_code.co_qualname)):
+        elif event == "call" and (side := sides.get(frame.f_back) or entry_points.get(frame.f_code.co_qualname)):
             module = frame.f_globals.get("__name__", "")
             if not module.startswith("argosy.testing."):
                 sides[frame] = side

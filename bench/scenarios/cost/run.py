@@ -7,6 +7,7 @@ from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.environment import IS_COMPILED
 from argosy.bench.results.statistics import ResultRow
 from argosy.bench.scenarios.cost.bulk import measure_bulk
+from argosy.bench.scenarios.cost.embedded import measure_operations, measure_start
 from argosy.bench.scenarios.cost.load import LoadMeter
 from argosy.bench.scenarios.cost.meter import Cost, CostMeter
 from argosy.bench.scenarios.cost.operations import Operations
@@ -33,6 +34,10 @@ def run(progress: ProgressFn) -> Iterator[ResultRow]:
         yield {"operation": "put-1-range", **LoadMeter(ranges=1).measure_puts()._asdict()}
         yield {"operation": "put-100-ranges", **LoadMeter(ranges=100).measure_puts()._asdict()}
         yield {"operation": "transfer-2-ranges", **LoadMeter(ranges=2).measure_transfers()._asdict()}
+        progress("running an embedded database")
+        for name, calls in measure_operations():
+            yield {"operation": name, **calls._asdict()}
+        yield {"operation": "open-put-close", **measure_start()._asdict()}
 
 
 def _measure(meter: CostMeter, operations: Operations) -> Iterator[ResultRow]:

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 
 import lmdb
 
-from argosy.node.base.errors import DiskError, UpgradeNeeded
+from argosy.node.base.errors import DiskError
 from argosy.node.base.files import create_file, create_for_owner, make_directory, sync_directory
 from argosy.node.base.pinned_path import DataPath
 from argosy.node.base.spans import Span, SpanSet
@@ -28,7 +28,7 @@ from argosy.node.raft.membership import all_members
 from argosy.node.storage.disk.data_dir import store_directories
 from argosy.node.storage.disk.lmdb_btree import KEYS_END, TreeReader
 from argosy.node.storage.disk.lmdb_environment import STATE_MAP_DIVISOR, describe_error, map_size, open_environment
-from argosy.node.storage.disk.suspect_marker import MARKER_FILE, clear_suspect_marker, diverged_replicas, is_suspect
+from argosy.node.storage.disk.suspect_marker import MARKER_FILE, clear_suspect_marker, diverged_replicas
 from argosy.node.storage.integrity.inspection import Inspection, SurvivingRows, inspect_state, open_data_file
 from argosy.node.storage.state.digests import encode_digest, split_into_segments
 from argosy.node.storage.state.format import (
@@ -44,8 +44,7 @@ from argosy.node.storage.state.format import (
     replica_state_key,
 )
 from argosy.node.storage.state.long_keys import LongKeyCursor
-from argosy.node.storage.state.store import CORRUPT_FILE_PATTERN, StateStore
-from argosy.node.storage.state.writer_client import WriterClient
+from argosy.node.storage.state.store import CORRUPT_FILE_PATTERN
 
 BYTES_PER_COMMIT = 32 << 20
 PROGRESS_LOG_ROWS_MIN = 200_000  # An inspection of more rows takes over a second, so it is logged.
@@ -62,26 +61,6 @@ class DamagedReplicas(NamedTuple):
 
     replaceable: dict[int, Span]
     irreplaceable: dict[int, Span]
-
-
-def open_state_store(
-    path: DataPath,
-    notify: Callable[[object], None],
-    find_affected: FindAffected,
-    inspect_first: bool = False,
-    meanwhile: Callable[[], None] | None = None,
-    memory_scale: float = 1.0,
-    writer_class: type[WriterClient] = WriterClient,
-) -> StateStore:
-    """Open a state store, after an upgrade or a repair if it needs one. Raises `DiskError`."""
-    if writer_class.is_read_only or not (inspect_first or is_suspect(path)):
-        try:
-            return StateStore(path, notify, writer_class, meanwhile, memory_scale)
-        except UpgradeNeeded as error:
-            if writer_class.is_read_only:
-                raise DiskError(f"{error}; open it, or a copy of it, for writing once") from error
-    repair_or_upgrade(path, find_affected)
-    return StateStore(path, notify, writer_class, memory_scale=memory_scale)
 
 
 def repair_or_upgrade(path: DataPath, find_affected: FindAffected) -> None:

@@ -5,6 +5,7 @@ of suspect nodes carries over to the next leader.
 """
 
 from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING
 
 from argosy.node.base.intern import Interner
 from argosy.node.base.pauses import PauseMeter
@@ -28,7 +29,9 @@ from argosy.ranges.placement.protocol.config import (
 from argosy.ranges.placement.protocol.messages import FullDatabase, NodeHeartbeat
 from argosy.ranges.placement.protocol.timeline import StoreIdlePeriod
 from argosy.ranges.placement.scheduler.connectivity import Connectivity
-from argosy.ranges.placement.scheduler.nodes.view import NodeView
+
+if TYPE_CHECKING:
+    from argosy.ranges.placement.scheduler.nodes.view import NodeView
 
 # Called with (group id, node, replica id). Returns whether the catalog confirms that the replica was removed.
 IsRemoved = Callable[[int, int, int], bool]
@@ -164,8 +167,10 @@ class CatalogLeaderState:
             self.timestamp_samples.record(now, self.window.next)
         return self.window.allocate(count, reserve)
 
-    def node_view(self, row: NodeRecord, now: float, linked: bool) -> NodeView:
+    def node_view(self, row: NodeRecord, now: float, linked: bool) -> "NodeView":
         """Return the scheduler's current view of a node."""
+        from argosy.ranges.placement.scheduler.nodes.view import NodeView
+
         node, first_store = row.node, row.label(FIRST_STORE_LABEL)
         return NodeView(
             node,

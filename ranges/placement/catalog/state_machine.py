@@ -4,8 +4,9 @@ A node heartbeat is a query, so liveness and load cost no log entry. A heartbeat
 or incarnation waits until a command has stored it, and is then evaluated again.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from itertools import islice
 from typing import Any
 
 from argosy.node.base.codec import decode_trusted
@@ -29,7 +30,6 @@ from argosy.node.raft.messages import Configuration
 from argosy.ranges.placement.catalog.access import AccessCatalog
 from argosy.ranges.placement.catalog.heartbeats import new_descriptors, propose_update, record_range_stats
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
-from argosy.ranges.placement.catalog.restore import apply_restore_marker
 from argosy.ranges.placement.catalog.timeline import (
     AMBIGUOUS_TIME_MESSAGE,
     STORE_INTERVAL_SECONDS,
@@ -76,6 +76,7 @@ from argosy.ranges.placement.protocol.messages import (
     PutDescriptors,
     PutNode,
     RaiseGcBounds,
+    RoutesResponse,
     SetLeaderPreferences,
     SetNodeState,
     SetPdVoters,
@@ -85,13 +86,6 @@ from argosy.ranges.placement.protocol.messages import (
 from argosy.ranges.placement.protocol.timeline import TIMELINE_VERSION, GetPastTimestamp, PastTimestamp, StoreIdlePeriod
 from argosy.ranges.placement.protocol.upgrade import FinalizeUpgrade, GetClusterVersion, HoldUpgrade, PutNodeVersions
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
-from argosy.ranges.placement.scheduler.health import (
-    cluster_status,
-    list_nodes,
-    list_ranges,
-    lookup_routes,
-    machine_drain_progress,
-)
 from argosy.ranges.placement.scheduler.range_info import RangeStats
 from argosy.ranges.placement.scheduler.relays import DEFAULT_RELAY_LIMITS, assign_relays
 
@@ -421,6 +415,8 @@ class ClusterCatalog:
         return bool(self._storage.restore_marker())
 
     def _apply_restore_marker(self, message: SetRestoreMarker) -> ApplyResult:
+        from argosy.ranges.placement.catalog.restore import apply_restore_marker
+
         return ApplyResult(apply_restore_marker(message, self._storage, self.leader_state))
 
     def _apply_recovery(self, message: UnsafeRecoverCluster) -> ApplyResult:
@@ -550,7 +546,7 @@ class ClusterCatalog:
         return Answer(TimelineResponse(ages, wall_time, self.timeline.ambiguous_after(self.gc_bounds.safe_point)))
 
     def _get_routes(self, message: GetRoutes) -> Answer:
-        routes = lookup_routes(self.cluster_view, self.range_index, self.nodes, message, self._pd_addresses())
+        routes = _lookup_routes(self.cluster_view, self.range_index, self.nodes, message, self._pd_addresses())
         routes = routes.replace(incarnations=self._incarnations(routes.addresses + routes.pd_nodes))
         topology = self.cluster_view.topology
         if not topology.localities or message.localities_digest == topology.localities_digest:
@@ -559,12 +555,18 @@ class ClusterCatalog:
         return Answer(routes.replace(localities=topology.localities, localities_digest=digest))
 
     def _list_nodes(self, _: ListNodes) -> Answer:
+        from argosy.ranges.placement.scheduler.health import list_nodes
+
         return Answer(list_nodes(self.refresh_view(), self.nodes))
 
     def _list_ranges(self, message: ListRanges) -> Answer:
+        from argosy.ranges.placement.scheduler.health import list_ranges
+
         return Answer(list_ranges(self.cluster_view, self.range_index, message))
 
     def _cluster_status(self, _: GetClusterStatus) -> Answer:
+        from argosy.ranges.placement.scheduler.health import cluster_status
+
         assert self.leader_state is not None, "only the leader serves queries"
         replaced = tuple([(group_id, node) for group_id, node, _ in self.leader_state.replaced])
         broken = self.leader_state.connectivity.broken_links(self.now)
@@ -583,6 +585,8 @@ class ClusterCatalog:
         return Answer(status.replace(healthy=status.healthy and not marker and not problems))
 
     def _get_drain_progress(self, message: GetDrainProgress) -> Answer:
+        from argosy.ranges.placement.scheduler.health import machine_drain_progress
+
         row = self.nodes.get(message.node)
         if row is None:
             return Answer(Refused(f"node {message.node} does not exist"))
@@ -675,6 +679,21 @@ class ClusterCatalog:
             if type(reply) is not Done:
                 yield Sleep(POLL_SECONDS)
         leader_state.extending = False
+
+
+def _lookup_routes(
+    cluster_view: ClusterView,
+    range_index: RangeIndex,
+    rows: Mapping[int, NodeRecord],
+    message: GetRoutes,
+    pd_nodes: tuple[tuple[int, str], ...],
+) -> RoutesResponse:
+    """Return the descriptors from a key on, with their leaders and their nodes' addresses."""
+    descriptors = tuple(entry.descriptor for entry in islice(range_index.iter_from(message.key), message.count))
+    nodes = sorted({replica.node for descriptor in descriptors for replica in descriptor.replicas})
+    addresses = tuple((node, rows[node].address) for node in nodes if node in rows)
+    leaders = tuple(cluster_view.stats(each.group_id).leader for each in descriptors)
+    return RoutesResponse(descriptors, addresses, leaders, pd_nodes)
 
 
 _COMMANDS: dict[type, Callable[[ClusterCatalog, Any], ApplyResult]] = {

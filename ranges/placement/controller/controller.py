@@ -93,9 +93,12 @@ class OperatorController:
         """The context of the current term, or None if this node does not lead the placement driver."""
         return self._context if self._context is not None and self._context.is_current else None
 
-    def run(self, catalog: ClusterCatalog, term: int) -> Coro[None]:
-        """Schedule and start operators periodically until the term ends."""
+    def run(self, catalog: ClusterCatalog, term: int, delay: float = 0.0) -> Coro[None]:
+        """Schedule and start operators periodically until the term ends. Admin requests do not wait for `delay`."""
         self._context = context = LeaderContext(catalog, term, self._router)
+        if delay > 0.0:
+            catalog.refresh_view()
+            yield Sleep(delay)
         while context.is_current:
             try:
                 yield from self._run_round(context)

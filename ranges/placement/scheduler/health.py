@@ -19,7 +19,6 @@ from argosy.ranges.placement.protocol.admin import (
 )
 from argosy.ranges.placement.protocol.config import HOT_SPOTS_SHOWN_MAX, NODE_HEARTBEAT_SECONDS, SUSPECT_SECONDS
 from argosy.ranges.placement.protocol.decommission import DrainProgressResponse
-from argosy.ranges.placement.protocol.messages import GetRoutes, RoutesResponse
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.nodes.view import NodeView
 from argosy.ranges.placement.scheduler.obstacles import room_warnings
@@ -259,21 +258,6 @@ def _count_unhealthy_groups(projection: ProjectedView, alive: set[int]) -> tuple
 def _count_leaderless(placement: Placement, members: set[int], alive: set[int]) -> int:
     """Count the ranges whose leader is down or unknown. The placement driver has a leader, since it is answering."""
     return 0 if placement.leader in alive else len(members - {PD_GROUP_ID})
-
-
-def lookup_routes(
-    cluster_view: ClusterView,
-    range_index: RangeIndex,
-    rows: Mapping[int, NodeRecord],
-    message: GetRoutes,
-    pd_nodes: tuple[tuple[int, str], ...],
-) -> RoutesResponse:
-    """Return the descriptors from a key on, with their leaders and their nodes' addresses."""
-    descriptors = tuple(entry.descriptor for entry in islice(range_index.iter_from(message.key), message.count))
-    nodes = sorted({replica.node for descriptor in descriptors for replica in descriptor.replicas})
-    addresses = tuple((node, rows[node].address) for node in nodes if node in rows)
-    leaders = tuple(cluster_view.stats(each.group_id).leader for each in descriptors)
-    return RoutesResponse(descriptors, addresses, leaders, pd_nodes)
 
 
 def format_node_state(node: NodeStatus) -> str:

@@ -28,7 +28,6 @@ from argosy.ranges.state.split import FindSizeSplitKey
 from argosy.runtime import housekeeping, local_node
 from argosy.txn.client.context import MemoryLimits
 from argosy.txn.gc import collector, safe_point, survey
-from argosy.txn.leases import reaper
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.naming import ending
 from argosy.txn.leases.records import CONVERSION_KEY
@@ -364,7 +363,7 @@ def test_ctrl_c_ends_an_open_that_waits_for_a_cleanup(next_run, monkeypatch):
     try:
         with monkeypatch.context() as patch:
             patch.setattr(event_loop, "UNINTERRUPTED_SECONDS", 0.0)
-            patch.setattr(reaper, "clean_up", interrupt_and_wait)
+            patch.setattr("argosy.txn.leases.cleanup.clean_up", interrupt_and_wait)
             with pytest.raises(KeyboardInterrupt), next_run():
                 pass
     finally:

@@ -7,6 +7,7 @@ not use must cost nothing. The calls have a few percent of room, because Python'
 import pytest
 
 from argosy.bench.results.environment import IS_COMPILED
+from argosy.bench.scenarios.cost.embedded import EmbeddedCost, StartCost
 from argosy.bench.scenarios.cost.load import LoadCost
 from argosy.bench.scenarios.cost.meter import Cost, CostMeter
 from argosy.bench.scenarios.cost.run import run
@@ -37,11 +38,19 @@ LOAD_BUDGETS = {
     "put-100-ranges": LoadCost(client_calls=24, node_calls=163),
     "transfer-2-ranges": LoadCost(client_calls=172, node_calls=520),
 }
+EMBEDDED_BUDGETS = {
+    "embedded-first-put": EmbeddedCost(calls=155),
+    "embedded-put": EmbeddedCost(calls=150),
+    "embedded-get": EmbeddedCost(calls=20),
+    "reader-first-get": EmbeddedCost(calls=27),
+    "reader-get": EmbeddedCost(calls=20),
+    "open-put-close": StartCost(modules=250),
+}
 
 
 def test_operations_stay_within_their_budgets():
     rows = {row.pop("operation"): row for row in run(lambda _: None)}
-    budgets = BUDGETS if IS_COMPILED else BUDGETS | LOAD_BUDGETS
+    budgets = BUDGETS if IS_COMPILED else BUDGETS | LOAD_BUDGETS | EMBEDDED_BUDGETS
     assert rows.keys() == budgets.keys()
     assert all(len(row) == (3 if IS_COMPILED else len(budgets[operation])) for operation, row in rows.items())
     # A count far below its budget means that the budget is stale, or that the counting is broken.

@@ -23,7 +23,6 @@ from argosy.node.protocol.events import Connected, Disconnected, Effects, Frame,
 from argosy.node.protocol.messages import OVERLOADED, Done
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.raftstore.proxy import ProxyRequest
-from argosy.node.transport import transport
 from argosy.node.transport.descriptor_limits import HANDSHAKES_MIN, DescriptorBudget
 from argosy.txn.protocol.replies import ReadResponse
 from argosy.txn.requests.put import Put
@@ -213,7 +212,7 @@ def test_clients_get_file_descriptors_beyond_a_reserve(limit: int, clients: int)
 def test_connection_limit_refuses_clients_but_accepts_peers(
     network: LoopbackNetwork, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(transport, "descriptor_budget", lambda: DescriptorBudget(16))
+    monkeypatch.setattr("argosy.node.transport.descriptor_limits.descriptor_budget", lambda: DescriptorBudget(16))
     node, clients, surplus = (
         network.add_endpoint(node_hello(1)),
         network.add_endpoint(client_hello()),

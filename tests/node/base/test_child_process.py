@@ -10,7 +10,7 @@ import pytest
 from argosy.node.base.child_process import child_environment
 from argosy.node.base.errors import DiskError
 from argosy.node.protocol.events import SnapshotExported
-from argosy.node.storage.state import store, writer_client
+from argosy.node.storage.state import writer_client
 from argosy.node.storage.state.store import StateStore
 from tests.node.support.state_helpers import FULL_SPAN, apply_entry, expected_rows, no_inline_export, scan_all, wait_for
 
@@ -19,7 +19,7 @@ def test_interpreter_startup_output_does_not_break_child_processes(tmp_path: Pat
     (tmp_path / "sitecustomize.py").write_text("import sys\nprint('hello')\nsys.stdin.read()\n")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     monkeypatch.setenv("PYTHONUNBUFFERED", "1")
-    monkeypatch.setattr(store, "export_inline", no_inline_export)
+    monkeypatch.setattr("argosy.node.storage.state.snapshot_export.export_inline", no_inline_export)
     state = StateStore(tmp_path / "state", print)
     apply_entry(state, 1, b"mark")
     state.wait_flushed()

@@ -12,7 +12,7 @@ import pytest
 
 from argosy.node.base import fork
 from argosy.node.base.errors import NodeError
-from argosy.node.base.fork import _wait_for_codec
+from argosy.node.base.fork import _wait_for_hidden_locks
 from tests.node.support.caller_threads import TIMEOUT_SECONDS, CallerThreads
 from tests.node.support.fake_node import PLAIN
 
@@ -55,7 +55,7 @@ def test_fork_waits_for_threads_inside_codec(monkeypatch: pytest.MonkeyPatch) ->
     fake_threading = SimpleNamespace(get_ident=threading.get_ident, Event=lambda: SimpleNamespace(wait=wait))
     monkeypatch.setattr(fork, "threading", fake_threading)
     monkeypatch.setattr(fork, "CODEC_FUNCTIONS", {fake_codec.__code__})
-    fork._wait_for_codec()
+    fork._wait_for_hidden_locks()
     assert not thread.is_alive()
 
 
@@ -63,5 +63,5 @@ def test_no_collection_can_start_while_other_threads_are_inspected(monkeypatch):
     could_collect, current_frames = [], sys._current_frames
     monkeypatch.setattr(sys, "_current_frames", lambda: could_collect.append(gc.isenabled()) or current_frames())
     was_enabled = gc.isenabled()
-    _wait_for_codec()
+    _wait_for_hidden_locks()
     assert set(could_collect) == {False} and gc.isenabled() == was_enabled

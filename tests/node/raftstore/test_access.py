@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 import argosy
-import argosy.runtime.wiring  # This import defines every message class.
+import argosy.runtime.preload  # This import defines every message class.
 from argosy.node.base import codec
 from argosy.node.base.codec import encode
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-import argosy.runtime.wiring  # noqa: F401  (defines every message class)
+import argosy.runtime.preload  # noqa: F401  (defines every message class)
 from argosy.api.mapping.rows import RowFormat
 from argosy.node.base import codec
 from argosy.node.base.permissions import DIRECTORY_OWNER, NAMELESS, NODE_CERTIFICATE

@@ -69,9 +69,7 @@ def test_idle_leases_share_messages_and_write_nothing(cluster, db, run, client):
     assert all(each.raft.quiesced for each in range_replicas(cluster))
     assert sum(each.machine.request_count for each in range_replicas(cluster)) - requests < 20
     assert min(each.remaining() for each in leases) > 6
-    keeper = next(
-        each.machine for each in range_replicas(cluster) if each.machine.leader_state
-    ).leader_observer._observer
+    keeper = next(each.machine for each in range_replicas(cluster) if each.machine.leader_state).leader_observer
     assert (keeper.lease_count, keeper.counters.granted, keeper.counters.expired) == (200, 200, 0)
     assert keeper.counters.renewed >= 2000
 

@@ -8,7 +8,7 @@ A caller may abandon a commit at any point, which is equivalent to a client cras
 and a coordinator finishes a two-phase commit on its own.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -20,6 +20,7 @@ from argosy.ranges.base.keys import ETCD_SPACE
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
 from argosy.ranges.routing.router import MOVED, REJECTIONS, RPC_TIMEOUT_SECONDS, Router, SendResult, write_timeout
+from argosy.txn.client.parts import TxnIdGenerator
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.protocol.commit_request import (
     CHUNK_BYTES_MAX,
@@ -84,21 +85,6 @@ NOT_STARTED_REPLIES = frozenset((Busy, Refused, NotLeader, GroupNotFound))
 _CHECK_HINT = "check whether the writes were applied before retrying"
 Span = tuple[bytes, bytes]
 KeyWrite = tuple[bytes, bytes | None]
-
-
-class TxnIdGenerator:
-    """A generator of unique transaction ids: 80 random bits per client, followed by a counter."""
-
-    __slots__ = ("_count", "_prefix")
-
-    def __init__(self, rng: Callable[[], float]) -> None:
-        self._prefix = b"".join(int(rng() * (1 << 40)).to_bytes(5, "big") for _ in range(2))
-        self._count = 0
-
-    def next(self) -> bytes:
-        """Return a new 16-byte id."""
-        self._count += 1
-        return self._prefix + self._count.to_bytes(6, "big")
 
 
 @dataclass(slots=True)

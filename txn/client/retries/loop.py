@@ -63,13 +63,13 @@ class RetryLoop:
         attempt = self._database.begin(self._priority)
         if self._failures and self._function is not None:
             self.trace = ReadTrace(attempt)
-        if self._turns is not None or self._database.contention_hints.by_key:
+        if self._turns is not None or self._database.parts.contention_hints.by_key:
             self._ensure_turns().attach(attempt.state)
         return attempt
 
     def heed_hints(self) -> None:
         """Let the commit of an attempt that `begin` did not create give way to those who wait for its keys."""
-        if self._database.contention_hints.by_key:
+        if self._database.parts.contention_hints.by_key:
             self._ensure_turns()
 
     def commit(self, attempt: KvTransaction, may_defer: bool = True) -> Coro[int]:
@@ -134,6 +134,6 @@ class RetryLoop:
             from argosy.txn.client.retries import turns  # A program without conflicts never loads it.
 
             code = getattr(self._function, "__code__", None)
-            self._turns = turns.Turns(self._database.router, self._database.contention_hints, code)
+            self._turns = turns.Turns(self._database.router, self._database.parts.contention_hints, code)
         self._turns.deadline = self._deadline or 0.0
         return self._turns

@@ -1,0 +1,94 @@
+"""The services of a node, and the tasks that a short run does without. `wiring` decides when they are loaded."""
+
+from collections.abc import Callable
+from math import inf
+from typing import TYPE_CHECKING, Any
+
+from argosy.node.base.coroutine import Coro, Spawn
+from argosy.node.protocol.access import Authority
+from argosy.node.protocol.state_machine import Request
+from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
+from argosy.ranges.placement.controller.controller import OperatorController
+from argosy.ranges.placement.controller.timestamp_relay import TimestampRelay
+from argosy.ranges.placement.protocol.config import SUSPECT_SECONDS
+from argosy.ranges.placement.protocol.messages import NodeHeartbeatResponse, RelayTimestamps
+from argosy.ranges.placement.protocol.outage import GetKnownRules
+from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
+from argosy.txn.access.follower import RulesFollower
+from argosy.txn.access.size_monitor import enforce_sizes, monitor_sizes
+from argosy.txn.activity.relay import GatewayRelay
+from argosy.txn.contention.endpoint import LockEndpoint
+from argosy.txn.coordinator.coordinator import TxnCoordinator
+from argosy.txn.gc.hold_service import HoldService
+from argosy.txn.watch.endpoint import WatchEndpoint
+from argosy.txn.watch.limits import limits_for
+from argosy.txn.watch.messages import PollWatches
+
+if TYPE_CHECKING:
+    from argosy.runtime.wiring import NodeParts
+
+
+class NodeServices:
+    """The handlers of a node's service requests. Creating this registers them with the store."""
+
+    def __init__(self, parts: "NodeParts") -> None:
+        self._store = store = parts.store
+        self._router = router = parts.router
+        self._controller = OperatorController(router)
+        self._coordinator = TxnCoordinator(router, parts.resolver, store.settings.memory_scale, store.hooks.versions)
+        self._rules = RulesFollower(router)
+        self._locks = LockEndpoint(lambda: store, router.range_cache.nodes)
+        parts.lease_keeper.next_observer = self._locks
+        store.start_serving()
+        store.hooks.services = self._handlers(parts)
+        store.dispatcher.add_services(store.hooks.services)
+        store.start_task(store.scrubber.verify_forever())
+        store.start_task(store.scrubber.compare_forever())
+
+    def _handlers(self, parts: "NodeParts") -> dict[type, Callable[[Request], Coro[Any]]]:
+        store, router = self._store, self._router
+        sources = MetricSources(
+            parts.log_store,
+            router,
+            parts.gc_worker,
+            parts.collector,
+            parts.tracker.dropped_tables,
+            parts.lease_keeper,
+            parts.busy_seconds,
+        )
+        watch_limits = parts.watch_limits or limits_for(parts.retention, store.settings.memory_scale)
+        return {
+            **self._coordinator.services(),
+            **self._controller.services,
+            **self._locks.services(),
+            **HoldService(router, parts.retention, parts.wall_clock).services(),
+            **parts.outage.services(),
+            **MonitoringEndpoint(lambda: store, sources).services(),
+            **GatewayRelay(lambda: store, router.range_cache).services(),
+            PollWatches: WatchEndpoint(lambda: store, parts.resolver.resolve, watch_limits),
+            GetKnownRules: self._rules.serve,
+            RelayTimestamps: TimestampRelay(lambda: store, router).serve,
+        }
+
+    def on_heartbeat_response(self, response: NodeHeartbeatResponse) -> None:
+        """Apply the size limits, and send clients elsewhere if this node is sick."""
+        store = self._store
+        enforce_sizes(store.dispatcher.disk, response.full_databases)
+        store.avoided_until = store.now + SUSPECT_SECONDS if response.is_avoided else -inf
+        self._coordinator.avoided_until = store.avoided_until
+
+    def lead(self, catalog: ClusterCatalog, term: int, delay: float) -> Coro[None]:
+        """Measure the databases and run the controller, for one term of the placement driver."""
+        yield Spawn(monitor_sizes(self._router, catalog, term))
+        yield from self._controller.run(catalog, term, delay)
+
+    def start_authority(self) -> Authority:
+        """Start following the access rules. Only a node whose clients can have users imports the checks."""
+        from argosy.txn.access.authority import NodeAuthority
+        from argosy.txn.access.grants_follower import GrantsFollower
+
+        store = self._store
+        store.start_task(self._rules.run())
+        return NodeAuthority(
+            self._rules, GrantsFollower(self._router, self._rules, store.start_task), store.access.audit
+        )

@@ -1,4 +1,4 @@
-"""The router's retry policy: the choice of the next node, the RPC timeout and the backoff delay."""
+"""The router's retry policy: the choice of the next node, the RPC timeout, the backoff delay and the outcome."""
 
 from collections.abc import Callable
 from typing import Any
@@ -31,6 +31,11 @@ class SendResult(FastStruct):
     range_version: int = 0
     reason: str = ""  # for error messages: why the leader refused, such as a full disk or overload
     failure: Message | None = None  # the internal error that has ended the attempts of a node's router
+
+    def with_reply(self, reply: Message) -> "SendResult":
+        """Set the reply, and return this result."""
+        self.reply = reply
+        return self
 
 
 class RetryState(FastStruct):

@@ -247,8 +247,7 @@ class Router:
                 yield self._backoff.sleep(retry, deadline)
                 continue
             if not follow_range_change and result.range_version and descriptor.range_version != result.range_version:
-                result.reply = MOVED
-                return result
+                return result.with_reply(MOVED)
             leader = leaders.get(descriptor.group_id, 0)
             node = leader if leader and leader not in retry.unresponsive else _next_replica(descriptor, leader, retry)
             result.range_version = max(result.range_version, descriptor.range_version)
@@ -265,8 +264,7 @@ class Router:
             if (yield from self._handle_routing_error(result, retry, key, descriptor, node, reply)):
                 yield self._backoff.sleep(retry, deadline, _leaderless_group(descriptor.group_id, reply))
             if not follow_range_change and type(reply) is EpochNotMatch:
-                result.reply = MOVED
-                return result
+                return result.with_reply(MOVED)
 
     def _stall_seconds(self, due: float) -> float:
         """Return for how long the process was suspended, given that a wait scheduled to end at `due` has just ended.

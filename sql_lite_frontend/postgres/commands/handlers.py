@@ -49,6 +49,7 @@ _SAVEPOINT_COMMANDS = {
     ast.Release: "RELEASE SAVEPOINT",
     ast.RollbackTo: "ROLLBACK TO SAVEPOINT",
 }
+_ROW_WRITES = ast.Insert, ast.Update, ast.Delete
 
 
 class Commands:
@@ -117,7 +118,7 @@ class Commands:
             # A portal must not see the writes that follow its start.
             yield from objects.detach_portals(ATTACHED_PORTALS_MAX - 1 if is_query else 0)
         is_explain = isinstance(parsed.statement, ast.Explain)
-        returns_nothing = isinstance(parsed.statement, ast.Write) and not parsed.statement.returning
+        returns_nothing = isinstance(parsed.statement, _ROW_WRITES) and not parsed.statement.returning
         check = prepared.check_columns if prepared.is_described and not (is_explain or returns_nothing) else None
         is_first = isinstance(self._transactions.phase, Fresh)
         try:

@@ -59,7 +59,7 @@ SHORTCUTS = (
     Shortcut(
         "digit-parameters",
         "A few plain digits are an integer in its type's range.",
-        "new-order",
+        "integer-parameters",
         never(f"{FORMATS}.parameters", "data.isdigit()"),
     ),
     Shortcut(

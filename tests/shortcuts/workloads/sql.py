@@ -253,3 +253,10 @@ def new_engines(lab):
     lab.pg("CREATE INDEX ON sampled (kind); ANALYZE sampled")
     router = lab.pg.engine.database.router
     return lambda: PostgresClient(PostgresEngine(router), lab.pg.wait)("SELECT * FROM sampled WHERE kind = 3 LIMIT 1")
+
+
+def integer_parameters(lab):
+    """Run a prepared query with a long list of keys."""
+    text = f"SELECT count(*) FROM pgbench_accounts WHERE aid IN ({', '.join(f'${each}' for each in range(1, 501))})"
+    client = lab._operations._sql
+    return lambda: lab.run_remotely(client.prepared(text, *range(500)))

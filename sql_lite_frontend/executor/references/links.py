@@ -217,7 +217,7 @@ class Link:
         return {value: stored_key(key, self._parent_buckets) for value, key in keys.items()}
 
     def without_parent(
-        self, values: Sequence[Value], transaction: SqlTransaction, lock: bool = False, known: Mapping[bytes, bool] = {}
+        self, values: Sequence[Value], transaction: KvTransaction, lock: bool = False, known: Mapping[bytes, bool] = {}
     ) -> Coro[list[Value]]:
         """Return those of `values` that no parent has. With `lock`, READ COMMITTED keeps the others from losing it.
 
@@ -241,8 +241,9 @@ class Link:
         keys = map(transaction.range_key, self.parent_keys(values).values())
         return [key for key in keys if key not in transaction.state.writes and key not in held.wanted]
 
-    def _lock_parents(self, keys: Iterable[bytes], transaction: SqlTransaction) -> Coro[dict[bytes, bool]]:
+    def _lock_parents(self, keys: Iterable[bytes], transaction: KvTransaction) -> Coro[dict[bytes, bool]]:
         """Keep the parents that the transaction has not written. Returns for some of them whether they exist."""
+        assert isinstance(transaction, SqlTransaction), "only the statement of a session locks parents"
         unwritten = _unwritten(keys, transaction)
         if self.parent is None or not unwritten or not locks_writes(transaction, self.parent):
             return {}

@@ -17,6 +17,7 @@ X, U, Q and M), and argues their correctness.
 - `protocol`: replies, errors, limits and validation shared by the other packages.
 - `watch`: ordered streams of the changes in a span.
 - `leases`: leases with a time to live, and the keys that are deleted with them.
+- `sequences`: the values of SQL sequences, which a range's leader hands out.
 - `recipes`: locks, elections, semaphores, barriers, queues and the service registry.
 - `etcd`: the keys, revisions, watches, leases and locks of etcd's API.
 - `activity`: the requests that list and stop the sessions of gateways, and read their statistics.

@@ -42,6 +42,7 @@ from argosy.node.base.pinned_path import PinnedPath, for_child, pinned
 from argosy.node.base.terminal import escape_control_chars
 from argosy.node.drivers.gc_tuning import GcTuner, keep_no_large_blocks
 from argosy.node.drivers.trio import TrioDriver
+from argosy.node.raftstore.store import Store
 from argosy.node.replica.leader_drain import drain_leaders_for_shutdown
 from argosy.node.storage.disk.data_dir import CORES_MAX
 from argosy.node.storage.disk.space import UNLIMITED_BYTES
@@ -59,6 +60,7 @@ from argosy.runtime.monitoring.endpoint import monitoring_of
 from argosy.txn.protocol.config import MAX_HOLD_SECONDS, retention_for
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 
+STOP_LINGER_SECONDS = 0.2  # Nodes that stop together need each other for their last writes.
 DISCOVERY_INTERVAL_SECONDS = 2.0  # The time between attempts to reach a --join address.
 EVENT_FLUSH_SECONDS = 1.0  # The time between two batches of cluster events in the log.
 REPAIRS_MAX = 5  # The node exits if it finds corruption more often than this within the window.
@@ -510,8 +512,17 @@ async def _serve(
                 if stopping:
                     nursery.cancel_scope.cancel()
                 stopping = monitoring_of(node.store).is_stopping = True
-                node.store.start_task(drain_leaders_for_shutdown(node.store, node.store.outbox), on_drained)
+                node.store.start_task(_prepare_stop(node.store), on_drained)
                 node.event_loop.transport.wake()
+
+
+def _prepare_stop(store: Store) -> Coro[int]:
+    """Make the node's last writes, and transfer its leaderships. Returns the number of those."""
+    for task in store.hooks.before_stop:
+        yield from task()
+    if store.outbox.connection_by_node:
+        yield Sleep(STOP_LINGER_SECONDS)
+    return (yield from drain_leaders_for_shutdown(store, store.outbox))
 
 
 async def _run_monitors(

@@ -28,6 +28,7 @@ import argosy.txn.client.commit.autocommit
 import argosy.txn.client.reads.snapshot_time
 import argosy.txn.client.retries.hints
 import argosy.txn.client.retries.loop
+import argosy.txn.etcd.leased_write
 import argosy.txn.gc.survey
 import argosy.txn.leases.cleanup
 import argosy.txn.leases.naming.conversion
@@ -39,3 +40,4 @@ import argosy.txn.requests.locked_commit
 import argosy.txn.requests.pin
 import argosy.txn.requests.sample
 import argosy.txn.requests.skipped
+import argosy.txn.sequences.windows

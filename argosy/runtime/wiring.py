@@ -52,6 +52,7 @@ if TYPE_CHECKING:
     from argosy.runtime.services import NodeServices
     from argosy.txn.coordinator.intent_resolver import IntentResolver
     from argosy.txn.gc.worker import GcWorker
+    from argosy.txn.sequences.windows import SequenceWindows
     from argosy.txn.watch.limits import WatchLimits
 
 FIRST_NODE = 1
@@ -117,6 +118,15 @@ class NodeParts:
     tracker: SafePointTracker = field(init=False)
     outage: OutageService = field(init=False)
     collector: NodeCollector = field(init=False)
+
+    @OnFirstUse
+    def sequence_windows(self) -> "SequenceWindows":
+        """The values of sequences that the node has reserved."""
+        from argosy.txn.sequences.windows import SequenceWindows
+
+        windows = SequenceWindows(self.store, self.router)
+        self.store.hooks.before_stop.append(windows.stop)
+        return windows
 
     @OnFirstUse
     def resolver(self) -> "IntentResolver":
@@ -236,7 +246,13 @@ def _range_factory(
         get_timestamps=router.get_timestamps,
         leader_observer=parts.lease_keeper,
         large_txn_agent=_LateAgent(parts),
-        cluster=ClusterKnowledge(versions, lambda: router.min_start_ts, parts.outage.owing_leaders, BlockCache(scale)),
+        cluster=ClusterKnowledge(
+            versions,
+            lambda: router.min_start_ts,
+            parts.outage.owing_leaders,
+            BlockCache(scale),
+            lambda: parts.sequence_windows,
+        ),
     )
 
 

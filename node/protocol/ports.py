@@ -248,3 +248,4 @@ class StoreHooks:
     versions: VersionGate = field(default_factory=VersionGate)
     load_services: Callable[[], object] = lambda: None
     housekeeping: HousekeepingPort | None = None
+    before_stop: list[Callable[[], Coro[None]]] = field(default_factory=list)  # the last writes of a server

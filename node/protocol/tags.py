@@ -456,6 +456,16 @@ class Tag:
     SPANS_RESPONSE: Final = 813
     FOLLOWER_SCAN_SPANS: Final = 814
 
+    # txn/sequences/messages.py
+    DRAW_VALUES: Final = 940
+    DRAWN_VALUES: Final = 941
+    LATE_DRAW: Final = 942
+    READ_COUNTER: Final = 943
+    COUNTER_VALUE: Final = 944
+
+    # txn/etcd/leased_write.py
+    LEASED_ETCD_WRITE: Final = 945
+
     # txn/requests/pin.py
     PIN_KEY: Final = 588
     PIN: Final = 589

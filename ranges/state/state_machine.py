@@ -139,13 +139,15 @@ class ClusterKnowledge(NamedTuple):
     """A node's copy of the cluster version, and of the `min_start_ts` that arrives with timestamps.
 
     `owing_leaders` has the node's leaders that owe entries for gets, by group id. Its heartbeats pay them (rule R8).
-    `block_cache` bounds the memory of the blocks of all its ranges.
+    `block_cache` bounds the memory of the blocks of all its ranges. `sequence_windows` returns the values that the
+    node has reserved (`txn/sequences/windows.py`).
     """
 
     versions: VersionGate
     min_start_ts: Callable[[], int]
     owing_leaders: dict[int, RangeLeaderState]
     block_cache: BlockCache
+    sequence_windows: Callable[[], object] = object
 
 
 NO_KNOWLEDGE: Final = ClusterKnowledge(VersionGate(), int, {}, BlockCache())
@@ -310,6 +312,11 @@ class RangeStateMachine:
     def blocks(self) -> RangeBlocks:
         """The blocks that scans have left. They differ between replicas, so only queries may use them."""
         return self.mvcc.blocks_in(self._cluster.block_cache)
+
+    @property
+    def sequence_windows(self) -> object:
+        """The node's windows of sequences. They differ between replicas, so only queries may use them."""
+        return self._cluster.sequence_windows()
 
     def span(self) -> tuple[bytes, bytes]:
         """Return the range's span as encoded keys."""

@@ -62,7 +62,7 @@ class Executable:
     - `point_span` computes the key that is read first, if the plan starts with a single key of a table or index.
     - `point_plan` is set if the whole query is a read of one row by key.
     - `first_lock` is set if the statement locks the row at `point_span`, or reads nothing else.
-    - `reads_before_effects` says that a run which its first read ends has done nothing, such as drawing a value.
+    - `reads_before_effects` says that a run which its first read ends has done nothing that a user can see.
     - `reads_before_writes` says that a write has read all its rows before anything is written.
     - `variants` holds the plans to use instead for each class of parameter values, if this one has measures.
     """
@@ -83,8 +83,7 @@ class Executable:
 
     def __post_init__(self) -> None:
         self.variants = {}
-        draws = self.writer is not None and self.writer.draws_values and not self.writer.draws_only_hidden_keys
-        writers = draws or any(each.writer for each in self.init_plans)
+        writers = any(each.writer for each in self.init_plans)
         self.reads_before_effects = not (writers or self.prepared.uses_session)
         root = self.prepared.root
         has_values = isinstance(root, plan.Insert) and isinstance(root.source, plan.Values)

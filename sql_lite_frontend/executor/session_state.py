@@ -15,6 +15,7 @@ from argosy.sql.base.stacks import Stack
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.undo import Effect, Effects, UndoLog
+from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.counters import Counters
 from argosy.sql.storage.descriptors import Namespace
 from argosy.sql.storage.notifications import NotificationOutbox
@@ -106,6 +107,8 @@ class SessionState:
     `locker` is firm if the session has PostgreSQL's isolation levels, and waits for locks without a limit of its own.
     `drawn` holds the result of `currval` by counter id, and the id for `lastval` under LAST_COUNTER.
     `modes` and `savepoint` belong to the open transaction.
+
+    `described_schema` is the cached schema from which the next statement was described, until a snapshot confirms it.
     """
 
     def __init__(self, counters: Counters, locker: Locker) -> None:
@@ -119,6 +122,7 @@ class SessionState:
         self.savepoint: Savepoint | None = None
         self.drawn: dict[int | str, int] = {}
         self.last_row_id = 0
+        self.described_schema: Schema | None = None
         self.calls: ConnectionCalls | None = None
         self.results: OpenResults | None = None
         self.backend: Any = None  # the `Backend` of a PostgreSQL session, for its system tables and functions
@@ -127,6 +131,12 @@ class SessionState:
         self.code: CodeRunner | None = None  # The session sets it.
         self.on_commit: dict[int, str] = {}  # the clauses of temporary tables, by table id
         self._generations: dict[Hashable, Settings] = {}  # by their local values
+
+    def confirm_description(self, schema: Schema) -> None:
+        """Raise 0A000 unless the statement's schema is the `described_schema`. It must have had no effect yet."""
+        if schema is not self.described_schema:
+            raise SqlError("0A000", "the schema has changed since the statement was described")
+        self.described_schema = None
 
     def enlist(self, participant: Participant) -> None:
         """Let a feature follow the session from now on."""

@@ -161,7 +161,9 @@ class TransactionState(codec.FastStruct, eq=False):
             if attempt.start_ts > until_ts:
                 raise Restart(StaleSnapshot())
             self.catalog.confirm(schema, attempt)
+            self.session.described_schema = None
 
+        self.catalog.presumed_until = until_ts
         attempt.on_snapshot = confirm
 
     def start_statement(self) -> None:
@@ -200,6 +202,8 @@ class TransactionState(codec.FastStruct, eq=False):
     def take_values(self, counter: Counter, count: int, floor: int | None = None) -> Coro[range]:
         """Draw values for this transaction, like `Counters.take`."""
         self.require_writable(counter.sequence or counter.owner)
+        if counter.sequence and not (self.session.locker.is_firm and self.session.counters.asks_leader_first(counter)):
+            yield from self.transaction.ensure_start_ts()  # A plan that turns out to be outdated must leave no gap.
         take = partial(self.session.counters.take, counter, count, floor)
         values = yield from after_restart(self.transaction, counter, take)
         self._reserved_ts = self.session.counters.reserved_ts

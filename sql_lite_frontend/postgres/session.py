@@ -123,8 +123,12 @@ class PostgresSession:
         require_own_database(statement, self.state.backend)
         return Portal(undescribed(statement))
 
-    def prepare(self, name: str, text: str, type_oids: Sequence[int] = ()) -> Coro[Prepared]:
-        """Parse and plan a statement. The type of a parameter is inferred if its OID is 0 or missing."""
+    def prepare(self, name: str, text: str, type_oids: Sequence[int] = (), runs_next: bool = False) -> Coro[Prepared]:
+        """Parse and plan a statement. The type of a parameter is inferred if its OID is 0 or missing.
+
+        If the statement `runs_next`, this may set `state.described_schema`. The caller then holds the description back
+        until `execute` has cleared that. After an error before that, it calls `withdraw_description`.
+        """
         self._start_statement()
         if not name:
             self._objects.statements.remove("")
@@ -134,9 +138,15 @@ class PostgresSession:
         for each in script:
             require_own_database(each, self.state.backend)
         prepared = undescribed(script[0] if script else None, list(map(type_of_oid, type_oids)))
-        yield from self._for_client(self._commands.describe(prepared), prepared.offset)
+        yield from self._for_client(self._commands.describe(prepared, runs_next), prepared.offset)
         self._objects.add_statement(name, prepared)
         return prepared
+
+    def withdraw_description(self) -> None:
+        """Forget the unnamed statement and its portal, whose description was not confirmed."""
+        self.state.described_schema = None
+        self.close_statement("")
+        self.close_portal("")
 
     def close_statement(self, name: str) -> None:
         """Remove a prepared statement, if it exists."""

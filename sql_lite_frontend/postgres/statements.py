@@ -9,19 +9,22 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.pg_types import pg_type_of, type_modifier
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.settings import Settings
 from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
-from argosy.sql.parser.parameters import CachedStatement, ParameterSpec
+from argosy.sql.parser.parameters import CachedStatement, Kind, PackedList, ParameterSpec
 from argosy.sql.parser.pg_query.script import PostgresStatement
 from argosy.sql.parser.schema.changes import CreateTableAs
 from argosy.sql.parser.statement import Planned, Statement
 from argosy.sql.parser.utility.postgres_ast import DeclareCursor
 from argosy.sql.postgres.errors import result_type_changed
 from argosy.sql.postgres.lists import pack_list, unpacked_types
-from argosy.sql.session.planning import PLANNED_STATEMENTS, plan_ahead, with_inferred_types
+from argosy.sql.session.planning import PLANNED_STATEMENTS, plan_ahead, plan_key, with_inferred_types
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
+from argosy.sql.storage.catalog import Schema
 
 TEXT = TypeInfo(Type.TEXT, True)
 UNKNOWN = TypeInfo(Type.UNKNOWN, True)
@@ -105,18 +108,34 @@ def describe_plan(prepared: Prepared, engine: EngineResources, state: Transactio
     parsed, schema = prepared.parsed, (yield from state.current_schema())
     statement = planned_part(parsed.statement)
     planned = parsed if statement is parsed.statement else replace(parsed, statement=statement)
-    compiled = None
     if planned is parsed and (packed := pack_list(parsed)):
         with suppress(SqlError):  # The statement as it is written either works, or gives the better message.
-            compiled = yield from plan_ahead(packed.parsed, schema, state)
-            packed = replace(packed, parsed=with_inferred_types(packed.parsed, compiled))
-            prepared.parsed = replace(
-                parsed, param_types=unpacked_types(packed, prepared.parameter_types), packed=packed
-            )
-    if compiled is None:
-        compiled = yield from plan_ahead(planned, schema, state)
+            _fill_types(prepared, (yield from plan_ahead(packed.parsed, schema, state)), packed)
+            return
+    _fill_types(prepared, (yield from plan_ahead(planned, schema, state)), None)
+
+
+def describe_cached(prepared: Prepared, schema: Schema, settings: Settings) -> bool:
+    """Fill in the types of a query or a write from a plan that `schema` has cached. Returns whether there is one."""
+    parsed = prepared.parsed
+    if parsed.kind not in (Kind.QUERY, Kind.WRITE):
+        return False
+    packed = pack_list(parsed)
+    compiled: Executable | None = schema.plans.get(plan_key(packed.parsed if packed else parsed, (), settings))
+    if compiled is not None:
+        _fill_types(prepared, compiled, packed)
+    return compiled is not None
+
+
+def _fill_types(prepared: Prepared, compiled: Executable, packed: PackedList | None) -> None:
+    parsed = prepared.parsed
+    if packed is None:
         prepared.parsed = with_inferred_types(parsed, compiled)
-    if statement is parsed.statement and (compiled.prepared.columns or isinstance(statement, ast.Query)):
+    else:
+        packed = replace(packed, parsed=with_inferred_types(packed.parsed, compiled))
+        prepared.parsed = replace(parsed, param_types=unpacked_types(packed, prepared.parameter_types), packed=packed)
+    statement = parsed.statement
+    if isinstance(statement, ast.Query) or (isinstance(statement, PLANNED_STATEMENTS) and compiled.prepared.columns):
         prepared.columns, prepared.column_types = compiled.prepared.columns, compiled.column_types
 
 

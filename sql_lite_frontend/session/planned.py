@@ -5,6 +5,7 @@ from functools import partial
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import HeldError, SqlError
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import TypeInfo
@@ -60,12 +61,19 @@ def execute_planned(
         parsed = parsed.packed.parsed
     transaction = state.transaction
     cache_key = plan_key(parsed, params, state.session.settings)
+    has_no_table = type(parsed.statement) is ast.Select and parsed.statement.source is None
+    if has_no_table and (constant := _constant_plan(parsed.statement, cache_key, engine, state)):
+        return _run_constant(constant, params, state)
     look_up = partial(_look_up_and_run, cache_key, parsed, params, engine, state, reader, as_written)
     if not (transaction.loading or reader) and (pinned := state.catalog.pinned_schema(transaction.state)):
         presumed: Executable | None = pinned[0].plans.get(cache_key)
         if presumed is not None and presumed.prepared.measures:
             presumed = presumed.variants.get(presumed.class_of(params, state))
-        if presumed is not None and presumed.reads_before_effects:
+        if (
+            presumed is not None
+            and presumed.reads_before_effects
+            and state.session.described_schema in (None, pinned[0])
+        ):
             state.presume_schema(*pinned)
             return _run_presumed(presumed, params, pinned[0], state, look_up)
     return look_up()
@@ -83,6 +91,8 @@ def _look_up_and_run(
     """Execute a statement with a plan for the schema of its snapshot."""
     transaction = state.transaction
     schema = yield from state.current_schema()
+    if state.session.described_schema is not None:
+        state.session.confirm_description(schema)
     compiled: Executable | None = schema.plans.get(cache_key)
     if compiled is None or (compiled.prepared.statistics and (yield from is_outdated(compiled.prepared, state))):
         if as_written is not None and parsed.only_version != schema.version:
@@ -105,6 +115,32 @@ def _look_up_and_run(
     if reader is not None and transaction.loading and (yield from _were_redefined(compiled.prepared, reader, state)):
         reader = None  # A new index or a rewritten table would look empty.
     return (yield from with_calls(_run(compiled, params, schema, state, reader), compiled.prepared, schema, state))
+
+
+def _constant_plan(
+    query: ast.Select, cache_key: PlanKey, engine: EngineResources, state: TransactionState
+) -> Executable | None:
+    """Return the cached plan of a list of literals, such as `SELECT 1`, if it needs no snapshot.
+
+    The first query of a serializable block fixes the snapshot, whatever it reads. In Argosy's dialect, such a query is
+    how a pool tests its connection to the cluster. The pin ends once the engine learns that its database may be gone.
+    """
+    schema, pin = engine.schemas.latest, engine.catalog_version.current
+    if pin is None or pin.value != schema.version or not (state.scope.autocommit or state.is_read_committed):
+        return None
+    has_only_literals = all(type(each.expression) is ast.Constant for each in query.outputs)
+    if not has_only_literals or query != ast.Select(query.outputs, None, dialect=Dialect.POSTGRES):
+        return None
+    compiled: Executable | None = schema.plans.get(cache_key)
+    return compiled if compiled is not None and compiled.reads_before_effects else None
+
+
+def _run_constant(compiled: Executable, params: Row, state: TransactionState) -> Coro[Result]:
+    """Return the only row of a `_constant_plan`. Its description is the same under every schema."""
+    state.session.described_schema = None
+    execution = yield from compiled.start(state.transaction, params, state)
+    rows = yield from compiled.factory(execution).next()
+    return Result(compiled.prepared.columns, first_batch=rows, column_types=compiled.column_types)
 
 
 def _were_redefined(prepared: PreparedPlan, reader: SqlTransaction, state: TransactionState) -> Coro[bool]:

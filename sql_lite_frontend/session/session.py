@@ -234,6 +234,8 @@ class Session(Transactions):
         compiled: Executable | None = schema.plans.get(plan_key(parsed, params, self.session_state.settings))
         if compiled is None or compiled.point_plan is None or pin is None or pin.value != schema.version:
             return None
+        if self.session_state.described_schema not in (None, schema):
+            return None
         key = compiled.first_key(params)
         read = None if key is None else engine.database.point_read(key)
         return None if key is None or read is None else (compiled, key, pin.until_ts, read)
@@ -248,6 +250,7 @@ class Session(Transactions):
         self._engine.database.router.observe_timestamp(reply.read_ts)
         if reply.read_ts > until_ts:
             return None
+        self.session_state.described_schema = None  # The read has confirmed it.
         try:
             rows = compiled.point_plan.decode_row(key, reply.values[0], params)
         except SqlError as error:

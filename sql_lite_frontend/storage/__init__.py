@@ -16,6 +16,7 @@ login_settings.py       the settings that PostgreSQL connections read at their l
 privileges.py           the stored owners and grants, and the rights that they give to a user
 notifications.py        the notifications of a transaction, and the keys that carry them
 counters.py             the counters of sequences and row ids
+draws.py                the requests for the values and the position of a sequence
 key_encoding.py         order-preserving key encoding and the layout of the SQL key space
 key_names.py            the names that errors give to keys
 key_owners.py           the tables and indexes that stored keys belong to

@@ -106,6 +106,7 @@ class CatalogDependency(VersionReader):
         self._schemas = schemas
         self._version: bytes | None = None
         self.version_ts = 0
+        self.presumed_until = 0  # the end of the pin under which a statement runs before it has a snapshot
         self._used: dict[Schema, None] = {}
         self._earlier_access: Access | None = None  # that of the schemas that have left `_used`
         self._outdated: tuple[bytes | None, ...] = ()
@@ -244,6 +245,13 @@ class CatalogDependency(VersionReader):
             entry.terms(index)
             yield from self._pace(ROWS_PER_DESCRIPTOR)
         return section
+
+    def unchanged_until(self, state: TxnState) -> int:
+        """Return a timestamp up to which the statement's descriptors are known to be valid, or 0."""
+        if state.on_snapshot is not None:
+            return self.presumed_until
+        pin = self._pinned.current
+        return pin.until_ts if pin is not None and pin.since_ts <= min(self.version_ts, state.start_ts) else 0
 
     def has_changed(self, transaction: KvTransaction, key: bytes, ts: int) -> Coro[bool]:
         """Return whether a descriptor at `ts` differs from the statement's. This rarely needs a request."""

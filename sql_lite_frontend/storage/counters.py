@@ -1,8 +1,8 @@
 """Counters, from which sequences and row ids draw their values.
 
-A counter is one key, which only short transactions of its own write. A statement's transaction never reads it, so
-inserts do not conflict over it. An engine reserves a *block* of values and hands them out from memory. A value is
-handed out only after its reservation has committed, so no two callers get the same one.
+A counter is one key. A statement's transaction never reads it, so inserts do not conflict over it. An engine reserves a
+*block* of values and hands them out from memory. It gets those of a sequence from the leader of the counter's range
+(docs/internals/sequences.md). For row ids, and below cluster version 15, it advances the counter in a transaction.
 
 Blocks start with the values that are needed and grow with use. Light use therefore leaves no gaps. The unused end of a
 block can be given back as long as the counter is as its reservation left it.
@@ -11,43 +11,31 @@ block can be given back as long as the counter is as its reservation left it.
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import NamedTuple, TypeVar
+from typing import TypeVar
 
-from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro, Signal, Wait
+from argosy.node.protocol.versions import WINDOWS_VERSION
 from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.values import INTEGER_MAX
 from argosy.sql.storage.descriptor_encoding import decode_table
 from argosy.sql.storage.descriptors import Sequence, Table
+from argosy.sql.storage.draws import Guard, draw, read_position
 from argosy.sql.storage.key_encoding import VERSION_KEY, row_counter_key, sequence_counter_key, table_key
+from argosy.txn.client.cluster_version import has_cluster_version
+from argosy.txn.client.commit.committer import TxnIdGenerator
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
+from argosy.txn.sequences.messages import DRAWN_VALUES_MAX, DrawValues
+from argosy.txn.sequences.model import Position, Progression
 
 T = TypeVar("T")
 EXACT_RESERVATIONS = 16  # An engine's first reservations from a counter take no more values than are needed.
 SPARE_VALUES_MIN, SPARE_VALUES_MAX = 16, 1_024
 GIVE_BACK_SECONDS = 1.0  # Closing a connection must not wait long for a cluster that is down.
 BLOCKS_MAX = 4_096  # counters for which an engine keeps a block
-
-# Runs before each attempt to change a counter commits, with its snapshot and whether it is a retry. It may raise.
-Guard = Callable[[int, bool], Coro[None]]
-
-
-class Position(NamedTuple):
-    """The stored state of a counter. `used` means that `value` is taken, and otherwise it is the next value.
-
-    `epoch` counts the calls of `setval`. A block of an earlier epoch must not be used.
-    """
-
-    epoch: int
-    value: int
-    used: bool
-
-    def encode(self) -> bytes:
-        """Return the stored form."""
-        return encode_plain(tuple(self))
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,21 +59,26 @@ class Counter:
     cache: int = 0
     sequence: str = field(default="", compare=False)
 
+    @property
+    def progression(self) -> Progression:
+        """The options that determine the values."""
+        return Progression(self.first, self.increment, self.minimum, self.maximum, self.cycle)
+
     def decode(self, stored: bytes | None) -> Position:
         """Return the position that the counter's key holds."""
-        return Position(0, self.first, False) if stored is None else Position(*decode_plain(stored))
+        return self.progression.decode(stored)
 
     def values_after(self, position: Position, count: int, floor: int | None = None) -> range:
         """Return the next 1 to `count` values, all above `floor`. Raises 2200H if there is none."""
-        step = self.increment
-        first = position.value + step * position.used
-        first = first if floor is None else max(first, floor + 1)
-        start, limit = (self.minimum, self.maximum) if step > 0 else (self.maximum, self.minimum)
-        if not self.minimum <= first <= self.maximum:
-            if not self.cycle:
-                raise SqlError("2200H", f"{self.label} has reached its limit of {limit}")
-            first = start
-        return range(first, first + step * min(count, (limit - first) // step + 1), step)
+        values = self.progression.values_after(position, count, floor)
+        if not values:
+            raise self.limit_error()
+        return values
+
+    def limit_error(self) -> SqlError:
+        """Return the error for a counter that has no further value."""
+        limit = self.maximum if self.increment > 0 else self.minimum
+        return SqlError("2200H", f"{self.label} has reached its limit of {limit}")
 
 
 def sequence_counter(sequence: Sequence) -> Counter:
@@ -165,6 +158,7 @@ class Counters:
 
     def __init__(self, database: KvDatabase) -> None:
         self._database = database
+        self._draw_ids = TxnIdGenerator(database.router.rng)
         self._blocks: dict[bytes, _Block] = {}
         self._reservations: dict[bytes, int] = {}
         self._in_progress: dict[bytes, Signal] = {}  # Each is set when a reservation from that counter has ended.
@@ -183,6 +177,14 @@ class Counters:
         """Return whether this engine has unused values of a counter."""
         block = self._blocks.get(counter.key)
         return block is not None and bool(block.values)
+
+    def asks_leader_first(self, counter: Counter) -> bool:
+        """Return whether `take` would begin with a draw of its own, which can give a statement its snapshot."""
+        has_windows = self._database.context.cluster_version >= WINDOWS_VERSION
+        return has_windows and self._is_uncached(counter) and not self.has_reserved(counter)
+
+    def _is_uncached(self, counter: Counter) -> bool:
+        return self.honors_cache and counter.cache == 1
 
     def is_past_stored(self, key: bytes) -> bool:
         """Return whether `note_past_stored` was called for a counter's key."""
@@ -203,8 +205,11 @@ class Counters:
         An engine keeps one block for each counter, so concurrent reservations would waste all blocks but one. A session
         therefore waits for the reservation that is in progress.
         """
-        if self.honors_cache and counter.cache == 1:
-            return (yield from self._take_uncached(counter, count, floor, guard))
+        if counter.cache and self._is_uncached(counter):
+            if not (yield from self._is_served_by_leader(counter)):
+                return (yield from self._take_uncached(counter, count, floor, guard))
+            left = yield from self._take_from_block(counter, count, floor)
+            return left or self._keep_rest((yield from self._draw(counter, count, floor, guard)), count)
         called_at = self._database.router.now()
         while (values := (yield from self._take_from_block(counter, count, floor))) is None:
             if not (yield from self._wait_for_reservation(counter, called_at)):
@@ -224,7 +229,7 @@ class Counters:
             self._claims.pop(claim, None)
         if claim.values:
             if guard is not None:
-                yield from guard(self.reserved_ts, False)
+                yield from guard.check(self.reserved_ts)
             return claim.values
         claims = [claim, *(each for each in self._claims if each.counter == counter and not each.values)]
         values = yield from self._lead_reservation(counter, sum(each.count for each in claims), floor, guard)
@@ -248,7 +253,8 @@ class Counters:
     def _lead_reservation(self, counter: Counter, count: int, floor: int | None, guard: Guard | None) -> Coro[range]:
         own = self._in_progress[counter.key] = Signal()
         try:
-            return (yield from self._reserve(counter, count, floor, guard))
+            reserve = self._draw if (yield from self._is_served_by_leader(counter)) else self._advance
+            return self._keep_rest((yield from reserve(counter, count, floor, guard)), count)
         finally:
             own.set()
             if self._in_progress.get(counter.key) is own:
@@ -262,6 +268,8 @@ class Counters:
                 break
             overtaken = floor is not None and floor >= block.values[-1]
             position = (yield from self._read(counter)) if counter.settable or overtaken else block.position
+            if position != block.position and self._is_uncached(counter):  # Another draw has followed (rule SQ6).
+                break
             if floor is not None and block.values and (floor <= block.values[-1] or floor > position.value):
                 block.values = block.values[max(0, floor + 1 - block.values[0]) :]
             if block.values and position.epoch == block.position.epoch:
@@ -296,7 +304,9 @@ class Counters:
     def give_back(self) -> Coro[None]:
         """Return all unused values to their counters, so that the next engine continues without a gap."""
         unused = [each for each in map(self._detach, list(self._blocks)) if each is not None and each.values]
+        yield from self._restore(unused)
 
+    def _restore(self, unused: list[_Block]) -> Coro[None]:
         def restore(transaction: KvTransaction) -> Coro[None]:
             stored = yield from transaction.get_many([each.counter.key for each in unused])
             for block, value in zip(unused, stored, strict=True):
@@ -321,15 +331,41 @@ class Counters:
                     return later.position
         own = self._reads[key] = _SharedRead()
         try:
-            own.position = counter.decode((yield from self._database.get(key)))
+            read = read_position(self._database, key) if counter.sequence else self._database.get(key)
+            own.position = counter.decode((yield from read))
             return own.position
         finally:
             own.done.set()
             if self._reads.get(key) is own:
                 del self._reads[key]
 
-    def _reserve(self, counter: Counter, count: int, floor: int | None, guard: Guard | None) -> Coro[range]:
-        """Reserve a new block, and return its first 1 to `count` values."""
+    def _is_served_by_leader(self, counter: Counter) -> Coro[bool]:
+        return bool(counter.sequence) and (yield from has_cluster_version(self._database, WINDOWS_VERSION))
+
+    def _draw(self, counter: Counter, count: int, floor: int | None, guard: Guard | None) -> Coro[_Block]:
+        """Get a block from the leader of the counter's range."""
+        old = self._detach(counter.key)
+        if old is not None and old.values and old.counter != counter:  # The new definition continues without a gap.
+            yield from self._restore([old])
+        request = DrawValues(
+            draw_id=self._draw_ids.next(),
+            key=self._database.keyspace.range_key(counter.key),
+            progression=counter.progression,
+            count=min(count + self._spare_values(counter), DRAWN_VALUES_MAX),
+            floor=floor,
+            logs_ahead=self._is_uncached(counter),
+            max_ts=TIMESTAMP_MAX if guard is None else guard.valid_until(),
+        )
+        reply = yield from draw(self._database, request, guard)
+        if not reply.count:
+            raise counter.limit_error()
+        self.reserved_ts = max(self.reserved_ts, reply.version)
+        position = counter.decode(reply.position)
+        end = position.value + counter.increment
+        return _Block(counter, position, range(end - reply.count * counter.increment, end, counter.increment))
+
+    def _advance(self, counter: Counter, count: int, floor: int | None, guard: Guard | None) -> Coro[_Block]:
+        """Reserve a block in a transaction."""
         key, old, attempts = counter.key, self._detach(counter.key), 0
 
         def advance(transaction: KvTransaction) -> Coro[_Block | None]:
@@ -351,6 +387,12 @@ class Counters:
         if block is None:
             raise Aborted("a concurrent transaction changed the schema; retry the transaction")
         self.reserved_ts = self._database.router.latest_ts
+        return block
+
+    def _keep_rest(self, block: _Block, count: int) -> range:
+        """Return the first 1 to `count` values of a new block, and keep the others."""
+        counter = block.counter
+        key = counter.key
         self._reservations[key] = self._reservations.get(key, 0) + 1
         values, block.values = block.values[:count], block.values[count:]
         # Of two concurrent reservations, keep the later one, so that each session sees its values in order.
@@ -385,7 +427,9 @@ class Counters:
             nonlocal is_retry
             result = yield from body(transaction)
             if guard is not None:
-                yield from guard(transaction.start_ts, is_retry)
+                yield from guard.check(transaction.start_ts)
+                if is_retry:  # A lock may have refused the previous attempt.
+                    yield from guard.pass_lock()
             is_retry = True
             return result
 

@@ -28,6 +28,7 @@ from argosy.sql.storage import key_encoding as keys
 from argosy.sql.storage.catalog_writes import Rng, allocate_id, mark_dropped
 from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table, encode_descriptor, encode_table
 from argosy.sql.storage.descriptors import Sequence, Table
+from argosy.sql.storage.draws import read_position
 from argosy.sql.storage.relocation import relocated
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.database import KvDatabase
@@ -155,7 +156,8 @@ def _copy_catalog(source: bytes, target: bytes, transaction: SqlTransaction, rng
             value = encode_table(replace(table, storage_id=storage_id))
         elif key.startswith(keys.SEQUENCES_PREFIX):
             sequence, counter_id = decode_descriptor(Sequence, value), keys.new_counter_id(rng)
-            if position := (yield from snapshot.get(keys.sequence_counter_key(sequence.counter_id))):
+            counter_key = keys.sequence_counter_key(sequence.counter_id)
+            if position := (yield from read_position(snapshot.database, counter_key, snapshot.start_ts)):
                 transaction.put(keys.sequence_counter_key(counter_id), position)
             value = encode_descriptor(replace(sequence, counter_id=counter_id))
         if key not in (keys.DATABASE_SETTINGS_KEY, keys.SIZE_LIMIT_KEY):

@@ -47,8 +47,14 @@ class Contender:
     def acquire(self) -> Coro[CampaignResponse]:
         """Join the queue, and wait until all earlier keys are gone. A lease that is queued already keeps its place."""
         store, entry = self._store, self._entry
-        is_new = yield from self._join()
+        entry.lease = entry.lease or (yield from store.leases.grant(SESSION_TTL_SECONDS)).id
+        entry.key = b"%s/%x" % (entry.name, entry.lease)
+        put = PutRequest(entry.key, self._value or b"", entry.lease)
         earlier = _by_age(entry.name, SORT_DESCEND)
+        entry.rev = yield from store.put_first(put, earlier)
+        if entry.rev:
+            return CampaignResponse(entry.rev, entry)
+        is_new = yield from self._join(put)
         earlier.max_create_revision, earlier.keys_only = entry.rev - 1, True
         # As in etcd, a contender that has no predecessor gets the revision of its key, which clients use for fencing.
         earlier.revision = entry.rev if is_new else 0
@@ -66,12 +72,9 @@ class Contender:
                 yield Sleep(BACKOFF_SECONDS_MAX)
             earlier.revision = 0
 
-    def _join(self) -> Coro[bool]:
+    def _join(self, put: PutRequest) -> Coro[bool]:
         """Put the contender's key unless it exists, and return whether it is new."""
         store, entry = self._store, self._entry
-        entry.lease = entry.lease or (yield from store.leases.grant(SESSION_TTL_SECONDS)).id
-        entry.key = b"%s/%x" % (entry.name, entry.lease)
-        put = PutRequest(entry.key, self._value or b"", entry.lease)
         response = yield from store.txn(TxnRequest([_created_at(entry.key, 0)], [put], [RangeRequest(entry.key)]))
         entry.rev = response.revision
         if not response.succeeded:

@@ -1,10 +1,13 @@
 """etcd's KV service for one user: the choice between a single command and a transaction, and compaction."""
 
+from collections.abc import Callable
 from functools import partial
 from typing import Final, cast
 
 from argosy.node.base.coroutine import Coro
-from argosy.ranges.base.keys import ETCD_SPACE
+from argosy.node.protocol.versions import LEASED_WRITES_VERSION
+from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE
+from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.retries.pauses import pause_writers
 from argosy.txn.client.transaction import KvTransaction
@@ -12,10 +15,15 @@ from argosy.txn.client.txn_state import TxnState
 from argosy.txn.etcd.counts import RemainingCounts
 from argosy.txn.etcd.errors import Compacted, FutureRevision, TimedOut
 from argosy.txn.etcd.execution import Execution, condition_of, read_range, stamp
+from argosy.txn.etcd.leased_write import LeasedEtcdWrite
 from argosy.txn.etcd.leases import EtcdLeases, fresh_revision
 from argosy.txn.etcd.model import (
+    EQUAL,
+    TARGET_CREATE,
+    Compare,
     DeleteRangeRequest,
     DeleteRangeResponse,
+    KeyValue,
     PutRequest,
     PutResponse,
     RangeRequest,
@@ -30,6 +38,7 @@ from argosy.txn.etcd.rows import (
     pack_compaction,
     read_timestamp,
     revision_of,
+    span_of,
     unpack,
     unpack_compaction,
 )
@@ -37,6 +46,8 @@ from argosy.txn.etcd.selection import Budget, has_filter
 from argosy.txn.etcd.validation import check_key, check_put, check_range, check_txn
 from argosy.txn.etcd.view import View
 from argosy.txn.evaluation.etcd import Condition
+from argosy.txn.leases.client import lease_client
+from argosy.txn.leases.records import attachment_key
 from argosy.txn.protocol.errors import ArgosyError
 from argosy.txn.protocol.replies import Committed, ConditionFailed, OnePhaseRejected
 from argosy.txn.requests.etcd import COMPARED_BYTES_MAX, CONDITIONS_MAX, EtcdWrite
@@ -122,13 +133,41 @@ class EtcdStore:
 
     # -- One command (rule G3) ---------------------------------------------------------------------------------------
 
+    def put_first(self, put: PutRequest, among: RangeRequest) -> Coro[int]:
+        """Put a key with a lease if one command can show that a Range is empty. Returns the revision, or else 0."""
+        check_put(put)
+        start, end = span_of(among.key, among.range_end)
+        if end is None or not start <= put.key < end:
+            return 0
+        span = ETCD_SPACE + start, ETCD_SPACE + end
+        reply = yield from self.leases.with_own_ids(partial(self._send_leased, put, (), span))
+        return revision_of(reply.commit_ts) if type(reply) is Committed else 0
+
+    def _send_leased(
+        self, put: PutRequest, conditions: tuple[Condition, ...], empty_span: tuple[bytes, bytes] | None = None
+    ) -> Coro[object]:
+        """Return like `_send`, or None if the put is known to need a transaction (rule G10)."""
+        key, native_id = ETCD_SPACE + put.key, self.leases.native_id(put.lease)
+        known = self.database.router.range_cache.find(key)
+        if known is not None and known.start > COORDINATION_SPACE + attachment_key(native_id, key):
+            return None
+        if not (yield from has_cluster_version(self.database, LEASED_WRITES_VERSION)):
+            return None
+        reply = yield from self._send(
+            lambda txn_id, ts: LeasedEtcdWrite(txn_id, ts, key, put.value, conditions, put.lease, native_id, empty_span)
+        )
+        if type(reply) is Committed:
+            yield from lease_client(self.database).count_attachments(native_id, 1)
+        return reply
+
     def _send_command(self, key: bytes, value: bytes | None, conditions: tuple[Condition, ...]) -> Coro[object]:
-        """Return Committed, ConditionFailed, or OnePhaseRejected if nothing was decided."""
-        range_key, tries = ETCD_SPACE + key, 0
+        return self._send(lambda txn_id, ts: EtcdWrite(txn_id, ts, ETCD_SPACE + key, value, conditions))
+
+    def _send(self, make_command: Callable[[bytes, int], EtcdWrite]) -> Coro[object]:
+        """Return Committed, ConditionFailed, or another reply if nothing was decided."""
+        tries = 0
         while True:
-            reply: object = yield from self.database.write_conditionally(
-                lambda txn_id, created_ts: EtcdWrite(txn_id, created_ts, range_key, value, conditions)
-            )
+            reply: object = yield from self.database.write_conditionally(make_command)
             tries += 1
             if type(reply) is not OnePhaseRejected or tries == COMMAND_TRIES:
                 return reply
@@ -137,9 +176,13 @@ class EtcdStore:
         """Run a Txn that compares and writes one key as one command. Returns None if it needs a transaction."""
         write = _single_write(request)
         if write is None:
-            return None
+            return (yield from self._try_lock(request))
         value = write.value if isinstance(write, PutRequest) else None
-        reply = yield from self._send_command(write.key, value, tuple([condition_of(each) for each in request.compare]))
+        conditions = tuple([condition_of(each) for each in request.compare])
+        if isinstance(write, PutRequest) and write.lease:
+            reply = yield from self.leases.with_own_ids(partial(self._send_leased, write, conditions))
+        else:
+            reply = yield from self._send_command(write.key, value, conditions)
         if isinstance(reply, ConditionFailed):
             view = View(self.database.read_at(reply.read_ts))
             view.stored[write.key] = None if reply.value is None else unpack(write.key, reply.value, reply.version)
@@ -151,6 +194,19 @@ class EtcdStore:
             return (yield from self._rebuild_response(request, revision))
         result: ResponseOp = DeleteRangeResponse(revision, 1, []) if value is None else PutResponse(revision)
         return TxnResponse(revision, True, [result])
+
+    def _try_lock(self, request: TxnRequest) -> Coro[TxnResponse | None]:
+        """Run the Txn with which etcd's clients take a lock, if that is free: create a key, and read the oldest."""
+        match request.success:
+            case [PutRequest(ignore_value=False) as put, RangeRequest(keys_only=False, count_only=False) as oldest]:
+                is_creation = list(request.compare) == [Compare(EQUAL, TARGET_CREATE, put.key)]
+                fits = is_creation and put.lease and not oldest.revision and not has_filter(oldest)
+                if fits and (revision := (yield from self.put_first(put, oldest))):
+                    own = KeyValue(put.key, revision, revision, 1, put.value, put.lease)
+                    return TxnResponse(
+                        revision, True, [PutResponse(revision), RangeResponse(revision, [own], False, 1)]
+                    )
+        return None
 
     # -- A transaction (rule G4) -------------------------------------------------------------------------------------
 
@@ -212,7 +268,7 @@ def _single_write(request: TxnRequest) -> PutRequest | DeleteRangeRequest | None
         return None
     write = request.success[0]
     if isinstance(write, PutRequest):
-        fits = _is_plain_put(write)
+        fits = not (write.ignore_value or write.ignore_lease)
     elif isinstance(write, DeleteRangeRequest):
         fits = not write.range_end and is_storable(write.key)
     else:

@@ -60,7 +60,7 @@ def admit_etcd_write(
     request: Request,
     command: Any,
     now: float,
-    build_batch: Callable[[Sequence[Any]], tuple[bytes, Any]],
+    build_batch: Callable[[Sequence[Any]], tuple[bytes, Any]] | None,
 ) -> Proposal | Answer | Wait:
     """Admit the command like a conditional put, but only at exactly the request's timestamp (rule G1)."""
     request_ts, key, leader_state = request.ts, command.key, machine.active_leader_state
@@ -85,19 +85,28 @@ def admit_etcd_write(
 
 
 def apply_etcd_write(
-    machine: RangeStateMachine, command: Any, commit_ts: int, request_ts: int, writers: dict[bytes, int] | None
+    machine: RangeStateMachine,
+    command: Any,
+    commit_ts: int,
+    request_ts: int,
+    writers: dict[bytes, int] | None,
+    lease: int = 0,
+    refusal: object = None,
 ) -> ApplyResult:
-    """Write the value in a new envelope, or delete an existing key, if all conditions hold."""
+    """Write the value in a new envelope, or delete an existing key, if all conditions hold.
+
+    `refusal` is as in `evaluate_put`.
+    """
     key, value = command.key, command.value
     current, current_ts = machine.mvcc.get_versioned(encode_key(key), commit_ts)
     fields = None if current is None else unpack_fields(current, current_ts)
     is_refused = value is None and fields is None
     for condition in command.conditions:
         is_refused = is_refused or not holds(condition, fields)
-    refusal = ConditionFailed(commit_ts, current, current_ts) if is_refused else None
+    refusal = ConditionFailed(commit_ts, current, current_ts) if is_refused else refusal
     if value is not None:
         version, create_revision, mod_revision = (0, 0, 0) if fields is None else fields[:3]
-        value = ENVELOPE.pack(create_revision, next_version(version), 0, mod_revision) + value
+        value = ENVELOPE.pack(create_revision, next_version(version), lease, mod_revision) + value
     outcome = evaluate_put(machine, command.txn_id, command.created_ts, key, value, commit_ts, writers, refusal)
     if isinstance(outcome, int):
         return ApplyResult(Committed(outcome) if outcome else StartTsTooOld(request_ts))

@@ -3,11 +3,15 @@
 A *step* is a message, or one statement of a Query. Answers are buffered until the protocol requires them to be sent.
 While no answer of a transaction has left, the client cannot have acted on one, so a conflict is handled by discarding
 the answers and repeating the steps.
+
+An unnamed statement whose Execute has arrived with its Parse is described from a cached plan. Those answers wait until
+the statement's own first read has confirmed the schema. If it does not, these steps are repeated too.
 """
 
 from collections import deque
 from collections.abc import Callable
-from typing import Any, Final, Protocol
+from itertools import chain, islice
+from typing import Any, Final, NamedTuple, Protocol
 
 from argosy.gateway.postgres import backend_messages as out
 from argosy.gateway.postgres import framing
@@ -39,6 +43,9 @@ _COPY_MESSAGES: Final = frozenset((framing.COPY_DATA, framing.COPY_DONE, framing
 # A client keeps sending data until it notices that its COPY has failed.
 _ORDINARY: Final = (framing.KINDS | {_STATEMENT, _END_OF_QUERY, _READY}) - _COPY_MESSAGES - {framing.TERMINATE}
 _SKIPPING: Final = frozenset((framing.SYNC,))  # after an error in the extended protocol
+# The kinds and the first two bytes of the messages that run the unnamed statement in the unnamed portal.
+_PLAIN_RUN: Final = [(framing.BIND, b"\0\0"), (framing.EXECUTE, b"\0\0")]
+_DESCRIBED_RUN: Final = [_PLAIN_RUN[0], (framing.DESCRIBE, b"P\0"), _PLAIN_RUN[1]]
 _DATA_COMMANDS: Final = ("SELECT", "INSERT", "UPDATE", "DELETE")
 
 
@@ -53,6 +60,15 @@ class Link(Protocol):
 
     def log_internal_error(self, error: Exception) -> None:
         """Record a fault of the server."""
+
+
+class _Unconfirmed(NamedTuple):
+    """The `steps` from a Parse to its Execute, with the length of the output and the replay before them."""
+
+    steps: list[Message]
+    position: int
+    replay: list[Message] | None = None
+    replay_length: int = 0
 
 
 class Backend:
@@ -80,6 +96,8 @@ class Backend:
         self._copy: Portal | None = None  # a COPY FROM that waits for data
         self._replay: list[Message] | None = None  # the steps of the transaction, while they can be repeated
         self._replay_position = self._replay_bytes = 0  # where their answers start, and their size
+        self._unconfirmed = _Unconfirmed([], 0)  # It matters only while the session has a `described_schema`.
+        self._is_describing_again = False
         self._handlers: dict[int, Callable[[Any], Coro[None] | None]] = {
             framing.QUERY: self._query,
             _STATEMENT: self._statement,
@@ -108,6 +126,7 @@ class Backend:
         """Close the backend, and return the last messages, which tell the client why."""
         self.is_closed = True
         self._tracker.fail(error)
+        self._withdraw_description()
         return self._take_output() + out.error_response(error, "FATAL", self._formats.encoding)
 
     @property
@@ -168,7 +187,7 @@ class Backend:
                     self._set_timer(0.0)
             else:
                 self._take_other(step)
-            if self._must_flush or len(self._output) > OUTPUT_BYTES:
+            if self._must_flush or (len(self._output) > OUTPUT_BYTES and not self._session.state.described_schema):
                 yield from self._link.send(self._take_output())
             count += 1
             if not count % STEPS_PER_TURN:
@@ -212,6 +231,7 @@ class Backend:
     # -- Output and errors -------------------------------------------------------------------------------------------
 
     def _take_output(self) -> bytearray:
+        assert self._session.state.described_schema is None, "a description must be confirmed before it is sent"
         output, self._output = self._output, bytearray()
         self._must_flush, self._replay = False, None
         if self._session.awaits_sending:
@@ -253,8 +273,13 @@ class Backend:
     def _recover(self, raised: Exception) -> Coro[None]:
         """Repeat the transaction after a conflict if that is possible, and otherwise report the error."""
         error, replay = self._to_sql_error(raised), self._replay
+        if self._session.state.described_schema and (self._running != framing.EXECUTE or error.state == "0A000"):
+            self._describe_again()
+            return
         try:
             if error.state == "40001" and replay is not None and (yield from self._session.retry()):
+                if self._replay_position <= self._unconfirmed.position:  # The Parse is repeated too.
+                    self._session.state.described_schema = None
                 del self._output[self._replay_position :]
                 self._steps.extendleft(reversed(replay))
                 self._replay, self._replay_bytes = [], 0
@@ -266,6 +291,24 @@ class Backend:
             self._end_with(error)
         else:
             self._report(error)
+
+    def _describe_again(self) -> None:
+        """Repeat the steps since the Parse with the present schema, after an error that the cached one may explain."""
+        steps, _, replay, replay_length = self._unconfirmed
+        self._withdraw_description()
+        if replay is not None and replay is self._replay:
+            del replay[replay_length:]
+        else:
+            self._replay = None
+        last = [kind for kind, _ in steps].index(self._running or framing.EXECUTE)
+        self._steps.extendleft(reversed(steps[: last + 1]))
+        self._is_describing_again = True
+
+    def _withdraw_description(self) -> None:
+        """Discard the answers since a Parse that is still unconfirmed. An error then appears as that of the Parse."""
+        if self._session.state.described_schema is not None:
+            del self._output[self._unconfirmed.position :]
+            self._session.withdraw_description()
 
     def _to_sql_error(self, error: Exception) -> SqlError:
         if isinstance(error, SqlError):
@@ -281,6 +324,7 @@ class Backend:
         """Send an error, and skip the rest of the Query, or everything before the next Sync."""
         kind, steps = self._running, self._steps
         self._tracker.fail(error)
+        self._withdraw_description()
         self._session.fail()
         self._write_notices()
         self._output += out.error_response(error, encoding=self._formats.encoding)
@@ -340,12 +384,28 @@ class Backend:
         if seconds := self._session.state.settings.statement_timeout:
             self._set_timer(seconds)
         name, data, type_oids = frontend.read_parse(body)
+        is_excluded = name or self._is_describing_again or len(body) > OUTPUT_BYTES  # Long messages are not kept.
+        following = [] if is_excluded else self._steps_to_execute()
+        self._is_describing_again = False
         text = decode_text(data, self._formats.encoding)
         self._tracker.begin(text)
         if len(text) > LONG_TEXT_CHARS:
             yield from self._session.parse_ahead(text)
-        yield from self._session.prepare(decode_text(name, self._formats.encoding), text, type_oids)
+        if following:
+            steps = [(framing.PARSE, body), *following]
+            self._unconfirmed = _Unconfirmed(steps, len(self._output), self._replay, len(self._replay or ()) - 1)
+        yield from self._session.prepare(decode_text(name, self._formats.encoding), text, type_oids, bool(following))
         self._output += out.PARSE_COMPLETE
+
+    def _steps_to_execute(self) -> list[Message]:
+        """Return the next steps if they bind, perhaps describe, and execute the unnamed statement."""
+        steps = list(islice(chain(self._steps, self.input.messages), len(_DESCRIBED_RUN)))
+        starts = [(kind, body[:2]) for kind, body in steps if isinstance(body, bytes) and len(body) <= OUTPUT_BYTES]
+        if len(starts) < len(steps):
+            return []
+        if starts == _DESCRIBED_RUN:
+            return steps
+        return steps[: len(_PLAIN_RUN)] if starts[: len(_PLAIN_RUN)] == _PLAIN_RUN else []
 
     def _bind(self, body: bytes) -> None:
         bind = frontend.read_bind(body, self._formats.encoding)

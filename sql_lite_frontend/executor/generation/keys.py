@@ -12,10 +12,11 @@ from argosy.sql.executor.privileges import check_default
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.planner.plan import GeneratedValue
 from argosy.sql.storage.catalog import Schema, Sequence, Table
-from argosy.sql.storage.counters import Counter, Position, row_counter, sequence_counter
+from argosy.sql.storage.counters import Counter, row_counter, sequence_counter
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.transaction import KvTransaction, ScanPage
+from argosy.txn.sequences.model import Position
 
 # In a batch that alternates more often between given and omitted keys, all generated keys follow the highest given one.
 RUNS_MAX = 16

@@ -23,7 +23,6 @@ class MergePlan:
 
     conflicts = None
     generated = ()
-    draws_only_hidden_keys = False
 
     def __init__(self, root: plan.Merge) -> None:
         self._actions = [WritePlan(each) for each in root.actions]

@@ -42,8 +42,6 @@ class WritePlan:
             if root.conflict is not None:
                 self.conflicts = Conflicts(self.change, root.conflict)
                 self._changes += filter(None, [self.conflicts.update])
-        # A statement that starts again can lose such values unnoticed, unlike those of a sequence.
-        self.draws_only_hidden_keys = table.has_hidden_key and all(each.is_row_key for each in self.generated)
         # A join can produce a row twice, and so can the conflicts of an upsert.
         self._can_repeat = len(self._changes) > 1 if isinstance(root, plan.Insert) else root.joined
         self._frees_keys = any(each.frees_keys for each in self._changes)

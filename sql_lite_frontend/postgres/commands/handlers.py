@@ -32,6 +32,7 @@ from argosy.sql.postgres.statements import (
     UNKNOWN,
     Prepared,
     cached_statement,
+    describe_cached,
     describe_plan,
     planned_part,
     require_parameter_types,
@@ -69,13 +70,19 @@ class Commands:
             if not ends and not isinstance(statement, ast.RollbackTo):
                 raise in_failed_transaction()
 
-    def describe(self, prepared: Prepared) -> Coro[None]:
-        """Fill in the types of a statement's parameters and result. Raises SqlError."""
+    def describe(self, prepared: Prepared, runs_next: bool = False) -> Coro[None]:
+        """Fill in the types of a statement's parameters and result. Raises SqlError.
+
+        The types of one that `runs_next` may come from a cached plan, which its execution then confirms.
+        """
         statement = prepared.parsed.statement
         self.check_allowed(statement)
         if isinstance(statement, pg.Refused):
             raise statement.error.with_traceback(None)
-        if planned_part(statement) is not None:
+        schema, state = self._engine.schemas.latest, self._state
+        if runs_next and not state.temporary_schema and describe_cached(prepared, schema, state.settings):
+            state.described_schema = schema
+        elif planned_part(statement) is not None:
             yield from self._transactions.within(partial(describe_plan, prepared, self._engine))
         require_parameter_types(prepared)
         prepared.is_described = not isinstance(statement, pg.Fetch | pg.Execute)

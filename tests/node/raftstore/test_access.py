@@ -81,6 +81,7 @@ CLIENT_REQUESTS = {
     *("EtcdWrite", "ExactCommit", "ExactCommitRequest", "PauseWrites"),
     *("PollWatches", "FindLeader"),
     *("LockKeys", "UnlockKeys", "RenewLocks", "CheckKeys", "ReportWait", "ListLocks"),
+    *("DrawValues", "ReadCounter", "LeasedEtcdWrite"),
     *("LockAndRead", "LockedCommit", "PinKey", "ListLockWaits"),
     *("ListMembers", "ListSessions", "SignalSession", "SignalOwnSession"),
     *("GetHoldTerms", "RenewHold", "ReleaseHold", "ListHolds"),

@@ -302,6 +302,18 @@ SHORTCUTS = (
         never(EXECUTE, "presumed.reads_before_effects"),
     ),
     Shortcut(
+        "presumed-descriptions",
+        "No answer leaves before the statement's snapshot confirms the schema.",
+        "orm-select",
+        never("sql.postgres.commands.handlers:Commands.describe", "runs_next"),
+    ),
+    Shortcut(
+        "constant-queries",
+        "A list of literals depends on no catalog.",
+        "pings",
+        declining("sql.session.planned:_constant_plan"),
+    ),
+    Shortcut(
         "point-queries", "One read under a pin is a whole transaction.", "embedded-selects", declining(POINT_QUERY)
     ),
     Shortcut(

@@ -53,6 +53,10 @@ def embedded_selects(lab):
     return lambda: [lab.run("SELECT name FROM points WHERE id = ?", (each,)) for each in range(50)]
 
 
+def pings(lab):
+    return lambda: [lab.tpch("SELECT 1") for _ in range(10)]
+
+
 def literal_selects(lab):
     return lambda: [lab.tpch(f"SELECT n_name FROM nation WHERE n_nationkey = -{next(lab.numbers)}") for _ in range(10)]
 

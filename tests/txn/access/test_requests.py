@@ -27,6 +27,7 @@ from argosy.txn.leases.records import LEASE_OWNER_SHIFT, attachment_key, record_
 from argosy.txn.protocol.commit_request import ConflictKeyResponse
 from argosy.txn.protocol.replies import Locked, TxnStatusResponse
 from argosy.txn.requests.read import ReadRequest, ScanRequest
+from argosy.txn.sequences.messages import COUNTERS_PREFIX
 from tests.txn.access.support import ROLES, RULES
 
 CLASSES = {each.__name__: each for each in codec._message_classes if not each.__module__.startswith("tests")}
@@ -158,10 +159,16 @@ def key_cases():
         cases += [(each, WRITERS) for each in commits_of(reads, spans, ((KEY, b"v"),))]
     cases += [(each, WRITERS) for each in commits_of((), (), ((KEY, b"v"), (SECRET, None)))]
     owners, row = WRITERS | {"app_writer"}, COORDINATION_SPACE + attachment_key(LEASE, KEY)
+    leased = ID, 1, ETCD_SPACE + KEY[1:], b"v", (), 7
     return [
         *cases,
         (make("EtcdWrite", ID, 1, ETCD_SPACE + KEY[1:], b"v", ()), owners),
         (make("EtcdWrite", ID, 1, ETCD_SPACE + SECRET[1:], None, ()), WRITERS),
+        (make("LeasedEtcdWrite", *leased, LEASE, None), owners),
+        (make("LeasedEtcdWrite", *leased, 1, None), WRITERS),
+        (make("LeasedEtcdWrite", *leased, LEASE, (ETCD_SPACE + b"app/", ETCD_SPACE + b"b")), WRITERS),
+        (make("DrawValues", ID, COUNTERS_PREFIX, (1, 1, 1, 9, False), 1, None, True, 0), WRITERS | {"sql_writer"}),
+        (make("ReadCounter", COUNTERS_PREFIX, 0), KEYS[SQL_SPACE + b"app/k"][0]),
         (make("PauseWrites", ETCD_SPACE + b"app/", ETCD_SPACE + b"app0", 1, 0.1), owners),
         (make("PauseWrites", ETCD_SPACE + b"app/", ETCD_SPACE + b"b", 1, 0.1), WRITERS),
         (make("Put", ID, 1, ETCD_SPACE, b"compacted"), WRITERS),

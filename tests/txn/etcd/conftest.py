@@ -10,10 +10,15 @@ from argosy.txn.etcd.store import EtcdStore
 
 
 @pytest.fixture
-def cluster(calm_network):
+def split_keys():
+    return b"", b"c", b"m"
+
+
+@pytest.fixture
+def cluster(calm_network, split_keys):
     with argosy.testing.cluster(nodes=1, seed=1) as opened:
         database = opened.database
-        for key in (b"", b"c", b"m"):
+        for key in split_keys:
             while database.runner.run(database.router.call_pd(AdminSplit(ETCD_SPACE + key), 10.0)) != Done():
                 opened.run_for(0.5)
         yield opened

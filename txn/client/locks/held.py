@@ -7,7 +7,7 @@ from itertools import chain
 from math import inf
 from typing import Final
 
-from argosy.node.base.coroutine import Coro, Gather, Sleep
+from argosy.node.base.coroutine import Coro, Gather, Sleep, Spawn
 from argosy.node.base.spans import Span, after_prefix
 from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_MAX
@@ -485,14 +485,17 @@ class HeldLocks:
         if self in self._locker.attempts and not self.is_committing:
             self._locker.has_unwanted = True
 
-    def on_released_by_commit(self) -> None:
+    def on_released_by_commit(self) -> Coro[None]:
         """Note that the node of all wanted keys has ended the attempt's locks (rule N13).
 
-        A release must still follow if another key may be locked on another node, or if a renewal that has overlapped
-        the commit may have taken the locks again.
+        A release must still follow if another key may be locked on another node. A renewal that has overlapped the
+        commit may have taken the locks again. That is rare, so the commit does not wait for their release.
         """
-        if len(self._locks) == len(self.wanted) and not self._was_renewed:
+        if len(self._locks) == len(self.wanted):
+            keys = list(self._locks)
             self._forget()
+            if self._was_renewed:
+                yield Spawn(requests.unlock(self._router, self.owner_id, keys, self.prefixes, None))
 
     def _forget(self) -> None:
         self._state.locks = None

@@ -1,0 +1,127 @@
+"""The windows of sequences on a simulated server (rules SQ1 to SQ6)."""
+
+from collections import Counter
+
+import pytest
+
+from argosy.bench.scenarios.cost.meter import CostMeter
+from argosy.node.base.coroutine import Gather, Sleep
+from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
+from argosy.sql.storage.counters import Counters
+from argosy.testing.runner.simulation import Simulation
+from argosy.testing.workloads.sql.connections import Gateways, query
+from argosy.txn.protocol.errors import Unavailable
+from argosy.txn.sequences.messages import DrawValues
+from argosy.txn.sequences.windows import IDLE_SECONDS, VALUES_AHEAD
+from tests.txn.sequences.workload import COUNTER, RELEASED, SequenceWorkload
+
+INSERT = "INSERT INTO t DEFAULT VALUES RETURNING id"
+
+
+class Server(CostMeter):
+    def wait(self, coroutine):
+        results = []
+
+        def keep():
+            results.append((yield from coroutine))
+
+        self.run(keep())
+        return results[0]
+
+    def engine(self, honors_cache=True):
+        counters = Counters(self.database.with_keyspace(SQL_SPACE))
+        counters.honors_cache = honors_cache
+        return counters
+
+    def draw(self, counter=COUNTER, honors_cache=True):
+        return self.wait(self.engine(honors_cache).take(counter, 1))[0]
+
+    def gateway(self):
+        """Return the function that runs a statement on a new client, which has its own pin."""
+        client = type(self._client)(self._world, f"gateway at {self._world.now}", [self._node.address])
+        session = Gateways().connect(client.open_core(), {}, has_defaults=True)
+
+        def run(text):
+            results = []
+            client.spawn(query(session, text), results.append)
+            assert self._world.run(60.0, lambda: bool(results))
+            return results[0]
+
+        run("SELECT 1")
+        return run
+
+
+@pytest.fixture
+def server():
+    return Server()
+
+
+def test_concurrent_draws_share_their_log_entries_and_skip_no_value(server):
+    def draw_all():
+        values = yield from Gather(tuple(server.engine().take(COUNTER, 1) for _ in range(200)))
+        assert sorted(value for (value,) in values) == list(range(2, 202))
+
+    assert server.draw() == 1
+    assert server.measure(draw_all()).log_entries <= 2
+
+
+@pytest.mark.parametrize(("ending", "expected"), [("stop", 3), ("idle", 3), ("crash", VALUES_AHEAD + 2)])
+def test_only_a_crash_leaves_a_gap(server, ending, expected):
+    def end():
+        yield Sleep(IDLE_SECONDS + 1 if ending == "idle" else 0.5)
+
+    assert [server.draw(), server.draw()] == [1, 2]
+    store = server._node.store
+    if ending == "stop":
+        store.start_task(store.hooks.before_stop[0]())
+        server.run(server.database.get(b"wakes the node"))
+    server.run(end())
+    server._node.crash()
+    server._node.restart()
+    assert server.draw() == expected
+
+
+def test_engines_of_all_kinds_take_turns(server):
+    assert [server.draw(), server.draw(honors_cache=False), server.draw()] == [1, 2, 3]
+    assert [server.draw(RELEASED), server.draw()] == [VALUES_AHEAD + 2, VALUES_AHEAD + 3]
+
+
+def test_a_repeated_request_gets_the_same_values(server):
+    request = DrawValues(bytes(16), SQL_SPACE + COUNTER.key, COUNTER.progression, 1, None, True, TIMESTAMP_MAX)
+    first, second = (server.wait(server.database.router.call(request.key, request, 10.0)).reply for _ in range(2))
+    assert first == second and server.draw() == 2
+
+
+def test_a_damaged_counter_is_reported(server):
+    def draw():
+        yield from server.database.with_keyspace(SQL_SPACE).put(COUNTER.key, b"text")
+        with pytest.raises(Unavailable, match="damaged"):
+            yield from server.engine().take(COUNTER, 1)
+
+    server.run(draw())
+
+
+def test_statements_do_not_see_the_window(server):
+    first, second = server.gateway(), server.gateway()
+    first("CREATE TABLE t (id serial PRIMARY KEY)")
+    assert first(INSERT) + second(INSERT) + first(INSERT) == [(1,), (2,), (3,)]
+    assert second("SELECT last_value FROM t_id_seq") == [(3,)]
+    for change, expected in (
+        ("ALTER TABLE t ADD v int", 4),
+        ("ALTER SEQUENCE t_id_seq INCREMENT 10", 14),
+        ("SELECT setval('t_id_seq', 5)", 15),
+        ("ALTER SEQUENCE t_id_seq RESTART 100 INCREMENT 1", 100),
+    ):
+        second(change)
+        assert first(INSERT) == [(expected,)], change
+    assert first("SELECT max(nextval('t_id_seq')) FROM generate_series(1, 10)") == [(110,)]
+    assert first(INSERT) == [(111,)]
+
+
+@pytest.mark.long
+def test_values_are_unique_and_ordered_under_faults():
+    totals = Counter()
+    for seed in range(6):
+        totals.update(Simulation(seed, SequenceWorkload, 20.0).run().totals())
+    assert totals["committed"] > 500 and totals["faults"] and totals["AdminSplit"] and totals["AdminMerge"]

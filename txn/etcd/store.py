@@ -197,16 +197,20 @@ class EtcdStore:
 
     def _try_lock(self, request: TxnRequest) -> Coro[TxnResponse | None]:
         """Run the Txn with which etcd's clients take a lock, if that is free: create a key, and read the oldest."""
-        match request.success:
-            case [PutRequest(ignore_value=False) as put, RangeRequest(keys_only=False, count_only=False) as oldest]:
-                is_creation = list(request.compare) == [Compare(EQUAL, TARGET_CREATE, put.key)]
-                fits = is_creation and put.lease and not oldest.revision and not has_filter(oldest)
-                if fits and (revision := (yield from self.put_first(put, oldest))):
-                    own = KeyValue(put.key, revision, revision, 1, put.value, put.lease)
-                    return TxnResponse(
-                        revision, True, [PutResponse(revision), RangeResponse(revision, [own], False, 1)]
-                    )
-        return None
+        if len(request.success) != 2:
+            return None
+        put, oldest = request.success
+        if not (isinstance(put, PutRequest) and isinstance(oldest, RangeRequest)):
+            return None
+        is_creation = list(request.compare) == [Compare(EQUAL, TARGET_CREATE, put.key)] and not put.ignore_value
+        is_plain = not (oldest.keys_only or oldest.count_only or oldest.revision or has_filter(oldest))
+        if not (put.lease and is_creation and is_plain):
+            return None
+        revision = yield from self.put_first(put, oldest)
+        if not revision:
+            return None
+        own = KeyValue(put.key, revision, revision, 1, put.value, put.lease)
+        return TxnResponse(revision, True, [PutResponse(revision), RangeResponse(revision, [own], False, 1)])
 
     # -- A transaction (rule G4) -------------------------------------------------------------------------------------
 

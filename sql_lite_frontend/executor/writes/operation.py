@@ -70,7 +70,7 @@ class RowOperation:
             for index in change.outdated_keys:
                 if change.event != "DELETE":  # Duplicates must be deleted before a REINDEX.
                     yield from require_matching_entries(table, index, state)
-                yield from require_same_zones(table, index, state.transaction)
+                yield from require_same_zones(table, index, state)
             if table.triggers:
                 yield from self._open_triggers(change)
             if table.triggers or change.has_deferrable_keys or links is not NO_LINKS:

@@ -19,8 +19,9 @@ from argosy.sql.storage.row_decoder import KeyValues, compile_decoder
 from argosy.txn.client.transaction import KvTransaction
 
 
-def require_same_zones(table: Table, index: Index, transaction: KvTransaction) -> Coro[None]:
+def require_same_zones(table: Table, index: Index, state: TransactionState) -> Coro[None]:
     """Raise 55000 if a process with other time zone data has written an index, which would void the comparison."""
+    transaction = state.transaction
     zones = unrecorded_zones(table, index).encode()
     if not zones or transaction.is_unpublished(table.index_prefix(index)):
         return

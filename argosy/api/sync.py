@@ -281,7 +281,7 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         if type(key) is not bytes:
             key = as_bytes(key)
         core = self._core
-        # An embedded node usually answers at once, and then needs no coroutine.
+        # An embedded node usually answers at once, and then needs no coroutine and no timestamp.
         instruction = core.point_read(key) if core.router.local_node and len(key) <= KEY_BYTES_MAX else None
         reply = None if instruction is None else self._runner.try_read(instruction)
         value = reply.values[0] if type(reply) is ReadResponse else self._runner.run(core.get(key))

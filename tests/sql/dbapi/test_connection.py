@@ -70,7 +70,7 @@ def test_read_only_commit_sends_no_request(connect, monkeypatch):
     fill(connection, 2)
     cursor = connection.execute("SELECT k FROM t")
     with monkeypatch.context() as patched:
-        patched.setattr(type(connection._runner), "run", None)
+        patched.setattr(connection._runner, "run", None)
         connection.commit()
     assert not connection.in_transaction
     assert cursor.fetchall() == [(0,), (1,)]

@@ -1,4 +1,7 @@
-"""The additional data in archives of format 18 and later: versions that name their leases, and an ending."""
+"""The additional data in archives of format 18 and later: versions that name their leases, and an ending.
+
+From this format, the trigram index of `dataset16` also records its Unicode version.
+"""
 
 import time
 from math import inf

@@ -101,7 +101,7 @@ def commit_in_one_request(transaction: KvTransaction, locks: HeldLocks) -> Coro[
         return 0
     state.timestamp = commit_ts
     if terms.are_released:
-        yield from locks.on_released_by_commit()
+        locks.on_released_by_commit()
     return commit_ts
 
 

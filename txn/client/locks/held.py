@@ -7,7 +7,7 @@ from itertools import chain
 from math import inf
 from typing import Final
 
-from argosy.node.base.coroutine import Coro, Gather, Sleep, Spawn
+from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.base.spans import Span, after_prefix
 from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_MAX
@@ -80,7 +80,7 @@ class HeldLocks:
         self._undo_log: list[EarlierModes] = []
         self.position = 0  # the lengths of the undo log and of `log` together, as the argument for a later `restore`
         self._kept_value_bytes = 0
-        self._was_renewed = False
+        self._has_locked_again = False  # whether a renewal has asked for a lock that it found missing
 
     # -- Taking locks ------------------------------------------------------------------------------------------------
 
@@ -485,17 +485,14 @@ class HeldLocks:
         if self in self._locker.attempts and not self.is_committing:
             self._locker.has_unwanted = True
 
-    def on_released_by_commit(self) -> Coro[None]:
+    def on_released_by_commit(self) -> None:
         """Note that the node of all wanted keys has ended the attempt's locks (rule N13).
 
-        A release must still follow if another key may be locked on another node. A renewal that has overlapped the
-        commit may have taken the locks again. That is rare, so the commit does not wait for their release.
+        A release must still follow if another key may be locked on another node, or if a renewal has asked for locks
+        again, which it may have got after the commit. A renewal that only extends locks cannot bring one back.
         """
-        if len(self._locks) == len(self.wanted):
-            keys = list(self._locks)
+        if len(self._locks) == len(self.wanted) and not self._has_locked_again:
             self._forget()
-            if self._was_renewed:
-                yield Spawn(requests.unlock(self._router, self.owner_id, keys, self.prefixes, None))
 
     def _forget(self) -> None:
         self._state.locks = None
@@ -554,9 +551,11 @@ class HeldLocks:
         """Renew the locks, or release them if the attempt has ended without doing so, as after a cancellation."""
         if self._state.finished and not self.is_committing:
             return self.release_unwanted()
-        self._was_renewed = True
         template = self._message(LockKeys, (b"",), Demand(NO_MODES, self.scopes[b""], wait=False))
-        return requests.renew(self._router, template, self._locks, self.prefixes, self.logged_spans)
+        return requests.renew(self._router, template, self._locks, self.prefixes, self.logged_spans, self._note_loss)
+
+    def _note_loss(self) -> None:
+        self._has_locked_again = True
 
 
 def locks_of(transaction: KvTransaction, fences: bool = True) -> HeldLocks:

@@ -204,11 +204,17 @@ def unlock(
 
 
 def renew(
-    router: Router, template: LockKeys, locks: Mapping[bytes, Lock], prefixes: Container[bytes], spans: Sequence[Span]
+    router: Router,
+    template: LockKeys,
+    locks: Mapping[bytes, Lock],
+    prefixes: Container[bytes],
+    spans: Sequence[Span],
+    on_loss: Callable[[], None],
 ) -> Coro[None]:
     """Renew the locks of the owner of `template`, and take those again that were lost and are free (rule N4).
 
-    `locks` may change meanwhile. The owner's other locks are in `spans`, and are only renewed.
+    `locks` may change meanwhile. The owner's other locks are in `spans`, and are only renewed. `on_loss` is called
+    before any lock is asked for again.
     """
 
     def held(key: bytes) -> Modes:
@@ -219,6 +225,7 @@ def renew(
         expected = len([key for key in keys if key in locks and locks[key].held])
         reply = (yield from call(RenewLocks(template.owner_id, descriptor.start))).reply
         if type(reply) is LocksRenewed and reply.count < expected:
+            on_loss()
             for modes in sorted(set(map(held, keys)) - {NO_MODES}):
                 lost = [key for key in keys if held(key) == modes]
                 size = 1 if modes & PREFIX_MODES else CHECK_KEYS_MAX

@@ -5,6 +5,7 @@ import pytest
 from argosy.node.base.codec import encode
 from argosy.node.replica.proposal_batch import build_entries
 from argosy.sql.storage import counters
+from argosy.txn.client.commit.committer import TxnCommitter
 from argosy.txn.client.interception import intercept
 from argosy.txn.client.locks import committing
 from argosy.txn.requests.locked_commit import LockedCommit
@@ -162,3 +163,33 @@ def test_locked_row_is_read_with_the_present_labels_of_an_enum(both, cluster, co
     assert both.send("b", "ALTER TYPE mood ADD VALUE 'glad'") == "ALTER TYPE"
     router.latest_ts = seen_ts  # Real gateways share no router, so the first has not noticed the end of its pin.
     assert both.send("a", text) == "glad"
+
+
+@pytest.mark.parametrize("finds_loss", [False, True])
+def test_commit_waits_for_a_release_only_if_a_renewal_has_locked_again(both, cluster, finds_loss):
+    both.send("a", f"BEGIN; {INCREMENT}")
+    if finds_loss:
+        for owner in list(lock_table(cluster).owners.values()):
+            lock_table(cluster).remove(owner, 0.0)
+    (locks,) = both.session("a").locker.attempts
+    cluster.run(locks.keep_alive())
+    assert traced(both, "COMMIT") == ("COMMIT", ["LockedCommit", "UnlockKeys"] if finds_loss else ["LockedCommit"])
+
+
+def test_renewal_between_a_commit_and_its_reply_leaves_no_lock(both, cluster, monkeypatch):
+    both.send("a", f"BEGIN; {INCREMENT}")
+    (locks,) = both.session("a").locker.attempts
+    commit = TxnCommitter.commit
+
+    def commit_and_renew(*arguments):
+        commit_ts = yield from commit(*arguments)
+        yield from locks.keep_alive()
+        assert lock_table(cluster).queues
+        return commit_ts
+
+    def locked_after_commit():
+        yield from simple_query(both.session("a"), "COMMIT")
+        return list(lock_table(cluster).queues)
+
+    monkeypatch.setattr(TxnCommitter, "commit", commit_and_renew)
+    assert cluster.run(locked_after_commit()) == []

@@ -12,12 +12,13 @@ from argosy.node.protocol.versions import UnservableRequest
 from argosy.ranges.placement.protocol.requests import PdService
 from argosy.txn.client.interception import intercept
 from argosy.txn.protocol.commit_request import CommitChunk, CommitRequest
+from argosy.txn.sequences.messages import DrawValues
 from argosy.txn.watch.messages import PollWatches
 
 T = TypeVar("T")
 
-# A watch would report progress up to timestamps that the next writer uses again.
-_REFUSED_SERVICES: Final = CommitRequest, CommitChunk, PdService, PollWatches
+# A watch would report progress up to timestamps that the next writer uses again. A draw would return such values.
+_REFUSED_SERVICES: Final = CommitRequest, CommitChunk, PdService, PollWatches, DrawValues
 _REFUSAL: Final = UnservableRequest(
     Denied("", "the database is open read-only; open it without that option to write, lock or watch")
 )

@@ -130,3 +130,14 @@ def test_later_writes_follow_the_timestamps_of_a_reader(written, tmp_path):
     argosy.restore(tmp_path / "backups", tmp_path / "restored")
     with argosy.open(tmp_path / "restored") as db:
         assert list(db.scan()) == [(b"a", b"2"), (b"z", b"1")]
+
+
+def test_sequence_gives_no_value_that_the_next_writer_would_repeat(tmp_path):
+    with argosy.open(tmp_path) as db, closing(argosy.dbapi.connect(db, autocommit=True)) as connection:
+        connection.execute("CREATE SEQUENCE s")
+    with (
+        argosy.open(tmp_path, read_only=True) as db,
+        closing(argosy.dbapi.connect(db, autocommit=True)) as connection,
+        pytest.raises(argosy.dbapi.Error, match="read-only"),
+    ):
+        connection.execute("SELECT nextval('s')")

@@ -8,6 +8,7 @@ cancelled one.
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import LOOKUP_KEYS
+from argosy.sql.executor.locks import lock_current, locks_writes
 from argosy.sql.executor.transaction_state import IndexVerification, TransactionState
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.host_data import needs_reindex, unrecorded_zones
@@ -17,6 +18,7 @@ from argosy.sql.storage.index_entries import IndexEncoder, row_keys_of
 from argosy.sql.storage.key_encoding import index_zones_key, prefix_end
 from argosy.sql.storage.row_decoder import KeyValues, compile_decoder
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.contention.modes import UPDATE
 
 
 def require_same_zones(table: Table, index: Index, state: TransactionState) -> Coro[None]:
@@ -28,6 +30,8 @@ def require_same_zones(table: Table, index: Index, state: TransactionState) -> C
     key = index_zones_key(table.storage_id, index.id)
     stored = yield from transaction.get(key)
     if stored is None:
+        if locks_writes(transaction, table):  # At READ COMMITTED, the read alone does not keep another writer out.
+            yield from lock_current(transaction, table, (key,), UPDATE, will_write=True)
         transaction.put(key, zones)
     elif stored != zones:
         raise needs_reindex(index, "a process with other time zone data has written it")

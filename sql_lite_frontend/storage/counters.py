@@ -22,7 +22,7 @@ from argosy.sql.base.values import INTEGER_MAX
 from argosy.sql.storage.descriptor_encoding import decode_table
 from argosy.sql.storage.descriptors import Sequence, Table
 from argosy.sql.storage.draws import Guard, draw, read_position
-from argosy.sql.storage.key_encoding import VERSION_KEY, row_counter_key, sequence_counter_key, table_key
+from argosy.sql.storage.key_encoding import VERSION_KEY, row_counter_key, sequence_counter_key, sequence_key, table_key
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.parts import TxnIdGenerator
@@ -292,11 +292,16 @@ class Counters:
         return position if block is None else block.unreserved(position)
 
     def set(self, counter: Counter, value: int, used: bool, guard: Guard | None = None) -> Coro[None]:
-        """Move the counter, and invalidate the blocks of all engines. A rollback does not undo this."""
+        """Move the counter, and invalidate the blocks of all engines. A rollback does not undo this.
+
+        Draws must not make the move fail, so it depends on the descriptor in place of the counter (rule SQ7).
+        """
 
         def move(transaction: KvTransaction) -> Coro[None]:
-            epoch = counter.decode((yield from transaction.get(counter.key))).epoch
-            transaction.put(counter.key, Position(epoch + 1, value, used).encode())
+            stored, _ = yield from transaction.get_many([counter.key, sequence_key(counter.sequence)])
+            transaction.forget_read(counter.key)
+            epoch = max(counter.decode(stored).epoch + 1, transaction.start_ts)
+            transaction.put(counter.key, Position(epoch, value, used).encode())
 
         self._detach(counter.key)
         yield from self._run(move, guard)
@@ -425,6 +430,7 @@ class Counters:
 
         def attempt(transaction: KvTransaction) -> Coro[T]:
             nonlocal is_retry
+            transaction.state.aborts_at_lock = guard is not None
             result = yield from body(transaction)
             if guard is not None:
                 yield from guard.check(transaction.start_ts)

@@ -558,7 +558,8 @@ class KvTransaction:
 
     def _commit_set(self, reads: ReadSet, writes: tuple[KeyWrite, ...], find_conflict: bool) -> CommitSet:
         (start_ts, keys, spans, rows, _), state = reads, self.state
-        coalesced, waits = coalesce_spans(spans) if spans else (), state.waits_for_locks
+        coalesced = coalesce_spans(spans) if spans else ()
+        waits = state.waits_for_locks or state.aborts_at_lock
         return CommitSet(start_ts, state.priority, tuple(sorted(keys)), coalesced, writes, rows, find_conflict, waits)
 
     def validate(self, reads: ReadSet) -> Coro[None]:

@@ -8,7 +8,7 @@ from argosy.node.base.codec import decode_plain_as, encode_plain
 class Position(NamedTuple):
     """The stored state of a counter. `used` means that `value` is taken, and otherwise it is the next value.
 
-    `epoch` counts the calls of `setval`. A block of an earlier epoch must not be used.
+    Each `setval` begins a new `epoch`. A block of another epoch must not be used.
     """
 
     epoch: int

@@ -1,4 +1,4 @@
-"""The windows of sequences on a simulated server (rules SQ1 to SQ6)."""
+"""The windows of sequences on a simulated server (rules SQ1 to SQ7)."""
 
 from collections import Counter
 
@@ -11,7 +11,7 @@ from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.sql.storage.counters import Counters
 from argosy.testing.runner.simulation import Simulation
 from argosy.testing.workloads.sql.connections import Gateways, query
-from argosy.txn.protocol.errors import Unavailable
+from argosy.txn.protocol.errors import Aborted, Unavailable
 from argosy.txn.sequences.messages import DrawValues
 from argosy.txn.sequences.windows import IDLE_SECONDS, VALUES_AHEAD
 from tests.txn.sequences.workload import COUNTER, RELEASED, SequenceWorkload
@@ -117,6 +117,46 @@ def test_statements_do_not_see_the_window(server):
         assert first(INSERT) == [(expected,)], change
     assert first("SELECT max(nextval('t_id_seq')) FROM generate_series(1, 10)") == [(110,)]
     assert first(INSERT) == [(111,)]
+
+
+def test_setval_behind_a_restart_reports_its_lock_timeout_soon(server):
+    restarter = server.gateway()
+    restarter("CREATE SEQUENCE s; SELECT nextval('s')")
+    restarter("BEGIN; ALTER SEQUENCE s RESTART")
+    session = Gateways().connect(server.database, {"lock_timeout": "100"}, has_defaults=True)
+    started_at = server._world.now
+    with pytest.raises(Aborted, match="55P03"):
+        server.run(query(session, "SELECT setval('s', 9)"))
+    assert server._world.now - started_at < 1
+
+
+@pytest.mark.parametrize("seconds", [0.05, 2.0])
+def test_setval_that_waits_for_a_restart_follows_it(server, seconds):
+    restarter, setter = (Gateways().connect(server.database, {}, has_defaults=True) for _ in range(2))
+    server.run(query(restarter, "CREATE SEQUENCE s; SELECT nextval('s')"))
+    server.run(query(restarter, "BEGIN; ALTER SEQUENCE s RESTART"))
+
+    def commit():
+        yield Sleep(seconds)
+        yield from query(restarter, "COMMIT")
+
+    server.wait(Gather((commit(), query(setter, "SELECT setval('s', 9)"))))
+    assert server.wait(query(setter, "SELECT nextval('s')")) == [(10,)]
+
+
+def test_draws_do_not_starve_setval(server):
+    class DrawingGuard:
+        """A guard that lets the counter change between each attempt's read and its commit."""
+
+        def check(self, ts):
+            yield from server.engine().take(COUNTER, 100)
+            yield from server.engine().take(COUNTER, 100)
+
+        def pass_lock(self):
+            yield from ()
+
+    server.run(server.engine().set(COUNTER, 7, True, DrawingGuard()))
+    assert server.draw() == 8
 
 
 @pytest.mark.long

@@ -16,6 +16,8 @@ from argosy.ranges.base.messages import HotSpot
 from argosy.ranges.state.requests import RangeCommand, RangeQuery, RangeWide
 from argosy.ranges.state.state_machine import RangeStateMachine
 
+UNSPLIT_GROWTH_BYTES_MAX = 16 << 20  # A range of expired keys that grows by more is split after all (rule E14).
+
 
 class SplitResponse(Message, frozen=True, tag=Tag.SPLIT_RESPONSE):
     """The descriptors of both sides after a split. The right side elects its leader like any group (rule M2)."""
@@ -99,7 +101,8 @@ class FindSizeSplitKey(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.FIND
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Advance the scan. The timestamp cache is not updated."""
-        if machine.mvcc.endings and 2 * machine.mvcc.statistics.summary().live_bytes < machine.size:
+        has_grown = machine.size > machine.loaded_size + UNSPLIT_GROWTH_BYTES_MAX
+        if machine.mvcc.endings and not has_grown and 2 * machine.mvcc.statistics.summary().live_bytes < machine.size:
             # Each short run would start the scan again, and take that time from the removal of the rows (rule E14).
             return Answer(Refused(f"most rows of range {machine.group_id} have expired, and await their removal"))
         done, key = machine.find_size_split_key()

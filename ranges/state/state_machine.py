@@ -192,6 +192,7 @@ class RangeStateMachine:
         "large_txn_agent",
         "leader_observer",
         "leader_state",
+        "loaded_size",
         "may_have_tasks",
         "merge_target",
         "min_start_ts",
@@ -241,6 +242,7 @@ class RangeStateMachine:
         self.min_start_ts = self.write_floor = state.min_start_ts
         self.safe_point = self.read_floor = state.safe_point
         self.mvcc.statistics = RangeStatistics(unpack_summary(state.summary, state.size))
+        self.loaded_size = self.mvcc.statistics.size
         self.mvcc.set_endings(unpack_endings(state.endings))
         self.frozen_merge_id, self.merge_target, self.finished_merge_id, self.committed_merge_id = (
             state.frozen_merge_id,

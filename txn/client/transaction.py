@@ -521,7 +521,7 @@ class KvTransaction:
             return (yield from self._commit_large(reads, writes))
         in_order = tuple(sorted(dict.items(writes)))  # The view of a SortedDict makes a call for each item.
         commit_set = self._commit_set(reads, in_order, find_conflict)
-        commit_set.copies_first_value = state.copies_first_value
+        commit_set.copied_bytes = state.copied_bytes
         commit = self.committer.commit_fresh if state.fresh_commit else self.committer.commit
         state.timestamp = yield from commit(commit_set, state.timeout)
         return state.timestamp
@@ -547,7 +547,7 @@ class KvTransaction:
         from argosy.txn.client.commit import large  # A program without large transactions never loads it.
 
         state = self.state
-        assert not state.copies_first_value, "only a coordinator can fill in a value"
+        assert not state.copied_bytes, "only a coordinator can fill in a value"
         commit_set = self._commit_set(reads, (), False)
         on_cancellable = None if state.locker is None else state.locker.on_commit_wait
         commit = large.LargeCommit(

@@ -135,7 +135,7 @@ class TxnState:
         self.finished = False
         self.read_only = read_ts > 0
         self.fresh_commit = False
-        self.copies_first_value = False  # as in `CommitSet`
+        self.copied_bytes = 0  # as in `CommitSet`
         self.aborts_at_lock = False  # whether the commit gives up at a firm lock, because its caller does the waiting
         self.timeout = timeout
         self.writes: Any = {}  # A dict is enough for point lookups. The first scan converts it to a SortedDict.

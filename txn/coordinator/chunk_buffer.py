@@ -45,8 +45,7 @@ class ChunkBuffer:
         buffer = self._buffers.get(chunk.txn_id)
         if buffer is not None and chunk.index in buffer.chunks:
             return Done()
-        has_turn = not self._committing_bytes and next(iter(self._buffers), chunk.txn_id) == chunk.txn_id
-        if self._size + size > BUFFER_BYTES_MAX * (1.0 if has_turn else self._memory_scale):
+        if not self._has_room(chunk.txn_id, size):
             return Busy()
         if buffer is None:
             buffer = self._buffers[chunk.txn_id] = _BufferedChunks(updated_at=self._now())
@@ -55,6 +54,22 @@ class ChunkBuffer:
         buffer.size += size
         self._size += size
         return Done()
+
+    def _has_room(self, txn_id: bytes, size: int) -> bool:
+        has_turn = not self._committing_bytes and next(iter(self._buffers), txn_id) == txn_id
+        return self._size + size <= BUFFER_BYTES_MAX * (1.0 if has_turn else self._memory_scale)
+
+    def run_reserving(self, txn_id: bytes, size: int, commit: Coro[object]) -> Coro[object]:
+        """Run a commit that loads `size` bytes itself, and count them like chunks. Replies Busy if they do not fit."""
+        if not self._has_room(txn_id, size):
+            return Busy()
+        self._size += size
+        self._committing_bytes += size
+        try:
+            return (yield from commit)
+        finally:
+            self._size -= size
+            self._committing_bytes -= size
 
     def _expire_when_idle(self, txn_id: bytes) -> Coro[None]:
         """Drop a commit's chunks once no new chunk has arrived for CHUNK_EXPIRY_SECONDS.

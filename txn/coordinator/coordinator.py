@@ -124,14 +124,15 @@ class TxnCoordinator:
         if now < self.avoided_until:
             return self._decline()
         if type(commit_request) is CopyingCommitRequest:
-            return self._copy_and_commit(commit_request, now + commit_request.timeout)
+            commit = self._copy_and_commit(commit_request, now + commit_request.timeout)
+            return self._chunks.run_reserving(commit_request.txn_id, commit_request.copied_bytes, commit)
         return self.commit(new_commit_state(commit_request, now + commit_request.timeout))
 
     def _copy_and_commit(self, request: CopyingCommitRequest, deadline: float) -> Coro[object]:
         """Fill in the value of the first write (rule E16)."""
         key = request.writes[0][0]
         result = yield from self._router.call(key, ReadRequest((key,), request.start_ts), request.timeout / 2)
-        if type(result.reply) is not ReadResponse:
+        if type(result.reply) is not ReadResponse or len(result.reply.values[0] or b"") != request.copied_bytes:
             return TxnAborted()  # No prewrite has been sent.
         filled = request.replace(writes=((key, result.reply.values[0]), *request.writes[1:]))
         return (yield from self.commit(new_commit_state(filled, deadline)))

@@ -102,8 +102,9 @@ def set_lifetime_last(
     state.reads[range_key] = None
     if not reply.sizes:
         return False
-    state.copies_first_value = reply.sizes[0] > carried_bytes_max
-    _put(transaction, key, b"" if state.copies_first_value else reply.response.rows[0][1], lifetime)
+    if reply.sizes[0] > carried_bytes_max:
+        state.copied_bytes = reply.sizes[0]
+    _put(transaction, key, b"" if state.copied_bytes else reply.response.rows[0][1], lifetime)
     return True
 
 

@@ -10,6 +10,7 @@ from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.requests import ErrorPolicy, ServiceRequest
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import LEASE_NAMES_VERSION
+from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.txn.protocol.config import COMMIT_SECONDS_MAX, TRANSACTION_BYTES_MAX
 from argosy.txn.protocol.validation import (
@@ -92,11 +93,13 @@ class ExactCommitRequest(CommitRequest, Message, frozen=True, tag=Tag.EXACT_COMM
 class CopyingCommitRequest(CommitRequest, Message, frozen=True, tag=Tag.COPYING_COMMIT_REQUEST):
     """A commit whose first write takes the value that its key has at `start_ts` (rule E16)."""
 
+    copied_bytes: int = 0  # the size of that value
     since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
         CommitRequest.check(self)
+        require(0 <= self.copied_bytes <= VALUE_BYTES_MAX, "the size of the copied value is out of range")
         key, placeholder = self.writes[0]
         is_valid = key.startswith(USER_SPACE) and key in self.reads and placeholder == b""
         require(

@@ -271,6 +271,17 @@ def test_a_range_of_ended_keys_is_split_only_once_it_has_grown(next_run, monkeyp
         assert db.runner.run(db.router.call(USER_SPACE, FindSizeSplitKey(), 60.0)).reply.key
 
 
+def test_a_range_of_ended_keys_is_split_when_its_history_grows(next_run, monkeypatch):
+    monkeypatch.setattr(ending, "DELETED_AT_OPEN_MAX", 0)
+    monkeypatch.setattr("argosy.ranges.state.split.UNSPLIT_GROWTH_BYTES_MAX", ROWS * VALUE_BYTES)
+    with next_run() as db:
+        fill_cache(db, 100)
+    with next_run() as db:
+        for _ in range(3):
+            rewrite_keys(db)
+        assert db.runner.run(db.router.call(USER_SPACE, FindSizeSplitKey(), 60.0)).reply.key
+
+
 def test_an_open_after_a_kill_removes_few_ended_keys(next_run, monkeypatch):
     monkeypatch.setattr(ending, "DELETED_AT_OPEN_MAX", 0)
     monkeypatch.setattr(collector, "ENDED_ROWS_AT_OPEN", 10)

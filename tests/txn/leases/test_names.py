@@ -1,5 +1,6 @@
 """Tests of versions that name their leases, on a simulated cluster: keeping, deletion in batches and conversion."""
 
+from itertools import accumulate
 from math import inf
 from random import Random
 
@@ -7,6 +8,7 @@ import pytest
 
 import argosy
 import argosy.testing
+from argosy.api.coordination.leases import remove_ttl
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.coroutine import Gather, Sleep
 from argosy.node.base.errors import Malformed
@@ -21,6 +23,8 @@ from argosy.testing.sim import cluster as sim_cluster
 from argosy.txn.client.commit import large
 from argosy.txn.client.commit.committer import TxnCommitter
 from argosy.txn.client.context import MemoryLimits
+from argosy.txn.coordinator import chunk_buffer
+from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.evaluation import export
 from argosy.txn.leases import keeping
 from argosy.txn.leases.checkpoints import stored_checkpoint
@@ -32,7 +36,7 @@ from argosy.txn.leases.records import RECORDS_END, attachment_key, attachment_sp
 from argosy.txn.leases.requests import InspectWindows
 from argosy.txn.protocol.commit_request import CopyingCommitRequest
 from argosy.txn.protocol.lease_names import as_window, window_of_row
-from argosy.txn.protocol.replies import StartTsTooOld
+from argosy.txn.protocol.replies import StartTsTooOld, TxnAborted
 from argosy.txn.requests.conditional import KeepingPut
 from argosy.txn.requests.export import ExportVersions
 from argosy.txn.requests.large import LargeNamingPrewrite
@@ -118,6 +122,33 @@ def test_a_long_value_stays_in_the_cluster_when_its_ttl_changes(db, monkeypatch,
     assert sent == [value if size <= 256 else b""] * 2
 
 
+def test_copied_values_count_against_the_memory_of_the_coordinator(db, monkeypatch):
+    keys = [b"%d" % number for number in range(8)]
+    for key in keys:
+        db.put(key, key * 1000, ttl=600)
+    changes = []
+    commit = TxnCoordinator.commit
+
+    def count_commits(coordinator, txn):
+        changes.append(1)
+        reply = yield from commit(coordinator, txn)
+        changes.append(-1)
+        return reply
+
+    monkeypatch.setattr(TxnCoordinator, "commit", count_commits)
+    monkeypatch.setattr(chunk_buffer, "BUFFER_BYTES_MAX", 2000)
+    db.runner.run(iter(Gather(tuple(remove_ttl(db._core, key) for key in keys))))
+    assert max(accumulate(changes)) == 2
+    assert [(db[key], db.ttl(key)) for key in keys] == [(key * 1000, inf) for key in keys]
+
+
+def test_a_copy_that_understates_its_size_is_aborted(db):
+    db.put("a", "12")
+    ts = db.runner.run(db.router.get_timestamps())
+    request = CopyingCommitRequest(bytes(16), ts, ts, 5.0, 0, (b"\x10a",), (), ((b"\x10a", b""),), copied_bytes=1)
+    assert type(db.runner.run(db.router.call_pd(request, 5.0))) is TxnAborted
+
+
 def test_constant_adds_do_not_hold_up_the_expiry(cluster, db):
     def count_until_reset():
         while (yield from keeping.add_keeping(db._core, b"calls", 1, keeping.Lifetime(ttl=1))) > 1000:
@@ -196,11 +227,12 @@ def export_as_earlier_release(db, after, read_ts):
         request = request.replace(start=page.resume_key, start_ts=page.resume_ts)
 
 
-@pytest.mark.parametrize("small", [None, "SCAN_ROWS_MAX", "HISTORIES_PER_PAGE", "SCAN_BYTES_MAX"])
+@pytest.mark.parametrize("small", [None, "SCAN_ROWS_MAX", "CONCURRENT_HISTORIES", "SCAN_BYTES_MAX"])
 def test_the_backup_of_an_earlier_release_has_a_row_for_each_expiring_version(cluster, db, monkeypatch, small):
     if small:
         administer(cluster, AdminSplit(COORDINATION_SPACE))
         monkeypatch.setattr(export if small == "SCAN_ROWS_MAX" else earlier_clients, small, 2)
+        monkeypatch.setattr(earlier_clients, "HISTORY_SECONDS", 0.0)
     rng = Random(1)
     lease_by_version = {}
     after = 0
@@ -217,6 +249,26 @@ def test_the_backup_of_an_earlier_release_has_a_row_for_each_expiring_version(cl
         assert len(found) == (40 if after else 5)
         assert found.items() <= lease_by_version.items()
         after = read_ts
+
+
+@pytest.mark.parametrize(("keys", "adds", "page_rows"), [(40, 1, 100), (40, 2, 100), (4, 50, 5)])
+def test_the_backup_of_an_earlier_release_reads_few_versions_twice(db, monkeypatch, keys, adds, page_rows):
+    after = db.put("mark", "")
+    for number in range(keys * adds):
+        db.add(f"{number % keys}", ttl=600)
+    counts = []
+    read = export.ExportPage.read
+
+    def count_versions(page, *bounds):
+        read(page, *bounds)
+        counts.append(len(page.versions))
+
+    monkeypatch.setattr(export.ExportPage, "read", count_versions)
+    monkeypatch.setattr(export, "SCAN_ROWS_MAX", page_rows)
+    monkeypatch.setattr(earlier_clients, "CONCURRENT_HISTORIES", 4)
+    versions = list(export_as_earlier_release(db, after, db.put("mark", "")))
+    assert sum(key.startswith(ATTACHMENT_PREFIX) for key, _, _ in versions) == keys * adds
+    assert sum(counts) <= 1.4 * len(versions)
 
 
 def test_a_range_admits_no_attachment_row_without_a_name(db):

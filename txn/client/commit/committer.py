@@ -118,7 +118,7 @@ class CommitSet:
     waits_for_locks: bool = False
     min_commit_ts: int = 0
     lock_terms: LockTerms | None = None
-    copies_first_value: bool = False  # The coordinator fills it in (rule E16).
+    copied_bytes: int = 0  # The size of the first value, if the coordinator fills that in (rule E16).
 
     @property
     def size(self) -> int:
@@ -152,9 +152,12 @@ class CommitSet:
         """Return the request for a coordinator, which carries the last of the chunks."""
         reads, spans, writes = chunks[-1]
         kind = ExactCommitRequest if self.is_exact else CommitRequest
-        return (CopyingCommitRequest if self.copies_first_value else kind)(
+        request = kind(
             txn_id, self.start_ts, self.priority, timeout, len(chunks) - 1, reads, spans, writes, self.min_commit_ts
         )
+        if self.copied_bytes:
+            return CopyingCommitRequest(**request.as_dict(), copied_bytes=self.copied_bytes)
+        return request
 
 
 class TxnCommitter:
@@ -190,7 +193,7 @@ class TxnCommitter:
         try:
             if (
                 small
-                and not commit_set.copies_first_value
+                and not commit_set.copied_bytes
                 and len(commit_set.reads) + commit_set.scanned_rows <= REFRESH_SPAN_KEYS_MAX
                 and (yield from self._is_single_range(commit_set, deadline))
             ):

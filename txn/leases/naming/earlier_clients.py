@@ -6,9 +6,9 @@ from typing import Final, NamedTuple
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.versions import LEASE_NAMES_VERSION
-from argosy.ranges.base.config import SCAN_BYTES_MAX
+from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_ROWS_MAX
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
-from argosy.ranges.routing.router import MOVED, write_timeout
+from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, write_timeout
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.database import KvDatabase
@@ -23,7 +23,8 @@ from argosy.txn.requests.export import ExportResponse, ExportVersions, ExportWit
 from argosy.txn.requests.large import LargeNamingPrewrite, LargePrewrite
 from argosy.txn.requests.write import prewrite_fields
 
-HISTORIES_PER_PAGE: Final = 64
+CONCURRENT_HISTORIES: Final = 64
+HISTORY_SECONDS: Final = RPC_TIMEOUT_SECONDS / 2  # A page should be complete before the client asks for it again.
 
 
 def serve(database: KvDatabase, message: object) -> Coro[object]:
@@ -105,7 +106,7 @@ class _AttachmentExport:
             earlier = yield from self._export(request.replace(after=0, read_ts=request.after, start_ts=0))
             self._end = min(self._end, _Position(earlier.resume_key))
             rows += earlier.versions
-        yield from self._add_kept({row_key: key for row_key, _, key in rows if key and window_of_row(row_key, key)})
+        yield from self._add_kept(rows)
         return self._response()
 
     def _export(self, request: ExportVersions) -> Coro[ExportResponse]:
@@ -117,7 +118,8 @@ class _AttachmentExport:
             raise read_error(result)
         return result.reply
 
-    def _add_kept(self, key_by_row: dict[bytes, bytes]) -> Coro[None]:
+    def _add_kept(self, rows: tuple[Version, ...]) -> Coro[None]:
+        key_by_row = {row_key: key for row_key, _, key in rows if key and window_of_row(row_key, key)}
         keys = sorted(set(key_by_row.values()))
         snapshot = self._database.read_at(self._request.read_ts)
         try:
@@ -125,16 +127,30 @@ class _AttachmentExport:
         finally:
             snapshot.rollback()
         if self._request.after:
-            changed = [row for row in sorted(key_by_row.items()) if not 0 < newest[row[1]][0] <= self._request.after]
-            if len(changed) > HISTORIES_PER_PAGE:
-                self._end = min(self._end, _Position(changed[HISTORIES_PER_PAGE][0]))
-            yield from Gather(tuple([self._add_history(*row) for row in changed[:HISTORIES_PER_PAGE]]))
+            # A kept version is newer than some version of its row. The oldest of those comes last.
+            attached_at = {row_key: max(ts, self._request.after) for row_key, ts, _ in rows}
+            yield from self._add_histories(
+                [(row, key) for row, key in sorted(key_by_row.items()) if not 0 < newest[key][0] <= attached_at[row]]
+            )
             return
         for position in [each for each in self._values if each.key in key_by_row]:
             key = key_by_row[position.key]
             version, lease_id = newest[key]
             if lease_id == window_of_row(position.key, key):
                 self._values[_Position.at(position.key, version)] = self._values.pop(position)
+
+    def _add_histories(self, rows: list[tuple[bytes, bytes]]) -> Coro[None]:
+        """Add as many histories as time and space allow, because the next page reads all remaining rows again."""
+        now = self._database.router.now
+        deadline = now() + HISTORY_SECONDS
+        done = 0
+        while done < len(rows) and (position := _Position(rows[done][0])) < self._end:
+            if len(self._values) > 2 * SCAN_ROWS_MAX or (done > 1 and now() >= deadline):
+                self._end = position
+                return
+            count = CONCURRENT_HISTORIES if done else 1  # The first history alone may fill many pages.
+            yield from Gather(tuple([self._add_history(*row) for row in rows[done : done + count]]))
+            done += count
 
     def _add_history(self, row_key: bytes, key: bytes) -> Coro[None]:
         start_ts = self._request.start_ts if row_key == self._request.start else 0

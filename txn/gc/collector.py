@@ -208,9 +208,11 @@ class NodeCollector:
 
         A scan from the encoded key `first` only removes garbage, and leaves the summary as it is.
         """
-        from argosy.txn.gc.survey import Survey
-        from argosy.txn.requests.gc import BeginSurvey, EndSurvey, ForgetEndings
-
+        try:
+            from argosy.txn.gc.survey import Survey
+            from argosy.txn.requests.gc import BeginSurvey, EndSurvey, ForgetEndings
+        except OSError:  # The program may have no free descriptor.
+            return
         statistics = machine.mvcc.statistics  # A split, a merge or a snapshot replaces it.
         survey_id = 1 + int(self._rng() * (1 << 53))
         begun = yield from _propose(machine, BeginSurvey(survey_id, self.safe_point))

@@ -12,6 +12,7 @@ from functools import partial
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from argosy.node.base.codec import decode_plain, encode_plain
+from argosy.node.base.containment import skipping_failed_import
 from argosy.node.base.coroutine import Coro, Signal, Sleep, Spawn
 from argosy.node.base.imports import OnFirstUse
 from argosy.ranges.base.keys import MIN_KEY, SQL_SPACE, SYSTEM_SPACE
@@ -145,7 +146,7 @@ class SafePointTracker:
     def run(self, is_leader: Callable[[], bool]) -> Coro[None]:
         """Run a pass at every GC interval for as long as `is_leader()` is true."""
         while is_leader():
-            with suppress(*OPERATION_ERRORS):  # The samples are unavailable. The next pass tries again.
+            with suppress(*OPERATION_ERRORS), skipping_failed_import():  # The next pass tries again.
                 yield from self._run_pass()
             self.has_passed.set()
             yield Sleep(self._retention.gc_interval_seconds)
@@ -157,8 +158,8 @@ class SafePointTracker:
             on_progress = partial(self._checkpoint, gc_pass)
             if (yield from self._worker.advance(target.timestamp, target.progress, on_progress)):
                 gc_pass.target = None
-                self.has_advanced = True
                 yield Spawn(self.dropped_tables.resume(target.timestamp))
+                self.has_advanced = True
         interval = self._retention.seconds / SAMPLES_PER_RETENTION
         if not gc_pass.retained or gc_pass.retained[-1].time + interval <= self._wall_clock():
             timestamp = yield from self._router.get_timestamps()

@@ -7,6 +7,7 @@ from itertools import chain, islice
 from math import inf
 from typing import TYPE_CHECKING, Final
 
+from argosy.node.base.containment import skipping_failed_import
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.node.base.imports import OnFirstUse
 from argosy.node.protocol.state_machine import Request
@@ -117,11 +118,11 @@ class LeaseKeeper(LeaderObserver):
             yield Spawn(self._convert())
 
     def _convert(self) -> Coro[None]:
-        from argosy.txn.leases.naming.conversion import convert_page
-
         while not self._is_converted:
             pause = CONVERSION_RETRY_SECONDS
-            with suppress(*OPERATION_ERRORS):
+            with suppress(*OPERATION_ERRORS), skipping_failed_import():
+                from argosy.txn.leases.naming.conversion import convert_page
+
                 self._is_converted = yield from convert_page(self.database)
                 pause = CONVERSION_PAUSE_SECONDS
             yield Sleep(pause)
@@ -262,7 +263,8 @@ class Reaper:
             for _ in range(min(len(self._awaiting_cleanup), CLEANUPS_MAX - self._cleaner_count)):
                 yield Spawn(self._clean())
             if versions:
-                yield from self._expire_or_store(versions)
+                with skipping_failed_import():
+                    yield from self._expire_or_store(versions)
             if due or table.is_loading:
                 yield Sleep(0.0)
             else:  # A lease that is granted meanwhile cannot be due before the shortest TTL has passed.
@@ -309,8 +311,6 @@ class Reaper:
                 entry.checkpoint_at = now + CHECKPOINT_SECONDS
 
     def _clean(self) -> Coro[None]:
-        from argosy.txn.leases.cleanup import clean_up
-
         table = self._table
         self._cleaner_count += 1
         while self._keeper.is_held:
@@ -318,7 +318,9 @@ class Reaper:
         while self._awaiting_cleanup and table.is_current:
             lease_id, entry = self._awaiting_cleanup.popleft()
             if stored_record(table.machine, lease_id)[0] is not None:
-                with suppress(*OPERATION_ERRORS):
+                with suppress(*OPERATION_ERRORS), skipping_failed_import():
+                    from argosy.txn.leases.cleanup import clean_up
+
                     yield from clean_up(self._keeper.database, lease_id, self._keeper.pacer)
             if not table.is_current or table.entries.get(lease_id) is not entry:
                 continue

@@ -50,6 +50,30 @@ def test_another_process_is_served_during_a_short_run(run):
     assert run(code) == ["value"]
 
 
+def test_node_survives_imports_that_find_no_free_descriptor(run):
+    run("db.put('brief', '', ttl=3600)")
+    code = """
+import contextlib, logging, resource
+logging.disable()
+(table,) = db.runner.loop._store.hooks.housekeeping.leases._tables
+((lease_id, entry),) = table.entries.items()
+del sys.modules["argosy.txn.requests.versioned"]
+limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+resource.setrlimit(resource.RLIMIT_NOFILE, (3, limits[1]))
+with contextlib.suppress(argosy.ArgosyError):
+    db.get_versioned("key")
+sys.modules["argosy.txn.requests.versioned"] = argosy.txn.requests.versioned
+entry.deadline = 0.0
+table.schedule(lease_id, entry, 0.0)
+while not table.next_due_at:
+    time.sleep(0.01)
+print(db.get("key"))
+resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+while "brief" in db:
+    time.sleep(0.01)"""
+    assert run(code) == ["b'value'"]
+
+
 def test_fork_waits_for_an_import_in_another_thread(run, tmp_path):
     (tmp_path / "slow.py").write_text(
         "import __main__ as main\nmain.began.set()\nmain.forks.wait()\nis_complete = True"

@@ -29,7 +29,9 @@ def origin_of(error: BaseException) -> str:
 
 
 def is_failed_import(error: BaseException) -> bool:
-    """Return whether Python could not read a module's file, as in a program that has no free descriptor."""
+    """Return whether Python could not load a module, as without a free descriptor or after a loss of privileges."""
+    if isinstance(error, ImportError):
+        return True
     frames = traceback.walk_tb(error.__traceback__)
     return isinstance(error, OSError) and any("importlib._bootstrap" in each.f_code.co_filename for each, _ in frames)
 
@@ -39,7 +41,7 @@ def skipping_failed_import() -> Iterator[None]:
     """Leave a block whose code cannot be loaded now. The background task that uses this must try again later."""
     try:
         yield
-    except OSError as error:
+    except (ImportError, OSError) as error:
         if not is_failed_import(error):
             raise
 

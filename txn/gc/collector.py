@@ -211,7 +211,7 @@ class NodeCollector:
         try:
             from argosy.txn.gc.survey import Survey
             from argosy.txn.requests.gc import BeginSurvey, EndSurvey, ForgetEndings
-        except OSError:  # The program may have no free descriptor.
+        except (ImportError, OSError):  # The program may have no free descriptor, or no privileges.
             return
         statistics = machine.mvcc.statistics  # A split, a merge or a snapshot replaces it.
         survey_id = 1 + int(self._rng() * (1 << 53))

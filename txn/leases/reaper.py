@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from argosy.node.base.containment import skipping_failed_import
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
-from argosy.node.base.imports import OnFirstUse
+from argosy.node.base.imports import OnFirstUse, import_tree
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.keys import COORDINATION_SPACE, decode_key, encode_key
@@ -27,6 +27,14 @@ from argosy.txn.protocol.errors import OPERATION_ERRORS
 if TYPE_CHECKING:
     from argosy.txn.leases.cleanup import Pacer
 
+# A reaper loads these at its start, so that keys also expire in a program that has since lost access to the code.
+EXPIRY_MODULES: Final = (
+    "leases.requests",
+    "leases.cleanup",
+    "client.retries.loop",
+    "client.retries.hints",
+    "client.commit.outcome",
+)
 SCAN_PAGE_KEYS: Final = 1_000  # records that a new leader reads in one step
 # The shortest sleep of a reaper. Leases that become due within it share one step and one log entry.
 REAP_INTERVAL_SECONDS: Final = 0.05
@@ -255,6 +263,9 @@ class Reaper:
 
     def run(self) -> Coro[None]:
         """Handle each lease when it is due."""
+        with skipping_failed_import():
+            for name in EXPIRY_MODULES:
+                import_tree(f"argosy.txn.{name}")
         table = self._table
         yield from self._keeper.start_conversion(table.machine)
         while table.is_current and table.entries:

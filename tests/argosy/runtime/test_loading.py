@@ -65,12 +65,21 @@ with contextlib.suppress(argosy.ArgosyError):
 sys.modules["argosy.txn.requests.versioned"] = argosy.txn.requests.versioned
 entry.deadline = 0.0
 table.schedule(lease_id, entry, 0.0)
-while not table.next_due_at:
+while "brief" in db:
     time.sleep(0.01)
 print(db.get("key"))
-resource.setrlimit(resource.RLIMIT_NOFILE, limits)
-while "brief" in db:
-    time.sleep(0.01)"""
+resource.setrlimit(resource.RLIMIT_NOFILE, limits)"""
+    assert run(code) == ["b'value'"]
+
+
+def test_node_survives_a_pass_of_collection_whose_code_is_missing(run):
+    code = """
+db.close()
+sys.modules["argosy.txn.gc.worker"] = None
+argosy.runtime.local_node.wall_time = lambda: time.time() + 86400
+with argosy.open(path) as db:
+    db.runner.run(db.runner.loop._store.hooks.housekeeping.finish())
+    print(db.get("key"))"""
     assert run(code) == ["b'value'"]
 
 

@@ -109,6 +109,19 @@ def is_collected(nodes: Iterable[SimNode], safe_point: int) -> bool:
     return not any(each.mvcc.statistics.may_have_expired(safe_point) for each in machines)
 
 
+def wait_for_collection(world: SimWorld, nodes: Sequence[SimNode], safe_point: int, stall_seconds: float) -> None:
+    """Wait until the garbage is collected, or the ranges stop shrinking. Tiny batches need minutes after a long run."""
+
+    def total_size() -> int:
+        return sum(machine.size for node in nodes if node.up for machine in led_ranges(node.store))
+
+    while True:
+        size_before = total_size()
+        world.run(stall_seconds, lambda: is_collected(nodes, safe_point))
+        if is_collected(nodes, safe_point) or total_size() >= size_before:
+            return
+
+
 def wait_for_quiescence(world: SimWorld) -> None:
     """Let all groups quiesce. Some frames are dropped, so that some followers must ask their leader (rule Z4)."""
     world.network.fault_probabilities[DROPPED] = QUIESCE_LOSS_PROBABILITY

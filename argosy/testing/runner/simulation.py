@@ -41,6 +41,7 @@ from argosy.testing.invariants.convergence import (
     is_collected,
     ranges_with_deferred_garbage,
     run_full_gc,
+    wait_for_collection,
     wait_for_quiescence,
     write_to_every_range,
 )
@@ -311,7 +312,7 @@ class Simulation:
                 break
             self.world.run(CHECK_SECONDS)
             self._run_until_done("a further GC", pass_seconds, run_full_gc(router))
-        self.world.run(GC_TIMEOUT_SECONDS, lambda: is_collected(nodes, gc_ts))
+        wait_for_collection(self.world, nodes, gc_ts, GC_TIMEOUT_SECONDS)
         return gc_ts
 
     def _check_convergence(self, watch_checker: WatchReplyChecker) -> None:

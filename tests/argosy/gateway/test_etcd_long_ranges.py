@@ -13,7 +13,7 @@ from argosy.gateway.rpc.calls import BufferBudget
 from argosy.gateway.rpc.status import RpcError
 from argosy.txn.etcd import model as m
 from argosy.txn.evaluation import read as read_evaluation
-from tests.txn.etcd.conftest import cluster, run, store  # noqa: F401 (fixtures)
+from tests.txn.etcd.conftest import cluster, run, split_keys, store  # noqa: F401 (fixtures)
 
 # The lengths of a value and of its KeyValue pass the limits of varints with one and two bytes.
 SIZES = [0, 1, *range(105, 130), *range(16_360, 16_386)]

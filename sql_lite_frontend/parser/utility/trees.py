@@ -33,7 +33,8 @@ def rewrite(node: T, replacer: Callable[[object], object]) -> T:
 
 
 def find_nodes(node: object, kind: type[T]) -> list[T]:
-    """Return the parts of an AST that have this type."""
+    """Return the parts of an AST that have this type. A shared part, such as the operand of BETWEEN, counts once."""
+    visited: set[int] = set()
     found: list[T] = []
     names: dict[type, list[str] | None] = {}  # the fields of each class, the last one first
     pending = [node]
@@ -43,6 +44,9 @@ def find_nodes(node: object, kind: type[T]) -> list[T]:
         if type(part) not in names:
             names[type(part)] = _reversed_fields(type(part))
         if (own := names[type(part)]) is not None:
+            if id(part) in visited:
+                continue
+            visited.add(id(part))
             if isinstance(part, kind):
                 found.append(part)
             for name in own:

@@ -233,7 +233,8 @@ def test_machines_with_tls_are_replicated_drained_upgraded_and_removed_as_a_whol
 def test_restarted_stores_and_gateways_follow_a_renamed_directory(machine, tmp_path):
     server, port = machine(), free_ports(1)[0]
     server.start(2, f"--http=127.0.0.1:{port}")
-    cli("put", "a", "1", "--data", server.data)
+    for store in server.logged("serving", 2):  # A store that dies before its event loop runs has failed to start.
+        cli("put", "a", "1", "--connect", store["address"])
     server.data = server.data.rename(tmp_path / "moved")
     for pid in server.pids():
         os.kill(pid, signal.SIGKILL)

@@ -120,6 +120,10 @@ class TxnState:
         is in memory. Beyond `keys_max` keys, most of `reads` moves to `key_spans` (rule B8).
     """
 
+    # Few transactions change these options of the commit.
+    copied_bytes = 0  # as in `CommitSet`
+    aborts_at_lock = False  # whether the commit gives up at a firm lock, because its caller does the waiting
+
     def __init__(
         self,
         router: Router,
@@ -135,8 +139,6 @@ class TxnState:
         self.finished = False
         self.read_only = read_ts > 0
         self.fresh_commit = False
-        self.copied_bytes = 0  # as in `CommitSet`
-        self.aborts_at_lock = False  # whether the commit gives up at a firm lock, because its caller does the waiting
         self.timeout = timeout
         self.writes: Any = {}  # A dict is enough for point lookups. The first scan converts it to a SortedDict.
         self.recent_writes: Any = self.writes  # the part of the write buffer that is in memory

@@ -182,16 +182,16 @@ def check_default(column: Column, sequence: Sequence, access: Access) -> None:
 
 def _needs(statement: object) -> Iterator[tuple[str, str]]:
     """Yield each name in a statement with a privilege. Any use other than as the target of a write needs SELECT."""
-    names = [each.name for each in find_nodes(statement, ast.TableName)]
     writes: list[ast.Insert | ast.Update | ast.Delete] = [
         *find_nodes(statement, ast.Insert),
         *find_nodes(statement, ast.Update),
         *find_nodes(statement, ast.Delete),
     ]
     for write in writes:
-        names.remove(write.table.name)
         yield from ((write.table.name, letter) for letter in _write_privileges(write))
-    yield from ((name, p.SELECT) for name in names)
+    # MERGE reads its target, whose name it shares with its actions.
+    only_written = {id(each.table) for each in writes} - {id(each.table) for each in find_nodes(statement, ast.Merge)}
+    yield from ((each.name, p.SELECT) for each in find_nodes(statement, ast.TableName) if id(each) not in only_written)
     for select in find_nodes(statement, ast.Select):
         yield from ((name, p.UPDATE) for name in locked_names(select))
 

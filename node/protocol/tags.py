@@ -447,6 +447,16 @@ class Tag:
     READ_BLOCKS: Final = 802
     BLOCK_CONTENTS: Final = 803
 
+    # ranges/placement/protocol/rules.py
+    PLACEMENT_RULE: Final = 960
+    SET_PLACEMENT_RULE: Final = 961
+    SET_RULE_SPANS: Final = 962
+    REMOVE_PLACEMENT_RULE: Final = 963
+    GET_PLACEMENT_PLAN: Final = 964
+    LIST_PLACEMENT_RULES: Final = 965
+    RULE_REPORT: Final = 966
+    PLACEMENT_RULES_RESPONSE: Final = 967
+
     # txn/requests/skipped.py
     COUNT_SKIPPED: Final = 810
     SKIPPED_COUNTS: Final = 811

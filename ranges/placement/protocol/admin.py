@@ -79,6 +79,7 @@ class RangeStatus(Message, frozen=True, tag=Tag.RANGE_STATUS):
 
     `load` is in requests per second. `work` estimates what they cost the leader, in gets per second, and is 0 for less
     than 1% of the work that its node leads. `hot_spot` is the pattern that keeps the range from being split by load.
+    `rule` names the placement rule of its first key, and is empty for the default rule.
     """
 
     descriptor: RangeDescriptor
@@ -87,6 +88,8 @@ class RangeStatus(Message, frozen=True, tag=Tag.RANGE_STATUS):
     load: int
     work: int = 0
     hot_spot: HotSpot | None = None
+    rule: str = ""
+    is_rule_met: bool = True
 
 
 class ListRangesResponse(Message, frozen=True, tag=Tag.LIST_RANGES_RESPONSE):

@@ -182,3 +182,17 @@ assert FREEZE_TIMEOUT_SECONDS > 10 * FREEZE_POLL_SECONDS, "a freeze must have ti
 assert COOLDOWN_SECONDS > NODE_HEARTBEAT_SECONDS + NODE_HEARTBEAT_TIMEOUT_SECONDS, (
     "an operator's effects must be reported during its cooldown"
 )
+
+# -- placement rules and distances -----------------------------------------------------------------------------------
+
+RULES_MAX = 2_000
+RULE_NAME_MAX = 20_000  # enough for the longest prefix, with every byte escaped
+RULE_NAMES_MAX = 1 << 20  # for the names and subjects of all rules, which one reply lists
+RULE_SPANS_MAX = 20_000
+RULE_SPAN_BYTES_MAX = 512 << 10
+RULE_SITES_MAX = 100  # combinations of required labels and preferred leaders. Each needs a search for the best nodes.
+SETTLED_SECONDS = 30.0  # how long a futile search for a better balance is not repeated (rule PL5)
+DISTANT_SECONDS = 0.02  # the least round trip to a distant region
+DEMAND_WINDOW_SECONDS = 15.0  # Requests for timestamps are counted in windows of this length.
+DEMAND_RATE_MIN = 1.0  # timestamps per second and node. Background tasks stay below this.
+NEARER_FRACTION = 0.7  # The oracle moves only if that cuts the mean round trip to this share.

@@ -71,6 +71,7 @@ CLIENT_REQUESTS = {
     ),
     *("GetNodePlan", "AdminNodeOperation", "AdminMerge", "SetSettings", "AdminSplit", "MoveReplica", "MoveLeader"),
     *("SetLeaderPreferences", "SetPdVoters", "SetSnapshotRate", "GetHistory"),
+    *("SetPlacementRule", "RemovePlacementRule", "GetPlacementPlan", "ListPlacementRules"),
     *("GetNodeRoutes", "GetKnownTimestamp", "GetKnownRules", "GetNodeReport"),
     *("ComputeRequest", "FollowerCompute"),
     *("VerifyRows", "CompareReplicas"),

@@ -19,7 +19,7 @@ import argosy.node.transport.connection
 import argosy.node.transport.descriptor_limits
 import argosy.node.transport.input_budget
 import argosy.ranges.placement.catalog.restore
-import argosy.ranges.placement.protocol.rules
+import argosy.ranges.placement.catalog.rules
 import argosy.ranges.placement.recovery.quarantine
 import argosy.ranges.state.footprints
 import argosy.ranges.state.unsafe_recovery

@@ -183,6 +183,7 @@ class CatalogLeaderState:
             int(first_store) if first_store.isdecimal() else 0,
             is_warming=self.is_warming.get(node, True),  # A new leader does not know before the first heartbeat.
             vitals=self._vitals.get(node),
+            labels=row.labels,
         )
 
     def silent_seconds(self, node: int, now: float) -> float:

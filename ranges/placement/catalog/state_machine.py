@@ -4,10 +4,10 @@ A node heartbeat is a query, so liveness and load cost no log entry. A heartbeat
 or incarnation waits until a command has stored it, and is then evaluated again.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import islice
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from argosy.node.base.codec import decode_trusted
 from argosy.node.base.config import PD_GROUP_ID
@@ -83,11 +83,16 @@ from argosy.ranges.placement.protocol.messages import (
     SetSettings,
     TimestampsResponse,
 )
+from argosy.ranges.placement.protocol.requests import RuleCommand
 from argosy.ranges.placement.protocol.timeline import TIMELINE_VERSION, GetPastTimestamp, PastTimestamp, StoreIdlePeriod
 from argosy.ranges.placement.protocol.upgrade import FinalizeUpgrade, GetClusterVersion, HoldUpgrade, PutNodeVersions
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.range_info import RangeStats
 from argosy.ranges.placement.scheduler.relays import DEFAULT_RELAY_LIMITS, assign_relays
+
+if TYPE_CHECKING:
+    from argosy.ranges.placement.catalog.rules import RuleCatalog
+    from argosy.ranges.placement.protocol.rules import PlacementRule
 
 WINDOW_TOKEN = ("window",)  # parks timestamp requests until the window is extended
 NODES_CHANGED = (NotifyObserver(),)  # the effects of a command that writes node records
@@ -169,6 +174,9 @@ class ClusterCatalog:
         self.range_index = RangeIndex()
         self.merges = MergeTracker(self._storage)
         self.cluster_view = ClusterView(self.settings, self._storage.leader_preferences())
+        self._rules: RuleCatalog | None = None
+        if self._storage.placement_rules():
+            self.load_rules()
         for entry in self._storage.ranges():
             self.range_index.load(entry)
             self._update_placement(entry)
@@ -191,8 +199,12 @@ class ClusterCatalog:
             self.leader_state.find_removed_replicas(PD_GROUP_ID, self.is_removed)
 
     def admit(self, request: Request, now: float) -> Proposal | Answer | Wait:
-        """Propose any catalog command except the offline recovery command. State checks happen in `apply`."""
+        """Propose any catalog command except the offline recovery command. Most state checks happen in `apply`."""
         self.now = now
+        if isinstance(request.message, RuleCommand):
+            self.refresh_view()
+            reason = self.load_rules().refusal(request.message)
+            return Answer(Refused(reason)) if reason else Proposal(b"")
         if type(request.message) not in _COMMANDS or type(request.message) is UnsafeRecoverCluster:
             return Answer(Refused(f"the placement driver does not accept the command {type(request.message).__name__}"))
         return Proposal(b"")
@@ -200,6 +212,8 @@ class ClusterCatalog:
     def apply(self, body: bytes, request: Request | None) -> ApplyResult:
         """Apply one committed command."""
         message = request.message if request is not None else decode_trusted(body)
+        if isinstance(message, RuleCommand):
+            return ApplyResult(self.load_rules().apply(message))
         return _COMMANDS[type(message)](self, message)
 
     def read(self, request: Request, now: float) -> Answer | Wait:
@@ -271,6 +285,38 @@ class ClusterCatalog:
             group_id for groups in self.leader_state.inconsistent.values() for group_id in groups
         }
         return self.cluster_view
+
+    def load_rules(self) -> "RuleCatalog":
+        """Return the placement rules. A short run without any never imports their code."""
+        if self._rules is None:
+            from argosy.ranges.placement.catalog.rules import RuleCatalog
+
+            self._rules = RuleCatalog(self._storage, self.range_index, self.cluster_view)
+        return self._rules
+
+    @property
+    def placement_rules(self) -> "Mapping[bytes, PlacementRule]":
+        """The placement rules by subject."""
+        return {} if self._rules is None else self._rules.map.rules
+
+    def permits(self, group_id: int, nodes: Iterable[int]) -> bool:
+        """Return whether the nodes have the labels for a range, and for one that it may have absorbed (rule PL3)."""
+        policies = self.cluster_view.policies
+        parts = [group_id, *[each.right for each in self.merges.pending.values() if each.left == group_id]]
+        return self._have_labels(
+            nodes, {label for part in parts if part in policies for label in policies[part].required}
+        )
+
+    def is_outside(self, key: bytes) -> bool:
+        """Return whether the range of a key may have a replica on a node without the labels that the key requires."""
+        required = next((rule.required for rule in self.load_rules().map.covering(key) if rule.required), ())
+        entry = next(self.range_index.iter_from(key), None)
+        if entry is None or entry.descriptor.start > key:
+            return bool(required)
+        return not self._have_labels([each.node for each in entry.descriptor.replicas], set(required))
+
+    def _have_labels(self, nodes: Iterable[int], labels: set[tuple[str, str]]) -> bool:
+        return not labels or all(node in self.nodes and labels.issubset(self.nodes[node].labels) for node in nodes)
 
     def examine_nodes(self) -> None:
         """Find the sick nodes in the cluster view, and those of them that clients are to avoid."""
@@ -465,6 +511,8 @@ class ClusterCatalog:
         self.cluster_view.set_members(
             entry.descriptor.group_id, voters, [each.node for each in replicas if not each.is_voter]
         )
+        if self._rules is not None:
+            self._rules.classify(entry.descriptor)
 
     def _update_neighbors(self, entry: RangeEntry) -> None:
         """Update the cluster view's left-neighbor links for this range and the one after it."""
@@ -562,7 +610,7 @@ class ClusterCatalog:
     def _list_ranges(self, message: ListRanges) -> Answer:
         from argosy.ranges.placement.scheduler.health import list_ranges
 
-        return Answer(list_ranges(self.cluster_view, self.range_index, message))
+        return Answer(list_ranges(self.refresh_view(), self.range_index, message, self.load_rules().map))
 
     def _cluster_status(self, _: GetClusterStatus) -> Answer:
         from argosy.ranges.placement.scheduler.health import cluster_status

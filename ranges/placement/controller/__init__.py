@@ -7,6 +7,7 @@
 - `leader_context`: sending of requests on behalf of one leadership term.
 - `admin`: validation of admin requests to split, merge and move ranges.
 - `repeats`: recognition of admin requests that a client has sent again.
+- `rules`: the plans and the list of placement rules.
 - `merge`: the steps of a merge.
 - `decommission`: drain and decommission requests, and the removal of empty nodes.
 - `consistency_check`: verification and comparison of a group's replicas.

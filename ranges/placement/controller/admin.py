@@ -5,6 +5,7 @@ from argosy.ranges.base.keys import is_valid_key
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.protocol.admin import AdminSplit, MoveLeader, MoveReplica
 from argosy.ranges.placement.protocol.merge import AdminMerge
+from argosy.ranges.placement.protocol.rules import format_labels
 from argosy.ranges.placement.scheduler.health import alive_nodes
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MergeRanges, Operator, SplitBySize
 
@@ -43,6 +44,8 @@ def _merge_operator(catalog: ClusterCatalog, key: bytes) -> Operator | Refused:
     left = catalog.range_index.left_neighbor(entry)
     if left is None:
         return Refused(f"the range that starts at {key!r} is the first range and has no left neighbor to merge into")
+    if entry.descriptor.group_id in catalog.cluster_view.at_bound:
+        return Refused(f"a placement rule begins or ends at {key!r}; remove it with `argosy placement` first")
     holders = {replica.node for each in (entry, left) for replica in each.descriptor.replicas}
     return _refuse_if_suspect(catalog, holders) or MergeRanges(entry.descriptor.group_id, left.descriptor.group_id)
 
@@ -62,6 +65,9 @@ def _move_replica_operator(
         )
     if target in placement.voters:
         return Refused(f"range {group_id} already has a voting replica on node {target}")
+    if not catalog.permits(group_id, [target]):
+        labels = format_labels(placement.policy.required)
+        return Refused(f"the placement rule of range {group_id} requires {labels}; choose a node with those labels")
     view = catalog.refresh_view()
     if not view.space.rooms(view.nodes)[target].fits(view.size(group_id)):
         return Refused(f"node {target} has no room for range {group_id}; run `argosy nodes` to find one that has")

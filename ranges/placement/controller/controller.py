@@ -34,6 +34,7 @@ from argosy.ranges.placement.controller.leader_context import LeaderContext
 from argosy.ranges.placement.controller.merge import resolve_merge, run_merge
 from argosy.ranges.placement.controller.pacing import poll_pauses, wait_for_next_round
 from argosy.ranges.placement.controller.repeats import RepeatedRequests
+from argosy.ranges.placement.controller.rules import report_rules
 from argosy.ranges.placement.metadata.format import PendingMerge
 from argosy.ranges.placement.metadata.range_index import min_next_replica_id
 from argosy.ranges.placement.protocol.admin import AdminSplit, MoveLeader, MoveReplica
@@ -52,6 +53,7 @@ from argosy.ranges.placement.protocol.config import (
 from argosy.ranges.placement.protocol.decommission import AdminNodeOperation, GetNodePlan
 from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.messages import AllocateGroup, AllocateGroupResponse, PutDescriptors
+from argosy.ranges.placement.protocol.rules import GetPlacementPlan, ListPlacementRules
 from argosy.ranges.placement.scheduler.health import alive_nodes
 from argosy.ranges.placement.scheduler.obstacles import obstacles
 from argosy.ranges.placement.scheduler.operators import (
@@ -132,7 +134,8 @@ class OperatorController:
     def services(self) -> dict[type, Callable[[Request], Coro[Any]]]:
         """The handlers of admin requests. A node that does not lead the placement driver answers `NotLeader`."""
         requests = (AdminSplit, AdminMerge, MoveReplica, MoveLeader, GetNodePlan, AdminNodeOperation)
-        return {GetHistory: self._get_history, **dict.fromkeys(requests, self._handle_admin_request)}
+        reports = (GetPlacementPlan, ListPlacementRules)
+        return {GetHistory: self._get_history, **dict.fromkeys(requests + reports, self._handle_admin_request)}
 
     def _get_history(self, _: Request) -> Coro[HistoryResponse]:
         yield from ()
@@ -145,6 +148,8 @@ class OperatorController:
         if context is None:
             return NotLeader(PD_GROUP_ID, self._router.range_cache.leaders.get(PD_GROUP_ID, 0))
         message = request.message
+        if isinstance(message, GetPlacementPlan | ListPlacementRules):
+            return (yield from report_rules(context, message))
         if isinstance(message, GetNodePlan):
             return (yield from self._decommissioner.handle(context, message))
         if self._repeats.is_repeat(context, message):
@@ -294,6 +299,8 @@ class OperatorController:
             progress = yield from context.call_leader(group_id, GetProgress())
             if not context.is_current or not _has_voters(context, group_id, placement.voters):
                 return False
+            if not context.catalog.permits(group_id, added):
+                break
             if type(progress) is ProgressResponse and _has_caught_up(progress, added):
                 context.catalog.cluster_view.record_catch_up(added, context.catalog.now - started_at)
                 return True
@@ -321,7 +328,8 @@ class OperatorController:
         leader = _leader_node(progress, (*placement.voters, *voters))
         if leader == 0 or leader in voters:
             return placement.voters
-        nodes, rank = context.catalog.refresh_view().nodes, context.catalog.cluster_view.topology.leader_rank
+        nodes = context.catalog.refresh_view().nodes
+        rank = context.catalog.cluster_view.topology.under(placement.policy).leader_rank
         old_voters, staying = placement.voters, [node for node in voters if node in placement.voters and node in nodes]
         if not staying:
             # None of the current voters remains, so both the old and the new members vote temporarily.
@@ -349,6 +357,8 @@ class OperatorController:
         the range's leader can refuse a change that was planned against a stale view.
         """
         for _ in range(COMMAND_ATTEMPTS):
+            if not context.catalog.permits(group_id, {*voters, *learners}.difference(old_voters)):
+                return False  # A rule has changed since the operator was planned (rule PL3).
             reply = yield from context.call_leader(group_id, ChangeMembers(voters, learners, old_voters))
             if type(reply) is Done or (context.is_current and _is_placed(context, group_id, voters, learners)):
                 return True
@@ -465,8 +475,8 @@ def _target_placements(context: LeaderContext, operator: Operator) -> dict[int, 
             return {group_id: placement.with_voters(voters)}
         case MoveLeader(group_id, node) if placement is not None:
             return {group_id: placement._replace(leader=node)}
-        case MoveByLoad(group_id, voters, leader):
-            return {group_id: Placement(voters, (), leader)}
+        case MoveByLoad(group_id, voters, leader) if placement is not None:
+            return {group_id: Placement(voters, (), leader, placement.policy)}
         case MergeRanges(group_id, left):
             return {group_id: context.placement(left), left: None}
     return {operator.group_id: None}

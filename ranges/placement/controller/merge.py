@@ -65,6 +65,8 @@ def _prepare_and_commit(context: LeaderContext, merge: PendingMerge) -> Coro[Any
     entry = context.catalog.range_index.get(merge.left)
     if entry is None or not (yield from _all_replicas_durable(context, entry.descriptor, 0, 1)):
         return None
+    if merge.right in context.catalog.cluster_view.at_bound:  # A rule has arrived meanwhile (rule PL2).
+        return None
     version = entry.descriptor.configuration_version
     command = CommitMerge(
         merge.merge_id,

@@ -6,6 +6,7 @@ fixed-length or escaped bytes, so that no prefix starts with another one. Every 
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from hashlib import sha256
 
 from argosy.node.base.codec import decode, decode_plain, encode, encode_plain
 from argosy.node.base.spans import after_prefix
@@ -37,6 +38,7 @@ _SNAPSHOT_RATE_KEY = b"\x00s"
 _ACCESS_RULES_KEY = b"\x00a"
 _VERSION_KEY = b"\x00v"
 _NODE_VERSIONS_PREFIX = b"\x00w"
+_PLACEMENT_RULE_PREFIX = b"\x00q"
 _NODE_PREFIX = b"\x00n"
 _TOKEN_PREFIX = b"\x00t"
 _RANGE_PREFIX = b"\x00d"
@@ -172,6 +174,18 @@ class CatalogStorage:
     def put_leader_preferences(self, preferences: tuple[Locality, ...]) -> None:
         """Write the localities in which leaders are kept."""
         self._view.put(_LEADER_PREFERENCES_KEY, EMPTY_SUFFIX, encode_plain(tuple(map(tuple, preferences))))
+
+    def placement_rules(self) -> list[bytes]:
+        """Return every encoded `PlacementRule`."""
+        return [value for _, _, value in self._view.scan(_PLACEMENT_RULE_PREFIX, after_prefix(_PLACEMENT_RULE_PREFIX))]
+
+    def put_placement_rule(self, subject: bytes, encoded: bytes | None) -> None:
+        """Write a placement rule, or delete it."""
+        key = _PLACEMENT_RULE_PREFIX + sha256(subject).digest()
+        if encoded is None:
+            self._view.delete(key, EMPTY_SUFFIX)
+        else:
+            self._view.put(key, EMPTY_SUFFIX, encoded)
 
     def fixed_pd_voters(self) -> int:
         """Return the number of voters that an operator has chosen for the placement driver, or 0."""

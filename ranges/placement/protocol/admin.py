@@ -163,7 +163,7 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     - `pd_fault_tolerance`: how many more of those members can fail.
     - `fixed_pd_voters`: the number that `SetPdVoters` has stored.
     - `sick_nodes`: (node, description with the evidence) of the nodes that are much slower than their peers.
-    - `warnings`: sentences about a coming lack of room. They do not make the cluster unhealthy.
+    - `warnings`: sentences about a coming lack of room, and unmet rules. They do not make the cluster unhealthy.
     - `snapshot_rate`: the limit that `SetSnapshotRate` has stored.
     """
 

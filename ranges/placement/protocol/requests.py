@@ -26,6 +26,12 @@ class PdCommand(PdRequest, CommandRequest):
     __slots__ = ()
 
 
+class RuleCommand(PdCommand):
+    """A command that changes a placement rule. The catalog imports their code only when it meets one."""
+
+    __slots__ = ()
+
+
 class PdQuery(PdRequest, QueryRequest):
     """A request that the placement driver's leader answers under its lease."""
 

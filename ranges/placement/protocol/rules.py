@@ -7,11 +7,11 @@ from argosy.node.base.codec import Message, UInt
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import RULES_VERSION
-from argosy.ranges.base.keys import MAX_KEY, is_valid_key
+from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, is_valid_key
 from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.config import RULE_NAME_MAX, RULE_SPAN_BYTES_MAX, RULE_SPANS_MAX
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetLeaderPreferences
-from argosy.ranges.placement.protocol.requests import PdCommand, PdService, require, require_labels
+from argosy.ranges.placement.protocol.requests import PdService, RuleCommand, require, require_labels
 
 Labels = tuple[tuple[str, str], ...]
 Spans = tuple[tuple[bytes, bytes], ...]
@@ -47,7 +47,10 @@ class PlacementRule(Message, frozen=True, tag=Tag.PLACEMENT_RULE):
             len(self.spans) <= RULE_SPANS_MAX and sum(map(len, bounds)) <= RULE_SPAN_BYTES_MAX,
             f"a rule can have at most {RULE_SPANS_MAX} spans, with bounds of {RULE_SPAN_BYTES_MAX} bytes in all",
         )
-        require(all(is_valid_key(each) or each == MAX_KEY for each in bounds), "a rule's bounds must be valid keys")
+        require(
+            all(is_valid_key(each) and MIN_KEY <= each <= MAX_KEY for each in bounds),
+            "a rule's bounds must be valid keys",
+        )
         require(
             all(start < end for start, end in self.spans) and all(one <= other for one, other in pairwise(bounds)),
             "a rule's spans must be in order, and must neither be empty nor overlap",
@@ -60,7 +63,7 @@ class PlacementRule(Message, frozen=True, tag=Tag.PLACEMENT_RULE):
         SetLeaderPreferences(self.leader_preferences).check()
 
 
-class SetPlacementRule(PdCommand, Message, frozen=True, tag=Tag.SET_PLACEMENT_RULE):
+class SetPlacementRule(RuleCommand, Message, frozen=True, tag=Tag.SET_PLACEMENT_RULE):
     """A command that adds or replaces a rule. Unless it `is_forced`, it is refused if the nodes cannot meet it."""
 
     rule: PlacementRule
@@ -81,7 +84,7 @@ class SetPlacementRule(PdCommand, Message, frozen=True, tag=Tag.SET_PLACEMENT_RU
         self.rule.check()
 
 
-class SetRuleSpans(PdCommand, Message, frozen=True, tag=Tag.SET_RULE_SPANS):
+class SetRuleSpans(RuleCommand, Message, frozen=True, tag=Tag.SET_RULE_SPANS):
     """A node's command that gives a rule, if it still exists, the present name and spans of its subject."""
 
     subject: bytes
@@ -94,7 +97,7 @@ class SetRuleSpans(PdCommand, Message, frozen=True, tag=Tag.SET_RULE_SPANS):
         PlacementRule(self.subject, self.name, self.spans).check()
 
 
-class RemovePlacementRule(PdCommand, Message, frozen=True, tag=Tag.REMOVE_PLACEMENT_RULE):
+class RemovePlacementRule(RuleCommand, Message, frozen=True, tag=Tag.REMOVE_PLACEMENT_RULE):
     """A command that removes a rule if it exists. `name` is for the audit log."""
 
     subject: bytes
@@ -136,7 +139,7 @@ class RuleReport(Message, frozen=True, tag=Tag.RULE_REPORT):
 
     `unmet_ranges` have yet to split or move, or to change their leader. `moving_bytes` counts each new replica, and the
     whole of a range that has yet to split. `survives` and `survival_limit` are as in the cluster's status, for the time
-    after the moves. `problem` says what the nodes lack to meet the rule.
+    after the moves. `problem` says what the nodes lack to meet the rule, and `warning` that they may lack room.
     """
 
     rule: PlacementRule
@@ -147,6 +150,7 @@ class RuleReport(Message, frozen=True, tag=Tag.RULE_REPORT):
     survives: str = ""
     survival_limit: str = ""
     problem: str = ""
+    warning: str = ""
     since: ClassVar[int] = RULES_VERSION
 
     @property

@@ -4,6 +4,7 @@
 - `replica_balance`: the rules that make room, and even out bytes and replicas.
 - `nodes`: the condition of each node.
 - `obstacles`: the changes that are needed and impossible, and warnings about room.
+- `rules`: the placement rules of each key, and the reports on them.
 - `load`: balancing by load.
 - `operators`: the changes that the scheduler can request.
 - `cluster_view`: the scheduler's input, which is updated incrementally.

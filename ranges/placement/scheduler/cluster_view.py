@@ -35,7 +35,7 @@ from argosy.ranges.placement.scheduler.nodes.room import Room, SpaceView, size_c
 from argosy.ranges.placement.scheduler.nodes.sickness import SickList
 from argosy.ranges.placement.scheduler.placement_index import Placement, PlacementIndex
 from argosy.ranges.placement.scheduler.range_info import UNKNOWN_STATS, RangeInfo, RangeStats
-from argosy.ranges.placement.scheduler.topology import Topology
+from argosy.ranges.placement.scheduler.topology import DEFAULT_POLICY, Policy, Topology
 
 if TYPE_CHECKING:
     from argosy.ranges.placement.scheduler.nodes.condition import Condition
@@ -53,7 +53,7 @@ class ClusterView:
     - `oversized` holds the splittable groups above the size threshold, and `overloaded` the other groups above the load
       threshold. Neither contains a reserved group or the placement driver's group.
     - Two neighbors are a merge candidate exactly while both are mergeable and their combined size is below the merge
-      threshold.
+      threshold, unless the right one starts at a rule's bound.
     - `load` counts the work of each warm range for the placement under which the range is indexed.
     """
 
@@ -67,6 +67,11 @@ class ClusterView:
         self._index = PlacementIndex()
         self._ranges: dict[int, RangeInfo] = {}
         self.merge_candidates = MergeCandidates(self._ranges)
+        self.policies: dict[int, Policy] = {}  # of the ranges that do not follow the default rule
+        self.straddling: dict[int, bytes] = {}  # the ranges that contain a rule's bound, with the key to split at
+        self.at_bound: set[int] = set()  # the ranges that start at a rule's bound
+        self.distant: frozenset[int] = frozenset()  # A change takes effect in `update_nodes`.
+        self.settled: object = None  # the circumstances of the last round, if it found nothing to do (rule PL5)
         self.load = LoadView()
         self.space = SpaceView()
         self.sick_list = SickList()
@@ -157,7 +162,8 @@ class ClusterView:
         if info is None:
             return None
         (voters, learners), leader = info.members, info.stats.leader
-        return Placement(voters, learners, leader if leader in voters else 0)
+        policy = self.policies.get(group_id, DEFAULT_POLICY) if self.policies else DEFAULT_POLICY
+        return Placement(voters, learners, leader if leader in voters else 0, policy)
 
     def effective_placement(self, group_id: int) -> Placement | None:
         """Return the placement with the node ids of damaged voters negated, so that they never count as alive."""
@@ -165,7 +171,7 @@ class ClusterView:
         if placement is None or not damaged:
             return placement
         voters = tuple([-node if node in damaged else node for node in placement.voters])
-        return Placement(voters, placement.learners, 0 if placement.leader in damaged else placement.leader)
+        return placement._replace(voters=voters, leader=0 if placement.leader in damaged else placement.leader)
 
     def is_mergeable(self, group_id: int) -> bool:
         """Return whether the range is small, has no load and is not reserved by an operator."""
@@ -201,7 +207,8 @@ class ClusterView:
         """
         placement = self.placement(group_id) or Placement(())
         members = {*placement.voters, *nodes}
-        has_better_node = any(each.wants_replicas for node, each in self.conditions().items() if node not in members)
+        others = [node for node, each in self.conditions().items() if each.wants_replicas and node not in members]
+        has_better_node = bool(self.topology.under(placement.policy).permitted(others))
         return CATCH_UP_SHORT_SECONDS if has_better_node and not any(map(self.is_slow, nodes)) else CATCH_UP_SECONDS
 
     def should_wait_for_learners(
@@ -248,8 +255,15 @@ class ClusterView:
             for node, view in nodes.items()
             if view.state != "removed" and (view.first_store or any(view.locality))
         }
-        if (sites, self.leader_preferences) != (self.topology.sites, self.topology.preferences):
-            self._index.set_topology(Topology(sites, self.leader_preferences))
+        labels = {node: view.labels for node, view in nodes.items() if view.labels}
+        old = self.topology
+        if (sites, self.leader_preferences, labels, self.distant) != (
+            old.sites,
+            old.preferences,
+            old.labels,
+            old.distant,
+        ):
+            self._index.set_topology(Topology(sites, self.leader_preferences, labels, self.distant))
 
     def observe_load(self) -> None:
         """Update the judgements that depend on how long a load has lasted. Call this before each scheduling round."""
@@ -266,6 +280,26 @@ class ClusterView:
             info.members = members
         self._refresh(group_id)
 
+    def set_policy(
+        self, group_id: int, policy: Policy, split_key: bytes | None = None, starts_at_bound: bool = False
+    ) -> None:
+        """Set what the placement rules ask of a range."""
+        self._forget_policy(group_id)
+        if policy != DEFAULT_POLICY:
+            self.policies[group_id] = policy
+        if split_key is not None:
+            self.straddling[group_id] = split_key
+        if starts_at_bound:
+            self.at_bound.add(group_id)
+        if group_id in self.target_placements:
+            self.target_placements[group_id] = self.target_placements[group_id]._replace(policy=policy)
+        self._refresh(group_id)
+
+    def _forget_policy(self, group_id: int) -> None:
+        self.policies.pop(group_id, None)
+        self.straddling.pop(group_id, None)
+        self.at_bound.discard(group_id)
+
     def set_left_neighbor(self, group_id: int, left: int) -> None:
         """Set the group's left neighbor, or 0 for none."""
         self.merge_candidates.set_left_neighbor(group_id, left)
@@ -281,6 +315,7 @@ class ClusterView:
             self.set_left_neighbor(info.right, 0)
         self._reindex(group_id, info, None)
         del self._ranges[group_id]
+        self._forget_policy(group_id)
         self.load.set_range(group_id, None)
         self.unsplittable.pop(group_id, None)
         self.oversized.discard(group_id)
@@ -335,6 +370,8 @@ class ClusterView:
         """
         result = ClusterView(self.settings, self.leader_preferences)
         result.fixed_pd_voters = self.fixed_pd_voters
+        result.policies = self.policies.copy()
+        result.distant = self.distant
         result._index = self._index.copy()
         result.space = deepcopy(self.space)
         result.sick_list = self.sick_list
@@ -475,7 +512,7 @@ class ClusterView:
         """Update whether, and since when, the group and its left neighbor are a merge candidate."""
         left = self.merge_candidates.left_neighbor(right)
         idle_since = inf
-        if self.is_mergeable(left) and self.is_mergeable(right):
+        if self.is_mergeable(left) and self.is_mergeable(right) and right not in self.at_bound:
             left_info, right_info = self._ranges[left], self._ranges[right]
             if left_info.stats.size + right_info.stats.size < self.merge_threshold():
                 idle_since = max(left_info.idle_since, right_info.idle_since)

@@ -14,6 +14,7 @@ from argosy.node.protocol.messages import Refused
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.config import BLOCKED_SHOWN_MAX, PLAN_OPERATORS_PER_STEP
 from argosy.ranges.placement.protocol.decommission import TARGET_STATES, NodePlanResponse
+from argosy.ranges.placement.protocol.rules import format_labels
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.health import actual_placements, alive_nodes, fault_tolerance, spare_voters
 from argosy.ranges.placement.scheduler.nodes.view import NodeView
@@ -90,8 +91,8 @@ def plan_node_operation(cluster_view: ClusterView, node: int, operation: str) ->
         len(blockers),
         tuple(blockers[:BLOCKED_SHOWN_MAX]),
         _refusal_reason(projection, view, operation, blockers),
-        survival(cluster_view, Counter(each.voters for each in actual), alive_nodes(cluster_view)).level,
-        survival(hypothetical, Counter(each.voters for each in final), remaining).level,
+        survival(cluster_view, Counter(actual), alive_nodes(cluster_view)).level,
+        survival(hypothetical, Counter(final), remaining).level,
     )
 
 
@@ -164,14 +165,18 @@ def _drain_blocker(projection: ProjectedView, placement: Placement, node: int) -
 def _decommission_blocker(projection: ProjectedView, placement: Placement) -> str:
     """Return why the group's replica cannot be moved off the node."""
     desired = projection.desired_voters(placement)
-    eligible = len(set(map(projection.cluster_view.machine, projection.targets)))
+    targets = projection.topology.under(placement.policy).permitted(projection.targets)
+    eligible = len(set(map(projection.cluster_view.machine, targets)))
     if not projection.has_majority(placement.voters):
         return "its live replicas are not a majority, so its membership cannot change; start their nodes first"
     if eligible < desired:
         advice = "add a node, or lower the number of replicas with `argosy rules --replicas`"
+        if placement.policy.required or placement.policy.replicas:
+            labelled = f" with {format_labels(placement.policy.required)}" if placement.policy.required else ""
+            advice = f"add a node{labelled}, or change its rule with `argosy placement`"
         return f"it needs {desired} replicas, but only {eligible} nodes can hold them; {advice}"
     largest = max(map(projection.cluster_view.size, projection.cluster_view.groups_by_placement[placement]))
-    others = [projection.rooms[node] for node in projection.targets if node not in placement.voters]
+    others = [projection.rooms[node] for node in targets if node not in placement.voters]
     if others and not any(room.fits(largest) for room in others):
         return "no other node has room for it; add a node, or free space"
     return "its membership cannot change now; try again when all of its nodes are up"

@@ -6,7 +6,7 @@ from itertools import chain, islice
 
 from argosy.node.base.config import NO_SNAPSHOT_ROOM_TEXT, PD_GROUP_ID
 from argosy.node.liveness.delays import MICROSECONDS
-from argosy.ranges.base.keys import key_weight
+from argosy.ranges.base.keys import HEAVY_KEY_BYTES, key_weight
 from argosy.ranges.placement.metadata.format import NodeRecord, PendingMerge
 from argosy.ranges.placement.metadata.range_index import RangeIndex
 from argosy.ranges.placement.protocol.admin import (
@@ -25,6 +25,8 @@ from argosy.ranges.placement.scheduler.obstacles import room_warnings
 from argosy.ranges.placement.scheduler.operators import SplitByLoad, SplitBySize
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.placement.scheduler.projection import ProjectedView
+from argosy.ranges.placement.scheduler.rules.reports import is_met, rule_warnings
+from argosy.ranges.placement.scheduler.rules.span_map import RuleMap
 from argosy.ranges.placement.scheduler.survival import survival
 
 PAGE_WEIGHT_MAX = 4_096  # A page of ranges with the longest bounds has 125 of them, and about 1 MiB.
@@ -85,10 +87,13 @@ def list_nodes(cluster_view: ClusterView, rows: Mapping[int, NodeRecord]) -> Lis
     return ListNodesResponse(tuple(nodes))
 
 
-def list_ranges(cluster_view: ClusterView, range_index: RangeIndex, request: ListRanges) -> ListRangesResponse:
+def list_ranges(
+    cluster_view: ClusterView, range_index: RangeIndex, request: ListRanges, rule_map: RuleMap | None = None
+) -> ListRangesResponse:
     """Return one page of ranges in key order."""
     ranges: list[RangeStatus] = []
     weight = 0
+    projection = ProjectedView(cluster_view)
     for entry in range_index.iter_from(request.key):
         descriptor = entry.descriptor
         if len(ranges) == request.count or weight >= PAGE_WEIGHT_MAX:
@@ -96,7 +101,12 @@ def list_ranges(cluster_view: ClusterView, range_index: RangeIndex, request: Lis
         weight += key_weight(descriptor.longest_bound)
         stats = cluster_view.stats(descriptor.group_id)
         hot_spot = cluster_view.load.hot_spot(descriptor.group_id)
-        ranges.append(RangeStatus(descriptor, stats.leader, stats.size, stats.load, stats.work, hot_spot))
+        rules = rule_map.covering(descriptor.start) if rule_map else []
+        name = rules[0].name if rules else ""
+        weight += len(name) // HEAVY_KEY_BYTES
+        placement = cluster_view.placement(descriptor.group_id) or Placement(())
+        met = descriptor.group_id not in cluster_view.straddling and is_met(projection, placement)
+        ranges.append(RangeStatus(descriptor, stats.leader, stats.size, stats.load, stats.work, hot_spot, name, met))
     return ListRangesResponse(tuple(ranges), None)
 
 
@@ -163,11 +173,14 @@ def _with_survival(status: ClusterStatusResponse, cluster_view: ClusterView) -> 
     placements = actual_placements(cluster_view)
     plain = [placement for placement, _ in placements]
     connected = _connected_nodes(alive_nodes(cluster_view), plain, status.broken_links)
-    groups: Counter[tuple[int, ...]] = Counter()
+    groups: Counter[Placement] = Counter()
     outside = 0
     for placement, members in placements:
-        groups[placement.voters] += len(members)
-        if placement.leader and cluster_view.topology.leader_rank(placement.leader):
+        groups[placement._replace(leader=0)] += len(members)
+        follows_default = cluster_view.leader_preferences and not (
+            placement.policy.preferences or placement.policy.required
+        )
+        if follows_default and placement.leader and cluster_view.topology.leader_rank(placement.leader):
             outside += len(members)
     level, limit = survival(cluster_view, groups, connected)
     pd_placement = cluster_view.effective_placement(PD_GROUP_ID) or Placement(())
@@ -239,7 +252,9 @@ def _with_conditions(status: ClusterStatusResponse, projection: ProjectedView) -
     conditions = projection.conditions.items()
     sick = tuple((node, f"{each.describe(node)}: {each.reason}") for node, each in conditions if each.is_sick)
     return status.replace(
-        healthy=status.healthy and not sick, sick_nodes=sick, warnings=tuple(room_warnings(projection))
+        healthy=status.healthy and not sick,
+        sick_nodes=sick,
+        warnings=(*room_warnings(projection), *rule_warnings(projection)),
     )
 
 

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 from argosy.node.base.terminal import format_size
 from argosy.ranges.placement.protocol.config import ABSORB_FACTOR
+from argosy.ranges.placement.protocol.rules import format_labels
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.policy import diversified_voters, new_leader, repaired_voters
 from argosy.ranges.placement.scheduler.projection import ProjectedView
@@ -41,11 +42,16 @@ def _stuck_ranges(projection: ProjectedView) -> Iterator[tuple[str, list[int]]]:
         if not projection.has_majority(placement.voters):
             yield "cannot be repaired without a live majority; start the nodes, or see `argosy recover`", group_ids
         elif repaired_voters(projection, placement, False, smallest) is None:
-            yield "cannot be repaired: no other machine is in service and has room; add a node", group_ids
+            labelled = f" with {format_labels(placement.policy.required)}" if placement.policy.required else ""
+            yield f"cannot be repaired: no other machine{labelled} is in service and has room; add a node", group_ids
     for placement in filter(projection.can_change, projection.misplaced_placements()):
         group_ids = list(projection.free_groups(placement))
         if diversified_voters(projection, placement, False, min(map(cluster_view.size, group_ids), default=0)) is None:
-            yield "cannot be spread further: the other failure domains have no room; add a node there", group_ids
+            if all(map(projection.topology.under(placement.policy).permits, placement.voters)):
+                yield "cannot be spread further: the other failure domains have no room; add a node there", group_ids
+            else:
+                labels = format_labels(placement.policy.required)
+                yield f"cannot move to {labels}: no further such machine is in service and has room; add one", group_ids
     for node in projection.yielding:
         for placement in sorted(projection.index.by_node.get(node, ())):
             if placement.leader == node and not new_leader(projection, placement):

@@ -10,18 +10,22 @@ from itertools import combinations
 from typing import NamedTuple, TypeVar
 
 from argosy.node.base.config import PD_GROUP_ID
-from argosy.ranges.placement.scheduler.topology import Penalty, Topology
+from argosy.ranges.placement.scheduler.topology import DEFAULT_POLICY, Penalty, Policy, Topology
 
 K = TypeVar("K")
 V = TypeVar("V")
 
 
 class Placement(NamedTuple):
-    """The nodes of a group's voters and learners, in ascending order, and of its leader (0 if unknown)."""
+    """The nodes of a group's voters and learners, in ascending order, and of its leader (0 if unknown).
+
+    It includes the group's policy, because only groups with the same policy are interchangeable.
+    """
 
     voters: tuple[int, ...]
     learners: tuple[int, ...] = ()
     leader: int = 0
+    policy: Policy = DEFAULT_POLICY
 
     @property
     def nodes(self) -> tuple[int, ...]:
@@ -30,7 +34,7 @@ class Placement(NamedTuple):
 
     def with_voters(self, voters: tuple[int, ...]) -> "Placement":
         """Return a placement with these voters and no learners. The leader is kept if it remains a voter."""
-        return Placement(voters, (), self.leader if self.leader in voters else 0)
+        return Placement(voters, (), self.leader if self.leader in voters else 0, self.policy)
 
     def spare_voters(self, alive: Container[int]) -> int:
         """Return how many more voters can fail before the majority is lost. It is negative if it is already lost."""
@@ -84,8 +88,10 @@ class PlacementIndex:
 
     - `by_node`: placements by the node of each member.
     - `by_leader`: placements by (leader, another voter).
-    - `by_shape`: placements by (number of voters, number of learners).
-    - `by_penalty`: placements by (number of voters, their penalty in `topology`).
+    - `by_shape`: placements by (number of voters, number of learners, the policy's number of replicas).
+    - `by_penalty`: placements by (number of voters, their penalty in `topology`, policy).
+    - `outranked`: placements with a voter that is more preferred than the leader.
+    - `revision`: a number that rises with every change.
     - `counts`: totals over all groups except the placement driver's.
 
     Until then, `_changed` maps each touched placement to the change in its number of groups.
@@ -95,8 +101,10 @@ class PlacementIndex:
         self.groups: dict[Placement, set[int]] = {}
         self.by_node: dict[int, set[Placement]] = {}
         self.by_leader: dict[tuple[int, int], set[Placement]] = {}
-        self.by_shape: dict[tuple[int, int], set[Placement]] = {}
-        self.by_penalty: dict[tuple[int, Penalty], set[Placement]] = {}
+        self.by_shape: dict[tuple[int, int, int], set[Placement]] = {}
+        self.by_penalty: dict[tuple[int, Penalty, Policy], set[Placement]] = {}
+        self.outranked: set[Placement] = set()
+        self.revision = 0
         self.counts = NodeCounts()
         self._changed: dict[Placement, int] = {}
         self.topology = Topology({})
@@ -112,6 +120,7 @@ class PlacementIndex:
             _copy_index(self.by_shape),
         )
         result.by_penalty = _copy_index(self.by_penalty)
+        result.outranked = self.outranked.copy()
         result.counts = self.counts.copy()
         result.topology = self.topology
         return result
@@ -120,12 +129,19 @@ class PlacementIndex:
         """Replace the topology, and rebuild `by_penalty` unless only nodes without replicas have changed."""
         self.refresh()
         old, self.topology = self.topology, topology
-        if old.preferences != topology.preferences or any(
-            old.sites.get(node) != topology.sites.get(node) for node in self.by_node
+        self.revision += 1
+        if (old.preferences, old.distant) != (topology.preferences, topology.distant) or any(
+            old.sites.get(node) != topology.sites.get(node) or old.labels.get(node) != topology.labels.get(node)
+            for node in self.by_node
         ):
             self.by_penalty.clear()
+            self.outranked.clear()
             for placement in self.groups:
-                self.by_penalty.setdefault(self._penalty_key(placement), set()).add(placement)
+                self._judge(placement)
+
+    def policies(self) -> set[Policy]:
+        """Return the policies that some group has."""
+        return {policy for _, _, policy in self.by_penalty}
 
     def add(self, group_id: int, placement: Placement) -> None:
         """Add the group to a placement."""
@@ -144,6 +160,7 @@ class PlacementIndex:
         """Bring the counts and secondary indexes up to date."""
         changed, self._changed = self._changed, {}
         for placement, group_delta in changed.items():
+            self.revision += 1
             if group_delta:
                 self.counts.add(placement, group_delta)
             is_indexed = placement in self.by_shape.get(_shape(placement), ())
@@ -159,9 +176,16 @@ class PlacementIndex:
         for pair in _leader_pairs(placement):
             self.by_leader.setdefault(pair, set()).add(placement)
         self.by_shape.setdefault(_shape(placement), set()).add(placement)
+        self._judge(placement)
+
+    def _judge(self, placement: Placement) -> None:
         self.by_penalty.setdefault(self._penalty_key(placement), set()).add(placement)
+        rank = self.topology.under(placement.policy).leader_rank
+        if placement.leader and rank(placement.leader) > min(map(rank, placement.voters), default=0):
+            self.outranked.add(placement)
 
     def _unindex(self, placement: Placement) -> None:
+        self.outranked.discard(placement)
         for node in placement.nodes:
             _remove_from_index(self.by_node, node, placement)
         for pair in _leader_pairs(placement):
@@ -179,19 +203,19 @@ class PlacementIndex:
             for group_id in members:
                 rebuilt.add(group_id, placement)
         rebuilt.refresh()
-        for name in ("by_node", "by_leader", "by_shape", "by_penalty"):
+        for name in ("by_node", "by_leader", "by_shape", "by_penalty", "outranked"):
             assert getattr(self, name) == getattr(rebuilt, name), f"the index {name} must match the placements"
         for name in ("replicas", "leaders", "partners", "pairs"):
             assert getattr(self.counts, name) == getattr(rebuilt.counts, name), (
                 f"the counts of {name} must match the placements"
             )
 
-    def _penalty_key(self, placement: Placement) -> tuple[int, Penalty]:
-        return len(placement.voters), self.topology.penalty(placement.voters)
+    def _penalty_key(self, placement: Placement) -> tuple[int, Penalty, Policy]:
+        return len(placement.voters), self.topology.under(placement.policy).penalty(placement.voters), placement.policy
 
 
-def _shape(placement: Placement) -> tuple[int, int]:
-    return len(placement.voters), len(placement.learners)
+def _shape(placement: Placement) -> tuple[int, int, int]:
+    return len(placement.voters), len(placement.learners), placement.policy.replicas
 
 
 def _leader_pairs(placement: Placement) -> list[tuple[int, int]]:

@@ -21,11 +21,12 @@ from argosy.ranges.placement.protocol.config import (
     MERGE_BUDGET,
     OPERATOR_BUDGET,
     PAIRS_COMPARED_MAX,
+    SETTLED_SECONDS,
 )
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.load.rule import balance_load
 from argosy.ranges.placement.scheduler.nodes.condition import HEALTHY
-from argosy.ranges.placement.scheduler.operators import Operator, RemoveDamaged
+from argosy.ranges.placement.scheduler.operators import Operator, RemoveDamaged, SplitBySize
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.placement.scheduler.projection import ProjectedView
 from argosy.ranges.placement.scheduler.replica_balance import (
@@ -37,26 +38,42 @@ from argosy.ranges.placement.scheduler.replica_balance import (
 from argosy.ranges.placement.scheduler.topology import Penalty
 
 Rule = Callable[[ProjectedView], Iterator[Operator]]
+PREFER_PURPOSE = "follow --prefer-leaders"
 
 
 def schedule(cluster_view: ClusterView) -> dict[Operator, str]:
-    """Return the operators to start now with their reasons, most urgent first. The cluster view is not modified."""
+    """Return the operators to start now with their reasons, most urgent first. Of the view, only `settled` changes."""
     projection = ProjectedView(cluster_view)
     if (handover := _leave_sick_node(projection)) is not None:
         return {handover: _explain(projection, handover, "evict leaders")}
     operators: dict[Operator, str] = {}
     budget = OPERATOR_BUDGET - sum(cluster_view.operator_costs.values())
+    circumstances = _circumstances(projection)
+    skipped = SEARCHING_RULES if circumstances is not None and circumstances == cluster_view.settled else ()
     for rule, rule_budget, purpose in SCHEDULING_RULES:
+        if rule in skipped:
+            continue
         candidates, reserved_budget = rule(projection), max(0, budget - rule_budget)
         while budget > reserved_budget and (operator := next(candidates, None)) is not None:
             operators[operator] = _explain(projection, operator, purpose)
             budget -= cluster_view.operator_cost(operator.group_id)
         if rule is repair:  # Moving a replica of an inconsistent group would destroy one of the differing copies.
             projection.reserved |= cluster_view.inconsistent
-    transfers = ((operator, purpose) for rule, purpose in LEADER_RULES for operator in rule(projection))
+    transfers = (
+        (operator, purpose) for rule, purpose in LEADER_RULES if rule not in skipped for operator in rule(projection)
+    )
     for operator, purpose in islice(transfers, LEADER_TRANSFERS_MAX):
         operators[operator] = _explain(projection, operator, purpose)
+    cluster_view.settled = None if operators else circumstances
     return operators
+
+
+def _circumstances(projection: ProjectedView) -> object:
+    """Return a value that stays equal while a futile search need not be repeated, or None if it must (rule PL5)."""
+    view = projection.cluster_view
+    if not view.policies or view.target_placements or view.quarantined or view.inconsistent:
+        return None
+    return projection.index.revision, projection.conditions, view.settings, view.now // SETTLED_SECONDS
 
 
 def _explain(projection: ProjectedView, operator: Operator, purpose: str) -> str:
@@ -65,6 +82,11 @@ def _explain(projection: ProjectedView, operator: Operator, purpose: str) -> str
     after = projection.target_placements.get(operator.group_id, before)
     sources = set(before.voters) - set(after.voters) or {before.leader} - {after.leader}
     conditions = [(node, projection.conditions.get(node, HEALTHY)) for node in sorted(sources)]
+    topology = projection.topology.under(before.policy)
+    if purpose == PREFER_PURPOSE and not topology.preferences:
+        purpose = "lead near the placement driver"
+    if before.voters != after.voters and after.voters and not all(map(topology.permits, sources)):
+        purpose = "move to the required labels"
     return "; ".join([purpose, *[each.describe(node) for node, each in conditions if each is not HEALTHY]])
 
 
@@ -108,6 +130,14 @@ def repair(projection: ProjectedView) -> Iterator[Operator]:
     )
 
 
+def split_at_bounds(projection: ProjectedView) -> Iterator[Operator]:
+    """Split the ranges that contain a bound of a placement rule (rule PL2)."""
+    for group_id, key in projection.cluster_view.straddling.items():
+        if group_id not in projection.cluster_view.target_placements and projection.can_split(group_id):
+            projection.reserved.add(group_id)
+            yield SplitBySize(group_id, key)
+
+
 def split_by_size(projection: ProjectedView) -> Iterator[Operator]:
     """Split the ranges above the size threshold, so that they stay small enough to move."""
     for group_id in projection.cluster_view.oversized:
@@ -141,14 +171,17 @@ def merge_idle(projection: ProjectedView) -> Iterator[Operator]:
         if placement is None or target is None or {left, group_id} & projection.reserved:
             continue
         receivers = set(target.voters) - set(placement.voters)
-        if not all(projection.welcomes(node, cluster_view.size(group_id)) for node in receivers):
+        topology = projection.topology.under(placement.policy)
+        if not all(
+            topology.permits(node) and projection.welcomes(node, cluster_view.size(group_id)) for node in receivers
+        ):
             continue
-        if projection.topology.penalty(target.voters) <= projection.topology.penalty(placement.voters):
+        if topology.penalty(target.voters) <= topology.penalty(placement.voters):
             yield projection.plan_merge(group_id, left, placement)
 
 
 def diversify(projection: ProjectedView) -> Iterator[Operator]:
-    """Spread each group over the failure domains, with a voter where leaders are preferred (rule FD1)."""
+    """Move each group to its required labels, and spread it with a voter where leaders are preferred (rule FD1)."""
     # A full domain can block thousands of placements. Only a few of those are searched for ranges that still fit.
     first = projection.misplaced_placements()[: FUTILE_COMPARISONS_MAX // max(1, len(projection.targets))]
     with_room = projection.misplaced_placements(projection.cluster_view.usual_size()) if first else []
@@ -157,15 +190,15 @@ def diversify(projection: ProjectedView) -> Iterator[Operator]:
 
 def drain_leaders(projection: ProjectedView) -> Iterator[Operator]:
     """Transfer leaderships from draining and sick nodes to the most preferred voter with the fewest leaders."""
-    return _change_leaders(projection, product(projection.yielding, projection.targets), new_leader)
+    pairs = product(projection.yielding, projection.targets)
+    placements = {placement for pair in pairs for placement in projection.index.by_leader.get(pair, ())}
+    return _change_leaders(projection, placements, new_leader)
 
 
 def prefer_leaders(projection: ProjectedView) -> Iterator[Operator]:
     """Transfer leaderships, including the placement driver's, to voters in a more preferred locality (rule FD3)."""
-    if projection.topology.preferences:
-        rank, steady = projection.topology.leader_rank, set(projection.steady)
-        pairs = [pair for pair in projection.index.by_leader if pair[1] in steady and rank(pair[1]) < rank(pair[0])]
-        yield from _change_leaders(projection, pairs, _preferred_leader)
+    if projection.index.outranked:
+        yield from _change_leaders(projection, projection.index.outranked, _preferred_leader)
 
 
 def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
@@ -179,7 +212,7 @@ def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
             for placement in sorted(projection.index.by_leader[leader, node]):
                 if counts[leader] - counts[node] <= tolerance or not projection.may_lead(node):
                     break
-                if not projection.can_change(placement):
+                if not projection.may_hand_over(leader, node, placement.policy) or not projection.can_change(placement):
                     continue
                 group_id = projection.group_to_even_counts(placement, placement._replace(leader=node))
                 if group_id is not None:
@@ -202,6 +235,7 @@ def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
 SCHEDULING_RULES: tuple[tuple[Rule, int, str], ...] = (
     (remove_damaged, OPERATOR_BUDGET, "remove a corrupt replica"),
     (repair, OPERATOR_BUDGET, "restore the number of replicas"),
+    (split_at_bounds, OPERATOR_BUDGET, "follow the bounds of a placement rule"),
     (split_by_size, OPERATOR_BUDGET, "exceeds --split-bytes"),
     (split_by_load, LOAD_SPLIT_BUDGET, "exceeds --split-load"),
     (diversify, OPERATOR_BUDGET, "spread over failure domains"),
@@ -211,9 +245,11 @@ SCHEDULING_RULES: tuple[tuple[Rule, int, str], ...] = (
     (balance_replicas, OPERATOR_BUDGET // 2, "balance replicas"),
     (merge_idle, MERGE_BUDGET, "small and idle"),
 )
+# Placement rules can keep the nodes uneven for good. These would then search in vain in every round.
+SEARCHING_RULES: tuple[Rule, ...] = (diversify, balance_bytes, balance_replicas, balance_leaders)
 LEADER_RULES: tuple[tuple[Rule, str], ...] = (
     (drain_leaders, "evict leaders"),
-    (prefer_leaders, "follow --prefer-leaders"),
+    (prefer_leaders, PREFER_PURPOSE),
     (balance_leaders, "balance leaders"),
 )
 
@@ -246,15 +282,14 @@ def _change_voters(
 
 def _change_leaders(
     projection: ProjectedView,
-    pairs: Iterable[tuple[int, int]],
+    placements: Iterable[Placement],
     choose_leader: Callable[[ProjectedView, Placement], int],
 ) -> Iterator[Operator]:
-    """Yield the transfers that `choose_leader` asks for, in the groups with one of the (leader, other voter) pairs.
+    """Yield the transfers that `choose_leader` asks for, in the groups with these placements.
 
     The placement driver's own leadership moves last, because its leader executes these transfers.
     """
-    by_leader = projection.index.by_leader
-    for placement in sorted({placement for pair in pairs for placement in by_leader.get(pair, ())}):
+    for placement in sorted(placements):
         while (node := choose_leader(projection, placement)) and (
             group_id := projection.next_free_group(placement)
         ) is not None:
@@ -272,18 +307,18 @@ def new_leader(projection: ProjectedView, placement: Placement) -> int:
     candidates = [node for node in placement.voters if node in projection.targets]
     if not is_draining:
         candidates = [node for node in candidates if node not in projection.yielding]
-    return _best_leader(projection, candidates)
+    return _best_leader(projection, placement, candidates)
 
 
 def _preferred_leader(projection: ProjectedView, placement: Placement) -> int:
     """Return the best voter that is more preferred than the leader, or 0 if the leader stays."""
-    rank = projection.topology.leader_rank
+    rank = projection.topology.under(placement.policy).leader_rank
     better = [node for node in placement.voters if projection.may_lead(node) and rank(node) < rank(placement.leader)]
-    return _best_leader(projection, better) if placement.leader else 0
+    return _best_leader(projection, placement, better) if placement.leader else 0
 
 
-def _best_leader(projection: ProjectedView, candidates: list[int]) -> int:
-    rank = projection.topology.leader_rank
+def _best_leader(projection: ProjectedView, placement: Placement, candidates: list[int]) -> int:
+    rank = projection.topology.under(placement.policy).leader_rank
     return min(
         candidates,
         key=lambda node: (not projection.may_lead(node), rank(node), projection.leaders[node], node),
@@ -305,9 +340,9 @@ def _target_voters(projection: ProjectedView, placement: Placement, count: int, 
     """Return the best `count` voters for a group, keeping as many of the current ones as possible."""
     keep = [node for node in placement.voters if not projection.is_leaving(node)]
     while len(keep) > count:
-        keep.remove(_voter_to_remove(projection, tuple(keep), placement.leader))
+        keep.remove(_voter_to_remove(projection, tuple(keep), placement))
     while len(keep) < count:
-        node = projection.best_target(tuple(keep), size, placement.learners)
+        node = projection.best_target(tuple(keep), size, placement)
         if node is None:
             break
         keep.append(node)
@@ -330,10 +365,12 @@ def _is_lost(projection: ProjectedView, node: int) -> bool:
     return view is None or view.state == "removed" or projection.cluster_view.is_dead(view)
 
 
-def _voter_to_remove(projection: ProjectedView, keep: tuple[int, ...], leader: int) -> int:
+def _voter_to_remove(projection: ProjectedView, keep: tuple[int, ...], placement: Placement) -> int:
     """Choose the voter without which the others have the least penalty."""
-    penalty = projection.topology.penalty
-    return min(keep, key=lambda node: (penalty(_without(keep, node)), _reasons_to_keep(projection, node, leader)))
+    penalty = projection.topology.under(placement.policy).penalty
+    return min(
+        keep, key=lambda node: (penalty(_without(keep, node)), _reasons_to_keep(projection, node, placement.leader))
+    )
 
 
 def _reasons_to_keep(projection: ProjectedView, node: int, leader: int) -> tuple[bool, bool, int, int]:
@@ -351,11 +388,11 @@ def diversified_voters(
     """Return the voters after the one replacement that lowers the penalty most, or None if none lowers it."""
     if not projection.can_change(placement, is_pd):
         return None
-    penalty = projection.topology.penalty
+    penalty = projection.topology.under(placement.policy).penalty
     choices: list[tuple[Penalty, tuple[bool, bool, int, int], tuple[int, ...]]] = []
     for source in placement.voters:
         rest = _without(placement.voters, source)
-        target = projection.best_target(rest, size)
+        target = projection.best_target(rest, size, placement)
         if target is not None and (after := penalty((*rest, target))) < penalty(placement.voters):
             choices.append((after, _reasons_to_keep(projection, source, placement.leader), (*rest, target)))
     return min(choices)[-1] if choices else None
@@ -375,7 +412,7 @@ def _relay_leaders(projection: ProjectedView, tolerance: int) -> Iterator[Operat
     pairs = (
         (source, target)
         for source, target in product(sources, targets)
-        if counts[source] - counts[target] > tolerance and projection.may_hand_over(source, target)
+        if counts[source] - counts[target] > tolerance and projection.may_hand_over_any(source, target)
     )
     for source, target in islice(pairs, PAIRS_COMPARED_MAX):
         for relay in nodes:
@@ -390,11 +427,11 @@ def _relay_leaders(projection: ProjectedView, tolerance: int) -> Iterator[Operat
 
 def _transferable_range(projection: ProjectedView, leader: int, node: int) -> tuple[int, Placement] | None:
     """Return a range that `leader` may hand to `node` to even out the counts, with its placement."""
-    if not projection.may_hand_over(leader, node):
+    if not projection.may_hand_over_any(leader, node):
         return None
     for placement in filter(projection.can_change, sorted(projection.index.by_leader[leader, node])):
         group_id = projection.group_to_even_counts(placement, placement._replace(leader=node))
-        if group_id is not None:
+        if group_id is not None and projection.may_hand_over(leader, node, placement.policy):
             return group_id, placement
     return None
 
@@ -412,4 +449,4 @@ def _leader_transfer_pairs(projection: ProjectedView, tolerance: int) -> list[tu
         for leader, node in projection.index.by_leader
         if leader in leaders and node in steady and counts[leader] - counts[node] > tolerance
     ]
-    return [(leader, node) for _, leader, node in sorted(choices) if projection.may_hand_over(leader, node)]
+    return [(leader, node) for _, leader, node in sorted(choices) if projection.may_hand_over_any(leader, node)]

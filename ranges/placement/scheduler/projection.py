@@ -1,6 +1,7 @@
 """The working state of one scheduling round, and the queries that the scheduling rules make on it."""
 
 from collections.abc import Callable, Iterator
+from functools import cached_property
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.protocol.admin import MoveLeader
@@ -21,7 +22,7 @@ from argosy.ranges.placement.scheduler.operators import (
     SplitBySize,
 )
 from argosy.ranges.placement.scheduler.placement_index import Placement
-from argosy.ranges.placement.scheduler.topology import Penalty
+from argosy.ranges.placement.scheduler.topology import Domain, Penalty, Policy
 
 
 def desired_voter_count(replicas: int, node_count: int, voter_count: int) -> int:
@@ -84,9 +85,26 @@ class ProjectedView:
         share = self.conditions[node].leader_share if node in self.conditions else 0.0
         return share == 1 or self.leaders[node] < share * self.replicas[node]
 
-    def may_hand_over(self, leader: int, node: int) -> bool:
+    def may_hand_over(self, leader: int, node: int, policy: Policy) -> bool:
         """Return whether balancing may move a leadership to `node`, which must be as preferred (rule FD3)."""
-        return self.may_lead(node) and self.topology.leader_rank(node) <= self.topology.leader_rank(leader)
+        rank = self.topology.under(policy).leader_rank
+        return self.may_lead(node) and rank(node) <= rank(leader)
+
+    def may_hand_over_any(self, leader: int, node: int) -> bool:
+        """Return False if `may_hand_over` fails for all groups. Where rules set policies, each must be asked."""
+        return self.may_lead(node) if self.cluster_view.policies else self.may_hand_over(leader, node, Policy())
+
+    def separating_domains(self, one: int, other: int) -> tuple[Domain, Domain]:
+        """Return `Topology.separating_domains`, divided further by the labels that some policy requires."""
+        first, second = self.topology.separating_domains(one, other)
+        return first + self.relevant_labels.get(one, ()), second + self.relevant_labels.get(other, ())
+
+    @cached_property
+    def relevant_labels(self) -> dict[int, tuple[str, ...]]:
+        """The labels of each node that some policy requires."""
+        required = {label for policy in self.index.policies() for label in policy.required}
+        labels = self.topology.labels if required else {}
+        return {node: tuple(map("=".join, sorted(required.intersection(own)))) for node, own in labels.items()}
 
     def welcomes(self, node: int, size: int) -> bool:
         """Return whether a node may get a replica that does not have to move (rule SP2)."""
@@ -115,26 +133,28 @@ class ProjectedView:
         excess = min(len(new_nodes), max(0, partners[node] + len(new_nodes) - SCATTER_WIDTH))
         return excess + sum(partners[each] >= SCATTER_WIDTH for each in new_nodes), len(new_nodes)
 
-    def best_target(self, keep: tuple[int, ...], size: int, learners: tuple[int, ...] = ()) -> int | None:
-        """Return the best node with room for a replica in addition to those on `keep`, or None if there is none.
+    def best_target(self, keep: tuple[int, ...], size: int, placement: Placement) -> int | None:
+        """Return the best node with the labels and the room for a replica in addition to those on `keep`, if any.
 
         In order of importance, prefer the least penalty, a node that welcomes it, an existing learner, few excess
         partners, few replicas and a low id. A machine never gets a second replica, which would share its disk.
         """
         machine = self.cluster_view.machine
         taken = set(map(machine, keep))
-        candidates = [node for node in self.targets_with_room(size) if machine(node) not in taken]
+        topology = self.topology.under(placement.policy)
+        candidates = [node for node in topology.permitted(self.targets_with_room(size)) if machine(node) not in taken]
 
         def rank(node: int) -> tuple[Penalty, bool, bool, int, int, int]:
-            penalty, is_reluctant = self.topology.penalty((*keep, node)), not self.welcomes(node, size)
+            penalty, is_reluctant = topology.penalty((*keep, node)), not self.welcomes(node, size)
             excess_partners, _ = self.new_partners(node, keep)
-            return penalty, is_reluctant, node not in learners, excess_partners, self.replicas[node], node
+            return penalty, is_reluctant, node not in placement.learners, excess_partners, self.replicas[node], node
 
         return min(candidates, key=rank, default=None)
 
     def desired_voters(self, placement: Placement, is_pd: bool = False) -> int:
         """Return the number of voters that a range with this placement should have, or else the placement driver."""
-        count = desired_voter_count(self.cluster_view.settings.replicas, self._node_count, len(placement.voters))
+        replicas = placement.policy.replicas or self.cluster_view.settings.replicas
+        count = desired_voter_count(replicas, self._node_count, len(placement.voters))
         return self._desired_pd_voters(placement, count) if is_pd else count
 
     def _desired_pd_voters(self, placement: Placement, range_voters: int) -> int:
@@ -204,14 +224,17 @@ class ProjectedView:
         """
         if target in placement.voters or not self.may_copy(placement):
             return None
+        topology = self.topology.under(placement.policy)
+        if not topology.permits(target):
+            return None
         machine = self.cluster_view.machine
         if machine(target) != machine(source) and (
-            len(placement.voters) == 1 < self.cluster_view.settings.replicas
+            len(placement.voters) == 1 < (placement.policy.replicas or self.cluster_view.settings.replicas)
             or machine(target) in map(machine, placement.voters)
         ):
             return None
         voters = (*[node for node in placement.voters if node != source], target)
-        return voters if self.topology.penalty(voters) <= self.topology.penalty(placement.voters) else None
+        return voters if topology.penalty(voters) <= topology.penalty(placement.voters) else None
 
     def free_pd_placement(self) -> Placement | None:
         """Return the placement of the placement driver's group, or None if that group is reserved."""
@@ -227,8 +250,9 @@ class ProjectedView:
         for node, placements in index.by_node.items():
             if node not in self.staying:
                 unhealthy |= placements
-        for (voters, learners), placements in index.by_shape.items():
-            if learners or voters != desired_voter_count(self.cluster_view.settings.replicas, self._node_count, voters):
+        for (voters, learners, replicas), placements in index.by_shape.items():
+            desired = desired_voter_count(replicas or self.cluster_view.settings.replicas, self._node_count, voters)
+            if learners or voters != desired:
                 unhealthy |= placements
         unhealthy -= {placement for placement in unhealthy if index.groups[placement] == {PD_GROUP_ID}}
         return unhealthy
@@ -237,9 +261,10 @@ class ProjectedView:
         """Return the placements with a higher penalty than the targets with this room allow, the highest first."""
         targets = self.targets_with_room(size)
         result: list[Placement] = []
-        for (count, penalty), placements in sorted(self.index.by_penalty.items(), reverse=True):
-            ideal = self.topology.ideal_voters(targets, count)
-            if ideal and self.topology.penalty(ideal) < penalty:
+        for (count, penalty, policy), placements in sorted(self.index.by_penalty.items(), reverse=True):
+            topology = self.topology.under(policy)
+            ideal = topology.ideal_voters(targets, count)
+            if penalty.outside or (ideal and topology.penalty(ideal) < penalty):
                 result += sorted(placements)
         return result
 

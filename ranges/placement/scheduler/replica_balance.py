@@ -53,7 +53,7 @@ def plan_shedding(projection: ProjectedView, source: int, failures: Counter[tupl
         least = ordinary_size if attempts * projection.replicas[source] > FUTILE_COMPARISONS_MAX else 0
         if room.fill(least) > fill_max or not room.fits(least) or 0 != room.shared_disk == rooms[source].shared_disk:
             continue
-        domains = projection.topology.separating_domains(source, target)
+        domains = projection.separating_domains(source, target)
         if failures[domains] == PAIRS_COMPARED_MAX:
             continue
         if (
@@ -150,7 +150,7 @@ def _next_balance_operator(
         for target in targets:
             if counts[source] - counts[target] <= tolerance:
                 break
-            tried = failed.setdefault(projection.topology.separating_domains(source, target), set())
+            tried = failed.setdefault(projection.separating_domains(source, target), set())
             if len(failed) > PAIRS_COMPARED_MAX:
                 return None
             if machine in tried or len(tried) == SOURCES_COMPARED_MAX:

@@ -5,7 +5,9 @@ from collections.abc import Mapping, Set
 from typing import NamedTuple
 
 from argosy.ranges.base.locality import LEVELS, Locality
+from argosy.ranges.placement.protocol.rules import format_labels
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
+from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.placement.scheduler.projection import ProjectedView
 
 NODE, NOTHING = "node", "nothing"
@@ -20,13 +22,13 @@ class Survival(NamedTuple):
     limit: str
 
 
-def survival(cluster_view: ClusterView, groups: Mapping[tuple[int, ...], int], alive: Set[int]) -> Survival:
-    """Judge the cluster, given the number of groups with each set of voters and the nodes that count as running.
+def survival(cluster_view: ClusterView, groups: Mapping[Placement, int], alive: Set[int]) -> Survival:
+    """Judge the cluster, given the number of groups with each placement and the nodes that count as running.
 
     A level counts only if its label, and each wider one, is set on all nodes that hold voters or on none. A node
     without the label could be anywhere.
     """
-    holders = sorted({node for voters in groups for node in voters} & cluster_view.nodes.keys())
+    holders = sorted({node for each in groups for node in each.voters} & cluster_view.nodes.keys())
     labelled = [level for level in LEVELS if len(_lacking(cluster_view, holders, level)) < len(holders)]
     limit = ""
     for level in (*labelled, NODE):
@@ -52,27 +54,40 @@ def _missing_labels(cluster_view: ClusterView, holders: list[int], level: str) -
     return ""
 
 
-def _obstacle(cluster_view: ClusterView, groups: Mapping[tuple[int, ...], int], alive: Set[int], level: str) -> str:
+def _obstacle(cluster_view: ClusterView, groups: Mapping[Placement, int], alive: Set[int], level: str) -> str:
     """Return what must happen before any one domain of the level can fail, or an empty string if it can."""
-    exposed = [voters for voters in groups if not _survives(cluster_view, voters, alive, level)]
+    exposed = [each for each in groups if not _survives(cluster_view, each.voters, alive, level)]
     if not exposed:
         return ""
-    if cluster_view.settings.replicas == 1:
+    policy = min(each.policy for each in exposed)
+    exposed = [each for each in exposed if each.policy == policy]
+    topology = cluster_view.topology.under(policy)
+    if policy.replicas == 1:
+        return "raise the number of replicas in the placement rule that has only one"
+    if pinned := [label for label in policy.required if label[0] == level]:
+        return f"change the placement rule that requires {format_labels(tuple(pinned))}"
+    if not policy.replicas and cluster_view.settings.replicas == 1:
         return "raise the number of replicas with `argosy rules --replicas`"
     members = [node for node, view in cluster_view.nodes.items() if view.state not in ("leaving", "removed")]
-    count = cluster_view.node_count if level == NODE else len({_domain(cluster_view, each, level) for each in members})
+    members = topology.permitted(members)
+    machines = set(map(cluster_view.machine, members))
+    count = len(machines if level == NODE else {_domain(cluster_view, each, level) for each in members})
     if count < DOMAINS_MIN:
         place = "on separate machines" if level == NODE else f"in more {level}s"
+        if policy.required:
+            place = f"with {format_labels(policy.required)} {place}"
         return f"add nodes {place}: there {'is' if count == 1 else 'are'} {count}, and {DOMAINS_MIN} are needed"
-    if down := sorted({abs(node) for voters in exposed for node in voters if node not in alive}):
+    if down := sorted({abs(node) for each in exposed for node in each.voters if node not in alive}):
         return f"repair or replace {_format_nodes(down)}"
     targets = ProjectedView(cluster_view).targets
-    ideal = cluster_view.topology.ideal_voters(targets, max(DOMAINS_MIN, *map(len, exposed)))
+    ideal = topology.ideal_voters(targets, max(DOMAINS_MIN, *[len(each.voters) for each in exposed]))
     if ideal and _survives(cluster_view, ideal, set(ideal), level):
-        moving = sum(groups[voters] for voters in exposed)
+        moving = sum(groups[each] for each in exposed)
         return f"wait until the replicas of {moving} Raft group{'' if moving == 1 else 's'} have moved"
     if idle := sorted(set(members) - set(targets)):
         return f"let {_format_nodes(idle)} take replicas again, or add nodes"
+    if not ideal:
+        return "add nodes that can hold the replicas"
     ((fullest, _),) = Counter(_domain(cluster_view, node, level) for node in ideal).most_common(1)
     return f"add nodes outside {Locality(*fullest)}, which has to hold a majority of the replicas"
 

@@ -9,12 +9,13 @@ crowding, and a set that does not have the least can always be improved by repla
 """
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from hashlib import blake2b
 from itertools import accumulate, combinations
 from typing import NamedTuple
 
 from argosy.ranges.base.locality import LEVELS, NO_LOCALITY, Locality
+from argosy.ranges.placement.protocol.config import RULES_MAX
 
 DEPTH = len(LEVELS) + 1
 PAIR_BITS = 8  # for the pairs of one level; a group has at most 14 voters, during a change
@@ -27,9 +28,21 @@ IDEALS_MAX = 16  # remembered results of `ideal_voters`
 Domain = tuple[str, ...]  # the names of a domain and of those around it, widest first
 
 
-class Penalty(NamedTuple):
-    """The defects of a set of voters: its crowding, and then the best `Topology.leader_rank` in it. Less is better."""
+class Policy(NamedTuple):
+    """The settings that placement rules give a group. One that is 0 or empty comes from the default rule."""
 
+    replicas: int = 0
+    required: tuple[tuple[str, str], ...] = ()
+    preferences: tuple[Locality, ...] = ()
+
+
+DEFAULT_POLICY = Policy()
+
+
+class Penalty(NamedTuple):
+    """The defects of a set of voters: those without the required labels, its crowding, and its best leader rank."""
+
+    outside: int
     crowding: int
     leader_rank: int
 
@@ -39,9 +52,22 @@ class Topology:
 
     `sites` omits the nodes that have no locality and are a machine of their own. Nodes without a `region`, `zone` or
     `rack` label share an unnamed domain at that level. Without a `host` label, each machine is a host of its own.
+    `labels` has all labels of the nodes, and a node needs the `required` ones to get a replica. Without preferences,
+    leaders avoid the `distant` nodes (rule FD5).
     """
 
-    def __init__(self, sites: Mapping[int, tuple[Locality, int]], preferences: tuple[Locality, ...] = ()) -> None:
+    def __init__(
+        self,
+        sites: Mapping[int, tuple[Locality, int]],
+        preferences: tuple[Locality, ...] = (),
+        labels: Mapping[int, tuple[tuple[str, str], ...]] | None = None,
+        distant: frozenset[int] = frozenset(),
+        required: tuple[tuple[str, str], ...] = (),
+    ) -> None:
+        self.labels = labels or {}
+        self.distant = distant
+        self._required = frozenset(required)
+        self._variants: dict[Policy, Topology] = {}
         self.sites = sites
         self.preferences = preferences
         self.localities = tuple((node, locality) for node, (locality, _) in sorted(sites.items()) if any(locality))
@@ -50,9 +76,33 @@ class Topology:
             node: next((rank for rank, each in enumerate(preferences) if each.contains(locality)), len(preferences))
             for node, locality in self.localities
         }
+        if not preferences:
+            self._ranks = dict.fromkeys(distant, 1)
         self._paths: dict[int, Domain] = {}
         self._depths: dict[tuple[int, int], int] = {}
         self._ideals: dict[tuple[int, ...], tuple[int, ...]] = {}  # by the number of voters and the candidates
+
+    def under(self, policy: Policy) -> "Topology":
+        """Return the topology with the labels and preferences of a policy. Call this on that of the default rule."""
+        if not policy.required and not policy.preferences:
+            return self
+        variant = self._variants.get(policy)
+        if variant is None:
+            if len(self._variants) >= RULES_MAX:
+                self._variants.clear()
+            preferences = policy.preferences or self.preferences
+            variant = Topology(self.sites, preferences, self.labels, self.distant, policy.required)
+            variant._paths, variant._depths = self._paths, self._depths
+            self._variants[policy] = variant
+        return variant
+
+    def permits(self, node: int) -> bool:
+        """Return whether the node has all required labels."""
+        return self._required.issubset(self.labels.get(node, ()))
+
+    def permitted(self, nodes: Iterable[int]) -> list[int]:
+        """Return those of the nodes that have all required labels."""
+        return list(filter(self.permits, nodes) if self._required else nodes)
 
     def path(self, node: int) -> Domain:
         """Return the node's innermost domain. Each prefix of it is a wider one."""
@@ -85,15 +135,17 @@ class Topology:
         crowding = 0
         for one, other in combinations(voters, 2):
             crowding += PAIR_WEIGHTS[self.shared_depth(one, other)]
-        return Penalty(crowding, min(map(self.leader_rank, voters), default=0) if self.preferences else 0)
+        outside = len(voters) - len(self.permitted(voters)) if self._required else 0
+        return Penalty(outside, crowding, min(map(self.leader_rank, voters), default=0) if self.preferences else 0)
 
     def ideal_voters(self, candidates: list[int], count: int) -> tuple[int, ...]:
-        """Return `count` candidates on different machines with the least penalty, or none if there are too few."""
+        """Return `count` permitted candidates on different machines with the least penalty, or else none."""
         key = (count, *candidates)
         if key not in self._ideals:
             if len(self._ideals) >= IDEALS_MAX:
                 self._ideals.clear()
             chosen: list[int] = []
+            candidates = self.permitted(candidates)
             while candidates and len(chosen) < count:
                 chosen.append(min(candidates, key=lambda node: self.penalty([*chosen, node])))
                 candidates = [node for node in candidates if self.shared_depth(node, chosen[-1]) < DEPTH]

@@ -112,11 +112,13 @@ def _spare_nodes(projection: ProjectedView, source: int) -> list[int]:
     """Return the nodes with the lowest pressure among those that could take a replica from `source`.
 
     The best node of each of the source's own failure domains is always included, because the spread may allow no other.
+    The same goes for each combination of required labels.
     """
     conditions, pressure = projection.conditions, projection.pressure.by_node
     nodes = [node for node in pressure if _has_spare(projection, source, node) and conditions[node].wants_replicas]
     nodes.sort(key=pressure.__getitem__)
-    by_depth = {projection.topology.shared_depth(source, node): node for node in reversed(nodes)}
+    labels = projection.relevant_labels
+    by_depth = {(projection.topology.shared_depth(source, node), labels.get(node)): node for node in reversed(nodes)}
     return list(dict.fromkeys((*nodes[:LOAD_TARGETS_COMPARED], *by_depth.values())))
 
 
@@ -153,13 +155,14 @@ def _alternatives(
 ) -> Iterator[tuple[int, Placement]]:
     """Yield (node, placement) for each node that could take over the leadership or the replica of `source`."""
     is_leader = placement.leader == source
+    policy = placement.policy
     if is_leader:
-        targets = [node for node in targets if projection.may_hand_over(source, node)]
+        targets = [node for node in targets if projection.may_hand_over(source, node, policy)]
         for node in placement.voters:
-            is_eligible = node in projection.pressure.by_node and projection.may_hand_over(source, node)
+            is_eligible = node in projection.pressure.by_node and projection.may_hand_over(source, node, policy)
             if is_eligible and _has_spare(projection, source, node):
                 yield node, placement._replace(leader=node)
     for node in targets:
         voters = projection.replaced_voter(placement, source, node)
         if voters is not None:
-            yield node, Placement(tuple(sorted(voters)), (), node if is_leader else placement.leader)
+            yield node, Placement(tuple(sorted(voters)), (), node if is_leader else placement.leader, policy)

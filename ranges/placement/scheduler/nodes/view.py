@@ -27,6 +27,7 @@ class NodeView:
     first_store: int = 0
     is_warming: bool = False
     vitals: NodeVitals | None = None
+    labels: tuple[tuple[str, str], ...] = ()
 
     @property
     def is_responsive(self) -> bool:

@@ -1,0 +1,49 @@
+"""The service that plans and lists placement rules, in steps that do not delay the oracle."""
+
+from argosy.node.base.config import PD_GROUP_ID
+from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.protocol.messages import NotLeader
+from argosy.ranges.placement.controller.leader_context import LeaderContext
+from argosy.ranges.placement.protocol.config import PLAN_OPERATORS_PER_STEP, PLAN_PAUSE_SECONDS
+from argosy.ranges.placement.protocol.rules import (
+    GetPlacementPlan,
+    ListPlacementRules,
+    PlacementRule,
+    PlacementRulesResponse,
+    RuleReport,
+)
+from argosy.ranges.placement.protocol.upgrade import GetClusterVersion, UpgradeStatus
+from argosy.ranges.placement.scheduler.health import alive_nodes
+from argosy.ranges.placement.scheduler.projection import ProjectedView
+from argosy.ranges.placement.scheduler.rules.reports import RuleReporter
+
+
+def report_rules(
+    context: LeaderContext, request: GetPlacementPlan | ListPlacementRules
+) -> Coro[RuleReport | PlacementRulesResponse | NotLeader]:
+    """Answer a request for a plan or a list."""
+    # Any query confirms the lease. A deposed leader could otherwise omit a rule.
+    if type((yield from context.call_pd(GetClusterVersion()))) is not UpgradeStatus or not context.is_current:
+        return NotLeader(PD_GROUP_ID, 0)
+    catalog = context.catalog
+    rule_map = catalog.load_rules().map
+    if isinstance(request, ListPlacementRules):
+        rules = [rule for subject, rule in sorted(rule_map.rules.items()) if request.subject in (b"", subject)]
+    else:
+        subject = request.rule.subject
+        rules = [rule_map.rules.get(subject, request.rule) if request.is_removal else request.rule]
+        rule_map = rule_map.with_rule(subject, None if request.is_removal else request.rule)
+    view = catalog.refresh_view()
+    reporter = RuleReporter(ProjectedView(view), catalog.range_index, rule_map, alive_nodes(view))
+    reports: list[RuleReport] = []
+    for count, step in enumerate((step for rule in rules for step in reporter.report(rule)), 1):
+        if step is not None:
+            reports.append(step)
+        if count % PLAN_OPERATORS_PER_STEP == 0:
+            yield Sleep(PLAN_PAUSE_SECONDS)
+            if not context.is_current:
+                return NotLeader(PD_GROUP_ID, 0)
+    if isinstance(request, GetPlacementPlan):
+        return reports[0]
+    default = PlacementRule(b"", "default", replicas=view.settings.replicas, leader_preferences=view.leader_preferences)
+    return PlacementRulesResponse(tuple(reports), default)

@@ -20,6 +20,7 @@ from argosy.node.protocol.ports import LogStorePort, NodeIdentity, StateStorePor
 from argosy.node.protocol.state_machine import StateMachine
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
 from argosy.node.raft.messages import Configuration, Member
+from argosy.node.raftstore.local_reads import LOCAL_CONNECTION
 from argosy.node.raftstore.store import Store
 from argosy.node.replica.lifecycle import initial_replica_state
 from argosy.ranges.base.config import SIZES_VERSION
@@ -340,6 +341,9 @@ def _configure_catalog(
     relay_limits: RelayLimits,
 ) -> ClusterCatalog:
     catalog.is_connected = lambda node: node in store().outbox.connection_by_node or node == store().identity.node
+    catalog.node_of_connection = lambda conn_id: (
+        store().identity.node if conn_id == LOCAL_CONNECTION else store().outbox.node_by_connection.get(conn_id, 0)
+    )
     catalog.relay_limits = relay_limits
     catalog.inherited_silence = silent_seconds
     catalog.cluster_view.merge_idle_seconds = cold_seconds

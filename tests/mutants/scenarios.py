@@ -7,6 +7,7 @@ from tests.simulator import (
     deadline_scenarios,
     load_scenarios,
     outage_scenarios,
+    rule_scenarios,
     test_counts,
     test_gets,
     test_large_transactions,
@@ -23,7 +24,7 @@ from tests.txn.sequences.workload import SequenceWorkload
 from tests.txn.watch.test_structures import test_buffer_delivers_each_change_once_whatever_the_replies as run_replies
 
 SCENARIOS = {**load_scenarios.SCENARIOS, "upgrade": upgrade_scenario.rolling_upgrade, "pins": test_pins.run_pins}
-SCENARIOS |= test_large_transactions.SCENARIOS | zone_scenarios.SCENARIOS
+SCENARIOS |= test_large_transactions.SCENARIOS | zone_scenarios.SCENARIOS | rule_scenarios.SCENARIOS
 SCENARIOS |= test_slow_reads.SCENARIOS | test_sampling.SCENARIOS
 SCENARIOS |= test_ownership.SCENARIOS | outage_scenarios.SCENARIOS | deadline_scenarios.SCENARIOS
 SCENARIOS["sequences"] = lambda seed: Simulation(seed, SequenceWorkload, 10.0).run()

@@ -16,6 +16,7 @@ EXEMPTIONS = {
     "These only put off building a part of an immutable object.": """
         backup.encryption:Passphrase.__init__ gateway.http.console.feed:Document.gzipped
         gateway.http.console.feed:Document.plain node.storage.state.verify:StateVerifier.has_long_keys
+        ranges.placement.scheduler.topology:Topology._variants
         sql.base.settings:Settings.path_inputs sql.executor.pushed.operators:PushedPlan.__init__
         sql.executor.query.join_fallback:build_bounded_lookups sql.planner.routines.functions:Function.program
         sql.pushdown.columns:ColumnExpression._function sql.pushdown.columns:Source.read
@@ -40,6 +41,7 @@ EXEMPTIONS = {
         txn.watch.service:WatchService._subscriptions""",
     "These are the view that one statement, request or round has of its inputs, and end with it.": """
         ranges.placement.scheduler.projection:ProjectedView._movable_by_node
+        ranges.placement.scheduler.projection:ProjectedView.relevant_labels
         sql.functions.text_search.headlines:_Document.__init__
         sql.system.context:SystemContext.is_dump
         sql.system.context:SystemContext.qualifies_names

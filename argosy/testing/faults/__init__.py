@@ -6,6 +6,7 @@
     node.py         crashes, pauses, clock drift, lost disks and new nodes
     network.py      partitions, slow links, and dropped, duplicated or reordered frames
     disk.py         slow, stalled, full, failing and corrupt disks
+    rules.py        random placement rules
     zones.py        the loss and the isolation of a whole zone or region
     admin.py        splits, merges, moves, garbage collection and drains, which are scheduled like faults
     membership.py   joins, decommissioning and the cluster settings

@@ -6,6 +6,7 @@
     watch_replies.py       no version appears at or below a resolved timestamp, and closed watches are freed
     turns.py               queues on contended keys serve the oldest first, make progress and are bounded
     relays.py              relayed timestamps are fresh and unique
+    rules.py               no replica is requested against a placement rule, and the rules come to be met
     spread.py              replicas come to be spread over the zones, and leaders to be in the preferred one
     rest.py                scheduling comes to rest
     convergence.py         after the faults end, writes succeed, replicas catch up and garbage is collected

@@ -31,6 +31,7 @@ from argosy.testing.checkers.history import Violation
 from argosy.testing.faults.admin import AdminOperations
 from argosy.testing.faults.membership import MembershipAdmin
 from argosy.testing.faults.nemesis import Nemesis
+from argosy.testing.faults.rules import REMOVALS, RULES_PROBABILITY, change_rules
 from argosy.testing.faults.schedule import Fault, generate_schedule
 from argosy.testing.invariants.convergence import (
     GC_TIMEOUT_SECONDS,
@@ -50,6 +51,7 @@ from argosy.testing.invariants.preconditions import PreconditionChecker
 from argosy.testing.invariants.queue_bounds import check_bounds
 from argosy.testing.invariants.relays import RelayChecker
 from argosy.testing.invariants.rest import check_rest
+from argosy.testing.invariants.rules import check_rules_met, watch_new_replicas
 from argosy.testing.invariants.spread import check_spread
 from argosy.testing.invariants.turns import TurnChecker, check_turns_freed
 from argosy.testing.invariants.watch_replies import WatchReplyChecker, check_watches_freed, random_watch_limits
@@ -146,10 +148,12 @@ class Simulation:
     - With `files`, nodes use the real log and state stores.
     - Without `leases`, reads use ReadIndex, leaders use check quorum, and no group quiesces.
     - With `large`, all clients but one commit even a few writes as a large transaction. None leaves that to the seed.
-    - With `zones`, nodes and clients get the layout's localities, and whole zones fail too.
+    - With `zones`, nodes and clients get the layout's localities, and whole zones fail too. Half of those runs
+      change placement rules.
     """
 
     relay_limits = DEFAULT_RELAY_LIMITS  # `run` lowers them for some seeds.
+    _has_rules = False
     relay_checker: RelayChecker | None = None  # Only `run` sets it.
 
     def __init__(
@@ -257,7 +261,7 @@ class Simulation:
         for number, process in enumerate(self.clients * self.workload.concurrency):
             self._active_clients += 1
             process.spawn(self._client_loop(number, process.database, end), self._on_client_done)
-        self.world.run(self.seconds)
+        self._run_with_rules(end)
         self.nemesis.stop()
         if self._wild_clocks:  # Liveness is not guaranteed with such clocks.
             for node in self.cluster.nodes:
@@ -277,6 +281,19 @@ class Simulation:
         if not self._wild_clocks:
             self.workload.check()
         self._check_convergence(self._watch_checker)
+
+    def _run_with_rules(self, end: float) -> None:
+        """Run the workload until `end`, and change placement rules meanwhile in some runs."""
+        rng, layout = Random(f"rules of {self.world.seed}"), self.world.network.layout
+        if layout is not None and rng.random() < RULES_PROBABILITY:
+            self._has_rules = True
+            keys = [self.workload.keyspace + key for key in self.workload.keys]
+            changes = change_rules(
+                self.admin_client.client.router, rng, keys, layout.sites, lambda: self.world.now < end
+            )
+            self._active_clients += 1
+            self.admin_client.spawn(changes, self._on_client_done)
+        self.world.run(self.seconds)
 
     def _shrink_transactions(self) -> None:
         """Lower the memory limits of clients, in some runs. The etcd key space has no large transactions."""
@@ -317,6 +334,13 @@ class Simulation:
 
     def _check_convergence(self, watch_checker: WatchReplyChecker) -> None:
         """Collect all garbage, let the cluster become idle, and check its final state and all recorded replies."""
+        if self._has_rules:
+            check_rules_met(self.cluster)
+            check_rest(self.cluster)
+            for removal in REMOVALS:
+                self._run_until_done(
+                    "a rule's removal", FINISH_TIMEOUT_SECONDS, self.admin_operations.send_until_done(removal)
+                )
         gc_ts = self._collect_garbage()
         if self.world.network.layout is not None:
             check_spread(self.cluster, self.world.network.layout.leader_preferences)
@@ -435,6 +459,8 @@ class Simulation:
             TurnChecker(store).attach()
         self._lower_lock_limits(store.hooks.services[LockKeys])
         self.durability_checker.attach(node, store)
+        if self.world.network.layout is not None:
+            watch_new_replicas(self.cluster, store)
         if self._precondition_checker is not None:
             self.cluster.safety.mvcc_model.attach(store)
             self._precondition_checker.attach(node, store)

@@ -4,6 +4,7 @@ The state is discarded when the leader changes, and nodes send a full report whe
 of suspect nodes carries over to the next leader.
 """
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
@@ -64,6 +65,9 @@ class CatalogLeaderState:
         self.full_databases: tuple[FullDatabase, ...] | None = None
         self.connectivity = Connectivity()
         self.timestamp_relays: dict[int, int] = {}  # node -> its relay
+        # The timestamps that this node, and each connection, has asked for in the present window (rule FD6).
+        self.local_demand = 0
+        self.demand: defaultdict[int, int] = defaultdict(int)
         self.extending = False
         self.controller_started = False
         self.address_version = 1  # version of the address list

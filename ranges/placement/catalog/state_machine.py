@@ -4,6 +4,7 @@ A node heartbeat is a query, so liveness and load cost no log entry. A heartbeat
 or incarnation waits until a command has stored it, and is then evaluated again.
 """
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import islice
@@ -93,6 +94,7 @@ from argosy.ranges.placement.scheduler.relays import DEFAULT_RELAY_LIMITS, assig
 if TYPE_CHECKING:
     from argosy.ranges.placement.catalog.rules import RuleCatalog
     from argosy.ranges.placement.protocol.rules import PlacementRule
+    from argosy.ranges.placement.scheduler.nodes.distance import Distances
 
 WINDOW_TOKEN = ("window",)  # parks timestamp requests until the window is extended
 NODES_CHANGED = (NotifyObserver(),)  # the effects of a command that writes node records
@@ -127,6 +129,7 @@ class ClusterCatalog:
         # The maximum age of a stale read, and the retention period of old versions.
         self.max_staleness_seconds = self.retention_seconds = STALENESS_SECONDS_MAX
         self.is_connected: Callable[[int], bool] = lambda node: True  # whether this node is connected to `node`
+        self.node_of_connection: Callable[[int], int] = lambda conn_id: 0  # That of a client has none.
         self.leader_state: CatalogLeaderState | None = None
         self.inherited_silence: dict[int, float] = {}  # node -> seconds of silence, from the previous leader
         self.relay_limits = DEFAULT_RELAY_LIMITS
@@ -225,6 +228,8 @@ class ClusterCatalog:
             if isinstance(request.message, GetAccessRules):
                 return self.access.read(request.message, request.arrived_at, now)
             return Answer(Refused(f"the placement driver does not accept the query {type(request.message).__name__}"))
+        if type(request.message) is GetTimestamps and self.leader_state is not None:
+            self.leader_state.demand[request.conn_id] += request.message.count
         return query(self, request.message)
 
     def drop_caches(self) -> None:
@@ -325,6 +330,23 @@ class ClusterCatalog:
         view.sick_list.examine(view.nodes, self.now)
         sick = [node for node, each in view.sick_list.restricted.items() if each.age < SICK_SECONDS]
         self.leader_state.avoided = {node for node in sick if not view.index.counts.leaders[node]}
+
+    def examine_distances(self, distances: "Distances") -> None:
+        """Find the nodes that are far from this leader, and a region that is nearer to the demand for timestamps."""
+        state, view = self.leader_state, self.cluster_view
+        assert state is not None, "only the leader judges nodes"
+        distances.observe(view.nodes)
+        if self.now >= distances.window_end:
+            demand = Counter({self._node: state.local_demand})
+            for conn_id, count in state.demand.items():
+                demand[self.node_of_connection(conn_id)] += count
+            state.local_demand = 0
+            state.demand.clear()
+            distances.end_window(demand, self._node, tuple(each.node for each in self._configuration.voters), self.now)
+        view.better_pd_region = distances.better_region
+        if (distant := distances.distant_from(self._node)) != view.distant:
+            view.distant = distant
+            self.refresh_view()
 
     def update_relays(self) -> None:
         """Choose the timestamp relays from the cluster view. Each node learns its own from its next heartbeat."""
@@ -554,6 +576,7 @@ class ClusterCatalog:
             return None
         if now >= leader_state.next_period_at and self.versions.version >= TIMELINE_VERSION:
             return None
+        leader_state.local_demand += count
         return leader_state.allocate_timestamps(count, now, reserve=leader_state.window.low_count)
 
     def _present_period(self, leader_state: CatalogLeaderState) -> PastTimestamp:

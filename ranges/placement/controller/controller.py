@@ -55,6 +55,7 @@ from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.messages import AllocateGroup, AllocateGroupResponse, PutDescriptors
 from argosy.ranges.placement.protocol.rules import GetPlacementPlan, ListPlacementRules
 from argosy.ranges.placement.scheduler.health import alive_nodes
+from argosy.ranges.placement.scheduler.nodes.distance import Distances
 from argosy.ranges.placement.scheduler.obstacles import obstacles
 from argosy.ranges.placement.scheduler.operators import (
     ChangeReplicas,
@@ -101,22 +102,24 @@ class OperatorController:
         if delay > 0.0:
             catalog.refresh_view()
             yield Sleep(delay)
+        distances = Distances(catalog.now)
         while context.is_current:
             try:
-                yield from self._run_round(context)
+                yield from self._run_round(context, distances)
             except Exception as error:
                 contain("the scheduler", error)
             else:
                 continue
             yield Sleep(COOLDOWN_SECONDS)
 
-    def _run_round(self, context: LeaderContext) -> Coro[None]:
+    def _run_round(self, context: LeaderContext, distances: Distances) -> Coro[None]:
         catalog = context.catalog
         for merge in list(catalog.merges.pending.values()):
             if not {merge.left, merge.right} & catalog.cluster_view.target_placements.keys():
                 yield Spawn(_contained(self._resolve_merge(context, merge)))
         cluster_view = catalog.refresh_view()
         catalog.examine_nodes()
+        catalog.examine_distances(distances)
         catalog.update_relays()
         if catalog.leader_state is not None and catalog.leader_state.awaits_reports(
             catalog.nodes.values(), catalog.now

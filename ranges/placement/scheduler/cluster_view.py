@@ -71,6 +71,7 @@ class ClusterView:
         self.straddling: dict[int, bytes] = {}  # the ranges that contain a rule's bound, with the key to split at
         self.at_bound: set[int] = set()  # the ranges that start at a rule's bound
         self.distant: frozenset[int] = frozenset()  # A change takes effect in `update_nodes`.
+        self.better_pd_region = ""  # a region that is nearer to the demand for timestamps (rule FD6)
         self.settled: object = None  # the circumstances of the last round, if it found nothing to do (rule PL5)
         self.load = LoadView()
         self.space = SpaceView()

@@ -201,6 +201,20 @@ def prefer_leaders(projection: ProjectedView) -> Iterator[Operator]:
         yield from _change_leaders(projection, projection.index.outranked, _preferred_leader)
 
 
+def follow_demand(projection: ProjectedView) -> Iterator[Operator]:
+    """Transfer the placement driver's leadership towards the nodes that ask for timestamps (rule FD6).
+
+    The transfer would interrupt the running operators, so it waits for them.
+    """
+    view, placement = projection.cluster_view, projection.free_pd_placement()
+    if not view.better_pd_region or view.leader_preferences or view.operators or placement is None:
+        return
+    able = filter(projection.may_lead, placement.voters)
+    nearer = [node for node in able if view.nodes[node].locality.region == view.better_pd_region]
+    if nearer and not projection.target_placements:
+        yield projection.plan_leader(PD_GROUP_ID, placement, _best_leader(projection, placement, nearer))
+
+
 def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
     """Transfer leaderships to voters with fewer leaders while the counts differ by more than the tolerance."""
     counts = projection.leaders
@@ -251,6 +265,7 @@ LEADER_RULES: tuple[tuple[Rule, str], ...] = (
     (drain_leaders, "evict leaders"),
     (prefer_leaders, PREFER_PURPOSE),
     (balance_leaders, "balance leaders"),
+    (follow_demand, "lead near the nodes that ask for timestamps"),
 )
 
 

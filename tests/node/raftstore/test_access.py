@@ -93,6 +93,7 @@ CLIENT_REQUESTS = {
     *("ExportVersions", "GetTimeline", "SetRestoreMarker"),
 }
 NODE_REQUESTS = {
+    "SetRuleSpans",
     *("CheckpointLeases", "ResumeLeases", "StoreDeadlines", "TakeOverLocks"),
     *(
         "NamingPrewrite",

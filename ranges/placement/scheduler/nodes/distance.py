@@ -4,11 +4,12 @@ from collections import Counter
 from collections.abc import Mapping
 from math import inf
 
-from argosy.node.liveness.delays import MICROSECONDS
+from argosy.node.liveness.delays import MICROSECONDS, Delay
 from argosy.ranges.placement.protocol.config import (
     DEMAND_RATE_MIN,
     DEMAND_WINDOW_SECONDS,
     DISTANT_SECONDS,
+    LAG_FACTOR,
     NEARER_FRACTION,
 )
 from argosy.ranges.placement.scheduler.nodes.view import NodeView
@@ -34,7 +35,7 @@ class Distances:
             self._seconds[region, region] = 0.0
             vitals = nodes[node].vitals
             for peer, delay in vitals.round_trips if vitals else ():
-                if peer in regions and delay.recent:  # The first few samples prove nothing.
+                if peer in regions and _is_credible(delay, nodes[node], nodes[peer]):
                     seconds = min(delay.least_ever / MICROSECONDS, self._seconds.get((region, regions[peer]), inf))
                     self._seconds[region, regions[peer]] = self._seconds[regions[peer], region] = seconds
 
@@ -68,3 +69,9 @@ class Distances:
         best = min([self._regions[node] for node in (leader, *voters) if node in self._regions], key=mean_round_trip)
         present = mean_round_trip(self._regions[leader])
         return best if mean_round_trip(best) <= min(present * NEARER_FRACTION, present - DISTANT_SECONDS / 2) else ""
+
+
+def _is_credible(delay: Delay, *ends: NodeView) -> bool:
+    """Return whether a round trip is short, or else has enough samples and cannot be due to busy event loops."""
+    lag = max(inf if view.vitals is None else view.vitals.lag.recent for view in ends)
+    return delay.recent > 0 and not DISTANT_SECONDS * MICROSECONDS <= delay.least_ever <= LAG_FACTOR * lag

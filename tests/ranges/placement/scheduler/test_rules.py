@@ -159,3 +159,11 @@ def test_oracle_moves_only_for_a_lasting_gain_in_distance(least, demand, region)
     for expected in ("", region):
         distances.end_window(demand, 1, (1, 2, 3), 0.0)
         assert distances.better_region == expected
+
+
+def test_nodes_that_were_always_overloaded_are_not_distant():
+    slow = Delay(*[60_000] * 5)
+    vitals = NodeVitals(lag=slow, round_trips=((1, slow), (2, slow)))
+    distances = Distances(0.0)
+    distances.observe({node: NodeView(node, Locality(REGIONS[node]), "up", 0.0, vitals=vitals) for node in (1, 2)})
+    assert not distances.distant_from(1)

@@ -1,7 +1,7 @@
 """Commands that measure throughput and cost by cluster size, and the balancing of load."""
 
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 from click.core import ParameterSource
@@ -17,6 +17,9 @@ from argosy.bench.commands.options import (
 )
 from argosy.bench.commands.output import plot_option, rows_of, run_and_print
 from argosy.cli.support.options import StrictFloatRange
+
+if TYPE_CHECKING:
+    from argosy.bench.scenarios.scaling.measurement import ScalingParams
 
 WORKLOAD_NAMES = ("put", "get", "transfer", "ycsb-A")
 SQL_WORKLOAD_NAMES = ("insert", "tpcc", "tpcc-auto")
@@ -39,6 +42,12 @@ share_option = click.option(
     multiple=True,
     type=click.Choice([*WORKLOAD_NAMES, *SQL_WORKLOAD_NAMES]),
     help="Run only this workload. May be repeated. The last three run only on request, by default on 3, 6 and 9 nodes.",
+)
+@click.option(
+    "--realistic",
+    is_flag=True,
+    help="Let the cluster place the ranges, send random keys through the client library, and add the latency at half "
+    "load. Changes the defaults to --ranges 32 --inflight 48.",
 )
 @share_option
 @click.option("--peer", type=click.Choice(["etcd"]), help="Also measure etcd under the same cap, and print the ratios.")
@@ -81,6 +90,8 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
     names the bottleneck, which should be "cap", the nodes' shares. With --json or in a pipe, `share_used` is what each
     node really used, and `limited_by_load` is true if the load or this machine could not keep up.
 
+    The defaults show the best case: few ranges, placed by hand, and large batches. See --realistic.
+
     The workload tpcc is that of `argosy bench tpcc`. It is derived from TPC-C, and gives no official result. Its
     ranges are placed by hand, and those of tpcc-auto by the cluster. The workload insert adds rows to a table with a
     serial key and a time index, both hash-sharded, and also leaves the placement to the cluster.
@@ -91,7 +102,7 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
 
     \b
     Examples:
-      argosy bench scaling --plot scaling.png
+      argosy bench scaling --realistic --nodes 3,9 --workload put --plot scaling.png
       argosy bench scaling --nodes 3,9 --workload put --peer etcd
       argosy bench scaling --workload tpcc
       argosy bench scaling --connect db1:4480 --tls-dir certs --processes 8
@@ -100,29 +111,39 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
         reject_ignored_options(("tls_dir",), "without --connect")
         reject_ignored_options(() if peer else ("etcd_sizes",), "without --peer")
     else:
-        reject_ignored_options(("sizes", "share", "peer", "etcd_sizes", "settle"), "with --connect")
+        reject_ignored_options(("sizes", "share", "peer", "etcd_sizes", "settle", "realistic"), "with --connect")
         for name in SQL_WORKLOAD_NAMES:
             if name in options["workloads"]:
                 raise click.UsageError(f"--workload {name} cannot be used with --connect")
     from argosy.bench.harness.admin import ExistingCluster
     from argosy.bench.results.console import print_notice
     from argosy.bench.scenarios.scaling import existing, throughput
-    from argosy.bench.scenarios.scaling.measurement import ScalingParams
     from argosy.bench.scenarios.scaling.summary import scaling_tables
 
-    options["workloads"] = tuple(dict.fromkeys(options["workloads"] or WORKLOAD_NAMES))
-    options["etcd_sizes"] = options["etcd_sizes"] if peer else ()
-    if click.get_current_context().get_parameter_source("sizes") is ParameterSource.COMMANDLINE:
-        options["sql_sizes"] = options["sizes"]
-    if click.get_current_context().get_parameter_source("runs") is ParameterSource.DEFAULT:
-        options["extra_seconds"] = EXTRA_SECONDS
-    params = ScalingParams(**options)
+    params = _scaling_params(peer, **options)
     if connect is None:
         run_and_print(as_json, lambda progress: rows_of(throughput.run(params, progress)), scaling_tables)
     else:
         run_and_print(
             as_json, partial(existing.run, ExistingCluster(connect, tls_dir), params, print_notice), scaling_tables
         )
+
+
+def _scaling_params(peer: str | None, **options: Any) -> "ScalingParams":
+    """Return the parameters, with the defaults that depend on other options."""
+    from argosy.bench.scenarios.scaling.measurement import REALISTIC_INFLIGHT, REALISTIC_RANGES, ScalingParams
+
+    context = click.get_current_context()
+    options["workloads"] = tuple(dict.fromkeys(options["workloads"] or WORKLOAD_NAMES))
+    options["etcd_sizes"] = options["etcd_sizes"] if peer else ()
+    if context.get_parameter_source("sizes") is ParameterSource.COMMANDLINE:
+        options["sql_sizes"] = options["sizes"]
+    if context.get_parameter_source("runs") is ParameterSource.DEFAULT:
+        options["extra_seconds"] = EXTRA_SECONDS
+    for name, value in (("ranges", REALISTIC_RANGES), ("inflight", REALISTIC_INFLIGHT)):
+        if options["realistic"] and context.get_parameter_source(name) is ParameterSource.DEFAULT:
+            options[name] = context.params[name] = value  # The output records the context's parameters.
+    return ScalingParams(**options)
 
 
 @click.command(short_help="Compare the data plane with the control plane.")

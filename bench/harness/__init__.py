@@ -6,7 +6,7 @@ application would and therefore needs more CPU. Both verify every reply.
 - `cluster`: a cluster of node processes on loopback.
 - `admin`: admin requests to a cluster.
 - `cpu_cap`: a fixed CPU share for each server.
-- `etcd`: an etcd cluster as a baseline, loaded by h2load.
+- `etcd`: an etcd cluster as a baseline.
 - `postgres`: a temporary PostgreSQL server as a baseline.
 - `processes`: CPU and memory accounting from /proc, free ports and cleanup.
 - `closed_loop`: the loop of a client, with its latencies.

@@ -4,6 +4,8 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 
+FAILURE_PREFIX = "failed: "  # The keys of `counts` with this prefix name an error.
+
 
 class ClosedLoop:
     """The clients of one load. `latencies` holds those of the steps since the last `take`, in microseconds."""
@@ -36,6 +38,11 @@ class ClosedLoop:
         """Record a step that began at this reading of `time.perf_counter`."""
         latency = (time.perf_counter() - since) * 1e6
         self.latencies.append(latency)
+
+    def record_failure(self, error: object) -> None:
+        """Count a step that has ended with this exception or refusal."""
+        self.failed += 1
+        self.counts[FAILURE_PREFIX + type(error).__name__] += 1
 
     def take(self) -> list[float]:
         """Return the latencies since the last call."""

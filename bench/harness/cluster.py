@@ -109,7 +109,7 @@ class ProcessCluster(ClusterAdmin):
         self.wait_settled(len(keys) + 1)
         self.wait_healthy(count)
 
-    def wait_settled(self, ranges: int) -> None:
+    def wait_settled(self, ranges: int, timeout: float = SETTLE_SECONDS_MAX) -> None:
         """Wait until there are `ranges` user ranges, all have leaders, and no leader or replica moves any more."""
 
         def placements() -> list[tuple[int, object]]:
@@ -126,7 +126,7 @@ class ProcessCluster(ClusterAdmin):
             stable = ranges == 1 or time.monotonic() - since >= STABLE_SECONDS
             return len(current) == ranges and all(leader for leader, _ in current) and stable
 
-        wait_for("the ranges to stop moving", settled, SETTLE_SECONDS_MAX)
+        wait_for("the ranges to stop moving", settled, timeout)
 
     def leaders(self) -> list[int]:
         """Return the leader's node id for each user range in key order, or 0 where the leader is unknown."""

@@ -1,20 +1,24 @@
-"""The etcd baseline: new members on loopback that sync to disk, with h2load as the load generator.
+"""The etcd baseline: new members on loopback that sync to disk, and h2load as a generator of transactions.
 
-h2load sends one fixed body, so every request uses the same key. That is cheap for etcd; Argosy's requests are spread
-over many keys. `etcd` and `h2load` must be on the PATH (Debian packages: etcd-server, nghttp2-client).
+h2load sends one fixed body, so all its requests use the same key. `etcd` and `h2load` must be on the PATH (Debian
+packages: etcd-server, nghttp2-client).
 """
 
+import asyncio
 import os
 import shutil
 import subprocess
 import tempfile
 import time
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import closing
+from itertools import islice
 from pathlib import Path
 from types import TracebackType
 
 from argosy.bench.harness.cluster import is_healthy, wait_for
 from argosy.bench.harness.processes import CpuMeter, free_ports, kill_and_clean_up
+from argosy.bench.harness.wire.grpc_client import connect_grpc, decode_fields, encode_fields
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import RunResult
 
@@ -25,6 +29,8 @@ START_SECONDS_MAX = 30.0
 REQUESTS_MIN = 1000
 PROBE_REQUESTS = 200  # Requests sent to each member to find the leader.
 LOAD_TIMEOUT_SECONDS = 300.0
+LOADERS = 8
+PUTS_PER_TXN = 100  # That many rows of 100 bytes fit into one frame.
 
 # These protobuf messages are encoded directly as (field number << 3 | 2), length, bytes. All lengths are below 128.
 _RANGE_BODY = b"\x0a" + bytes([len(KEY)]) + KEY
@@ -35,7 +41,6 @@ _COMPARE = b"\x10\x03\x1a" + bytes([len(KEY)]) + KEY + b"\x3a" + bytes([len(VALU
 _TXN_BODY = b"\x0a" + bytes([len(_COMPARE)]) + _COMPARE + b"\x12" + bytes([len(_PUT_IN_TXN)]) + _PUT_IN_TXN
 METHODS = {
     "put": ("Put", _PUT_BODY),
-    "get": ("Range", _RANGE_BODY),  # A Range request without flags is linearizable.
     "txn": ("Txn", _TXN_BODY),  # Compares a key's value and puts the same key.
 }
 assert max(map(len, (_PUT_IN_TXN, _COMPARE))) < 128, "each protobuf length must fit in one byte"
@@ -55,7 +60,7 @@ def require_etcd(with_h2load: bool = True) -> None:
 class EtcdCluster:
     """A running etcd cluster. `leader` is the index of the member with the lowest write latency.
 
-    With `probes` 0, the leader is not looked for, and starting needs no h2load.
+    With `probes` 0, the members are asked for the leader instead, and starting needs no h2load.
     `_rates` maps (operation, connections, inflight) to the requests per second of the latest such run.
     """
 
@@ -97,12 +102,18 @@ class EtcdCluster:
         """The process ids of the members."""
         return [process.pid for process in self.processes]
 
+    def load(self, rows: Iterable[tuple[bytes, bytes]]) -> None:
+        """Write rows with distinct keys. Raises BenchFailed."""
+        asyncio.run(_load(self.leader_address, iter(rows)))
+
     def _start_cluster(self) -> None:
         """Start the members, wait until they serve, and find the leader."""
         for index in range(self._members):
             self.processes.append(self._start_member(index))
         if not self._probes:
             wait_for("etcd to serve", lambda: all(map(is_healthy, self.addresses)))
+            leaders = wait_for("etcd's leader", lambda: [each for each in self.addresses if asyncio.run(_leads(each))])
+            self.leader = self.addresses.index(leaders[0])
             return
         deadline = time.monotonic() + START_SECONDS_MAX
         while True:
@@ -190,6 +201,25 @@ class EtcdCluster:
             return None
         rows = [tuple(map(int, line.split("\t"))) for line in log.read_text().splitlines()]
         return sorted((row[0], row[2]) for row in rows)
+
+
+async def _leads(address: str) -> bool:
+    """Return whether the member id in the header of a member's status is that of its leader."""
+    with closing(await connect_grpc(address)) as connection:
+        status = dict(decode_fields(await connection.call("/etcdserverpb.Maintenance/Status", b"")))
+    header = status[1]
+    assert isinstance(header, bytes), "the header is a message"
+    return dict(decode_fields(header))[2] == status.get(4)
+
+
+async def _load(address: str, rows: Iterator[tuple[bytes, bytes]]) -> None:
+    async def write_batches() -> None:
+        while puts := [encode_fields((1, key), (2, value)) for key, value in islice(rows, PUTS_PER_TXN)]:
+            on_success = [(2, encode_fields((2, put))) for put in puts]
+            await connection.call("/etcdserverpb.KV/Txn", encode_fields(*on_success))
+
+    with closing(await connect_grpc(address)) as connection:
+        await asyncio.gather(*(write_batches() for _ in range(LOADERS)))
 
 
 def _median_latency(rows: list[tuple[int, int]] | None) -> float:

@@ -21,6 +21,7 @@ from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, 
 
 KEYS_PER_RANGE = 10_000
 WARMUP_SECONDS = 1.0
+GENERATOR_SHARE_MAX = 0.7  # A generator that shares the cores with the servers rarely gets a whole one.
 REPEATS_MAX = 3  # Of a run during which a leader moved.
 
 
@@ -51,13 +52,10 @@ def closed_loop(cluster: ProcessCluster, params: KvParams) -> Iterator[Callable[
     raises BenchFailed if a reply was wrong, or if the leaders keep moving.
     """
     if params.operation == "get":
-        keys = KeyLayout(params.ranges).keys(KEYS_PER_RANGE)
-        cluster.run(lambda database: database.bulk_load((key, expected_value(key)) for key in keys))
-    inflight = params.connections * params.inflight
-    spec = LoadSpec("wire", params.operation, "", inflight, params.ranges, seed=params.seed, keys=KEYS_PER_RANGE)
+        cluster.run(lambda database: database.bulk_load(_initial_rows(params)))
 
     def start_generator() -> Worker:
-        return stack.enter_context(load_processes(with_routes(cluster, spec, params.connections)))[0]
+        return stack.enter_context(load_processes(_load_spec(cluster, params)))[0]
 
     with ExitStack() as stack:
         worker = start_generator()
@@ -74,6 +72,17 @@ def closed_loop(cluster: ProcessCluster, params: KvParams) -> Iterator[Callable[
             return measure_run(worker, cluster.pids, seconds)
 
         yield measure
+
+
+def _initial_rows(params: KvParams) -> Iterator[tuple[bytes, bytes]]:
+    keys = KeyLayout(params.ranges).keys(KEYS_PER_RANGE) if params.operation == "get" else []
+    return ((key, expected_value(key)) for key in keys)
+
+
+def _load_spec(cluster: ProcessCluster, params: KvParams) -> LoadSpec:
+    inflight = params.connections * params.inflight
+    spec = LoadSpec("wire", params.operation, "", inflight, params.ranges, seed=params.seed, keys=KEYS_PER_RANGE)
+    return with_routes(cluster, spec, params.connections)
 
 
 def with_routes(cluster: ProcessCluster, spec: LoadSpec, connections: int) -> LoadSpec:
@@ -148,21 +157,26 @@ def _compare_with_etcd(params: KvParams, progress: ProgressFn) -> list[ResultRow
 
     Both clusters stay up throughout. Each is idle while the other is measured.
     """
-    etcd.require_etcd()
+    etcd.require_etcd(with_h2load=False)
     etcd_runs: list[RunResult] = []
-    load = params.operation, params.connections, params.inflight
     progress(f"starting {params.nodes} nodes and {etcd.MEMBERS} etcd members")
-    with ProcessCluster() as cluster, etcd.EtcdCluster() as etcd_cluster:
+    with ProcessCluster() as cluster, etcd.EtcdCluster(probes=0) as etcd_cluster, ExitStack() as stack:
 
         def run_etcd() -> None:
             progress(f"kv: {params.operation}, run {len(etcd_runs) + 1} of {params.runs}: etcd")
-            etcd_runs.append(etcd_cluster.run_for(*load, params.seconds))
+            etcd_runs.append(measure_run(worker, etcd_cluster.pids, params.seconds))
 
         leader = start_cluster(cluster, params)
-        etcd_cluster.warm_up(*load)
+        progress("kv: loading the rows")
+        etcd_cluster.load(_initial_rows(params))
+        spec = replace(_load_spec(cluster, params), client="etcd-wire", addresses=etcd_cluster.leader_address)
+        (worker,) = stack.enter_context(load_processes(spec))
+        measure_run(worker, etcd_cluster.pids, WARMUP_SECONDS)
         runs = measure_runs(cluster, params, lambda text: progress(f"kv: {params.operation}, {text}: argosy"), run_etcd)
     argosy_row = summary_row("argosy", params.operation, params.to_json(), runs, leader=leader)
     etcd_row = summary_row("etcd", params.operation, params.to_json(), etcd_runs, leader=etcd_cluster.leader)
+    for row in (argosy_row, etcd_row):
+        row["limited_by_load"] = row["generator_cpu_share"] >= GENERATOR_SHARE_MAX
     return [argosy_row, etcd_row, ratio_row(argosy_row, etcd_row)]
 
 

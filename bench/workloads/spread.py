@@ -128,7 +128,9 @@ class Transfers(SpreadWorkload):
 
     def verify(self, database: KvDatabase) -> Coro[None]:
         """Check that the total balance has not changed."""
-        balances = yield from database.get_many(self.keys)
+        balances: list[bytes | None] = []
+        for first in range(0, len(self.keys), ACCOUNTS_PER_RANGE):  # One read of hundreds of ranges could time out.
+            balances += yield from database.get_many(self.keys[first : first + ACCOUNTS_PER_RANGE])
         total, expected = sum(int(each or 0) for each in balances), len(self.keys) * INITIAL_BALANCE
         if total != expected:
             raise Violation(f"transfer: the total balance is {total}, expected {expected}")

@@ -12,7 +12,8 @@ from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.tables import result_tables
 from argosy.bench.scenarios.planes.summary import planes_tables
 from argosy.bench.scenarios.scaling import throughput
-from argosy.bench.scenarios.scaling.summary import conclusion
+from argosy.bench.scenarios.scaling.summary import conclusion, scaling_tables
+from tests.bench.scenarios.scaling.rows import realistic_row
 
 
 def scaling_row(nodes, rate, limit="cap"):
@@ -79,6 +80,28 @@ def test_sentence_names_a_wide_interval_a_slow_baseline_and_failures():
     sentence = conclusion([scaling_row(3, 1000, "one node"), large])
     assert "4.20 ± 1.27 for put (unreliable: it needs more --runs and the baseline did not use its whole" in sentence
     assert sentence.endswith("; 715 of the operations failed.")
+
+
+def test_sentence_names_superlinear_growth_the_best_case_and_the_errors():
+    large = scaling_row(9, 4200) | {"best_case": True, "failed": 5, "failures": {"Busy": 2, "NotLeader": 6}}
+    sentence = conclusion([scaling_row(3, 1000), large])
+    assert "(unreliable: it exceeds the growth in CPU); ranges that are placed by hand show the best case" in sentence
+    assert sentence.endswith("; 8 of the operations failed (6 with NotLeader and 2 with Busy, warm-ups included).")
+
+
+def test_realistic_output_has_the_latency_at_half_load_and_the_retries():
+    rows = [realistic_row(3, 1000.0), realistic_row(9, 2500.0)]
+    assert ["3", "500", "30.0", "90.0", "4.0", "9.0", "26.0"] in words_by_line(render(scaling_tables, rows, 80))
+    assert conclusion(rows).endswith("14 redirects or other retries, and 2 elections.")
+    assert "unknown" in render(scaling_tables, [rows[0] | {"uncapped_limited_by_load": True}], 80)
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"), [((), (2, 256)), (("--realistic",), (32, 48)), (("--realistic", "--ranges", 2), (2, 48))]
+)
+def test_realistic_changes_only_defaults(monkeypatch, options, expected):
+    parameters = json.loads(run_scaling(monkeypatch, "--json", *options).stdout.splitlines()[0])["about"]["parameters"]
+    assert (parameters["ranges"], parameters["inflight"]) == expected
 
 
 def test_json_of_one_benchmark_gives_a_report_with_the_same_plot(monkeypatch, tmp_path):

@@ -2,19 +2,25 @@
 
 The results and the plots are copied into docs/. In each page, the text between `<!-- figures: NAME -->` and
 `<!-- end -->` is then replaced with the output of `TABLES[NAME]`.
+
+Given a file with the output of `argosy bench scaling --realistic --json`, it replaces only the scaling curve.
 """
 
 import json
 import re
 import shutil
+import sys
 import textwrap
 from pathlib import Path
 from statistics import median
 
 from argosy.bench.results.compare import read_results
+from argosy.bench.scenarios.scaling.measurement import REALISTIC_RANGES
+from argosy.bench.scenarios.scaling.summary import HALF_LOAD_HEADINGS, conclusion, half_load_line
 from argosy.bench.suite.sections.resilience import RANGE_COUNTS
 from argosy.bench.suite.sections.scaling import SIZES
 from argosy.bench.suite.suite import RESULTS_FILE
+from argosy.bench.workloads.spread import SPREAD_WORKLOADS
 from tests.release.journal import REPORTS, Journal
 from tests.release.steps import ROUNDS, measurements, round_name
 
@@ -181,6 +187,8 @@ def machine(rows):
         f"interpreted build, unless a column says otherwise. `make figures` copies the results to "
         f"`docs/{RESULTS.name}`, and the tables and plots to this page."
     )
+    if matching(rows, "curve"):
+        text += " The scaling plot and its table come from a later run of `argosy bench scaling --realistic`."
     return textwrap.fill(text, 120) + "\n"
 
 
@@ -201,16 +209,64 @@ def latency(rows):
     return table(("Operation", "p50", "p99", "etcd's p50", "etcd's p99"), lines)
 
 
-def scaling(rows):
+def curve_caption(rows):
+    measured = matching(rows, "scaling", peer="argosy", realistic=True)
+    text = "Every node of this plot has the same small share of a core, on one machine. "
+    if measured:
+        shape = measured[0]["shape"]
+        about = (matching(rows, "curve") or rows)[0]["about"]
+        text += (
+            f"The key-value workloads have {shape['ranges'] // shape['nodes']} ranges per node, which the cluster "
+            f"places, and random keys. They ran on Argosy {about['versions']['argosy']} and "
+            f"{about['machine']['cores']} cores ({about['machine']['processor']})."
+        )
+    else:
+        text += (
+            "The key-value workloads show the best case: two ranges per node, placed by hand. "
+            "`argosy bench scaling --realistic` measures many ranges that the cluster places, which is slower."
+        )
+    return textwrap.fill(text, 120) + "\n"
+
+
+def curve(rows):
+    measured = matching(rows, "scaling", peer="argosy", realistic=True)
+    if not measured:
+        return curve_caption(rows)
     lines = []
-    labels = {"put": "Puts", "get": "Gets", "transfer": "Transfers", "ycsb-A": "YCSB A", "tpcc": "Derived from TPC-C"}
-    labels |= {
+    for row in measured:
+        nodes, *half_load = half_load_line(row)
+        lines.append((row["operation"].removeprefix("scaling-"), nodes, number(row["per_second"]), *half_load))
+    figures = table(("Workload", "Nodes", "Per second", "At half load", *HALF_LOAD_HEADINGS[2:]), lines)
+    return "\n".join((curve_caption(rows), figures, textwrap.fill(conclusion(measured), 120) + "\n"))
+
+
+def etcd_keys(rows):
+    if all("generator_cpu_share" in row for row in matching(rows, "kv", peer="etcd")):
+        return "The figures on this page were measured in that way.\n"
+    return "The figures on this page are older: etcd's puts and gets used one key, which is cheap for etcd.\n"
+
+
+def is_realistic(row):
+    return row.get("shape", {}).get("realistic", False)
+
+
+def scaling(rows):
+    rows = [row for row in rows if not is_realistic(row)]
+    lines = []
+    labels = {
+        "put": "Puts, best case",
+        "get": "Gets, best case",
+        "transfer": "Transfers, best case",
+        "ycsb-A": "YCSB A, best case",
+        "tpcc": "Derived from TPC-C",
         "tpcc-auto": "Derived from TPC-C, automatic placement",
         "insert": "Inserts with a serial key, automatic placement",
     }
     for operation, label in labels.items():
         fields = {"operation": f"scaling-{operation}"}
         rates = {row["shape"]["nodes"]: row["per_second"] for row in matching(rows, "scaling", peer="argosy", **fields)}
+        if not rates and operation in SPREAD_WORKLOADS:
+            continue
         cells = [number(rates[size]) if size in rates else "" for size in SIZES]
         growth = find(rows, "scaling", ratio="9/3 nodes", **fields)
         lines.append((label, *cells, ratio(growth)))
@@ -315,7 +371,7 @@ TABLES = {
     each.__name__: each
     for each in (
         summary, builds, machine, latency, scaling, simulated, planes, many_ranges, resilience, bulk, large, endurance,
-        plans,
+        plans, curve, curve_caption, etcd_keys,
     )
 }  # fmt: skip
 
@@ -346,14 +402,39 @@ def collect(directory):
     return [{"about": rows[0]["about"]}, *(row for row in rows if "about" not in row)]
 
 
-def main(directory):
-    rows = collect(directory)
+def with_curve(rows, measured):
+    """Return the results with their realistic curve replaced by the output of a single benchmark."""
+    about, *added = measured
+    shapes = [row["shape"] for row in added if row.get("peer") == "argosy" and is_realistic(row)]
+    has_ranges = all(shape["ranges"] >= REALISTIC_RANGES * shape["nodes"] for shape in shapes)
+    if not (shapes and has_ranges and all(map(is_realistic, added))):
+        raise SystemExit(f"the curve needs key-value workloads, --realistic and {REALISTIC_RANGES} ranges per node")
+    kept = [row for row in rows if row.get("part") != "curve" and not is_realistic(row)]
+    return [*kept, {"part": "curve", **about}, *({"part": "scaling", **row} for row in added)]
+
+
+def record(rows):
     for page, text in [(page, filled(page.read_text(), rows)) for page in PAGES]:
         page.write_text(text)
     RESULTS.write_text("".join(json.dumps(row) + "\n" for row in rows))
+
+
+def record_curve(path):
+    from argosy.bench.suite.plots.scaling import plot_throughput
+
+    measured = read_results(path)
+    record(with_curve(read_results(RESULTS), measured))
+    plot_throughput(measured).savefig(ROOT / "docs/images/scaling.png")
+
+
+def main(directory):
+    record(collect(directory))
     for name in PLOTS:
         shutil.copyfile(directory / name / f"{name}.png", ROOT / f"docs/images/{name}.png")
 
 
 if __name__ == "__main__":
-    main(REPORTS / "figures")
+    if sys.argv[1:]:
+        record_curve(Path(sys.argv[1]))
+    else:
+        main(REPORTS / "figures")

@@ -60,6 +60,14 @@ def test_capped_node_is_measured():
         assert (len(row["share_used"]), row["leaders_per_node"], row["failed"]) == (1, [2], 0)
 
 
+@pytest.mark.long
+def test_realistic_run_adds_the_latency_at_half_load():
+    (row,) = scaling("--realistic", "--nodes", "1", "--ranges", "4", "--share", "0.3", "--workload", "put")
+    assert row["shape"]["realistic"] and "best_case" not in row
+    assert min(row["half_load_p50_us"], row["uncapped_p50_us"]) > 0
+    assert row.keys() >= {"retries", "elections"}
+
+
 def test_connect_leaves_other_keys_and_the_settings_alone(tls_node, monkeypatch):
     address, client = tls_node
     monkeypatch.setattr(existing, "STABLE_SECONDS", 0.0)

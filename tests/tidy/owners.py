@@ -94,7 +94,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/scenarios/neighbours/*",
         "node/transport/readiness.py",
         "node/storage/state/writer_client.py",
-        "bench/harness/wire/load_generator.py",
+        "bench/harness/wire/*_generator.py",
     ),
     "selectors": ("node/transport/readiness.py", "bench/*"),
     "http": ("argosy/api/coordination/recipes/checks.py", "argosy/gateway/rpc/*", "bench/*"),

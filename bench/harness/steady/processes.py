@@ -31,6 +31,7 @@ def load_processes(spec: LoadSpec, processes: int = 1) -> Iterator[list[Worker]]
             workers.append(subprocess.Popen(command, stdin=pipe, stdout=pipe, process_group=0))
             inflight = (spec.inflight + index) // count
             part = replace(spec, inflight=inflight, seed=spec.seed * 1000 + index, first_client=first_client)
+            part = replace(part, rate=spec.rate / count)
             first_client += inflight
             _send(workers[-1], json.dumps(asdict(part)))
         yield workers

@@ -46,6 +46,8 @@ class Trial:
         with steady_load(spec, processes, [each.pid for each in self.servers]) as load:
             if not self.samples:  # Imports and the planning of statements would take many seconds under the cap.
                 load.sample(min(self.seconds, WARMUP_SECONDS), until_success=True)
+            elif spec.client == "library":  # A new client must first look up its routes.
+                load.sample(0, until_success=True)
             with CpuCap(share, self.servers) if share else nullcontext():
                 load.sample(0)
                 load.sample(max(self.seconds / 4, min(self.seconds, WARMUP_SECONDS)))

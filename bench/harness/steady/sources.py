@@ -1,34 +1,34 @@
 """The clients of a load process: Argosy's library, the wire protocol generator, gRPC for etcd, and libpq for SQL."""
 
 import asyncio
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from random import Random
 from typing import Any
 
 from argosy.bench.harness.closed_loop import ClosedLoop
+from argosy.bench.harness.wire.etcd_generator import ETCD_PUT, ETCD_RANGE, EtcdGenerator
 from argosy.bench.harness.wire.grpc_client import GrpcConnection, connect_grpc, encode_fields
 from argosy.bench.harness.wire.load_generator import LoadGenerator
 from argosy.bench.harness.wire.wire_client import LoadRoute
 from argosy.bench.workloads.keys import expected_value
 from argosy.bench.workloads.spread import KEYS_PER_RANGE, SPREAD_WORKLOADS, KeyLayout
 from argosy.bench.workloads.tpcc.rules import Size
-from argosy.node.base.coroutine import Coro, Gather
+from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.runtime import remote
 from argosy.testing.checkers.history import Violation
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
-
-ETCD_PUT, ETCD_RANGE = "/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range"
 
 
 @dataclass(frozen=True, slots=True)
 class LoadSpec:
     """A load of `inflight` concurrent steps. `client` is a key of `SOURCES`.
 
-    Only "wire" uses `routes`, `created_ts` and `keys`. It opens one connection for each route, and uses `keys` keys
-    there. Only "libpq" uses the fields after those. Its `addresses` are URLs, and its clients are numbered from
-    `first_client`.
+    - "wire" and "etcd-wire" open one connection for each of the `routes`, and use `keys` keys there.
+    - "libpq" uses the fields from `warehouses` to `first_client`, which numbers its clients. Its `addresses` are URLs.
+    - "library" runs an open loop if `rate`, in steps per second, is not 0.
     """
 
     client: str
@@ -46,6 +46,7 @@ class LoadSpec:
     scale: float = 1.0
     isolation: str = ""
     first_client: int = 0
+    rate: float = 0.0
 
 
 class Source(ClosedLoop):
@@ -66,16 +67,26 @@ class LibrarySource(Source):
             driver.run(self._run_loops(connection.core))
 
     def _run_loops(self, database: KvDatabase) -> Coro[None]:
-        yield from Gather(tuple(self._loop(database) for _ in range(self._spec.inflight)))
+        arrivals = self._arrivals()
+        yield from Gather(tuple(self._loop(database, arrivals) for _ in range(self._spec.inflight)))
 
-    def _loop(self, database: KvDatabase) -> Coro[None]:
-        step = self._workload.step
+    def _arrivals(self) -> Iterator[float]:
+        """Yield the time at which each step is due: at once, or with a `rate` as a Poisson process."""
+        rng = Random(f"arrivals {self._spec.seed}")
+        due = time.perf_counter()
         while not self.stopped:
+            due = due + rng.expovariate(self._spec.rate) if self._spec.rate else time.perf_counter()
+            yield due
+
+    def _loop(self, database: KvDatabase, arrivals: Iterator[float]) -> Coro[None]:
+        for due in arrivals:
             try:
-                for _ in self.steps():
-                    yield from step(database)
-            except (Aborted, OutcomeUnknown, Unavailable):
-                self.failed += 1
+                while (early := due - time.perf_counter()) > 0:
+                    yield Sleep(early)
+                yield from self._workload.step(database)
+                self.record(due)  # This includes the wait for a free loop.
+            except (Aborted, OutcomeUnknown, Unavailable) as error:
+                self.record_failure(error)
             except BaseException:
                 self.stopped = True
                 raise
@@ -119,6 +130,11 @@ async def etcd_put(connection: GrpcConnection, key: bytes, value: bytes) -> None
     await connection.call(ETCD_PUT, encode_fields((1, key), (2, value)))
 
 
+def _etcd_wire_source(spec: LoadSpec) -> ClosedLoop:
+    routes = [LoadRoute(**each) for each in spec.routes]
+    return EtcdGenerator(spec.addresses, routes, spec.keys, spec.workload, spec.inflight, Random(spec.seed))
+
+
 def _libpq_source(spec: LoadSpec) -> ClosedLoop:
     from argosy.bench.harness.steady.libpq import InsertClients, TpccClients  # Other loads do not need psycopg.
 
@@ -132,5 +148,6 @@ SOURCES: dict[str, Callable[[LoadSpec], ClosedLoop]] = {
     "library": LibrarySource,
     "wire": WireSource,
     "etcd": EtcdSource,
+    "etcd-wire": _etcd_wire_source,
     "libpq": _libpq_source,
 }

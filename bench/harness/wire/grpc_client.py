@@ -76,12 +76,26 @@ def _header_block(method: str) -> bytes:
     )
 
 
-class GrpcStream:
+class GrpcCall:
     """One call. `window_used` is the number of bytes sent, less those that the server has granted again."""
 
-    def __init__(self, stream_id: int, method: str) -> None:
-        self.id, self.method = stream_id, method
-        self.window_used = 0
+    id = 0  # The connection assigns it.
+    window_used = 0
+
+    def on_data(self, data: bytes) -> None:
+        """Handle bytes from the server."""
+        raise NotImplementedError
+
+    def on_end(self) -> None:
+        """Handle the end of the call."""
+        raise NotImplementedError
+
+
+class GrpcStream(GrpcCall):
+    """A call whose messages a task awaits."""
+
+    def __init__(self, method: str) -> None:
+        self.method = method
         self.replies: asyncio.Queue[bytes | None] = asyncio.Queue()
         self._received = b""
 
@@ -92,6 +106,10 @@ class GrpcStream:
             self.replies.put_nowait(data[5:end])
             data = data[end:]
         self._received = data
+
+    def on_end(self) -> None:
+        """Make `receive` fail after the last message."""
+        self.replies.put_nowait(None)
 
     async def receive(self) -> bytes:
         """Return the next message. Raises BenchFailed if the call has ended."""
@@ -107,17 +125,20 @@ class GrpcConnection(asyncio.Protocol):
     _transport: asyncio.WriteTransport
 
     def __init__(self) -> None:
-        self._streams: dict[int, GrpcStream] = {}
+        self._streams: dict[int, GrpcCall] = {}
         self._header_blocks: dict[str, bytes] = {}
         self._last_id = -1
         self._received, self._unsent = b"", bytearray()
-        self._blocked: deque[tuple[GrpcStream, int, bytes]] = deque()  # data that waits for flow control
+        self._blocked: deque[tuple[GrpcCall, int, bytes]] = deque()  # data that waits for flow control
         self._window = self._stream_window = DEFAULT_WINDOW_BYTES
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Send the preface, and open the receive windows as far as they go."""
         assert isinstance(transport, asyncio.WriteTransport), "a TCP transport is writable"
         self._transport = transport
+        self._send_preface()
+
+    def _send_preface(self) -> None:
         setting = INITIAL_WINDOW_SIZE.to_bytes(2, "big") + RECEIVE_WINDOW_BYTES.to_bytes(4, "big")
         increment = (RECEIVE_WINDOW_BYTES - DEFAULT_WINDOW_BYTES).to_bytes(4, "big")
         self._write(PREFACE + _frame(SETTINGS, 0, 0, setting) + _frame(WINDOW_UPDATE, 0, 0, increment))
@@ -125,7 +146,7 @@ class GrpcConnection(asyncio.Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         """End all calls."""
         for stream in self._streams.values():
-            stream.replies.put_nowait(None)
+            stream.on_end()
 
     def close(self) -> None:
         """Close the connection at once."""
@@ -133,16 +154,22 @@ class GrpcConnection(asyncio.Protocol):
 
     def open_stream(self, method: str) -> GrpcStream:
         """Start a call of a method such as "/etcdserverpb.KV/Put"."""
-        self._last_id += 2
-        stream = self._streams[self._last_id] = GrpcStream(self._last_id, method)
-        if method not in self._header_blocks:
-            self._header_blocks[method] = _header_block(method)
-        self._write(_frame(HEADERS, END_HEADERS, stream.id, self._header_blocks[method]))
+        stream = GrpcStream(method)
+        self.begin(stream, method)
         if self._transport.is_closing():
-            stream.replies.put_nowait(None)
+            stream.on_end()
         return stream
 
-    def send(self, stream: GrpcStream, message: bytes, last: bool = False) -> None:
+    def begin(self, call: GrpcCall, method: str) -> None:
+        """Give a call its id, and send its headers."""
+        self._last_id += 2
+        call.id = self._last_id
+        self._streams[call.id] = call
+        if method not in self._header_blocks:
+            self._header_blocks[method] = _header_block(method)
+        self._write(_frame(HEADERS, END_HEADERS, call.id, self._header_blocks[method]))
+
+    def send(self, stream: GrpcCall, message: bytes, last: bool = False) -> None:
         """Send a message on a stream."""
         assert len(message) <= MESSAGE_BYTES_MAX, "the message does not fit into one frame"
         self._blocked.append((stream, END_STREAM if last else 0, len(message).to_bytes(5, "big") + message))
@@ -168,7 +195,7 @@ class GrpcConnection(asyncio.Protocol):
             offset = end
         self._received = data[offset:]
 
-    def _on_frame(self, kind: int, flags: int, stream: GrpcStream | None, stream_id: int, payload: bytes) -> None:
+    def _on_frame(self, kind: int, flags: int, stream: GrpcCall | None, stream_id: int, payload: bytes) -> None:
         if kind == DATA and stream is not None:
             stream.on_data(payload)
         elif kind == WINDOW_UPDATE:
@@ -184,7 +211,7 @@ class GrpcConnection(asyncio.Protocol):
         elif kind == GOAWAY:
             self.close()
         if stream is not None and (kind == RST_STREAM or (kind in (DATA, HEADERS) and flags & END_STREAM)):
-            self._streams.pop(stream_id).replies.put_nowait(None)
+            self._streams.pop(stream_id).on_end()
 
     def _on_settings(self, payload: bytes) -> None:
         for offset in range(0, len(payload), 6):

@@ -85,9 +85,13 @@ class LoadGenerator(ClosedLoop):
             sent_at.update(dict.fromkeys(request_ids, now))
             self._send(connection, request_ids)
 
+        def deal(total: int, now: float) -> None:
+            # Requests that moved on together would merge into ever larger batches, which are cheaper.
+            for connection, count in Counter(islice(turns, total)).items():
+                submit(connection, count, now)
+
         running_at = time.perf_counter()
-        for each, count in Counter(islice(turns, inflight)).items():
-            submit(each, count, running_at)
+        deal(inflight, running_at)
         while sent_at:
             for connection in self._readable(1.0):
                 replies, now = connection.read_replies(), time.perf_counter()
@@ -97,7 +101,10 @@ class LoadGenerator(ClosedLoop):
                         self.latencies.append(latency * 1e6)
                 if replies and not self.stopped:
                     running_at = now
-                    submit(next(turns) if takes_turns else connection, len(replies), now)
+                    if takes_turns:
+                        deal(len(replies), now)
+                    else:
+                        submit(connection, len(replies), now)
             if self.stopped and time.perf_counter() > running_at + DRAIN_SECONDS_MAX:
                 raise BenchFailed(f"{len(sent_at)} requests received no reply")
 
@@ -170,7 +177,7 @@ class LoadGenerator(ClosedLoop):
             if not is_retryable_reply(body):
                 key = route_key(route, self._keys, request_id)
                 raise BenchFailed(f"unexpected reply to the request for key {key!r}: {decode(body)}")
-            self.failed += 1
+            self.record_failure(decode(body))
         return False
 
 

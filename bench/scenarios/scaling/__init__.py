@@ -5,6 +5,7 @@
 - `existing`: its other workloads on a cluster that is already running.
 - `measurement`: the parameters and result rows of those three.
 - `summary`: their tables for a terminal, and the closing sentence.
+- `realistic`: the settings and the further figures of a cluster that places its own ranges.
 - `placement`: an even placement of replicas and leaders.
 - `elasticity`: throughput over time while nodes join.
 - `skew`: a load that starts on one range, against the same load spread by hand.

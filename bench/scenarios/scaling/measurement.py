@@ -21,6 +21,8 @@ from argosy.bench.workloads.spread import SPREAD_WORKLOADS, KeyLayout
 BASE_NODES = 3  # Sizes are compared with the smallest cluster that replicates.
 BUSY_FRACTION = 0.9  # A resource is the limit if at least this fraction of it is in use.
 MACHINE_FRACTION = 0.85  # Processes that depend on each other wait for a core before all cores are busy.
+REALISTIC_RANGES = 32
+REALISTIC_INFLIGHT = 48
 LIMITS = {
     "cap": "the nodes use their CPU shares, as the method intends",
     "one node": "the busiest node uses its whole share, and the others wait for it",
@@ -49,6 +51,7 @@ class ScalingParams:
     seed: int = 1
     settle: float = 90.0  # The seconds of load in which a cluster that places its own ranges is not yet measured.
     extra_seconds: float = 0.0  # No round beyond `runs` begins after this long.
+    realistic: bool = False  # Whether the cluster places the ranges, and all workloads use the client library.
 
     def total_inflight(self, workload: str, nodes: int) -> int:
         """Return the number of concurrent steps for a cluster of `nodes` nodes."""

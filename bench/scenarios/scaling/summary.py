@@ -1,5 +1,6 @@
 """The tables and the closing sentence of `argosy bench scaling`."""
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from rich.console import Group, RenderableType
@@ -11,6 +12,7 @@ from argosy.bench.results.tables import format_cell, plain_table
 from argosy.bench.scenarios.scaling.measurement import BASE_NODES
 
 HEADINGS = ("nodes", "per second", "speed-up", "efficiency", "p50 ms", "p99 ms", "failed", "limit")
+HALF_LOAD_HEADINGS = ("nodes", "per second", "p50 ms", "p99 ms", "uncapped p50", "uncapped p99", "cap adds")
 # The limits that make a figure a lower bound, each with its cause and its remedy.
 WARNINGS = {
     "machine": ("this machine was saturated", "lower --share, or stop other programs"),
@@ -28,6 +30,9 @@ def scaling_tables(rows: Sequence[ResultRow], width: int) -> Iterator[Renderable
         if "share" in base["shape"]:
             title += f", with {base['shape']['share']:g} of a core per node"
         yield Group(Text(title, style="bold"), plain_table(HEADINGS, [_line(row, base) for row in curve]))
+        if "half_load_p50_us" in base:
+            title = f"{workload} at half of that rate, in an open loop"
+            yield Group(Text(title, style="bold"), plain_table(HALF_LOAD_HEADINGS, list(map(half_load_line, curve))))
     figures = ("per_second", "per_second_min", "per_second_max")
     ratios = [
         [f"{_workload(row)}, {row['ratio']}", *(f"{row[name]:.2f}" for name in figures)]
@@ -57,9 +62,36 @@ def conclusion(rows: Sequence[ResultRow]) -> str:
     limits = {row.get("limit") for row in rows}
     if causes := [f"{cause} ({remedy})" for limit, (cause, remedy) in WARNINGS.items() if limit in limits]:
         sentence += f", but some rates are only lower bounds, because {_listed(causes)}"
-    if failed := sum(row["failed"] for row in rows if "peer" in row):
-        sentence += f"; {failed:,} of the operations failed"
+    if any(row.get("best_case") for row in rows):
+        sentence += "; ranges that are placed by hand show the best case (compare --realistic)"
+    if any("retries" in row for row in rows):
+        retries, elections = (sum(row.get(name, 0) for row in rows) for name in ("retries", "elections"))
+        sentence += f"; the nodes counted {retries:,} redirects or other retries, and {elections:,} elections"
+    sentence += _failures([row for row in rows if "peer" in row])
     return f"{sentence[:1].upper()}{sentence[1:]}."
+
+
+def _failures(rows: Sequence[ResultRow]) -> str:
+    """Return a clause on failed operations. `failures` also covers the time outside the runs, unlike `failed`."""
+    errors: Counter[str] = Counter()
+    for row in rows:
+        errors.update(row.get("failures", {}))
+    total = errors.total() + sum(row["failed"] for row in rows if "failures" not in row)
+    clause = f"; {total:,} of the operations failed" if total else ""
+    kinds = [f"{count:,} with {name}" for name, count in errors.most_common()]
+    return f"{clause} ({_listed(kinds)}, warm-ups included)" if kinds else clause
+
+
+def half_load_line(row: ResultRow) -> list[str]:
+    """Return the cells under `HALF_LOAD_HEADINGS`. The last is the difference between the two medians."""
+    latencies = [row[f"{load}_{rank}_us"] for load in ("half_load", "uncapped") for rank in ("p50", "p99")]
+    added = f"{(row['half_load_p50_us'] - row['uncapped_p50_us']) / 1000:,.1f}"
+    return [
+        str(_nodes(row)),
+        format_cell(row["half_load_per_second"]),
+        *(f"{each / 1000:,.1f}" for each in latencies),
+        "unknown" if row["half_load_limited_by_load"] or row["uncapped_limited_by_load"] else added,
+    ]
 
 
 def _speed_up(row: ResultRow, base: ResultRow) -> Interval:
@@ -69,10 +101,13 @@ def _speed_up(row: ResultRow, base: ResultRow) -> Interval:
 def _doubts(row: ResultRow, base: ResultRow) -> str:
     """Return a remark in parentheses if a speed-up is unreliable."""
     doubts = []
-    if not _speed_up(row, base).is_narrow:
+    speed_up = _speed_up(row, base)
+    if not speed_up.is_narrow:
         doubts.append("it needs more --runs")
     if base["limit"] != "cap":
         doubts.append("the baseline did not use its whole share")
+    if speed_up.ratio - speed_up.margin > _nodes(row) / _nodes(base):
+        doubts.append("it exceeds the growth in CPU")
     return f" (unreliable: {_listed(doubts)})" if doubts else ""
 
 

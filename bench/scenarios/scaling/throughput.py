@@ -5,27 +5,26 @@ start and load their data without the cap. They all stay up, and take turns in s
 machine can change by a third within minutes.
 """
 
-import asyncio
 from collections import Counter
-from collections.abc import Generator, Iterable, Iterator, Sequence
+from collections.abc import Generator, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from functools import partial
 from random import Random
 
 from argosy.bench.harness import etcd
+from argosy.bench.harness.closed_loop import FAILURE_PREFIX
 from argosy.bench.harness.cluster import CLUSTER_SETTINGS, ProcessCluster
 from argosy.bench.harness.cpu_cap.cap import default_share
 from argosy.bench.harness.postgres import unmet_requirement
 from argosy.bench.harness.steady.rounds import Trial
-from argosy.bench.harness.steady.sources import LoadSpec, etcd_put
-from argosy.bench.harness.wire.grpc_client import connect_grpc
+from argosy.bench.harness.steady.sources import LoadSpec
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.intervals import ratio_interval
 from argosy.bench.results.statistics import ResultRow
 from argosy.bench.scenarios.kv import with_routes
-from argosy.bench.scenarios.scaling import sql
+from argosy.bench.scenarios.scaling import realistic, sql
 from argosy.bench.scenarios.scaling.measurement import (
     BASE_NODES,
     ScalingParams,
@@ -36,13 +35,12 @@ from argosy.bench.scenarios.scaling.measurement import (
 )
 from argosy.bench.scenarios.scaling.placement import spread_evenly
 from argosy.bench.workloads.spread import Gets
-from argosy.txn.client.transaction import Row
 
 WIRE_WORKLOADS = ("put", "get")
 # Go's advice for a CPU limit below one core. More threads would spend the share on spinning.
 ETCD_ENVIRONMENT = {"GOMAXPROCS": "1"}
 ETCD_INFLIGHT_DIVISORS = (1, 4)  # Too many requests in flight slow a capped etcd down.
-ETCD_LOADERS = 256
+PLACEMENT_SECONDS_MAX = 600.0
 
 
 def run(params: ScalingParams, progress: ProgressFn) -> Generator[list[ResultRow], None, None]:
@@ -71,11 +69,14 @@ def split_cluster(params: ScalingParams, nodes: int, progress: ProgressFn) -> It
     layout = params.layout(nodes)
     progress(f"scaling: starting {nodes} nodes with {layout.ranges} ranges")
     with ProcessCluster() as cluster:
-        cluster.start(1, CLUSTER_SETTINGS)
+        cluster.start(1, realistic.SETTINGS if params.realistic else CLUSTER_SETTINGS)
         cluster.split_at(layout.split_keys())  # On more nodes, each split would wait for the scheduler's moves.
         for _ in range(nodes - 1):
             cluster.add_node()
-        cluster.wait_healthy(nodes)
+        cluster.wait_healthy(nodes, PLACEMENT_SECONDS_MAX)
+        if params.realistic:
+            progress(f"scaling: waiting until {nodes} nodes have placed their ranges")
+            cluster.wait_settled(layout.ranges, PLACEMENT_SECONDS_MAX)
         yield cluster
 
 
@@ -83,7 +84,8 @@ def split_cluster(params: ScalingParams, nodes: int, progress: ProgressFn) -> It
 def _etcd_cluster(params: ScalingParams, members: int, progress: ProgressFn) -> Iterator[etcd.EtcdCluster]:
     progress(f"scaling: starting {members} etcd members")
     with etcd.EtcdCluster(members, ETCD_ENVIRONMENT, probes=0) as cluster:
-        asyncio.run(_load_etcd(cluster.addresses[0], Gets(params.layout(members), Random(0)).initial_rows()))
+        if "get" in params.workloads and "get" in params.etcd_workloads:
+            cluster.load(Gets(params.layout(members), Random(0)).initial_rows())
         yield cluster
 
 
@@ -94,27 +96,42 @@ def _measure(
     progress(f"scaling: loading the rows for {workload}")
     trials = [_trial(params, workload, cluster) for cluster in ours]
     etcd_trials = [_etcd_trials(params, workload, cluster) for cluster in theirs]
+    before = [realistic.count_disruptions(cluster) for cluster in ours if params.realistic]
     run_rounds([trials], [each for pair in etcd_trials for each in pair], params, progress)
     rows = []
-    for cluster, trial in zip(ours, trials, strict=True):
+    for index, (cluster, trial) in enumerate(zip(ours, trials, strict=True)):
         leaders = Counter(cluster.leaders())
         by_address = {each.address: leaders[each.node] for each in cluster.nodes()}
-        rows.append(_row(params, trial) | {"leaders_per_node": [by_address[each] for each in cluster.addresses]})
+        row = _row(params, trial) | {"leaders_per_node": [by_address[each] for each in cluster.addresses]}
+        if params.realistic:
+            row |= {name: total - before[index][name] for name, total in realistic.count_disruptions(cluster).items()}
+            row |= realistic.half_load_latency(trial, params, progress)
+        else:
+            row["best_case"] = True
+        if trial.counts:
+            row["failures"] = {name.removeprefix(FAILURE_PREFIX): count for name, count in trial.counts.items()}
+        rows.append(row)
         verify_rows(cluster, workload, params.layout(len(cluster.addresses)))
     return rows + [_better_row([_row(params, each) for each in pair]) for pair in etcd_trials]
 
 
 def _row(params: ScalingParams, trial: Trial) -> ResultRow:
-    return result_row(trial.spec, len(trial.servers), params.share, trial.samples)
+    row = result_row(trial.spec, len(trial.servers), params.share, trial.samples)
+    if params.realistic:
+        row["shape"]["realistic"] = True
+    return row
 
 
 def _trial(params: ScalingParams, workload: str, cluster: ProcessCluster) -> Trial:
     nodes = len(cluster.processes)
     layout, inflight = params.layout(nodes), params.total_inflight(workload, nodes)
-    spread_evenly(cluster, layout.ranges)
+    if not params.realistic:
+        spread_evenly(cluster, layout.ranges)
     load_rows(cluster, workload, layout)
     spec = LoadSpec("library", workload, cluster.address(), inflight, layout.ranges, seed=params.seed)
     label = f"scaling: {workload} on {nodes} nodes"
+    if params.realistic:
+        return Trial(label, cluster.processes, spec, params.seconds)
     return Trial(label, cluster.processes, spec, params.seconds, partial(_prepare, cluster))
 
 
@@ -144,19 +161,6 @@ def _better_row(rows: Sequence[ResultRow]) -> ResultRow:
     return best | {"per_second_by_inflight": rates}
 
 
-async def _load_etcd(address: str, rows: Iterable[Row]) -> None:
-    connection, remaining = await connect_grpc(address), iter(rows)
-
-    async def load() -> None:
-        for key, value in remaining:
-            await etcd_put(connection, key, value)
-
-    try:
-        await asyncio.gather(*(load() for _ in range(ETCD_LOADERS)))
-    finally:
-        connection.close()
-
-
 def ratio_rows(rows: Sequence[ResultRow]) -> list[ResultRow]:
     """Return, for each workload, the largest size against three nodes, and the ratios to a baseline at each size."""
     ratios = []
@@ -178,7 +182,8 @@ def ratio_rows(rows: Sequence[ResultRow]) -> list[ResultRow]:
 
 def _ratio(name: str, over: ResultRow, under: ResultRow) -> ResultRow:
     """Return the ratio of two means, with the lowest and the highest ratio within a round."""
-    row: ResultRow = {"ratio": name, "operation": over["operation"], "shape": {"share": over["shape"]["share"]}}
+    shape = {key: value for key, value in over["shape"].items() if key in ("share", "realistic")}
+    row: ResultRow = {"ratio": name, "operation": over["operation"], "shape": shape}
     pairs = zip(over["runs"]["per_second"], under["runs"]["per_second"], strict=True)
     ratios = [round(one / other, 2) for one, other in pairs]
     row["per_second"] = round(over["per_second"] / under["per_second"], 2)

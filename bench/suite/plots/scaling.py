@@ -41,9 +41,13 @@ def plot_throughput(rows: Sequence[ResultRow]) -> Figure:
         axes.locator_params("y", steps=[1, 2, 5, 10])
         axes.set_ylim(0)
         axes.yaxis.set_major_formatter(lambda value, _: format_number(value))
-    share, runs = measured[0]["shape"].get("share"), len(measured[0]["runs"]["per_second"])
+    share = measured[0]["shape"].get("share")
+    counts = {len(row["runs"]["per_second"]) for row in measured}
+    runs = f"{min(counts)} to {max(counts)}" if len(counts) > 1 else str(min(counts))
     setting = f"with {share:g} of a core per node" if share else "of a running cluster"
     title = f"Throughput {setting}: the mean and the spread of {runs} {'alternating ' if share else ''}runs"
+    if any(row.get("best_case") for row in measured):
+        title += "\nThe best case, with ranges that are placed by hand"
     figure.suptitle(title, fontsize=11)
     legend = {label: handle for axes in panels for handle, label in zip(*axes.get_legend_handles_labels(), strict=True)}
     figure.legend(legend.values(), legend, loc="outside lower center", ncols=len(legend), fontsize=9, frameon=False)

@@ -70,8 +70,8 @@ SECTIONS = (
             "Three nodes hold one range, or 100, with three replicas each. Each put writes 100 bytes to one key and "
             "returns when a majority has synced it to disk. Each get is linearizable, and its value is "
             "verified. A three-member etcd cluster is measured in alternating runs, and each system is idle "
-            "while the other is measured. etcd's load generator (h2load) always uses the same key, which is "
-            "cheap for etcd. Argosy's requests are spread over 10,000 keys per range.",
+            "while the other is measured. Both get the same keys: each connection draws from the 10,000 keys of one "
+            "range. The generators share the cores with the servers, so compare their CPU use too.",
             "Puts to one range share log entries and messages. With 100 ranges, each connection writes to another "
             "range, and they cannot. A large database is closer to the second case.",
             "64 × 1 means 64 connections with one request in flight on each.",

@@ -8,7 +8,7 @@ from argosy.bench.harness.postgres import unmet_requirement
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.scenarios.planes import run as planes
 from argosy.bench.scenarios.scaling import elasticity, request_cost, sql, throughput
-from argosy.bench.scenarios.scaling.measurement import ScalingParams
+from argosy.bench.scenarios.scaling.measurement import REALISTIC_INFLIGHT, REALISTIC_RANGES, ScalingParams
 from argosy.bench.scenarios.scaling.simulated import run as simulated
 from argosy.bench.suite.section import (
     CLIENT_COLUMNS,
@@ -23,8 +23,11 @@ from argosy.bench.suite.section import (
 )
 
 SIZES = (1, 3, 6, 9)  # The idle clusters use some CPU too, so more sizes would saturate a machine with two cores.
-SHORT_SCALING = ScalingParams(SIZES, workloads=("put", "get"), etcd_workloads=("put",), seconds=1.0)
-FULL_SCALING = ScalingParams(SIZES, sql_sizes=(3, 9), workloads=(*ScalingParams().workloads, *sql.WORKLOADS), runs=5)
+REALISTIC = ScalingParams(SIZES, ranges=REALISTIC_RANGES, inflight=REALISTIC_INFLIGHT, realistic=True)
+SHORT_SCALING = replace(REALISTIC, sizes=(3, 9), etcd_sizes=(3, 7), workloads=("put",), seconds=2.0, extra_seconds=30.0)
+FULL_SCALING = replace(
+    REALISTIC, sql_sizes=(3, 9), workloads=(*REALISTIC.workloads, *sql.WORKLOADS), runs=5, extra_seconds=60.0
+)
 
 
 def _run_scaling(params: ScalingParams, seed: int, progress: ProgressFn) -> RowBatches:
@@ -60,13 +63,14 @@ SECTIONS = (
         "Throughput by cluster size",
         (
             "Every node, with its child processes, gets the same small share of a core, and is paused whenever it has "
-            "used that up. A larger cluster therefore has more CPU, as it would on more machines. Each node adds two "
-            "ranges with three replicas, and the same number of requests in flight. Replicas and leaders are spread "
-            "evenly. Puts and gets use one connection per range, and the other workloads the client library. "
+            "used that up. A larger cluster therefore has more CPU, as it would on more machines. Each node adds 32 "
+            "ranges with three replicas, and the same number of requests in flight. The cluster places the ranges, "
+            "and the client library sends requests for random keys. An open loop then offers half of each rate, with "
+            "the cap and without it. "
             "The sizes take turns in several rounds. A line joins the means, each dot is one run, and the band spans "
-            "the slowest and the fastest. A short run measures only puts and gets; make bench-full adds transfers "
+            "the slowest and the fastest. A short run measures only puts; make bench-full adds gets, transfers "
             "between two ranges, YCSB A, inserts with a serial key, and a workload that is derived from TPC-C and "
-            "gives no official result. For the inserts and for tpcc-auto, the cluster places the ranges by itself.",
+            "gives no official result. Only the ranges of tpcc are placed by hand.",
             "etcd has the same cap, keys and values. Its requests go to all members, and the better of two "
             "concurrencies counts. It is one Raft group, so every member stores every write: seven members keep seven "
             "copies and survive three failures, while Argosy keeps three copies and a range survives one. The section "
@@ -77,9 +81,11 @@ SECTIONS = (
         ),
         ID_COLUMNS
         | {"nodes": "nodes", "per_second": "per second", "per_second_min": "min", "per_second_max": "max"}
-        | {"p50_us": "p50 µs", "share": "share allowed", "share_used": "share used, by node"}
+        | {"per_second_margin": "95% interval, ±", "p50_us": "p50 µs"}
+        | {"half_load_p50_us": "p50 µs at half load", "uncapped_p50_us": "the same, uncapped"}
+        | {"share": "share allowed", "share_used": "share used, by node"}
         | CLIENT_COLUMNS
-        | {"failed": "failed", "limit": "bottleneck"},
+        | {"retries": "retries", "elections": "elections", "failed": "failed", "limit": "bottleneck"},
         5.0,  # It runs in any case, and a time limit keeps the workloads that it has finished.
         partial(_run_scaling, SHORT_SCALING),
         "scaling",

@@ -1,10 +1,18 @@
 """Tests of the etcd baseline: its requests, and its cleanup."""
 
+import shutil
 import subprocess
+from dataclasses import asdict, replace
 
 import pytest
 
 from argosy.bench.harness import etcd
+from argosy.bench.harness.steady.load import steady_load
+from argosy.bench.harness.steady.sources import LoadSpec
+from argosy.bench.harness.wire.wire_client import LoadRoute
+from argosy.bench.results.errors import BenchFailed
+from argosy.bench.workloads.keys import KEY_SPACE_SIZE, expected_value
+from argosy.bench.workloads.spread import KeyLayout
 
 
 def fields(body: bytes) -> list[tuple[int, int | bytes]]:
@@ -28,6 +36,23 @@ def test_transaction_compares_the_value_of_the_key_it_puts():
     ((request_put, put),) = fields(operation)
     assert request_put == 2
     assert fields(put) == [(1, etcd.KEY), (2, etcd.VALUE)]
+
+
+@pytest.mark.long
+@pytest.mark.skipif(not shutil.which("etcd"), reason="etcd is not installed")
+def test_generator_uses_the_keys_of_argosy_and_verifies_their_values():
+    def rate(spec):
+        with steady_load(spec) as load:
+            return load.sample(0.2, until_success=True).per_second
+
+    with etcd.EtcdCluster(1, probes=0) as cluster:
+        routes = [asdict(LoadRoute("", 1, 1, 0, KEY_SPACE_SIZE))]
+        gets = LoadSpec("etcd-wire", "get", cluster.leader_address, inflight=1024, ranges=1, routes=routes)
+        with pytest.raises(BenchFailed, match="wrong value"):
+            rate(gets)
+        cluster.load((key, expected_value(key)) for key in KeyLayout(1).keys(gets.keys))
+        assert rate(replace(gets, workload="put")) > 0
+        assert rate(gets) > 0
 
 
 def test_interrupted_start_leaves_no_process_or_directory(monkeypatch, tmp_path):

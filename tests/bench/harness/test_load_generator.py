@@ -29,9 +29,11 @@ class Generator(LoadGenerator):
         self._keys = 10
         self._sent = 0
         self.totals = []
+        self.batches = []
 
     def _send(self, connection, request_ids):
         connection.pending += request_ids
+        self.batches.append(len(request_ids))
         connection.is_used = True
 
     def _succeeded(self, route, request_id, body):
@@ -49,3 +51,9 @@ def test_the_reported_number_is_in_flight_and_reaches_every_range(inflight):
     generator.run_closed(inflight, Random(1))
     assert set(generator.totals) == {inflight}
     assert all(each.is_used for each in generator._connections.values())
+
+
+def test_requests_that_take_turns_do_not_merge_into_one_batch():
+    generator = Generator()
+    generator.run_closed(8, Random(1))
+    assert max(generator.batches) == 2

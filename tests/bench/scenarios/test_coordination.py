@@ -45,7 +45,7 @@ def test_protobuf_fields_match_the_wire_format():
 def test_messages_are_reassembled_from_any_split():
     data = b"\0\0\0\0\3abc" + b"\0\0\0\0\0" + b"\0\0\0\0\1z"
     for cut in range(len(data)):
-        stream = GrpcStream(1, "/method")
+        stream = GrpcStream("/method")
         stream.on_data(data[:cut])
         stream.on_data(data[cut:])
         assert [stream.replies.get_nowait() for _ in range(stream.replies.qsize())] == [b"abc", b"", b"z"]

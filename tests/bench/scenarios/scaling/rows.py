@@ -12,6 +12,14 @@ def measured_row(client: str, workload: str, nodes: int, rates: list[float]) -> 
     return result_row(LoadSpec(client, workload, "", 8 * nodes, 2 * nodes), nodes, 0.1, samples)
 
 
+def realistic_row(nodes: int, rate: float) -> dict:
+    row = measured_row("library", "put", nodes, [rate, rate])
+    row["shape"] |= {"realistic": True, "ranges": 32 * nodes}
+    row |= {"half_load_per_second": 500, "half_load_p50_us": 30_000, "half_load_p99_us": 90_000}
+    row |= {"half_load_limited_by_load": False, "uncapped_limited_by_load": False}
+    return row | {"uncapped_p50_us": 4_000, "uncapped_p99_us": 9_000, "retries": 7, "elections": 1}
+
+
 def scaling_rows() -> list[dict]:
     rows = [
         measured_row("library", workload, nodes, [900.0 * nodes, 1_100.0 * nodes])

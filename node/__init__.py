@@ -32,6 +32,7 @@ Packages:
 - `storage`: the data directory, the log store and the state store.
 - `replica`: one replica, and the managers that a node's replicas share.
 - `admission`: limits on client requests, and on writes to nearly full disks.
+- `waves`: the batching of a saturated node's writes across its groups.
 - `raftstore`: the store, which steps all replicas. Start reading at node/raftstore/store.py.
 - `drivers`: the event loop, and its trio, asyncio and blocking drivers.
 

@@ -18,6 +18,7 @@ import argosy.node.storage.state.snapshot_export
 import argosy.node.transport.connection
 import argosy.node.transport.descriptor_limits
 import argosy.node.transport.input_budget
+import argosy.node.waves.pacing
 import argosy.ranges.placement.catalog.restore
 import argosy.ranges.placement.catalog.rules
 import argosy.ranges.placement.recovery.quarantine

@@ -265,6 +265,7 @@ def _store_hooks(
     hooks.load_services = lambda: parts.services
     hooks.create_authority = lambda: parts.services.start_authority()
     hooks.versions = versions
+    hooks.busy_seconds = parts.busy_seconds
     versions.sizes_version, versions.oversized_part = SIZES_VERSION, oversized_in_request
     return hooks
 

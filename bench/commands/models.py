@@ -24,17 +24,24 @@ def simulator(seconds: float, runs: int, profile: bool, as_json: bool) -> None:
 
 
 @click.command(short_help="Count the calls, requests and syncs of operations.")
+@click.option(
+    "--nodes",
+    "sizes",
+    multiple=True,
+    type=click.IntRange(3, 64),
+    help="Instead, count puts and transfers on a saturated cluster of this size. May be repeated.",
+)
 @json_option
-def cost(as_json: bool) -> None:
-    """Count the Python calls, requests, log entries and syncs of common operations, on simulated nodes.
+def cost(sizes: tuple[int, ...], as_json: bool) -> None:
+    """Count the Python calls, requests, log entries, frames and syncs of common operations, on simulated nodes.
 
     The counts do not depend on the machine or its load. The compiled build cannot count calls.
     """
     if find_spec("pgparse") is None:
         raise click.ClickException("this needs the `postgres` extra; run pip install '.[bench]' in a clone of Argosy")
-    from argosy.bench.scenarios.cost.run import run
+    from argosy.bench.scenarios.cost.run import run, run_sizes
 
-    run_and_print(as_json, run)
+    run_and_print(as_json, lambda progress: run_sizes(sizes, progress) if sizes else run(progress))
 
 
 @click.command(short_help="Measure replica scheduling for a large cluster.")

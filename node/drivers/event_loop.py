@@ -99,6 +99,7 @@ class EventLoop:
         self._rewatch_at = 0.0
         self._pump_at = 0.0
         self._accept_at = 0.0
+        self._gather_until = 0.0
         # The sequences of the last record that was submitted to the log store's thread, and of the last that it synced.
         self._submitted = self._synced = 0
 
@@ -168,12 +169,23 @@ class EventLoop:
             needs_poll = bool(transport.connection_ids) or clock.now() >= self._accept_at
         elif timeout > 0.0 and not self._events and self.stop_reason is None:
             timeout = min(timeout, self.wake_at - clock.now())
+            if self._gather_until:
+                timeout = self._gather_input(timeout)
             if timeout > 0.0:
                 transport.prefetch(timeout)
         started_at = clock.now()
         has_stepped = self._guarded_step(self._poll_transport if needs_poll else list)
         self.busy_seconds += clock.now() - started_at
         return has_stepped
+
+    def _gather_input(self, timeout: float) -> float:
+        """Sleep for as long as the store has asked, within `timeout`. Returns what is left of that."""
+        seconds = min(timeout, self._gather_until - self.clock.now())
+        self._gather_until = 0.0
+        if seconds <= 0.0:
+            return timeout
+        Event().wait(seconds)
+        return timeout - seconds
 
     def _write_staged(self) -> None:
         assert self._log_store is not None, "event loop is not attached"
@@ -257,6 +269,8 @@ class EventLoop:
         effects = store.step(now, events)
         if self.transport.connection_ids or effects.dials:
             self._send(effects, now)
+        if effects.gather_seconds and not self._gather_until:
+            self._gather_until = now + effects.gather_seconds
         if effects.record is not None:
             if self.write_inline:
                 self._has_staged = log_store.stage(effects.record)

@@ -20,6 +20,7 @@ This module implements the node-level parts of the protocol:
 - It compares checksums of the quiesced groups with each peer (rule Z3).
 - After a pause of this process, it lets queued messages arrive before it withdraws support (rule Z7).
 - It measures the pauses of this node and of its peers, and waits longer for nodes that are short of CPU (rule Z8).
+- It also waits longer while this node is so saturated that its writes are slow (rule Z9).
 
 The rules and their safety argument are in docs/internals/lease-protocol.md.
 """
@@ -34,12 +35,15 @@ from argosy.node.base.pauses import MARGIN_FACTOR, PauseMeter
 from argosy.node.liveness.delays import ROUND_TRIP_WINDOW, Delay, DelayMeter
 from argosy.node.liveness.quiesced_set import QuiescedSet
 from argosy.node.protocol.tags import Tag
+from argosy.node.raft.config import HEARTBEAT_STRETCH_MAX
 from argosy.node.raft.lease import SupportTable
 from argosy.node.raft.messages import SupportGranted, SupportWithdrawn
 
 ECHO_AGE_FACTOR = 1.5  # An echo is recent if it is at most this many support durations old (rule P7).
 PAUSE_GRACE_SECONDS = 0.01  # The delay between detecting a pause and acting on expired support (rule Z7).
 FULL_REQUESTS_SECONDS = 5.0  # After a late grant, requests to its sender are for all of D for this long (rule P8).
+LOAD_MARGIN_SECONDS_MAX = 2.0
+LOAD_MEMORY_SECONDS = 5.0  # A node that waits for a paused peer no longer looks saturated (rule Z9).
 INCARNATION_SHIFT = 32  # An epoch has the incarnation in its upper bits, so it is never reused after a restart.
 
 
@@ -115,6 +119,7 @@ class _Peer:
     last_sent_at: float = 0.0  # The newest `sent_at` in those requests, which this node echoes.
     supporting_until: float = inf  # The end of this node's support for the peer, or inf if there is none.
     promised_until: float = -inf  # The end of the part of that support on which the peer may base a lease.
+    has_disconnected: bool = False  # The peer's connection has closed since the last grant to it.
     withdrawing: bool = False  # Some groups have not seen the withdrawal yet, so no new epoch may start.
     last_requested_at: float = -inf  # The `sent_at` of this node's latest request to the peer.
     # The requests that are sent strictly between these times are for all of D. A grant does not state its duration.
@@ -166,6 +171,9 @@ class SupportManager:
         self._query_counter = 0
         self._ready = SupportReady()
         self._pauses = PauseMeter()
+        self._heartbeat_seconds = settings.heartbeat_seconds
+        self._load_margin = 0.0
+        self._slow_latencies: list[tuple[float, float]] = []  # (time, seconds), oldest first.
         self.lag = DelayMeter(ROUND_TRIP_WINDOW)  # The lateness of the ticks.
         self._is_periodic = False  # The last tick has scheduled another, so a late one shows a pause.
 
@@ -206,13 +214,30 @@ class SupportManager:
         self.wake_at = self._next_request_at if self._request_targets else inf
         table = self._table
         for node, peer in self._peers.items():
-            if peer.supporting_until + table.own_margin <= now:
+            own_margin = table.own_margin if peer.has_disconnected else self._own_margin
+            if peer.supporting_until + own_margin <= now:
                 self._withdraw(node, peer)
             margin = table.margins.get(node, 0.0)
             if peer.supported_until + margin <= now:
                 peer.supported_until = inf
                 self._ready.inputs.append(SupportExpired(node))
-            self.wake_at = min(self.wake_at, peer.supporting_until + table.own_margin, peer.supported_until + margin)
+            self.wake_at = min(self.wake_at, peer.supporting_until + own_margin, peer.supported_until + margin)
+
+    def on_load(self, latency: float, now: float) -> None:
+        """Adapt to the latency of this node's writes, which is 0 unless it is saturated (rules WV5 and Z9)."""
+        intervals = int(latency / self._heartbeat_seconds)
+        self._table.heartbeat_stretch = min(1 + intervals, HEARTBEAT_STRETCH_MAX)
+        latencies = self._slow_latencies
+        if intervals:
+            latencies.append((now, latency))
+        while latencies and latencies[0][0] < now - LOAD_MEMORY_SECONDS:
+            latencies.pop(0)
+        longest = max([seconds for _, seconds in latencies]) if latencies else 0.0
+        self._load_margin = min(MARGIN_FACTOR * longest, LOAD_MARGIN_SECONDS_MAX)
+
+    @property
+    def _own_margin(self) -> float:
+        return max(self._table.own_margin, self._load_margin)
 
     def _update_margins(self, now: float) -> None:
         """Record how late this tick is, and derive the margins from the recent pauses (rule Z8).
@@ -226,8 +251,9 @@ class SupportManager:
         table.own_margin = longest = self._pauses.margin(now)
         for node, peer in self._peers.items():
             if peer.supported_until < inf:
-                table.margins[node] = max(table.own_margin, peer.delays.margin(now))
-                longest = max(longest, table.margins[node])
+                peer_margin = peer.delays.margin(now)
+                table.margins[node] = max(self._own_margin, peer_margin)
+                longest = max(longest, peer_margin)
         table.expected_pause = longest / MARGIN_FACTOR
 
     def receive(self, source: int, message: SupportMessage, now: float) -> None:
@@ -273,6 +299,7 @@ class SupportManager:
             self._epoch_counter += 1
             supporting[source] = (self.incarnation << INCARNATION_SHIFT) + self._epoch_counter
         peer.supporting_until = now + self._duration
+        peer.has_disconnected = False
         peer.promised_until = max(peer.promised_until, now + request.duration)
         self.wake_at = min(self.wake_at, peer.supporting_until)
         self._send(source, SupportGrant(request.incarnation, request.sent_at, supporting[source]))
@@ -285,13 +312,14 @@ class SupportManager:
         peer = self._peers.get(node)
         if peer is not None and node in self._table.supporting:
             peer.supporting_until = peer.promised_until
+            peer.has_disconnected = True
             self.wake_at = min(self.wake_at, peer.supporting_until)
 
     def _has_recent_echo(self, request: SupportRequest, now: float) -> bool:
         """Return whether the request echoes a recent time of this node's own clock (rule P7)."""
         return (
             request.echo_incarnation == self.incarnation
-            and 0.0 <= now - request.echo_sent_at <= ECHO_AGE_FACTOR * self._duration + self._table.own_margin
+            and 0.0 <= now - request.echo_sent_at <= ECHO_AGE_FACTOR * self._duration + self._own_margin
         )
 
     def _withdraw(self, node: int, peer: _Peer) -> None:
@@ -335,7 +363,7 @@ class SupportManager:
         peer.delays.record(now, now - sent_at)
         if peer.round_trips is not None:
             peer.round_trips.add_wait(sent_at, now)
-        margin = max(table.own_margin, peer.delays.margin(now))
+        margin = max(self._own_margin, peer.delays.margin(now))
         epoch, was_live = table.supported_by.get(source, (0, -inf))[0], table.is_live(source, now)
         if sent_at + full_seconds + margin <= now or grant.support_epoch < epoch:
             return  # The grant is too old, or from an earlier epoch.

@@ -231,6 +231,7 @@ class Effects(FastStruct):
     - `disconnects` are the connections to close.
     - `record` is the write for the log store.
     - `stop_reason` is set if the node must stop.
+    - `gather_seconds` is the time from the start of this step for which the driver should let input collect (rule WV5).
     """
 
     sends: list[tuple[int, int, Any]] = []
@@ -238,3 +239,4 @@ class Effects(FastStruct):
     disconnects: list[int] = []
     record: LogRecord | None = None
     stop_reason: str | None = None
+    gather_seconds: float = 0.0

@@ -247,5 +247,6 @@ class StoreHooks:
     create_authority: "Callable[[], Authority] | None" = None
     versions: VersionGate = field(default_factory=VersionGate)
     load_services: Callable[[], object] = lambda: None
+    busy_seconds: Callable[[], float] = float  # the total time for which the driver has not waited for events
     housekeeping: HousekeepingPort | None = None
     before_stop: list[Callable[[], Coro[None]]] = field(default_factory=list)  # the last writes of a server

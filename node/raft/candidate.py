@@ -91,6 +91,9 @@ def on_vote_request(raft: "Raft", source: int, message: VoteRequest) -> None:
     if message.pre_vote:
         granted = up_to_date and message.term > raft.term
         raft.send(source, VoteReply(message.term if granted else raft.term, granted, pre_vote=True))
+        is_waiting = not raft.leader and (raft.campaign_scheduled or raft.pre_voting)
+        if not up_to_date and is_waiting and raft.fortified_leader is None and raft.settings.leases:
+            raft.deadline = min(raft.deadline, raft.now)  # This replica takes the candidate's turn (rule Z5).
         return
     if not up_to_date or raft.vote not in (0, source) or raft.leader:
         raft.send(source, VoteReply(raft.term, False))

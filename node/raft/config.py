@@ -7,6 +7,8 @@ ENTRIES_PER_APPEND_MAX: Final = 1024  # A receiver refuses an Append with more e
 HEARTBEAT_EPSILON = 1e-6  # The rounding tolerance, as a fraction of the heartbeat interval.
 # Applying a command of up to this size costs a follower less than the fixed overhead around it.
 SMALL_COMMAND_BYTES = 512
+FOLLOWER_READ_MEMORY_SECONDS: Final = 30.0  # A group defers no follower for this long after a follower read.
+HEARTBEAT_STRETCH_MAX: Final = 3  # Followers would probe a leader that is silent for longer.
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,13 +53,14 @@ class RaftSettings:
         assert self.in_flight_bytes_max > 0, "in_flight_bytes_max must be positive"
         assert self.campaigns_per_second_max > 0, "campaigns_per_second_max must be positive"
 
-    def next_heartbeat(self, now: float) -> float:
-        """Return the time of the next heartbeat, at most `heartbeat_seconds` from now.
+    def next_heartbeat(self, now: float, stretch: int = 1) -> float:
+        """Return the time of the next heartbeat, at most `stretch` times `heartbeat_seconds` from now.
 
         Heartbeats are aligned to multiples of the interval, so that all groups of a node send theirs together. If `now`
         is such a multiple, the result is the following one.
         """
-        return (now / self.heartbeat_seconds + HEARTBEAT_EPSILON) // 1 * self.heartbeat_seconds + self.heartbeat_seconds
+        interval = stretch * self.heartbeat_seconds
+        return (now / interval + HEARTBEAT_EPSILON) // 1 * interval + interval
 
     @property
     def missed_heartbeats_max(self) -> int:

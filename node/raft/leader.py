@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from math import inf
 from typing import TYPE_CHECKING, Any, Final
 
+from argosy.node.raft.config import FOLLOWER_READ_MEMORY_SECONDS
 from argosy.node.raft.lease import record_support_epoch
 from argosy.node.raft.membership import encode_configuration, is_voter, leave_joint, next_configuration, node_of
 from argosy.node.raft.messages import (
@@ -297,6 +298,7 @@ def on_transfer(raft: "Raft", event: TransferLeadership) -> str | None:
         # A node in its restart grace period grants no support and would ignore TimeoutNow (rule P6).
         return f"replica {event.target} is unreachable, or has just restarted and cannot lead yet"
     unquiesce(raft, leader)
+    leader.end_deferral()
     leader.transferee, leader.timeout_now_sent = event.target, False
     leader.transfer_deadline = raft.now + raft.settings.transfer_seconds + 2 * raft.support.expected_pause
     send_timeout_now(raft, leader)
@@ -325,10 +327,29 @@ def start_read_round(raft: "Raft", leader: LeaderState) -> None:
 
 
 def broadcast_append(raft: "Raft", leader: LeaderState) -> None:
-    """Send pending entries to every follower. A sole voter first waits until its term is durable."""
+    """Send pending entries to all but a deferred follower. A sole voter first waits until its term is durable."""
     leader.needs_broadcast = False
     if raft.log.stable >= leader.term_start_index or not leader.is_sole_voter():
-        send_appends(raft, leader.followers)
+        followers = leader.followers
+        if raft.now >= leader.deferred_until:
+            leader.deferred = None
+        if leader.deferred is not None:
+            followers = followers[1:] if followers[0] is leader.deferred else followers[:1]
+        send_appends(raft, followers)
+
+
+def defer_follower(raft: "Raft", leader: LeaderState, first: Progress, second: Progress, now: float) -> None:
+    """Send new entries only to the `first` of two followers until the next heartbeat, if rule WV3 allows it."""
+    leader.end_deferral()
+    if leader.transferee or raft.configuration.outgoing or now < leader.follower_read_at + FOLLOWER_READ_MEMORY_SECONDS:
+        return
+    for progress in (first, second):
+        if not progress.is_voter or progress.state is not REPLICATE or progress.next <= raft.log.last_index:
+            return
+    if leader.own_progress.is_voter:
+        leader.deferred = second
+        leader.deferred_after = raft.log.last_index
+        leader.deferred_until = raft.settings.next_heartbeat(now, raft.support.heartbeat_stretch)
 
 
 def send_appends(raft: "Raft", followers: Sequence[Progress]) -> None:
@@ -383,14 +404,18 @@ def _send_single_append(raft: "Raft", progress: Progress, empty: bool) -> None:
 
 
 def _build_append(raft: "Raft", first_index: int, empty: bool) -> Append:
-    """Return the Append that starts at `first_index`. Its commit index is the leader's applied index (rule M2)."""
-    log, settings = raft.log, raft.settings
+    """Return the Append that starts at `first_index`. Its commit index is the leader's applied index (rule M2).
+
+    That index leaves out the entries that a deferred follower lacks, so that the other one keeps them (rule WV3).
+    """
+    log, settings, leader = raft.log, raft.settings, raft.leader_state
+    commit = raft.applied if leader is None or leader.deferred is None else min(raft.applied, leader.deferred_after)
     term = log.term(first_index - 1)
     assert term is not None, "previous entry is not in the log"
     entries = (
         [] if empty else log.limited_slice(first_index, settings.entries_per_append_max, settings.append_bytes_max)
     )
-    return Append(raft.term, _new_entry_id(EntryId, (first_index - 1, term)), entries, raft.applied)
+    return Append(raft.term, _new_entry_id(EntryId, (first_index - 1, term)), entries, commit)
 
 
 def broadcast_heartbeat(raft: "Raft", leader: LeaderState) -> None:
@@ -399,6 +424,9 @@ def broadcast_heartbeat(raft: "Raft", leader: LeaderState) -> None:
     A responsive follower is skipped if an Append has raised its commit index since the last heartbeat. It learns later
     commits from the next Append, or from the next heartbeat if no Append follows.
     """
+    if leader.deferred is not None:
+        leader.deferred = None
+        send_appends(raft, leader.followers)
     targets = []
     for progress in leader.followers:
         if (

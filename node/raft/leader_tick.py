@@ -31,7 +31,7 @@ def on_leader_tick(raft: "Raft", leader: LeaderState) -> None:
         step_down(raft)
     elif not maybe_quiesce(raft, leader):
         broadcast_heartbeat(raft, leader)
-        raft.deadline = raft.settings.next_heartbeat(raft.now)
+        raft.deadline = raft.settings.next_heartbeat(raft.now, raft.support.heartbeat_stretch)
 
 
 def _lost_quorum(raft: "Raft", leader: LeaderState) -> bool:

@@ -44,6 +44,7 @@ class SupportTable:
         "active_groups",
         "expected_pause",
         "grace_until",
+        "heartbeat_stretch",
         "live_until",
         "margins",
         "own_margin",
@@ -59,6 +60,7 @@ class SupportTable:
         self.version = 0  # Each grant increases this, which invalidates the cached leases.
         self.active_groups = 0  # The number of groups on this node that are not quiesced.
         self.grace_until = NEVER  # The end of any support that an earlier incarnation granted (rule P6).
+        self.heartbeat_stretch = 1  # The multiple of the heartbeat interval that leaders use (rule WV5).
         self.own_margin = 0.0  # The seconds by which this node's own pauses lengthen its timeouts.
         self.margins: dict[int, float] = {}  # Maps a node to the seconds for which it is live after its grant expires.
         self.expected_pause = 0.0  # The length of a long pause of the slowest live node, which may be this one.

@@ -4,6 +4,7 @@ from bisect import bisect_right
 from enum import Enum
 from typing import Final
 
+from argosy.node.raft.lease import NEVER
 from argosy.node.raft.membership import all_members
 from argosy.node.raft.messages import Append, Configuration, Member, ProgressStatus
 from argosy.node.raft.quorum import voter_sets
@@ -103,6 +104,10 @@ class LeaderState:
     """
 
     __slots__ = (
+        "deferred",
+        "deferred_after",
+        "deferred_until",
+        "follower_read_at",
         "followers",
         "last_active_at",
         "lease_revoked",
@@ -126,6 +131,10 @@ class LeaderState:
         self.own_progress = Progress(member, term_start_index)
         self.followers: tuple[Progress, ...] = ()
         self.voter_sets: tuple[tuple[Progress, ...], ...] = ()
+        self.deferred: Progress | None = None  # The follower that gets new entries with the next heartbeat (rule WV3).
+        self.deferred_after = 0  # The last index that this follower was sent.
+        self.deferred_until = NEVER  # A group that stays quiesced has no heartbeat to end the deferral.
+        self.follower_read_at = NEVER  # The time at which a follower last got a read index.
         self.reads = ReadIndexQueue()
         self.needs_broadcast = True  # Some follower may have entries to receive.
         self.last_active_at = now  # The time of the last activity, which delays quiescence.
@@ -159,7 +168,14 @@ class LeaderState:
         for each in by_id.values():
             each.is_voter = id(each) in voters
         self.lease_version = -1
+        self.deferred = None
         self.needs_broadcast = True
+
+    def end_deferral(self) -> None:
+        """Have the next `Ready` send a deferred follower what it lacks."""
+        if self.deferred is not None:
+            self.deferred = None
+            self.needs_broadcast = True
 
     def is_sole_voter(self) -> bool:
         """Return whether this leader is the only voter, and so forms a quorum alone."""

@@ -91,7 +91,9 @@ def unquiesce(raft: "Raft", leader: "LeaderState", sends_appends: bool = False) 
     leader.last_active_at = raft.now
     if raft.quiesced:
         raft.quiesced = False
-        raft.deadline = raft.settings.next_heartbeat(raft.now) if sends_appends else raft.now
+        raft.deadline = (
+            raft.settings.next_heartbeat(raft.now, raft.support.heartbeat_stretch) if sends_appends else raft.now
+        )
 
 
 def on_unquiesce(raft: "Raft", _: Unquiesce) -> None:

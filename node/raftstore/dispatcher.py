@@ -15,6 +15,7 @@ from argosy.node.base.config import (
     KEYS_SCANNED_PER_STEP,
     LARGE_COMMAND_BYTES,
     LEGACY_ENTRY_BYTES_MAX,
+    PD_GROUP_ID,
     REQUEST_TIMEOUT_SECONDS,
 )
 from argosy.node.base.coroutine import Coro
@@ -30,6 +31,7 @@ from argosy.node.replica.proposal_batch import BatchWindow
 if TYPE_CHECKING:
     from argosy.node.raftstore.store import Store
     from argosy.node.replica.replica import Replica
+    from argosy.node.waves.pacing import Waves
 
 CLOSED_CONNECTIONS_MAX = 4_096
 WRITTEN_ROW_KEYS = 4  # Writing a row counts as scanning this many keys.
@@ -58,7 +60,7 @@ class Dispatcher(DispatchQueues):
     2. Commands collect in `batched`, by group, while the log store is busy or the group's batch window is open
        (node/replica/proposal_batch.py). They then share one log record, entry, Append and timestamp request. A command
        that arrives while others of its group wait joins them. Batched commands have not been evaluated yet, so the wait
-       cannot invalidate a check (rule L4).
+       cannot invalidate a check (rule L4). While the node is saturated, `waves` replaces the windows of its ranges.
     3. A long query starts only while the step has scanned fewer than KEYS_SCANNED_PER_STEP keys, and otherwise goes to
        `deferred`. Without this limit, a burst of scans would run in a single step, and leases would expire before it
        ended. Large commands share that budget. The senders of deferred requests take turns.
@@ -78,6 +80,7 @@ class Dispatcher(DispatchQueues):
         self.timestamp_shares: list[TimestampShare] = []
         self.deferred = DeferredRequests()
         self._batched_count = 0
+        self.waves: Waves | None = None
         # The step in which the log store last reported a sync. It may release batches even if that is still busy.
         self.last_sync_step = -1
         self.follower_reads = FollowerReads(store)
@@ -92,8 +95,12 @@ class Dispatcher(DispatchQueues):
     @property
     def wake_at(self) -> float:
         """The time at which `release_batches` is due even if no event arrives."""
+        if self.waves is not None and self.waves.awaited:
+            return self.waves.deadline
         if not self.batched or self._store.log_batcher.is_busy:
             return inf
+        if self.waves is not None:
+            return self.waves.deadline
         replicas = self._store.replicas.by_group
         windows = [replicas[group_id].batch_window if group_id in replicas else None for group_id in self.batched]
         return min([self._store.now if each is None else each.deadline for each in windows])
@@ -163,16 +170,25 @@ class Dispatcher(DispatchQueues):
 
     def release_batches(self) -> bool:
         """Dispatch the batches that have finished waiting. Returns whether there were any."""
+        waves = self.waves
+        awaits_wave = waves is not None and waves.advance(self._batched_count)
         if self._store.log_batcher.is_busy and self.last_sync_step != self._store.steps:
             is_stalled = self._store.log_batcher.stall_seconds > self._store.settings.disk_stall_seconds
             return is_stalled and self._redirect_batches()
-        ready = list(filterfalse(self._should_wait_for_batch, self.batched))
+        if waves is None:
+            ready = list(filterfalse(self._should_wait_for_batch, self.batched))
+        elif awaits_wave:
+            ready = [PD_GROUP_ID] if PD_GROUP_ID in self.batched else []
+        else:
+            ready = list(self.batched)
         oldest = self._store.now - REQUEST_TIMEOUT_SECONDS
         for group_id in ready:
             for request in self._pop_batch(group_id):
                 # On a full disk, the wait for the log store can outlast the request.
                 if request.arrived_at >= oldest:
                     self.dispatch_to_replica(request)
+        if waves is not None and ready and not awaits_wave:
+            waves.start(ready, unstamped=self.awaiting_timestamp[-1][1] if self.awaiting_timestamp else None)
         return bool(ready)
 
     def _redirect_batches(self) -> bool:
@@ -242,6 +258,7 @@ class Dispatcher(DispatchQueues):
             return
         elif kind == "command" and (
             self._store.log_batcher.is_busy
+            or self.waves is not None
             or request.group_id in self.batched
             or self._should_wait_for_batch(request.group_id, 1)
         ):

@@ -135,12 +135,16 @@ class Store(StoreContext):
         from argosy.node.raftstore.page_waits import PageWaits
         from argosy.node.raftstore.scrub import Scrubber
         from argosy.node.replica.snapshots import SnapshotManager
+        from argosy.node.waves.pacing import Waves
+        from argosy.node.waves.saturation import SaturationMeter
 
         if self.is_serving:
             return
         _HANDLERS.setdefault(Frame, handle_frame)
         self.snapshots = SnapshotManager(self, self.outbox, self.replicas, self.state, self.hooks)
         self.scrubber = Scrubber(self)
+        meter = SaturationMeter(self.settings, self.hooks.busy_seconds, self.now)
+        self._waves = Waves(self, meter, self.outbox.send_reply)
         self.page_waits = PageWaits(self)
         self.access = AccessControl(self, self.hooks.create_authority)
         self.dispatcher.add_services(self.access.services() | self.scrubber.services())
@@ -166,7 +170,9 @@ class Store(StoreContext):
             earliest = self.liveness.wake_at
         if self.timers.earliest < earliest and (timer_at := self.timers.wake_at()) < earliest:
             earliest = timer_at
-        return min(earliest, self.dispatcher.wake_at) if self.dispatcher.batched else earliest
+        if self.dispatcher.batched or self.dispatcher.waves is not None:
+            return min(earliest, self.dispatcher.wake_at)
+        return earliest
 
     def _peer_address(self, node: int) -> str | None:
         """Return the address to dial. A node that dialed itself would report a broken link until its restart."""
@@ -238,7 +244,7 @@ class Store(StoreContext):
         if now >= self.coroutines.wake_at:
             self.coroutines.step(now)
         if now >= self.liveness.wake_at:
-            self.liveness.tick()
+            self._tick_liveness()
         if now >= self.outbox.detector.wake_at:
             self.outbox.tick(now)
         if self.dispatcher.interruptible:
@@ -247,13 +253,16 @@ class Store(StoreContext):
         while self._apply_queue and not self.log_batcher.batch:
             self._apply_committed()
             self._run_until_idle()
-        if self.dispatcher.batched and self.dispatcher.release_batches():
+        has_waves = self.dispatcher.waves is not None  # The end of a late wave schedules its groups.
+        if (self.dispatcher.batched or has_waves) and (self.dispatcher.release_batches() or has_waves):
             self._run_until_idle()
         effects = Effects(
             [], [], [], self.log_batcher.pop_record() if self.log_batcher.batch else None, self.stop_reason
         )
         if effects.record is not None and not self.has_ample_room and self.state.load() >= FLUSH_LOAD:
             self.dispatcher.flush_early()
+        if has_waves:
+            effects.gather_seconds = self._waves.meter.gather_seconds
         if self.admission.completed:
             self.admission.end_step()
         if self.reply_budget.total:
@@ -262,6 +271,24 @@ class Store(StoreContext):
             self.outbox.drain_into(effects, now)
         self._has_pending_sends = False
         return effects
+
+    def _tick_liveness(self) -> None:
+        """Exchange support, and switch waves on or off by the recent load. A node without partners never ticks."""
+        self.liveness.tick()
+        if not self.is_serving or self.now < self._waves.meter.next_sample_at:
+            return
+        waves = self._waves
+        waves.meter.sample(self.now, self.steps, self.answered_entries, self.entry_seconds)
+        self.answered_entries = 0
+        self.entry_seconds = 0.0
+        self.liveness.support.on_load(waves.meter.latency, self.now)
+        if waves.meter.latency:
+            is_live = self.liveness.table.is_live
+            waves.first_followers.review({node for node in self.outbox.connection_by_node if is_live(node, self.now)})
+            self.dispatcher.waves = waves
+        elif self.dispatcher.waves is not None:
+            waves.end()
+            self.dispatcher.waves = None
 
     def _close_stalled_clients(self) -> None:
         """End the step for the reply budget, and disconnect the clients that have stopped reading."""
@@ -472,7 +499,11 @@ class Store(StoreContext):
                 self.on_reply(request, reply)
             except Exception as error:
                 contain("the metrics of requests", error)
-        self.outbox.send_reply(request.conn_id, request.request_id, body)
+        waves = self.dispatcher.waves
+        if waves is not None and waves.awaited and request.message.expects_followup and len(body) < LARGE_REPLY_BYTES:
+            waves.replies.append((request.conn_id, request.request_id, body))
+        else:
+            self.outbox.send_reply(request.conn_id, request.request_id, body)
 
     def refuse_command(self, request: Request) -> Busy | None:
         """Return the reply to a command for which the disk or the memtables have no room, or None."""

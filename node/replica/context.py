@@ -52,6 +52,8 @@ class StoreContext:
         self.state = state  # The applied data of all replicas.
         self.now = now  # The time of the current step, in seconds of the node's clock.
         self.steps = 0  # The number of the current step.
+        self.answered_entries = 0  # The log entries that were answered since the last sample of the load.
+        self.entry_seconds = 0.0  # The summed latency of those entries.
         self.keys_scanned = 0  # The number of keys that queries have scanned in this step. Each read adds its own.
         # Whether this step has found so much room on the disk and in the memtables that no command needs a check.
         self.has_ample_room = False

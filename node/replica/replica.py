@@ -280,6 +280,9 @@ class Replica:
             store.reply(request, outcome.reply)
         # `applying` covers everything that is applied, even in the middle of an apply.
         elif type(outcome) is GrantReadIndex:
+            if (leader := self.raft.leader_state) is not None:
+                leader.follower_read_at = store.now
+                leader.end_deferral()
             store.reply(request, ReadIndexGrant(self.raft.applying))
         elif outcome is WAIT_FOR_TIMESTAMP:
             store.await_timestamp(self, request)
@@ -519,6 +522,9 @@ class Replica:
 
     def _apply_effects(self, entry: EntryId, effects: Sequence[StartGroup | StopGroup | NotifyObserver]) -> None:
         store = self.store
+        if self.raft.leader_state is not None and self.raft.leader_state.deferred is not None:
+            self.raft.leader_state.end_deferral()  # A new range has no leader until a follower has applied its split.
+            store.schedule(self)
         for effect in effects:
             if isinstance(effect, StartGroup):
                 store.replicas.apply_split(self, effect)
@@ -553,6 +559,8 @@ class Replica:
                 self.park(each, outcome.wait, outcome.reply)
             else:
                 self.store.reply(each, outcome.reply)
+        self.store.answered_entries += 1
+        self.store.entry_seconds += self.store.now - request.arrived_at
         if self.batch_window is not None:
             self.batch_window.on_replied(request, self.store.now, self.store.steps)
 

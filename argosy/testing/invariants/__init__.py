@@ -7,6 +7,7 @@
     turns.py               queues on contended keys serve the oldest first, make progress and are bounded
     relays.py              relayed timestamps are fresh and unique
     rules.py               no replica is requested against a placement rule, and the rules come to be met
+    waves.py               waves hold back replies and entries only for a bounded time
     spread.py              replicas come to be spread over the zones, and leaders to be in the preferred one
     rest.py                scheduling comes to rest
     convergence.py         after the faults end, writes succeed, replicas catch up and garbage is collected

@@ -109,6 +109,7 @@ RETAINED_WHEN_IDLE = {
     "Dispatcher._closed_connections": "client connections that closed shortly before the most recent one",
     "Outbox._dial_slow_at": "dials to nodes that have just gone down",
     "AccessControl.user_by_connection": "open connections",
+    "SupportManager._slow_latencies": "the samples of the last few seconds",
     "Dispatcher._services": "a static table",
     **dict.fromkeys(
         ("CheckedStateStore._applied_index", "CheckedStateStore._tombstones", "CheckedLogStore._pending_compactions"),

@@ -168,6 +168,7 @@ NODE_PROBES = (
         "argosy.node.replica.leader_drain:_pick_transfer_target",
         _result_is_true,
     ),
+    CoverageProbe("node: wave ends late", "argosy.node.waves.first_followers:FirstFollowers.on_late"),
     CoverageProbe("node: disk error stops the node", "argosy.node.raftstore.store:Store._on_disk_failed"),
     CoverageProbe(
         "node: batched commands released",

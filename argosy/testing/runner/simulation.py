@@ -6,6 +6,7 @@ The seed determines every random choice, including the number of nodes, their se
 import gc
 from collections import Counter
 from collections.abc import Callable, Container
+from dataclasses import replace
 from functools import partial
 from io import BytesIO
 from random import Random
@@ -55,6 +56,7 @@ from argosy.testing.invariants.rules import check_rules_met, watch_new_replicas
 from argosy.testing.invariants.spread import check_spread
 from argosy.testing.invariants.turns import TurnChecker, check_turns_freed
 from argosy.testing.invariants.watch_replies import WatchReplyChecker, check_watches_freed, random_watch_limits
+from argosy.testing.invariants.waves import check_waves
 from argosy.testing.sim.cluster import SimCluster, SimNode
 from argosy.testing.sim.network import random_link_model
 from argosy.testing.sim.world import CLOCK_RATE_ERROR_WILD, SimProcess, SimWorld
@@ -91,6 +93,7 @@ ELECTION_SECONDS = (0.25, 0.6)  # The minimum election timeout. The short one st
 # The factor by which nodes overstate how busy they are. With a large one, a small workload is balanced by load.
 SLOWNESS = (1.0, 1.0, 8.0, 16.0)
 LARGE_TXNS_PROBABILITY = 0.25  # fraction of runs in which most clients spill after a few keys
+WAVES_PROBABILITY = 0.3  # that every node with writes counts as saturated
 RELAYS_PROBABILITY = 0.25  # fraction of runs in which even a few nodes fetch their timestamps through a relay
 EAGER_RELAY_LIMITS = RelayLimits(direct_nodes=0)
 BOOTSTRAP_TIMEOUT_SECONDS = 60.0  # for each step of the setup, such as a join
@@ -221,6 +224,9 @@ class Simulation:
         """Run the simulation and all of its checks, and return `self`."""
         if Random(f"relays of {self.world.seed}").random() < RELAYS_PROBABILITY:
             self.relay_limits = EAGER_RELAY_LIMITS
+        if Random(f"waves of {self.world.seed}").random() < WAVES_PROBABILITY:
+            self.settings = replace(self.settings, saturated_busy=0.01, saturated_entries=0.0)
+            self.cluster.step_observers.append(check_waves)
         saved_thresholds = gc.get_threshold()
         gc.set_threshold(GEN0_THRESHOLD, GEN1_THRESHOLD, GEN2_THRESHOLD)  # as on a real node
         try:

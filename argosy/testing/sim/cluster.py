@@ -276,6 +276,8 @@ class SimNode(SimProcess):
             self._network.execute_effects(self, effects)
         if effects.record is not None:
             self.log_store.submit(effects.record)
+        elif effects.gather_seconds:
+            self.pause(min(effects.gather_seconds, store.wake_at - store.now))
         if effects.stop_reason is not None:
             self._on_store_stopped(effects.stop_reason)
         elif store.replicas.quarantined and not self.was_repaired:

@@ -202,6 +202,7 @@ class SimNetwork:
         self.encode_payloads = False  # whether to encode and decode every payload
         self.large_bytes_per_second = 0.0  # the rate of large messages, or 0 if the workload has none
         self.frames_sent = 0
+        self.socket_writes = 0  # A real transport writes the frames of a step with one system call for each connection.
         self.on_frame: Callable[[SimProcess, SimProcess, Frame], None] | None = None
         self.on_frame_fault: Callable[[str], None] = lambda fault: None  # reports a fault of the frame sent last
         self.on_frame_blocked: Callable[[SimProcess, Frame, float], None] = lambda source, frame, seconds: None
@@ -294,6 +295,7 @@ class SimNetwork:
 
     def execute_effects(self, process: "SimProcess", effects: Effects) -> None:
         """Send a step's frames over the connections that are up, then dial and disconnect as it requested."""
+        self.socket_writes += len({connection_id for connection_id, _, _ in effects.sends})
         for connection_id, kind, payload in effects.sends:
             end = self._ends.get(connection_id)
             if end is None or not end.up:

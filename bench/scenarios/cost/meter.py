@@ -67,6 +67,7 @@ def _build_store(node: SimNode) -> Store:
         rng=Random(node.node).random,
         settings=NodeSettings(),
         now=node.clock,
+        busy_seconds=lambda: node.stepper.busy_seconds,
         wall_clock=node.world.wall_time,
         addresses=SavedAddresses(node.saved_routes or ((node.node, node.address),)),
         versions=VersionGate(version=CLUSTER_VERSIONS.highest, promised=CLUSTER_VERSIONS.highest),

@@ -1,6 +1,6 @@
 """The result rows of `argosy bench cost`."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from statistics import median_low
 
 from argosy.bench.results.console import ProgressFn
@@ -8,7 +8,7 @@ from argosy.bench.results.environment import IS_COMPILED
 from argosy.bench.results.statistics import ResultRow
 from argosy.bench.scenarios.cost.bulk import measure_bulk
 from argosy.bench.scenarios.cost.embedded import measure_operations, measure_start
-from argosy.bench.scenarios.cost.load import LoadMeter
+from argosy.bench.scenarios.cost.load import LoadMeter, SpreadMeter
 from argosy.bench.scenarios.cost.meter import Cost, CostMeter
 from argosy.bench.scenarios.cost.operations import Operations
 from argosy.bench.scenarios.cost.sql_client import SqlClient
@@ -38,6 +38,18 @@ def run(progress: ProgressFn) -> Iterator[ResultRow]:
         for name, calls in measure_operations():
             yield {"operation": name, **calls._asdict()}
         yield {"operation": "open-put-close", **measure_start()._asdict()}
+
+
+def run_sizes(sizes: Sequence[int], progress: ProgressFn) -> Iterator[ResultRow]:
+    """Yield the counts of a put and a transfer on clusters of these sizes."""
+    for name, measure in (("put", SpreadMeter.measure_puts), ("transfer", SpreadMeter.measure_transfers)):
+        for nodes in sizes:
+            progress(f"placing the ranges of {nodes} nodes")
+            meter = SpreadMeter(nodes)
+            progress(f"running {name}s on {nodes} nodes")
+            cost = measure(meter)._asdict()
+            counts = {field: count for field, count in cost.items() if not (IS_COMPILED and field.endswith("_calls"))}
+            yield {"operation": f"{name}-{nodes}-nodes", **counts}
 
 
 def _measure(meter: CostMeter, operations: Operations) -> Iterator[ResultRow]:

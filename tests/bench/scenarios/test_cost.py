@@ -34,9 +34,11 @@ BUDGETS = {
     "delete-1000-rows": Cost(client_calls=3_500, node_calls=1_000, requests=9, log_entries=1, syncs=1),
 }
 LOAD_BUDGETS = {
-    "put-1-range": LoadCost(client_calls=24, node_calls=64),
-    "put-100-ranges": LoadCost(client_calls=24, node_calls=163),
-    "transfer-2-ranges": LoadCost(client_calls=172, node_calls=520),
+    "put-1-range": LoadCost(client_calls=24, node_calls=58, frames=0.15, socket_writes=0.15, syncs=0.06, steps=0.2),
+    "put-100-ranges": LoadCost(client_calls=24, node_calls=140, frames=0.3, socket_writes=0.3, syncs=0.11, steps=0.27),
+    "transfer-2-ranges": LoadCost(
+        client_calls=172, node_calls=470, frames=1.6, socket_writes=1.4, syncs=0.36, steps=0.7
+    ),
 }
 EMBEDDED_BUDGETS = {
     "embedded-first-put": EmbeddedCost(calls=155),

@@ -145,6 +145,8 @@ class FakeStore:
 
     def __init__(self, settings: NodeSettings) -> None:
         self.now, self.steps, self.keys_scanned = 0.0, 0, 0
+        self.answered_entries = 0
+        self.entry_seconds = 0.0
         self.log_batcher = self.replicas = self.snapshots = self.timers = self
         self.copying_to = []
         self.calls: CallLog = []

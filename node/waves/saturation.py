@@ -1,0 +1,64 @@
+"""The measure of whether a node is saturated with writes (rule WV1), and of the time for which it may be idle."""
+
+from collections.abc import Callable
+from math import inf
+from typing import Final
+
+from argosy.node.base.config import NodeSettings
+
+SAMPLE_SECONDS_MIN: Final = 0.15
+LINGER_SECONDS: Final = 1.0  # A saturated node answers in bursts, so some of its samples are empty.
+WAVE_STEPS_MAX: Final = 20  # Each partner causes a step with its acknowledgements, and two with its own wave.
+GATHER_LATENCIES: Final = 0.1
+GATHER_SECONDS_MIN: Final = 0.005  # A shorter sleep gained nothing.
+GATHER_SECONDS_MAX: Final = 0.05
+IDLE_LATENCIES_MAX: Final = 0.5  # The limit of the credit, as a multiple of the latency.
+
+
+class SaturationMeter:
+    """The recent load of a node. `busy_seconds` returns the total time for which it has not waited for events.
+
+    `latency` is the mean time from the arrival of a log entry's command to its reply, or 0 without saturation.
+    It counts only as far as the node's own steps can explain it, because the rest is due to distance or a disk.
+    Busy time earns a credit of idle time, which lasts until `idle_until`.
+    """
+
+    def __init__(self, settings: NodeSettings, busy_seconds: Callable[[], float], now: float) -> None:
+        self._settings = settings
+        self._busy_seconds = busy_seconds
+        self.latency = 0.0
+        self.gather_seconds = 0.0
+        self.idle_until = -inf
+        self.next_sample_at = now + SAMPLE_SECONDS_MIN
+        self._saturated_until = -inf
+        self._sampled_at = now
+        self._sampled_steps = 0
+        self._sampled_busy = 0.0
+        self._credited_busy = 0.0
+
+    def sample(self, now: float, steps: int, entries: int, entry_seconds: float) -> None:
+        """Take the number and the summed latency of the entries that were answered since the last sample."""
+        elapsed = now - self._sampled_at
+        busy = self._busy_seconds()
+        is_busy = busy - self._sampled_busy >= self._settings.saturated_busy * elapsed
+        # By Little's law, the summed latency in a second is the mean number of entries in flight.
+        if is_busy and entry_seconds > self._settings.saturated_entries * elapsed:
+            step_seconds = (busy - self._sampled_busy) / (steps - self._sampled_steps)
+            self.latency = min(entry_seconds / entries, WAVE_STEPS_MAX * step_seconds)
+            self._saturated_until = now + LINGER_SECONDS
+        elif now >= self._saturated_until:
+            self.latency = 0.0
+        self._sampled_at = now
+        self._sampled_steps = steps
+        self._sampled_busy = busy
+        gather_seconds = min(GATHER_LATENCIES * self.latency, GATHER_SECONDS_MAX)
+        self.gather_seconds = gather_seconds if gather_seconds >= GATHER_SECONDS_MIN else 0.0
+        self.next_sample_at = now + SAMPLE_SECONDS_MIN
+
+    def update_credit(self, now: float) -> None:
+        """Move `idle_until`, so that waiting cannot make the node less busy than a saturated one."""
+        busy = self._busy_seconds()
+        earned = (busy - self._credited_busy) / self._settings.saturated_busy
+        self._credited_busy = busy
+        limit = IDLE_LATENCIES_MAX * self.latency
+        self.idle_until = min(now + limit, max(now - limit, self.idle_until + earned))

@@ -1,0 +1,203 @@
+"""Tests of the waves of saturated nodes (rules WV1 to WV5), and of their margin (rule Z9).
+
+The scenarios take a seed for the mutation runner. They are deterministic, and do not use it.
+"""
+
+from collections import Counter
+from itertools import combinations
+from math import inf
+from statistics import median
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from argosy.bench.scenarios.cost.load import SpreadMeter
+from argosy.node.waves.first_followers import spared_nodes
+from argosy.ranges.base.keys import USER_SPACE
+from argosy.ranges.placement.protocol.admin import MoveLeader
+from argosy.testing.invariants.waves import check_waves
+
+
+class Load(SpreadMeter):
+    """Three nodes with writers that count up the keys of the ranges that node 3 leads. Node 1 has the oracle."""
+
+    def __init__(self, has_waves=True, writers=16, leading=(3,)):
+        super().__init__(nodes=3)
+        self.world = self._cluster.world
+        self.nodes = {each.node: each for each in self._cluster.nodes}
+        self.latencies = []
+        self.acknowledged = Counter()
+        self._cluster.step_observers.append(check_waves)
+        for node in self.nodes.values() if not has_waves else ():
+            object.__setattr__(node.store.settings, "saturated_entries", inf)
+        for node in leading:
+            for key in self.keys(node)[:writers]:
+                self._client.spawn(self._write(key))
+        self.world.run(self.warm_up_seconds)
+
+    def _write(self, key):
+        while True:
+            started = self.world.now
+            yield from self._database.put(key, b"%d" % (self.acknowledged[key] + 1))
+            self.acknowledged[key] += 1
+            self.latencies.append(self.world.now - started)
+
+    def watch(self, seconds):
+        self.latencies = []
+        self.world.run(seconds)
+        return self.latencies
+
+    def keys(self, node):
+        replicas = self.nodes[node].store.replicas.by_group.values()
+        starts = [each.machine.span()[0] for each in replicas if each.group_id and each.leader_term]
+        return [each[1:] if each.startswith(USER_SPACE) else b"!" for each in starts]
+
+    def leaders(self):
+        replicas = self.nodes[3].store.replicas.by_group
+        return {group_id: each.raft for group_id, each in replicas.items() if each.raft.leader_state is not None}
+
+    def await_backlog(self):
+        """Run until a deferred follower lacks entries in all groups of node 3, and return its node."""
+        rafts = list(self.leaders().values())
+
+        def is_behind(raft):
+            return raft.leader_state.deferred is not None and raft.leader_state.deferred.next < raft.commit
+
+        assert self.world.run(1.0, lambda: all(map(is_behind, rafts))), "no follower is deferred"
+        return rafts[0].leader_state.deferred.member.node
+
+    def check_values(self):
+        def read():
+            for key, count in list(self.acknowledged.items()):
+                assert count <= int((yield from self._database.get(key))) <= self.acknowledged[key] + 1
+
+        self._run(read())
+
+
+def deferred_follower_catches_up(_seed):
+    load = Load()
+    follower = load.nodes[load.await_backlog()]
+    written = {group_id: raft.log.last_index for group_id, raft in load.leaders().items()}
+    load.world.run(0.11)
+    assert all(follower.store.replicas.by_group[each].raft.log.stable >= index for each, index in written.items())
+    load.check_values()
+
+
+def last_entries_reach_the_deferred_follower(_seed):
+    load = Load()
+    load.await_backlog()
+    load._client.stop()
+    assert load.world.run(0.5, lambda: all(raft.quiesced for raft in load.leaders().values()))
+    assert load.world.run(2.0, lambda: load.nodes[3].store.dispatcher.waves is None)
+
+
+def slow_first_follower(_seed):
+    load = Load()
+    usual = median(load.watch(0.1))
+    load.nodes[3 - load.await_backlog()].extra_sync_seconds = 0.08
+    latencies = load.watch(0.6)
+    assert max(latencies) < 4 * usual
+    assert sum(latencies) / len(latencies) < 1.15 * usual
+
+
+def leader_dies(_seed):
+    def outage(has_waves):
+        load = Load(has_waves)
+        if has_waves:
+            load.await_backlog()
+        groups = load.leaders()
+        load.nodes[3].crash()
+        rafts = [[load.nodes[node].store.replicas.by_group[each].raft for node in (1, 2)] for each in groups]
+        # The support of a dead node ends at a time that depends on its last request, so the clock starts then.
+        assert load.world.run(2.0, lambda: all(3 not in load.nodes[n].store.liveness.table.supporting for n in (1, 2)))
+        started = load.world.now
+        assert load.world.run(2.0, lambda: all(one.can_serve or other.can_serve for one, other in rafts))
+        seconds = load.world.now - started
+        load.check_values()
+        return seconds
+
+    assert outage(has_waves=True) < outage(has_waves=False) + 0.03
+
+
+def transfer_to_deferred_follower(_seed):
+    load = Load()
+    target = load.nodes[load.await_backlog()]
+    group_id = min(load.leaders())
+    load._client.spawn(load._router.call_pd(MoveLeader(group_id, target.node), 10.0))
+    assert load.world.run(0.05, lambda: target.store.replicas.by_group[group_id].raft.can_serve)
+    load.check_values()
+
+
+def follower_reads(_seed):
+    load = Load()
+    follower = load.await_backlog()
+    load._router.nearest_node = lambda *_: follower
+    reader = load._client.open_core(nearest=True)
+    for _ in range(5):
+        started = load.world.now
+        load._run(reader.get(load.keys(3)[0]))
+        assert load.world.now - started < 0.015
+        load.world.run(0.01)
+    (leader,) = [each.leader_state for each in load.leaders().values() if each.leader_state.follower_read_at > 0]
+    assert not load.world.run(0.2, lambda: leader.deferred is not None)
+
+
+def slow_cluster():
+    load = Load(leading=(1, 2, 3))
+    for node in load.nodes.values():
+        node.stepper.seconds_per_message = 0.003
+    load.world.run(3.0)
+    return load
+
+
+def saturated_node_pauses(_seed):
+    load = slow_cluster()
+    assert all(node.store.liveness.table.heartbeat_stretch > 1 for node in load.nodes.values())
+    elections = len(load._cluster.safety.leaders)
+    load.nodes[3].pause(0.9)
+    load.world.run(3.0)
+    assert len(load._cluster.safety.leaders) == elections
+
+
+def saturated_node_is_killed(_seed):
+    load = slow_cluster()
+    load.nodes[3].crash()
+    assert load.world.run(0.9, lambda: 3 not in load.nodes[1].store.liveness.table.supporting)
+
+
+SCENARIOS = {
+    each.__name__: each
+    for each in (
+        deferred_follower_catches_up,
+        last_entries_reach_the_deferred_follower,
+        slow_first_follower,
+        leader_dies,
+        transfer_to_deferred_follower,
+        follower_reads,
+        saturated_node_pauses,
+        saturated_node_is_killed,
+    )
+}
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_scenario(name):
+    SCENARIOS[name](0)
+
+
+def test_few_clients_never_wait_for_a_wave():
+    assert Load(writers=4).watch(0.2) == Load(writers=4, has_waves=False).watch(0.2)
+
+
+@pytest.mark.parametrize("nodes", [pytest.param(each, marks=pytest.mark.long) for each in (9, 27)])
+def test_a_put_takes_few_frames_on_many_nodes(nodes):
+    assert SpreadMeter(nodes).measure_puts().frames <= 0.78
+
+
+@given(st.sets(st.sampled_from(list(combinations(range(1, 9), 2)))), st.integers(0, 9))
+def test_spared_nodes_leave_each_group_a_follower_and_cannot_be_extended(pairs, leader_node):
+    spared = spared_nodes(pairs, leader_node)
+    assert not any(spared.issuperset(pair) for pair in pairs)
+    for node in set().union(*pairs) - spared:
+        assert any(node in pair and spared.intersection(pair) for pair in pairs)

@@ -61,7 +61,8 @@ class RuleMap:
                 subjects[bound] = covering
 
     def _subjects_at(self, key: bytes) -> frozenset[bytes]:
-        return self._subjects[next(self._subjects.irange(maximum=key, reverse=True))]
+        subjects: frozenset[bytes] = self._subjects[next(self._subjects.irange(maximum=key, reverse=True))]
+        return subjects
 
     def covering(self, key: bytes) -> list[PlacementRule]:
         """Return the rules that cover a key, the most specific first."""
@@ -74,7 +75,7 @@ class RuleMap:
 
     def bounds_within(self, start: bytes, end: bytes) -> Iterator[bytes]:
         """Yield the keys at which a range with this span must split."""
-        return self._subjects.irange(start, end, inclusive=(False, False))
+        yield from self._subjects.irange(start, end, inclusive=(False, False))
 
     def policies(self, start: bytes, end: bytes) -> set[Policy]:
         """Return the policies of the keys in a span."""

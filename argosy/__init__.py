@@ -50,6 +50,7 @@ if TYPE_CHECKING:
     from argosy.api.mapping.keys import pack, unpack
     from argosy.api.mapping.sync import ObjectMapping
     from argosy.api.mapping.watch import AsyncMappingWatch, MappingBatch, MappingChange, MappingWatch
+    from argosy.api.placement import PlacementInfo
     from argosy.api.sync import Database, Transaction
     from argosy.backup.copies.job import CopyInfo
     from argosy.backup.manifest import BackupError, BackupInfo
@@ -151,6 +152,7 @@ __all__ = [
     "ObjectMapping",
     "OutcomeUnknown",
     "PermissionDenied",
+    "PlacementInfo",
     "Queue",
     "QueueEntry",
     "QueueItem",
@@ -219,6 +221,7 @@ _FEATURE_EXPORTS = {
     "argosy.api.mapping.keys": ("pack", "unpack"),
     "argosy.api.mapping.sync": ("ObjectMapping",),
     "argosy.api.cluster_info": ("ClusterStatus", "NodeInfo", "RangeInfo"),
+    "argosy.api.placement": ("PlacementInfo",),
     "argosy.api.coordination.leases": ("AsyncLease", "Lease", "LeaseInfo"),
     "argosy.api.coordination.watch": ("AsyncWatch", "Watch"),
     "argosy.api.mapping.watch": ("AsyncMappingWatch", "MappingBatch", "MappingChange", "MappingWatch"),

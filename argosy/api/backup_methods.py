@@ -73,12 +73,13 @@ class BackupMethods:
         keep_settings: bool = False,
         progress: ProgressCallback = None,
         passphrase: str | bytes | None = None,
+        ignore_placement: bool = False,
     ) -> "RestoreInfo":
         """Load the newest backup in `source` into this database, which must be empty.
 
         - `at` selects a timestamp or a wall-clock time instead, and `backup` the number of a backup.
         - `timestamp_gap` is the number of timestamps that the database skips after the newest backup.
-        - `keep_settings` leaves the cluster settings as they are.
+        - `keep_settings` leaves the cluster settings as they are, and `ignore_placement` the placement rules.
         - `passphrase` is that of an encrypted backup.
 
         Raises `BackupError` before anything is written if the backup is damaged or the database has data. An
@@ -87,7 +88,9 @@ class BackupMethods:
         from argosy.backup.jobs import ignore_progress, run_job
         from argosy.backup.restore import RestoreOptions, restore_job
 
-        options = RestoreOptions(at, backup, timestamp_gap, keep_settings, progress or ignore_progress, passphrase)
+        options = RestoreOptions(
+            at, backup, timestamp_gap, keep_settings, progress or ignore_progress, passphrase, ignore_placement
+        )
         return run_job(restore_job(self._core, source, options), self._runner.run)
 
     def restore_copy(
@@ -102,13 +105,14 @@ class BackupMethods:
         backup: int | None = None,
         passphrase: str | bytes | None = None,
         progress: ProgressCallback = None,
+        ignore_placement: bool = False,
     ) -> "CopyInfo":
         """Restore one SQL table, SQL database or key prefix under the name `to`, which must be unused.
 
         - `database` is the database to restore, or with `table` the one that has the table.
         - `at` is a timestamp, a `datetime`, or a `timedelta` that says how long ago.
         - `source` is a directory or an S3 URL with backups. Without it, the data comes from the cluster's history.
-        - `backup`, `passphrase` and `progress` are as for `restore`.
+        - `backup`, `passphrase`, `progress` and `ignore_placement` are as for `restore`.
 
         The copy appears whole or not at all. Raises `BadInput` for a name that is taken or did not exist,
         `HistoryCollected`, `BackupError`, and the errors of a transaction.
@@ -116,7 +120,7 @@ class BackupMethods:
         from argosy.backup.copies.job import SourceOptions, copy_job
         from argosy.backup.jobs import run_job
 
-        options = SourceOptions(at, source, backup, passphrase)
+        options = SourceOptions(at, source, backup, passphrase, ignore_placement)
         job = copy_job(self._core, _choose_copy(table, database, prefix, to), options, progress)
         return run_job(job, self._runner.run)
 
@@ -158,12 +162,15 @@ class AsyncBackupMethods:
         keep_settings: bool = False,
         progress: ProgressCallback = None,
         passphrase: str | bytes | None = None,
+        ignore_placement: bool = False,
     ) -> "RestoreInfo":
         """Load a backup into this database, which must be empty, as `Database.restore` does."""
         from argosy.backup.jobs import ignore_progress, run_job_async
         from argosy.backup.restore import RestoreOptions, restore_job
 
-        options = RestoreOptions(at, backup, timestamp_gap, keep_settings, progress or ignore_progress, passphrase)
+        options = RestoreOptions(
+            at, backup, timestamp_gap, keep_settings, progress or ignore_progress, passphrase, ignore_placement
+        )
         job = restore_job(self._core, source, options)
         return await run_job_async(job, self._runner.run, self._runner.run_in_thread)
 
@@ -179,12 +186,13 @@ class AsyncBackupMethods:
         backup: int | None = None,
         passphrase: str | bytes | None = None,
         progress: ProgressCallback = None,
+        ignore_placement: bool = False,
     ) -> "CopyInfo":
         """Restore one table, database or key prefix under the name `to`, as `Database.restore_copy` does."""
         from argosy.backup.copies.job import SourceOptions, copy_job
         from argosy.backup.jobs import run_job_async
 
-        options = SourceOptions(at, source, backup, passphrase)
+        options = SourceOptions(at, source, backup, passphrase, ignore_placement)
         job = copy_job(self._core, _choose_copy(table, database, prefix, to), options, progress)
         return await run_job_async(job, self._runner.run, self._runner.run_in_thread)
 

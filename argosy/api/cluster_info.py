@@ -1,18 +1,15 @@
 """The records in which the API describes a cluster, and the requests behind them."""
 
 from dataclasses import dataclass
-from typing import TypeVar
 
-from argosy.node.base.codec import Message
 from argosy.node.base.coroutine import Coro, Sleep
-from argosy.node.protocol.messages import Done, Refused
+from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import MIN_KEY, USER_SPACE, format_range_key
 from argosy.ranges.placement.protocol import admin
 from argosy.ranges.placement.protocol.config import NODE_HEARTBEAT_SECONDS, RANGES_PER_LOOKUP_MAX
+from argosy.txn.client.admin import ask_pd
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.protocol.errors import BadInput, Unavailable
 
-T = TypeVar("T")
 LEADER_WAIT_SECONDS = 3.0  # After a start, a split or an election, the placement driver lacks some leaders.
 
 
@@ -67,7 +64,7 @@ class RangeInfo:
     """A range as its leader last reported it. `replicas` and `leader` are node ids, and `size` is in bytes.
 
     `keys` has the `start` and `end` for a `scan` of the range, and is None if that holds only other data, such as SQL
-    tables. `span` has its bounds as `argosy ranges` prints them.
+    tables. `span` has its bounds as `argosy ranges` prints them. `rule` is the name of its placement rule.
     """
 
     id: int
@@ -76,28 +73,15 @@ class RangeInfo:
     replicas: tuple[int, ...]
     leader: int | None
     size: int
-
-
-def _ask(database: KvDatabase, message: Message, kind: type[T]) -> Coro[T]:
-    """Send a request to the placement driver, and repeat it after a temporary refusal."""
-    router = database.router
-    deadline = router.now() + database.timeout
-    while not isinstance(reply := (yield from router.call_pd(message, database.timeout)), kind):
-        if not isinstance(reply, Refused):
-            raise Unavailable("the placement driver did not respond; `argosy status` shows what the nodes know")
-        if not reply.retryable:
-            raise BadInput(reply.reason)
-        if router.now() >= deadline:
-            raise Unavailable(reply.reason)
-        yield Sleep(NODE_HEARTBEAT_SECONDS)
-    return reply
+    rule: str = "default"
+    rule_met: bool = True
 
 
 def fetch_status(database: KvDatabase) -> Coro[ClusterStatus]:
     """Return the cluster's status, after giving running leaders the time to report."""
     deadline = database.router.now() + LEADER_WAIT_SECONDS
     while True:
-        status = yield from _ask(database, admin.GetClusterStatus(), admin.ClusterStatusResponse)
+        status = yield from ask_pd(database, admin.GetClusterStatus(), admin.ClusterStatusResponse)
         if not status.leaderless or database.router.now() >= deadline:
             break
         yield Sleep(NODE_HEARTBEAT_SECONDS)
@@ -118,7 +102,7 @@ def fetch_status(database: KvDatabase) -> Coro[ClusterStatus]:
 
 def fetch_nodes(database: KvDatabase) -> Coro[list[NodeInfo]]:
     """Return all nodes, ordered by id."""
-    listing = yield from _ask(database, admin.ListNodes(), admin.ListNodesResponse)
+    listing = yield from ask_pd(database, admin.ListNodes(), admin.ListNodesResponse)
     return [
         NodeInfo(
             id=each.node,
@@ -144,7 +128,7 @@ def fetch_ranges(database: KvDatabase) -> Coro[list[RangeInfo]]:
     ranges: list[RangeInfo] = []
     key: bytes | None = MIN_KEY
     while key is not None:
-        page: admin.ListRangesResponse = yield from _ask(
+        page: admin.ListRangesResponse = yield from ask_pd(
             database, admin.ListRanges(key, RANGES_PER_LOOKUP_MAX), admin.ListRangesResponse
         )
         ranges += map(_range_info, page.ranges)
@@ -163,9 +147,11 @@ def _range_info(status: admin.RangeStatus) -> RangeInfo:
         replicas=tuple(each.node for each in descriptor.replicas),
         leader=status.leader or None,
         size=status.size,
+        rule=status.rule or "default",
+        rule_met=status.is_rule_met,
     )
 
 
 def split_range(database: KvDatabase, key: bytes) -> Coro[None]:
     """Make a range start at `key`."""
-    yield from _ask(database, admin.AdminSplit(database.keyspace.range_key(key)), Done)
+    yield from ask_pd(database, admin.AdminSplit(database.keyspace.range_key(key)), Done)

@@ -1,6 +1,7 @@
 """The methods of both databases that ask about the cluster itself."""
 
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, TypedDict, Unpack
 
 from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.api.runners import AsyncRunner, Runner
@@ -8,6 +9,17 @@ from argosy.txn.client.database import KvDatabase
 
 if TYPE_CHECKING:
     from argosy.api.cluster_info import ClusterStatus, NodeInfo, RangeInfo
+    from argosy.api.placement import PlacementInfo
+
+
+class RuleData(TypedDict, total=False):
+    """The arguments that name the data of a placement rule. Give one of them, or a `table` with its `database`."""
+
+    prefix: BytesOrStr | None
+    etcd_prefix: BytesOrStr | None
+    mapping: str | None
+    database: str | None
+    table: str | None
 
 
 class ClusterMethods:
@@ -46,6 +58,51 @@ class ClusterMethods:
 
         self._runner.run(split_range(self._core, as_bytes(key)))
 
+    def placement_rules(self) -> "list[PlacementInfo]":
+        """Return the placement rules, and whether they are met."""
+        from argosy.api.placement import list_rules
+
+        return self._runner.run(list_rules(self._core))
+
+    def set_placement(
+        self,
+        *,
+        replicas: int | None = None,
+        require: str = "",
+        prefer_leaders: str | Sequence[str] = (),
+        dry_run: bool = False,
+        **data: Unpack[RuleData],
+    ) -> "PlacementInfo":
+        """Create or replace a placement rule, and return the plan.
+
+        Name a `prefix`, `etcd_prefix`, `mapping`, `database` or `table`. `require` has labels such as
+        "region=eu,disk=ssd". `dry_run` only returns the plan. Raises `BadInput` if the nodes cannot meet the rule.
+        """
+        from argosy.api.placement import find_data, set_rule
+
+        rule = find_data(self._core, **data)
+        return self._runner.run(set_rule(self._core, rule, replicas, require, prefer_leaders, dry_run))
+
+    def remove_placement(self, *, dry_run: bool = False, **data: Unpack[RuleData]) -> "PlacementInfo":
+        """Remove the rule that `set_placement` has made for this data. Raises `BadInput` if there is none."""
+        from argosy.api.placement import find_data, remove_rule
+
+        return self._runner.run(remove_rule(self._core, find_data(self._core, **data), dry_run))
+
+    def wait_for_placement(
+        self, name: str | None = None, *, progress: Callable[[str, int, int], None] | None = None
+    ) -> None:
+        """Wait until all rules are met, or the one with this name.
+
+        `progress` gets a text, the number of ranges in place, and their total. Raises `Unavailable` if the nodes
+        cannot meet a rule.
+        """
+        from argosy.backup.jobs import run_job
+        from argosy.backup.placement import wait_for_rules
+
+        job = wait_for_rules(self._core, None if name is None else [name], progress)
+        run_job(job, self._runner.run)
+
 
 class AsyncClusterMethods:
     """The cluster methods of `AsyncDatabase`."""
@@ -82,3 +139,40 @@ class AsyncClusterMethods:
         from argosy.api.cluster_info import split_range
 
         await self._runner.run(split_range(self._core, as_bytes(key)))
+
+    async def placement_rules(self) -> "list[PlacementInfo]":
+        """Return the placement rules, and whether they are met."""
+        from argosy.api.placement import list_rules
+
+        return await self._runner.run(list_rules(self._core))
+
+    async def set_placement(
+        self,
+        *,
+        replicas: int | None = None,
+        require: str = "",
+        prefer_leaders: str | Sequence[str] = (),
+        dry_run: bool = False,
+        **data: Unpack[RuleData],
+    ) -> "PlacementInfo":
+        """Create or replace a placement rule, and return the plan, as `Database.set_placement` does."""
+        from argosy.api.placement import find_data, set_rule
+
+        rule = find_data(self._core, **data)
+        return await self._runner.run(set_rule(self._core, rule, replicas, require, prefer_leaders, dry_run))
+
+    async def remove_placement(self, *, dry_run: bool = False, **data: Unpack[RuleData]) -> "PlacementInfo":
+        """Remove the rule that `set_placement` has made for this data. Raises `BadInput` if there is none."""
+        from argosy.api.placement import find_data, remove_rule
+
+        return await self._runner.run(remove_rule(self._core, find_data(self._core, **data), dry_run))
+
+    async def wait_for_placement(
+        self, name: str | None = None, *, progress: Callable[[str, int, int], None] | None = None
+    ) -> None:
+        """Wait until all rules are met, or the one with this name, as `Database.wait_for_placement` does."""
+        from argosy.backup.jobs import run_job_async
+        from argosy.backup.placement import wait_for_rules
+
+        job = wait_for_rules(self._core, None if name is None else [name], progress)
+        await run_job_async(job, self._runner.run, self._runner.run_in_thread)

@@ -11,6 +11,7 @@ ordinary bulk load. `argosy/api/backup_methods.py` and `argosy/runtime/offline/`
 - `jobs`: the drivers of jobs, which alternate between the cluster and files.
 - `export`: the cluster's side of a backup: its hold, its pages, its pace and its timeline.
 - `leases`: the restore of keys with a TTL or a lease.
+- `placement`: the restore of placement rules, and the wait until they are met.
 - `merge`: the rows that a chain of backups holds at one timestamp.
 - `dropped`: the rows of dropped SQL tables, which are left out.
 - `repository`: the backups in one place, and the one that is being written.

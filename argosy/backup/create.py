@@ -10,6 +10,7 @@ from math import ceil, inf
 from argosy.backup.export import Exporter, GcHold, call_pd, closed_timestamp, fetch_timeline, plan_streams
 from argosy.backup.jobs import Job, Progress
 from argosy.backup.manifest import BackupError, BackupInfo, Manifest, stored_users
+from argosy.backup.placement import fetch_rules
 from argosy.backup.repository import Repository, Secret, Staging
 from argosy.backup.storage.base import StrPath, Unreachable
 from argosy.node.base.clock import wall_time
@@ -135,6 +136,7 @@ def _write(
     status = yield call_pd(database, GetClusterStatus())
     settings, version = status.settings.as_dict(), status.upgrade.version
     rules = yield call_pd(database, GetAccessRules())
+    placement_rules = yield fetch_rules(database)
     periods = yield fetch_timeline(database, after, read_ts, wall_time)  # This also logs the backup for audits.
     timeline = periods if after else tuple(sorted(periods, key=lambda each: each[1])[-1:])  # for `latest_time`
     streams = yield plan_streams(database)
@@ -148,6 +150,7 @@ def _write(
     manifest = Manifest(
         *identity, cluster_id, base_id, after, read_ts, time, settings, rules.enabled, stored_users(rules),
         tuple(files), timeline, version, leases, status.leader_preferences, staging.salt, rules.revoked_keys,
+        status.fixed_pd_voters, rules.max_age, placement_rules,
     )  # fmt: skip
     yield partial(staging.commit, manifest)
     return manifest

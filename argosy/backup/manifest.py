@@ -14,7 +14,13 @@ from argosy.node.base.terminal import escape_control_chars
 from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.access import AccessRules, Grant, SqlRole, User
-from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS, ClusterSettings, SetLeaderPreferences
+from argosy.ranges.placement.protocol.messages import (
+    NEW_CLUSTER_SETTINGS,
+    ClusterSettings,
+    SetLeaderPreferences,
+    SetPdVoters,
+)
+from argosy.ranges.placement.protocol.rules import PlacementRule
 
 FORMAT_VERSION: Final = 2
 ENCRYPTED_FORMAT: Final = 3  # Other backups keep FORMAT_VERSION, which earlier releases can restore.
@@ -123,6 +129,9 @@ class Manifest(msgspec.Struct, frozen=True):
     leader_preferences: tuple[Locality, ...] = ()
     salt: bytes = b""
     revoked_keys: tuple[str, ...] = ()
+    placement_voters: Count = 0
+    access_max_age: Count = 0
+    placement_rules: tuple[PlacementRule, ...] = ()
 
     @property
     def size(self) -> int:
@@ -158,6 +167,7 @@ class Manifest(msgspec.Struct, frozen=True):
         ordered = tuple(users[name] for name in sorted(users))
         revoked = tuple(sorted({*rules.revoked_keys, *self.revoked_keys}))
         rules = AccessRules(rules.version + 1, rules.enabled or self.access_control, ordered, number, revoked).marked()
+        rules = rules.replace(max_age=self.access_max_age)
         rules.check()
         return rules
 
@@ -173,8 +183,11 @@ class Manifest(msgspec.Struct, frozen=True):
         return msgspec.structs.replace(self, timeline=())
 
     def encode(self, cipher: Cipher | None = None) -> bytes:
-        """Return the content of the file. A cipher moves the users to a second line, which authenticates the first."""
-        body = msgspec.json.encode(self if cipher is None else msgspec.structs.replace(self, users=())) + b"\n"
+        """Return the content of the file. A cipher moves the users and rules to lines that authenticate the first."""
+        readable = self if cipher is None else msgspec.structs.replace(self, users=(), placement_rules=())
+        body = msgspec.json.encode(readable) + b"\n"
+        if cipher is not None and self.placement_rules:
+            body += b64encode(cipher.seal(msgspec.json.encode(self.placement_rules), b"rules")) + b"\n"
         if cipher is not None:
             body += b64encode(cipher.seal(msgspec.json.encode(self.users), body)) + b"\n"
         version = FORMAT_VERSION if cipher is None else ENCRYPTED_FORMAT
@@ -201,6 +214,9 @@ def decode_manifest(content: bytes, path: object) -> Manifest:
         manifest = msgspec.json.decode(body.partition(b"\n")[0] if is_encrypted else body, type=Manifest)
         manifest.cluster_settings()
         SetLeaderPreferences(manifest.leader_preferences).check()
+        SetPdVoters(manifest.placement_voters).check()
+        for rule in manifest.placement_rules:
+            rule.check()
         manifest.added_to(AccessRules())
     except (msgspec.MsgspecError, ValueError, RecursionError) as error:
         raise damaged(path, error) from error
@@ -212,13 +228,16 @@ def decode_manifest(content: bytes, path: object) -> Manifest:
 
 
 def unseal_manifest(manifest: Manifest, content: bytes, cipher: Cipher) -> Manifest:
-    """Authenticate the `content` of an encrypted manifest, and return it with its users. Raises `BackupError`."""
+    """Authenticate the `content` of an encrypted manifest, and return it in full. Raises `BackupError`."""
     try:
-        _, body, sealed, _ = content.split(b"\n")
+        _, *lines, sealed, _ = content.split(b"\n")
+        body = b"\n".join(lines)
+        stored_rules = cipher.unseal(b64decode(lines[1]), b"rules") if len(lines) > 1 else b"[]"
+        rules = msgspec.json.decode(stored_rules, type=tuple[PlacementRule, ...])
         users = msgspec.json.decode(cipher.unseal(b64decode(sealed), body + b"\n"), type=tuple[StoredUser, ...])
     except (Malformed, ValueError, msgspec.MsgspecError):
         raise BackupError(f"the passphrase does not open backup {manifest.number}, or that was altered") from None
-    return msgspec.structs.replace(manifest, users=users)
+    return msgspec.structs.replace(manifest, users=users, placement_rules=rules)
 
 
 def as_datetime(seconds: float) -> datetime:

@@ -19,6 +19,7 @@ from argosy.backup.jobs import Job, Progress
 from argosy.backup.leases import LeaseLoader, live_ttls, under_lease
 from argosy.backup.manifest import BackupError, Manifest
 from argosy.backup.merge import ROW_OVERHEAD_BYTES, Sorter, Spool, merge_streams, visible_versions, with_attachments
+from argosy.backup.placement import check_rules, install_rules
 from argosy.backup.repository import Repository, Secret
 from argosy.backup.scope import ATTACHMENTS, NOT_RESTORED, spans_without
 from argosy.backup.selection import RestoreTarget, select_target
@@ -39,7 +40,8 @@ from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.protocol.access import AccessRules, GetAccessRules, SetAccessRules
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
 from argosy.ranges.placement.protocol.backup import RESTORE_FLOOR_MAX, SetRestoreMarker
-from argosy.ranges.placement.protocol.messages import SetLeaderPreferences, SetSettings
+from argosy.ranges.placement.protocol.messages import SetLeaderPreferences, SetPdVoters, SetSettings
+from argosy.ranges.placement.protocol.rules import PlacementRule
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.etcd.rows import restored_row
 from argosy.txn.etcd.store import EtcdStore
@@ -82,6 +84,7 @@ class RestoreOptions:
     keep_settings: bool
     progress: Progress
     passphrase: Secret = field(repr=False)
+    ignore_placement: bool = False
 
     def __post_init__(self) -> None:
         if type(self.timestamp_gap) is not int or self.timestamp_gap < 0:
@@ -183,26 +186,35 @@ class Restore:
                 )
         if database.router.cluster.hex() == self._target.chain[-1].cluster_id:
             raise BackupError("the target is the cluster that was backed up; restore into a new cluster or directory")
+        yield from check_rules(database, self._placement_rules())
         return marker
 
+    def _placement_rules(self) -> tuple[PlacementRule, ...]:
+        return () if self._options.ignore_placement else self._target.chain[-1].placement_rules
+
     def _access_rules(self, database: KvDatabase) -> Coro[AccessRules]:
-        rules = yield from call_pd(database, GetAccessRules())
+        rules: AccessRules = yield from call_pd(database, GetAccessRules())
         try:
-            return self._target.chain[-1].added_to(rules)
+            rules = self._target.chain[-1].added_to(rules)
         except ValueError as error:
             raise BackupError(f"the backup's users cannot be added to those of the target: {error}") from error
+        return rules.replace(max_age=0) if self._options.keep_settings else rules
 
     def load(self, database: KvDatabase) -> Job[RestoreInfo]:
         """Mark the cluster, advance its oracle, write the users, settings and rows, and remove the marker."""
         target, marker, rows = self._target, self._source_id() + os.urandom(8), 0
         expected, rules = (yield self.check_cluster(database)), (yield self._access_rules(database))
         yield call_pd(database, SetRestoreMarker(expected, marker, self._floor))
-        if rules.users or rules.revoked_keys:  # These come first, so the rows are always as protected as they were.
+        # The users come first, so the rows are always as protected as they were.
+        if rules.users or rules.revoked_keys or rules.max_age:
             yield call_pd(database, SetAccessRules(rules))
         if not self._options.keep_settings:
             yield call_pd(database, SetSettings(target.chain[-1].cluster_settings()))
             if preferences := target.chain[-1].leader_preferences:
                 yield call_pd(database, SetLeaderPreferences(preferences))
+            if voters := target.chain[-1].placement_voters:
+                yield call_pd(database, SetPdVoters(voters))
+        yield from install_rules(database, self._placement_rules(), self._options.progress)
         chunks = _chunks(self._rows())
         # A thread prepares the next chunk while the cluster writes this one.
         with ThreadPoolExecutor(1, "argosy-restore") as thread:

@@ -1,8 +1,4 @@
-"""The keys that belong in a backup: all of them, in every key space, except those listed here.
-
-A backup also lacks the number of the placement driver's voters and the maximum age of the access rules. Both are chosen
-for the machines and the network of one cluster.
-"""
+"""The keys that belong in a backup: all of them, in every key space, except those listed here."""
 
 from typing import Final
 

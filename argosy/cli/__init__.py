@@ -15,6 +15,7 @@ Each command family is one module, which holds its click declarations and its im
     activity.py      activity: shows and stops PostgreSQL sessions, and shows their statements
     status.py        status and nodes
     ranges.py        ranges, rules, split, merge and move
+    placement.py     placement: sets, lists and removes placement rules
     decommission.py  drain, undrain, decommission and recommission
     backup.py        backup, restore and compact
     upgrade.py       upgrade: shows, holds and finalizes the cluster version
@@ -77,6 +78,7 @@ COMMANDS = {
         "merge": "Merge a range into its left neighbor.",
         "move": "Move a range's leader or one of its replicas to a node.",
     },
+    "argosy.cli.placement": {"placement": "Say where a prefix, mapping, database or table is stored."},
     "argosy.cli.decommission": {
         "drain": "Move all leaders off a node, for maintenance.",
         "undrain": "End the drain of a node.",

@@ -245,6 +245,7 @@ def _parse_time(context: click.Context, option: click.Parameter, text: str | Non
     help="Skip this many timestamps after the newest backup.",
 )
 @click.option("--keep-settings", is_flag=True, help="Keep the target's cluster settings instead of the backup's.")
+@click.option("--ignore-placement", is_flag=True, help="Restore the data without its placement rules.")
 @passphrase_option
 @json_option
 @target_options("Create this data directory, or restore into the empty node that is running on it.")
@@ -270,7 +271,8 @@ def restore_command(target: Target, source: str | None, lists: bool, as_json: bo
     names = _CopyNames(*(options.pop(each) for each in _CopyNames._fields))
     if any(each is not None for each in names):
         passphrase = None if source is None else options["passphrase"]  # The environment may name one.
-        _print_copy(_restore_copy(target, names, source, options["at"], options["backup"], passphrase), as_json)
+        choices = options["at"], options["backup"], passphrase, options["ignore_placement"]
+        _print_copy(_restore_copy(target, names, source, *choices), as_json)
         return
     if source is None:
         raise click.UsageError("give the SOURCE of the backups, or restore a --table, --database or --prefix")
@@ -315,6 +317,7 @@ def _restore_copy(
     at: PointInTime | None,
     backup: int | None,
     passphrase: bytes | None,
+    ignore_placement: bool,
 ) -> CopyInfo:
     if names.to is None or (names.prefix is None) == (names.table is None and names.database is None):
         raise click.UsageError(
@@ -340,6 +343,7 @@ def _restore_copy(
             source=source,
             backup=backup,
             passphrase=passphrase,
+            ignore_placement=ignore_placement,
             progress=progress,
         )
 

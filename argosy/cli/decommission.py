@@ -8,13 +8,14 @@ so it continues if the command is interrupted. `ranges/placement/scheduler/decom
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
 from argosy.cli.support import output
 from argosy.cli.support.admin_client import AdminSession
+from argosy.cli.support.confirmation import EXIT_NOT_CONFIRMED, NOT_CONFIRMED, confirm, no_wait_option, plan_options
 from argosy.cli.support.json_output import plan_json
 from argosy.cli.support.options import ID_TYPE, cluster_options
 from argosy.cli.support.output import format_count
@@ -33,13 +34,10 @@ from argosy.ranges.placement.protocol.decommission import (
 )
 from argosy.runtime import remote
 
-EXIT_NOT_CONFIRMED = 3  # The exit status if a feasible plan was shown but not confirmed.
 POLL_SECONDS = 0.5
 PROGRESS_INTERVAL_SECONDS = 5.0  # The minimum time between progress lines when there is no terminal.
 REQUEST_TIMEOUT_SECONDS = 10.0
 TIMEOUTS_MAX = 6  # The number of consecutive progress requests that may time out.
-
-Command = TypeVar("Command", bound=Callable[..., Any])
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,20 +51,10 @@ class DecommissionOptions:
     wait: bool
 
 
-def decommission_options(command: Command) -> Command:
-    """Add the argument and options that `drain` and `decommission` share."""
-    for option in (
-        click.option("--no-wait", is_flag=True, help="Start the operation and return without waiting for it."),
-        click.option("--yes", is_flag=True, help="Skip the confirmation. Required when there is no terminal."),
-        click.option("--plan", is_flag=True, help="Only print the plan. The exit status is 1 if it is impossible."),
-        click.argument("node", type=ID_TYPE),
-    ):
-        command = option(command)
-    return command
-
-
 @click.command("drain")
-@decommission_options
+@click.argument("node", type=ID_TYPE)
+@plan_options
+@no_wait_option
 @cluster_options
 def drain_command(session: AdminSession, **options: Any) -> None:
     """Move all leaders off NODE so that it can be stopped for maintenance.
@@ -81,7 +69,9 @@ def drain_command(session: AdminSession, **options: Any) -> None:
 
 
 @click.command("decommission")
-@decommission_options
+@click.argument("node", type=ID_TYPE)
+@plan_options
+@no_wait_option
 @cluster_options
 def decommission_command(session: AdminSession, **options: Any) -> None:
     """Move all replicas off NODE and remove it from the cluster permanently.
@@ -132,10 +122,10 @@ def drain_or_decommission(session: AdminSession, options: DecommissionOptions) -
         raise click.ClickException(plan.reason)
     if options.plan_only:
         return 0
-    if plan.state != TARGET_STATES[options.operation] and not options.assume_yes and not _confirm():
+    if plan.state != TARGET_STATES[options.operation] and not options.assume_yes and not confirm():
         if session.as_json:
             _print_plan(session, plan)
-        click.echo("not confirmed, so nothing was changed; pass --yes to skip the confirmation", err=True)
+        click.echo(NOT_CONFIRMED, err=True)
         return EXIT_NOT_CONFIRMED
     session.request(AdminNodeOperation(options.node, options.operation))
     if not options.wait:
@@ -164,10 +154,6 @@ def reactivate_node(session: AdminSession, node: int, operation: str) -> None:
     """End a drain, or cancel a decommissioning that has not completed."""
     session.request(AdminNodeOperation(node, operation))
     session.print_done(f"node {node} is up")
-
-
-def _confirm() -> bool:
-    return sys.stdin.isatty() and sys.stdout.isatty() and click.confirm("Continue?")
 
 
 # -- Plan --------------------------------------------------------------------------------------------------------------

@@ -11,6 +11,7 @@ from argosy.cli.support.hot_spots import describe_hot_spots, hot_spots_json
 from argosy.cli.support.json_output import range_json, settings_json
 from argosy.cli.support.memory_option import parse_bytes
 from argosy.cli.support.options import COUNT_TYPE, ID_TYPE, POSTGRES_DEFAULTS_HELP, StrictFloatRange, cluster_options
+from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.terminal import escape_control_chars, format_size
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.descriptor import format_replicas
@@ -169,7 +170,7 @@ def merge_command(session: AdminSession, key: str) -> None:
 
 
 @click.command("move")
-@click.argument("range_", metavar="RANGE", type=ID_TYPE)
+@click.argument("range_", metavar="RANGE", type=COUNT_TYPE)
 @click.argument("node", type=ID_TYPE)
 @click.option("--from", "source", type=ID_TYPE, help="Move the replica that is on this node.")
 @cluster_options
@@ -177,7 +178,8 @@ def move_command(session: AdminSession, range_: int, node: int, source: int | No
     """Move the leader or a replica of RANGE to NODE.
 
     RANGE is an id from `argosy ranges`. If NODE already has a replica, it becomes the leader. Otherwise the leader's
-    replica, or the replica on the node given by --from, moves to NODE.
+    replica, or the replica on the node given by --from, moves to NODE. RANGE 0 is the placement driver, whose leader
+    can move to another of its members.
     """
     move_range(session, range_, node, source)
 
@@ -197,9 +199,17 @@ def print_ranges(session: AdminSession, with_garbage: bool = False) -> None:
             if RangeFigures() in all_figures:
                 click.echo("A range has no figures while its leader does not answer, or until an upgrade is finalized.")
         return
-    output.console().print(output.make_table("", RANGE_COLUMNS, [range_cells(each) for each in ranges]))
+    if any(each.rule or not each.is_rule_met for each in ranges):
+        table = output.make_table("", (*RANGE_COLUMNS, "rule"), [(*range_cells(each), _rule(each)) for each in ranges])
+    else:
+        table = output.make_table("", RANGE_COLUMNS, map(range_cells, ranges))
+    output.console().print(table)
     for line in describe_hot_spots(session, hot_spots):
         click.echo(line)
+
+
+def _rule(status: RangeStatus) -> str:
+    return f"{status.rule or 'default'}: {'met' if status.is_rule_met else 'NOT MET'}"
 
 
 def _figures(session: AdminSession, ranges: list[RangeStatus]) -> list[RangeFigures]:
@@ -352,6 +362,12 @@ def _parse_range_key(key: str) -> bytes:
 
 def move_range(session: AdminSession, group_id: int, node: int, source: int | None) -> None:
     """Move a range's leader or one replica to a node."""
+    if group_id == PD_GROUP_ID:
+        if source is not None:
+            raise click.UsageError("only the leader of the placement driver can be moved; omit --from")
+        session.request(MoveLeader(group_id, node))
+        session.print_done(f"node {node} is now the leader of the placement driver")
+        return
     status = next((each for each in list_ranges(session.request) if each.descriptor.group_id == group_id), None)
     if status is None:
         raise click.ClickException(f"range {group_id} does not exist; run `argosy ranges` to list the ranges")

@@ -30,5 +30,7 @@ def without_writes(coroutine: Coro[T]) -> Coro[T]:
 
 
 def _check(send: Send) -> Send:
+    if isinstance(send.message, PdService) and send.message.permission == "inspect":
+        return send
     is_refused = send.message.kind in ("command", None) or isinstance(send.message, _REFUSED_SERVICES)
     return replace_fields(send, message=_REFUSAL) if is_refused else send

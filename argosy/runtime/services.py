@@ -1,11 +1,15 @@
 """The services of a node, and the tasks that a short run does without. `wiring` decides when they are loaded."""
 
 from collections.abc import Callable
+from functools import cached_property
 from math import inf
 from typing import TYPE_CHECKING, Any
 
+from argosy.node.base.codec import Message
+from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro, Spawn
 from argosy.node.protocol.access import Authority
+from argosy.node.protocol.messages import NotLeader
 from argosy.node.protocol.state_machine import Request
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.controller.controller import OperatorController
@@ -20,6 +24,9 @@ from argosy.txn.activity.relay import GatewayRelay
 from argosy.txn.contention.endpoint import LockEndpoint
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.gc.hold_service import HoldService
+from argosy.txn.placement.follower import RuleFollower
+from argosy.txn.placement.messages import ExportRules, GetStoragePlacement
+from argosy.txn.placement.service import answer
 from argosy.txn.watch.endpoint import WatchEndpoint
 from argosy.txn.watch.limits import limits_for
 from argosy.txn.watch.messages import PollWatches
@@ -37,6 +44,7 @@ class NodeServices:
         self._controller = OperatorController(router)
         self._coordinator = TxnCoordinator(router, parts.resolver, store.settings.memory_scale, store.hooks.versions)
         self._rules = RulesFollower(router)
+        self._led_catalog: ClusterCatalog | None = None
         self._locks = LockEndpoint(lambda: store, router.range_cache.nodes)
         parts.lease_keeper.next_observer = self._locks
         store.start_serving()
@@ -68,17 +76,31 @@ class NodeServices:
             PollWatches: WatchEndpoint(lambda: store, parts.resolver.resolve, watch_limits),
             GetKnownRules: self._rules.serve,
             RelayTimestamps: TimestampRelay(lambda: store, router).serve,
+            **dict.fromkeys((ExportRules, GetStoragePlacement), self._serve_placement),
         }
 
+    def _serve_placement(self, request: Request) -> Coro[Message]:
+        yield from ()
+        if (context := self._controller.context) is None:
+            return NotLeader(PD_GROUP_ID, self._router.range_cache.leaders.get(PD_GROUP_ID, 0))
+        return answer(context.catalog, request.message)
+
+    @cached_property
+    def _placement_follower(self) -> RuleFollower:
+        return RuleFollower(self._router)
+
     def on_heartbeat_response(self, response: NodeHeartbeatResponse) -> None:
-        """Apply the size limits, and send clients elsewhere if this node is sick."""
+        """Apply the size limits, send clients elsewhere if this node is sick, and let placement rules follow SQL."""
         store = self._store
         enforce_sizes(store.dispatcher.disk, response.full_databases)
         store.avoided_until = store.now + SUSPECT_SECONDS if response.is_avoided else -inf
         self._coordinator.avoided_until = store.avoided_until
+        if self._led_catalog is not None and self._led_catalog.placement_rules and self._controller.context:
+            store.start_task(self._placement_follower.poll(self._led_catalog))
 
     def lead(self, catalog: ClusterCatalog, term: int, delay: float) -> Coro[None]:
         """Measure the databases and run the controller, for one term of the placement driver."""
+        self._led_catalog = catalog
         yield Spawn(monitor_sizes(self._router, catalog, term))
         yield from self._controller.run(catalog, term, delay)
 

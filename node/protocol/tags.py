@@ -476,6 +476,12 @@ class Tag:
     # txn/etcd/leased_write.py
     LEASED_ETCD_WRITE: Final = 945
 
+    # txn/placement/messages.py
+    GET_STORAGE_PLACEMENT: Final = 980
+    STORAGE_PLACEMENT: Final = 981
+    EXPORT_RULES: Final = 982
+    EXPORTED_RULES: Final = 983
+
     # txn/requests/pin.py
     PIN_KEY: Final = 588
     PIN: Final = 589

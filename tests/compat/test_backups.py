@@ -7,6 +7,9 @@ import pytest
 
 import argosy
 from argosy import dbapi
+from argosy.backup.export import call_pd
+from argosy.ranges.placement.protocol.access import GetAccessRules
+from argosy.ranges.placement.protocol.admin import GetClusterStatus
 from tests.argosy.backup.expiring_keys_support import ttls_in_hours
 from tests.compat import dataset8, dataset9, dataset10, dataset11, dataset12, dataset13, dataset14, dataset16
 from tests.compat.backups_support import FIXTURE, PASSPHRASE
@@ -59,6 +62,10 @@ def test_format_4_restores(tmp_path, name, passphrase):
     with argosy.open(tmp_path) as db:
         assert dict(db.scan()) == {b"permanent": b"1", b"day": b"2", b"week": b"1", b"year": b"3"}
         assert ttls_in_hours(db) == {b"day": 24, b"week": 7 * 24, b"year": 365 * 24}
+        assert [(each.name, each.replicas) for each in db.placement_rules()] == [("prefix w", 1), ("table argosy.t", 1)]
+        assert {each.rule for each in db.ranges()} == {"default", "prefix w", "table argosy.t"}
+        assert db.runner.run(call_pd(db._core, GetClusterStatus())).fixed_pd_voters == 5
+        assert db.runner.run(call_pd(db._core, GetAccessRules())).max_age == 60
 
 
 def test_copies_come_from_every_format():

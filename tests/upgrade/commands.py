@@ -24,6 +24,7 @@ EXEMPT = {
     "recover plan": "The manual requires the release of the surviving nodes.",
 }
 MAX_AGE_VERSION = 14
+RULES_VERSION = 15
 SCRIPTS: dict[Callable, set[str]] = {}
 
 
@@ -140,6 +141,15 @@ def placement(shell: Shell) -> None:
     assert "zebra" not in shell.run("ranges", "--garbage")
     shell.run("drain", 2, "--yes")
     shell.run("undrain", 2, shows="node 2 is up")
+
+
+@covers("placement set", "placement list", "placement remove")
+def placement_rules(shell: Shell) -> None:
+    if "placement set" in shell.known:
+        refusal = "upgrade" if shell.cluster_version < RULES_VERSION else ""
+        shell.run("placement set", "--prefix=yak/", "--replicas=3", "--yes", "--no-wait", refusal=refusal)
+        shell.run("placement list", shows="prefix yak/", refusal=refusal)
+        shell.run("placement remove", "--prefix=yak/", "--yes", refusal=refusal)
 
 
 @covers("cert ca", "cert node", "cert client", "cert show", "auth revoke-cert")

@@ -44,7 +44,7 @@ def measure_database(snapshot: KvTransaction, database_id: int, effort: Effort =
     for _, lease in (yield from snapshot.scan(LEASE_PREFIX, LEASE_PREFIX + PREFIX_END)):
         with suppress(Malformed):
             match decode_plain(lease):
-                case [_, bytes(prefix), owner] if owner == database_id and is_storage(prefix) and len(prefix) < 64:
+                case [_, bytes(prefix), owner, *_] if owner == database_id and is_storage(prefix) and len(prefix) < 64:
                     prefixes.append(prefix)
     size = 0
     for each in prefixes:

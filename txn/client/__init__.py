@@ -17,6 +17,7 @@
 - `reads`: snapshot timestamps, follower reads, and scans that read ahead.
 - `sampling`: random samples of a span.
 - `timestamps`: the request for a fresh timestamp.
+- `admin`: admin requests to the placement driver.
 - `cluster_version`: the query for the cluster version, which gates new stored bytes.
 - `interception`: wraps a coroutine to see or replace all its requests.
 - `connection`: the I/O-free connection to a cluster.

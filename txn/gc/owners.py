@@ -4,7 +4,7 @@ Nodes do not load the SQL engine for this. They read only the ids and names in a
 defined in sql_lite_frontend/storage/descriptor_encoding.py.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
 
 from argosy.node.base.codec import decode_plain
@@ -24,6 +24,7 @@ from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.drop_markers import PREFIX_END
 
 PAGE_ROWS: Final = 256
+DECODING_ERRORS: Final = (Malformed, AttributeError, LookupError, OverflowError, TypeError, ValueError)
 _TUPLE_FORMAT: Final = 3
 _TUPLE_FIELDS: Final = ("id", "name", "columns", "primary_key", "indexes")
 _TABLES: Final = part_key(CatalogPart.TABLES)
@@ -37,6 +38,15 @@ class Claim(NamedTuple):
 
     prefix: bytes
     owner: str
+
+
+class TableStorage(NamedTuple):
+    """A table's id, its stored name, the prefix of all its keys, and the claims of its indexes."""
+
+    id: int
+    name: str
+    prefix: bytes
+    indexes: tuple[Claim, ...]
 
 
 class Owners:
@@ -67,7 +77,7 @@ class Owners:
         """Add any row of the catalogs. A database's name must precede its descriptors, as it does in key order."""
         try:
             self._add_row(key, value)
-        except (Malformed, AttributeError, LookupError, OverflowError, TypeError, ValueError):
+        except DECODING_ERRORS:
             self.unreadable = key
 
     def _add_row(self, key: bytes, value: bytes) -> None:
@@ -82,7 +92,9 @@ class Owners:
 
 def _claims(key: bytes, value: bytes) -> Iterator[Claim]:
     if key.startswith(_TABLES):
-        yield from _table_claims(value)
+        table = table_storage(value)
+        yield Claim(table.prefix, f"table {_shown(table.name)}")
+        yield from table.indexes
     elif key.startswith(_SEQUENCES):
         _, fields = decode_plain(value)
         sequence = dict(fields)
@@ -90,7 +102,8 @@ def _claims(key: bytes, value: bytes) -> Iterator[Claim]:
         yield Claim(counter, f"sequence {_shown(sequence['name'])}")
 
 
-def _table_claims(descriptor: bytes) -> Iterator[Claim]:
+def table_storage(descriptor: bytes) -> TableStorage:
+    """Return the part of a table's descriptor that nodes need. Raises one of `DECODING_ERRORS`."""
     stored_format, *parts = decode_plain(descriptor)
     if stored_format == _TUPLE_FORMAT:
         table = dict(zip(_TUPLE_FIELDS, parts, strict=False))
@@ -101,10 +114,10 @@ def _table_claims(descriptor: bytes) -> Iterator[Claim]:
         indexes = [dict(each) for each in table.get("indexes", ())]
     storage_id = table.get("storage_id", table["id"])
     owner = f"table {_shown(table['name'])}"
-    yield Claim(encode_ids(storage_id), owner)
-    yield Claim(encode_ids(storage_id, PRIMARY_INDEX_ID), owner)
+    claims = [Claim(encode_ids(storage_id, PRIMARY_INDEX_ID), owner)]
     for index in indexes:
-        yield Claim(encode_ids(storage_id, index["id"]), f"index {_shown(index['name'])} of {owner}")
+        claims.append(Claim(encode_ids(storage_id, index["id"]), f"index {_shown(index['name'])} of {owner}"))
+    return TableStorage(int(table["id"]), str(table["name"]), encode_ids(storage_id), tuple(claims))
 
 
 def _shown(stored_name: str) -> str:
@@ -115,10 +128,10 @@ def _shown(stored_name: str) -> str:
 def read_owners(snapshot: KvTransaction) -> Coro[Owners]:
     """Return the owners in all databases. `snapshot` must be on the plain SQL key space."""
     owners = Owners()
-    yield from _add_rows(owners, snapshot, _DATABASE_NAMES)
+    yield from visit_rows(owners.add_row, snapshot, _DATABASE_NAMES)
     for catalog in owners.databases:
-        yield from _add_rows(owners, snapshot, catalog + _TABLES)
-        yield from _add_rows(owners, snapshot, catalog + _SEQUENCES)
+        yield from visit_rows(owners.add_row, snapshot, catalog + _TABLES)
+        yield from visit_rows(owners.add_row, snapshot, catalog + _SEQUENCES)
     return owners
 
 
@@ -126,15 +139,16 @@ def read_index_prefixes(snapshot: KvTransaction, database_id: int) -> Coro[list[
     """Return the prefixes of the rows and of the indexes of one database's tables."""
     owners = Owners()
     owners.databases[database_prefix(database_id)] = "that database"
-    yield from _add_rows(owners, snapshot, catalog_key(database_id, CatalogPart.TABLES))
+    yield from visit_rows(owners.add_row, snapshot, catalog_key(database_id, CatalogPart.TABLES))
     return [each for each in owners.prefixes() if id_end(each) < len(each)]
 
 
-def _add_rows(owners: Owners, snapshot: KvTransaction, prefix: bytes) -> Coro[None]:
+def visit_rows(visit: Callable[[bytes, bytes], None], snapshot: KvTransaction, prefix: bytes) -> Coro[None]:
+    """Pass each key with a prefix and its value to `visit`, one page in a step."""
     start: bytes | None = prefix
     while start is not None:
         page = yield from snapshot.scan_page(start, prefix + PREFIX_END, PAGE_ROWS)
         for key, value in page.rows:
-            owners.add_row(key, value)
+            visit(key, value)
         start = page.resume_key
         yield Sleep(0.0)  # Local ranges answer within the current step.

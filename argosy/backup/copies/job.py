@@ -1,7 +1,7 @@
 """The job that restores a copy, and its choice of the source."""
 
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import partial
@@ -10,13 +10,14 @@ from typing import Protocol
 from argosy.backup.copies.sources import BackupSource, HistorySource, Source
 from argosy.backup.jobs import Job, Progress, ignore_progress
 from argosy.backup.manifest import BackupError, as_datetime
+from argosy.backup.placement import fetch_rules
 from argosy.backup.repository import Repository, Secret
 from argosy.backup.selection import RestoreTarget, select_target
 from argosy.backup.storage.base import StrPath
 from argosy.txn.client.cluster_version import fetch_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.reads.past import PointInTime, Snapshot, age_of, open_snapshot
-from argosy.txn.protocol.errors import BadInput
+from argosy.txn.protocol.errors import BadInput, PermissionDenied
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +43,7 @@ class SourceOptions:
     source: StrPath | None = None
     backup: int | None = None
     passphrase: Secret = field(default=None, repr=False)
+    ignore_placement: bool = False
 
     def __post_init__(self) -> None:
         if self.source is None and (self.backup is not None or self.passphrase is not None):
@@ -68,6 +70,11 @@ def copy_job(core: KvDatabase, copy: Copy, options: SourceOptions, progress: Pro
     database = core.with_keyspace(copy.space)
     with ExitStack() as resources:
         source = yield from _open_source(database, options, partial(progress, "restoring"), resources)
+        if options.ignore_placement:
+            source.placement_rules = ()
+        elif source.backup is None:
+            with suppress(PermissionDenied):  # Another user's copy is placed like any data that this user writes.
+                source.placement_rules = yield fetch_rules(database)
         yield from copy.run(database, source, partial(progress, "committing", 0, 0))
     return CopyInfo(copy.rows, source.timestamp, source.time, source.backup, copy.notes)
 

@@ -15,6 +15,7 @@ from argosy.backup.storage.base import file_errors
 from argosy.backup.verify import checked_row_blocks
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY
+from argosy.ranges.placement.protocol.rules import PlacementRule
 from argosy.txn.client.keyspace import Keyspace
 from argosy.txn.client.reads.past import Snapshot
 from argosy.txn.client.transaction import Row, ScanPage
@@ -34,6 +35,7 @@ class Source(Protocol):
     timestamp: int
     time: datetime | None
     backup: int | None
+    placement_rules: tuple[PlacementRule, ...]
 
     def read(self, start: bytes, end: bytes | None, consume: Consumer) -> Job[None]:
         """Pass the rows of a span to `consume`, in pages. Empty pages show that the source is still working."""
@@ -55,6 +57,7 @@ class HistorySource:
         self.timestamp = snapshot.transaction.timestamp
         self.time = snapshot.time
         self.backup: int | None = None
+        self.placement_rules: tuple[PlacementRule, ...] = ()
         self._transaction = snapshot.transaction
         self._progress = progress
         self._bytes_read = 0
@@ -93,6 +96,7 @@ class BackupSource:
         self.timestamp = target.timestamp
         self.time = as_datetime(last.time) if target.timestamp == last.timestamp else None
         self.backup: int | None = last.number
+        self.placement_rules = last.placement_rules
         self._repository = repository
         self._chain = target.chain
         self._keyspace = keyspace

@@ -1,15 +1,17 @@
 """The restore of a table or a database: one schema change, whose commit publishes all rows (rule RC1)."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
 
 from argosy.backup.copies.sources import Source
 from argosy.backup.jobs import Job
+from argosy.backup.placement import place_copy, rule_like
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import ArgosyError
 from argosy.node.base.spans import Span
 from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.placement.protocol.rules import PlacementRule
 from argosy.sql.base.datatypes.builtin.text import NAME_BYTES_MAX
 from argosy.sql.base.errors import SEPARATOR, SqlError, shown
 from argosy.sql.base.system.qualified import is_temporary
@@ -20,7 +22,7 @@ from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.statements.restore.database import define_database
 from argosy.sql.statements.restore.past_catalog import PastCatalog, RestorePlan, StorageCopy
 from argosy.sql.statements.restore.table import define_table
-from argosy.sql.storage.databases import DEFAULT_DATABASE_ID, missing_database, resolve_database
+from argosy.sql.storage.databases import DEFAULT_DATABASE_ID, DEFAULT_NAMES, missing_database, resolve_database
 from argosy.sql.storage.descriptors import Table
 from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, VERSION_KEY, prefix_end, row_counter_key, table_prefix
 from argosy.sql.storage.relocation import relocated
@@ -28,6 +30,7 @@ from argosy.sql.storage.unpublished.storage import LoadLimits
 from argosy.sql.watch.lookup import parse_table_name
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import Row
+from argosy.txn.placement.subjects import SqlSubject, sql_name
 from argosy.txn.protocol.errors import BadInput, BadType
 
 
@@ -83,6 +86,9 @@ class SqlCopy:
         session.begin()
         try:
             plan: RestorePlan = yield session.change_schema(partial(self._define, engine, past))
+            if rules := list(self._copied_rules(source, past.database_id, engine.database_id, plan)):
+                yield session.within(_lease_storage, writes=True)
+                plan.notes += yield from place_copy(engine.database, rules)
             for copy in sorted(plan.copies, key=lambda each: each.source.storage_id):
                 for start, end in _spans(copy.source):
                     yield from source.read(start, end, partial(write, copy))
@@ -95,7 +101,24 @@ class SqlCopy:
                 with suppress(ArgosyError):  # Garbage collection reclaims what this leaves.
                     yield session.clean_up()
             raise
+        if not plan.copies:  # No lease has kept the rule of an empty database.
+            yield from place_copy(engine.database, rules)
         self.notes = tuple(map(shown, plan.notes))
+
+    def _copied_rules(
+        self, source: Source, past_database_id: int, database_id: int, plan: RestorePlan
+    ) -> Iterator[PlacementRule]:
+        """Yield the rules of the source's database and tables, for their copies."""
+        rules = {each.subject: each for each in source.placement_rules}
+        new_id = plan.new_database_id
+        for table, storage_id in plan.copies:
+            if rule := rules.get(SqlSubject(past_database_id, table.id).encoded):
+                subject = SqlSubject(new_id, table.id) if new_id else SqlSubject(database_id, storage_id)
+                names = (self._name, table.name) if new_id else (self._database or DEFAULT_NAMES[0], self._name)
+                yield rule_like(rule, subject.rule(sql_name(*names), [table_prefix(storage_id)]))
+        if new_id and (rule := rules.get(SqlSubject(past_database_id).encoded)):
+            prefixes = [table_prefix(each.storage_id) for each in plan.copies]
+            yield rule_like(rule, SqlSubject(new_id).rule(sql_name(self._name), prefixes))
 
     def _define(self, engine: PostgresEngine, past: PastCatalog, state: TransactionState) -> Coro[RestorePlan]:
         yield from require_postgres_version(engine)
@@ -113,6 +136,12 @@ class SqlCopy:
             yield from state.transaction.checkpoint()
             if rows[0][0].startswith(copy.source.prefix):
                 self.rows += len(rows)
+
+
+def _lease_storage(state: TransactionState) -> Coro[None]:
+    """Take the leases of the copies, without which the cluster would remove their rules (rule RF3)."""
+    assert state.transaction.loading is not None, "a copy is a schema change"
+    return state.transaction.loading.lease()
 
 
 def _spans(table: Table) -> list[Span]:

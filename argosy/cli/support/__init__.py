@@ -6,6 +6,7 @@ target.py        the cluster or data directory that a command works on
 admin_client.py  admin requests to the placement driver
 output.py        tables, counts and durations
 progress.py      progress of long work
+confirmation.py  the options and the question that follow a plan
 notation.py      keys and values as text or hexadecimal
 mappings.py      the items of mappings as text
 json_output.py   the `--json` serializers

@@ -115,6 +115,8 @@ def range_json(status: RangeStatus, hot_spots: Mapping[int, object]) -> dict[str
         "size": status.size,
         "load": status.load,
         "work": status.work,
+        "rule": status.rule or "default",
+        "rule_met": status.is_rule_met,
         "hot_spot": hot_spots.get(descriptor.group_id),
     }
 

@@ -41,6 +41,7 @@ def restore(
     keep_settings: bool = False,
     progress: ProgressCallback = None,
     passphrase: str | bytes | None = None,
+    ignore_placement: bool = False,
 ) -> RestoreInfo:
     """Create the data directory `directory` from a backup in `source`. The options are those of `Database.restore`.
 
@@ -50,7 +51,9 @@ def restore(
     if directory in ("", MEMORY_PATH) or is_address(directory):
         raise BackupError(f"{directory!r} is not a directory; to restore into a cluster, connect to it first")
     root = Path(directory).absolute()
-    options = RestoreOptions(at, backup, timestamp_gap, keep_settings, progress or ignore_progress, passphrase)
+    options = RestoreOptions(
+        at, backup, timestamp_gap, keep_settings, progress or ignore_progress, passphrase, ignore_placement
+    )
     with ExitStack() as resources:
         job = Restore(source, options, resources)
         run_job(job.select(), _without_database)

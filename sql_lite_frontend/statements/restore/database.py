@@ -34,7 +34,7 @@ def define_database(context: SchemaContext, past: PastCatalog, old_name: str, na
     yield from create_database(name, EMPTY_TEMPLATES[0], transaction, context.rng)
     database_id = (yield from created_databases(transaction))[name]
     prefix = catalog_prefix(database_id)
-    plan = RestorePlan(keeps_name=name == old_name)
+    plan = RestorePlan(keeps_name=name == old_name, new_database_id=database_id)
     for section in _COPIED_SECTIONS:
         for key, value in (yield from past.section(section)):
             if is_temporary_key(key):

@@ -8,5 +8,6 @@ the commit of the descriptor publishes them all at once. docs/internals/schema-c
     buffer.py       the writes that are still in memory
     spilling.py     writing them to the cluster, and undoing that after a rollback to a savepoint
     leases.py       the records by which storage is reclaimed if it is never published
+    placement.py    the wait until the storage lies where a placement rule requires
     fence.py        the wait of a writer for a schema change of an older release
 """

@@ -11,12 +11,12 @@ A session revokes the leases of its transactions when they end. If its process d
 safe point has passed the lease (txn/gc/dropped_tables.py).
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from functools import partial
 
 from argosy.node.base.codec import encode_plain
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import SHARING_VERSION
+from argosy.node.protocol.versions import RULES_VERSION, SHARING_VERSION
 from argosy.sql.storage.key_encoding import dropped_key, lease_key
 from argosy.sql.storage.privileges import database_id_of
 from argosy.txn.client.cluster_version import has_cluster_version
@@ -26,13 +26,16 @@ from argosy.txn.protocol.errors import Aborted
 REVOKED_MESSAGE = "the transaction took too long, and the rows that it loaded were removed; retry it"
 
 
-def take_leases(prefixes: Collection[bytes], transaction: KvTransaction) -> Coro[None]:
+def take_leases(prefixes: Collection[bytes], table_ids: Mapping[bytes, int], transaction: KvTransaction) -> Coro[None]:
     """Write leases with the present timestamp. A READ COMMITTED holder has none of its own between two statements."""
     yield from transaction.ensure_start_ts()
     # The rows count towards the size of their database.
     has_limits = yield from has_cluster_version(transaction.database, SHARING_VERSION)
     owner = (database_id_of(transaction),) if has_limits else ()
-    transaction.write_many({lease_key(each): encode_plain((transaction.start_ts, each, *owner)) for each in prefixes})
+    has_rules = has_limits and (yield from has_cluster_version(transaction.database, RULES_VERSION))
+    for prefix in prefixes:
+        table = (table_ids.get(prefix, 0),) if has_rules else ()
+        transaction.put(lease_key(prefix), encode_plain((transaction.start_ts, prefix, *owner, *table)))
 
 
 def holds_leases(prefixes: Collection[bytes], transaction: KvTransaction) -> Coro[bool]:

@@ -8,9 +8,10 @@ from typing import NamedTuple
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.sql.storage.descriptors import Table
-from argosy.sql.storage.key_encoding import ordered_prefix_of
+from argosy.sql.storage.key_encoding import ordered_prefix_of, table_prefix
 from argosy.sql.storage.unpublished.buffer import Changes, LoadBuffer
 from argosy.sql.storage.unpublished.leases import REVOKED_MESSAGE, end_leases, holds_leases, take_leases
+from argosy.sql.storage.unpublished.placement import is_outside, wait_until_placed
 from argosy.sql.storage.unpublished.spilling import revert, write_in_batches
 from argosy.txn.client.savepoint import Savepoint, UndoLog
 from argosy.txn.client.transaction import KvTransaction, ScanPage
@@ -64,6 +65,7 @@ class UnpublishedStorage:
         self._ended_leases = ended_leases
         self._prefixes: tuple[bytes, ...] = ()
         self._leased: list[bytes] = []
+        self._table_ids: dict[bytes, int] = {}
         self._buffer = LoadBuffer(None)
         self._highest: dict[bytes, bytes] = {}
         self._marks: list[_Mark] = []
@@ -80,8 +82,13 @@ class UnpublishedStorage:
         writes: Changes = self._buffer.writes
         return writes
 
-    def add_storage(self, prefix: bytes) -> None:
-        """Treat the keys with `prefix` as unpublished. No other transaction may ever use that prefix."""
+    def add_storage(self, prefix: bytes, table_id: int = 0) -> None:
+        """Treat the keys with `prefix` as unpublished. No other transaction may ever use that prefix.
+
+        `table_id` names the table of this database whose placement rule is to cover the keys.
+        """
+        if table_id:
+            self._table_ids[prefix] = table_id
         if not self.is_unpublished(prefix):
             self._prefixes += (prefix,)
 
@@ -195,15 +202,21 @@ class UnpublishedStorage:
             if self._diverged:
                 for prefix in filter(self.is_unpublished, self._leased):
                     yield from revert(self.database, prefix, self._buffer.spilled)
-            if new := [each for each in self._prefixes if each not in self._leased]:
-                self._leased += new
-                yield from self.database.run(partial(take_leases, new))
+            yield from self.lease()
             yield from write_in_batches(self.database, self._prefixes, keys, writes)
             snapshot = yield from self._snapshot()
         except OutcomeUnknown as error:
             raise Aborted("the cluster did not respond while rows were stored; retry the transaction") from error
         self._record_highest(keys)
         self._buffer, self._diverged, self._broken = LoadBuffer(snapshot), False, False
+
+    def lease(self) -> Coro[None]:
+        """Take the leases that are missing, and wait until placement rules have moved that storage."""
+        if new := [each for each in self._prefixes if each not in self._leased]:
+            self._leased += new
+            table_ids = {each: self._table_ids[each] for each in new if each in self._table_ids}
+            yield from self.database.run(partial(take_leases, new, table_ids))
+            yield from wait_until_placed(self._inner, table_ids)
 
     def _snapshot(self) -> Coro[KvTransaction]:
         """Return a snapshot with all spilled rows. Raises Aborted if some may have been reclaimed."""
@@ -222,9 +235,15 @@ class UnpublishedStorage:
 
     def prepare_commit(self) -> Coro[None]:
         """Make the transaction ready to publish the storage with its commit."""
-        if self._leased or self._buffer.size > self.limits.inline_bytes or not self._write_inline():
+        is_large = self._leased or self._buffer.size > self.limits.inline_bytes
+        if is_large or (yield from is_outside(self._inner, self._rewritten())) or not self._write_inline():
             yield from self._spill()
             yield from end_leases(self._prefixes, self._inner)
+
+    def _rewritten(self) -> dict[bytes, int]:
+        """Return the part of `_table_ids` that replaces earlier storage, unless there are no rows to write."""
+        tables = self._table_ids if self._buffer.writes else {}
+        return {prefix: table_id for prefix, table_id in tables.items() if prefix != table_prefix(table_id)}
 
     def _write_inline(self) -> bool:
         """Add the buffer to the transaction, and return whether it fitted."""

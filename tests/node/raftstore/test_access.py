@@ -85,6 +85,7 @@ CLIENT_REQUESTS = {
     *("DrawValues", "ReadCounter", "LeasedEtcdWrite"),
     *("LockAndRead", "LockedCommit", "PinKey", "ListLockWaits"),
     *("ListMembers", "ListSessions", "SignalSession", "SignalOwnSession"),
+    *("GetStoragePlacement", "ExportRules"),
     *("GetHoldTerms", "RenewHold", "ReleaseHold", "ListHolds"),
     *("ListStatements", "ResetStatements", "GetGatewayMetrics"),
     *("BeginLargeTxn", "LargePrewrite", "HeartbeatTxn", "LargeRefresh", "CommitLargeTxn"),

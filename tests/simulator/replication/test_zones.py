@@ -8,14 +8,17 @@ import pytest
 from argosy.node.base.codec import decode
 from argosy.node.protocol.events import REQUESTS
 from argosy.node.protocol.versions import VERSION_MAX
+from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.base.locality import Locality
+from argosy.ranges.placement.protocol.rules import SetPlacementRule
 from argosy.testing.invariants.spread import groups
 from argosy.testing.runner.simulation import SimClient
 from argosy.testing.sim.network import LinkModel
 from argosy.testing.sim.zones import ZoneLayout, parse_sites
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.placement.subjects import prefix_rule
 from argosy.txn.requests.follower_read import FollowerQuery
-from tests.simulator.zone_scenarios import SCENARIOS, ZonedCluster
+from tests.simulator.zone_scenarios import SCENARIOS, SETTLE_SECONDS, ZonedCluster
 
 MANUAL = Path(__file__).parents[3] / "docs" / "zones.md"
 STEADY_LAN = LinkModel("steady", (0.0003, 0.0003), 0.0, 0.0, 0.0, 1.0)
@@ -149,4 +152,8 @@ def test_manual_has_the_round_trips_across_regions():
     zoned = ZonedCluster(1, layout, ranges=2)
     zoned.world.network.link_model = STEADY_LAN
     near, far = (round_trips(add_client(zoned, layout.site(node), node)) for node in (1, 2))
-    assert "\n".join(f"| {name} | {near[name]} | {far[name]} |" for name in near) in MANUAL.read_text(), (near, far)
+    zoned.order(SetPlacementRule(prefix_rule(USER_SPACE).replace(replicas=1, required=(("region", "west"),))))
+    zoned.world.run(SETTLE_SECONDS)
+    pinned = round_trips(add_client(zoned, layout.site(2), 2))
+    rows = "\n".join(f"| {name} | {near[name]} | {far[name]} | {pinned[name]} |" for name in near)
+    assert rows in MANUAL.read_text(), rows

@@ -88,7 +88,7 @@ def node_json(
 
 
 def range_json(status: RangeStatus, figures: RangeFigures) -> list[Any]:
-    """Return a range as [id, start key, leader, voters, learners, bytes, requests per second, figures]."""
+    """Return a range as [id, start key, leader, voters, learners, bytes, requests per second, figures, rule, met]."""
     descriptor = status.descriptor
     voters = [each.node for each in descriptor.replicas if each.is_voter]
     learners = [each.node for each in descriptor.replicas if not each.is_voter]
@@ -101,6 +101,8 @@ def range_json(status: RangeStatus, figures: RangeFigures) -> list[Any]:
         status.size,
         status.load,
         figures,
+        shorten(escape_control_chars(status.rule)),
+        status.is_rule_met,
     ]
 
 

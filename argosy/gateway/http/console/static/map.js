@@ -122,6 +122,7 @@ export class RangeMap {
     const state = condition(range, this.down);
     const facts = [range.leader ? `leader ${range.leader}` : "no known leader", `replicas ${range.voters.join(" ")}`];
     facts.push(size(range.bytes), `${range.load ? whole(range.load) : "≤ 20"}/s`);
+    if (range.rule || range.isRuleMet === false) facts.push(`rule: ${range.rule || "default"}, ${range.isRuleMet ? "met" : "NOT MET"}`);
     const [live, dead, oldestGarbage, oldestIntent, newestWrite] = range.figures ?? [];
     if (dead) facts.push(`${size(live)} live, ${size(dead)} dead`);
     if (oldestGarbage) facts.push(`oldest garbage ${oldestGarbage}`);

@@ -1,8 +1,9 @@
 // The list of ranges, and the changes between two such lists.
 
 export function parseRanges(rows) {
-  return rows.map(([id, start, leader, voters, learners, bytes, load, figures], index) => {
-    return { id, index, start, end: rows[index + 1]?.[1] ?? null, leader, voters, learners, bytes, load, figures };
+  return rows.map(([id, start, leader, voters, learners, bytes, load, figures, rule, isRuleMet], index) => {
+    const end = rows[index + 1]?.[1] ?? null;
+    return { id, index, start, end, leader, voters, learners, bytes, load, figures, rule, isRuleMet };
   });
 }
 

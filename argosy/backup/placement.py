@@ -1,0 +1,108 @@
+"""The placement rules of backups and copies, which are in force before any of their data is written (rule RF5)."""
+
+from collections.abc import Collection, Iterable
+from math import inf
+
+from argosy.backup.jobs import Job, Progress
+from argosy.backup.manifest import BackupError
+from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.base.terminal import escape_control_chars
+from argosy.node.protocol.messages import Done
+from argosy.node.protocol.versions import RULES_VERSION
+from argosy.ranges.placement.protocol.config import NODE_HEARTBEAT_SECONDS
+from argosy.ranges.placement.protocol.rules import (
+    GetPlacementPlan,
+    ListPlacementRules,
+    PlacementRule,
+    PlacementRulesResponse,
+    RuleReport,
+    SetPlacementRule,
+)
+from argosy.txn.client.admin import ask_pd
+from argosy.txn.client.cluster_version import has_cluster_version
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.placement.messages import ExportedRules, ExportRules
+from argosy.txn.protocol.errors import BadInput, Unavailable
+
+
+def fetch_rules(database: KvDatabase) -> Coro[tuple[PlacementRule, ...]]:
+    """Return all rules with their spans. A cluster of an earlier version has none."""
+    if not (yield from has_cluster_version(database, RULES_VERSION, recheck_seconds=0.0)):
+        return ()
+    return (yield from ask_pd(database, ExportRules(), ExportedRules)).rules
+
+
+def rule_like(model: PlacementRule, rule: PlacementRule) -> PlacementRule:
+    """Return `rule` with the settings that `model` has."""
+    return rule.replace(
+        replicas=model.replicas or rule.replicas,
+        required=model.required or rule.required,
+        leader_preferences=model.leader_preferences or rule.leader_preferences,
+    )
+
+
+def check_rules(database: KvDatabase, rules: Iterable[PlacementRule]) -> Coro[None]:
+    """Raise `BackupError` if the nodes cannot meet a rule, whatever it inherits."""
+    for rule in {(each.replicas, each.required, each.leader_preferences): each for each in rules}.values():
+        request = GetPlacementPlan(rule.replace(spans=(), replicas=rule.replicas or 1))
+        if problem := (yield from ask_pd(database, request, RuleReport)).problem:
+            raise _refusal(rule, problem)
+
+
+def _refusal(rule: PlacementRule, problem: object) -> BackupError:
+    text = f"the placement rule of {rule.name} cannot be met: {problem}; to restore without it, pass --ignore-placement"
+    return BackupError(escape_control_chars(text))
+
+
+def install_rules(database: KvDatabase, rules: Collection[PlacementRule], progress: Progress | None) -> Job[None]:
+    """Set rules, and wait until their ranges are in place. Raises `BackupError`."""
+    for rule in sorted(rules, key=lambda each: each.priority):
+        try:
+            yield ask_pd(database, SetPlacementRule(rule), Done)
+        except BadInput as error:
+            raise _refusal(rule, error) from error
+    if rules:
+        if progress is not None:
+            progress("placing ranges", 0, 0)
+        yield from wait_for_rules(database, {each.subject for each in rules}, None)
+
+
+def place_copy(database: KvDatabase, rules: Collection[PlacementRule]) -> Job[tuple[str, ...]]:
+    """Install those rules of a copy whose data has none yet, and return a note for each."""
+    existing = {each.subject for each in (yield fetch_rules(database))} if rules else set()
+    added = [each for each in rules if each.subject not in existing]
+    yield check_rules(database, added)
+    yield from install_rules(database, added, None)
+    return tuple(f"{each.name} has the placement rule of its source" for each in added)
+
+
+def wait_for_rules(
+    database: KvDatabase, wanted: Collection[str | bytes] | None, progress: Progress | None
+) -> Job[None]:
+    """Wait until the rules with these names or subjects are met, or all. Raises Unavailable if one cannot be."""
+    deadline = inf  # A node that restarts is a problem only for a moment.
+    while True:
+        listing: PlacementRulesResponse = yield ask_pd(database, ListPlacementRules(), PlacementRulesResponse)
+        reports = [
+            each
+            for each in listing.reports
+            if wanted is None or each.rule.name in wanted or each.rule.subject in wanted
+        ]
+        if all(each.is_met for each in reports):
+            return
+        blocked = next((each for each in reports if each.problem), None)
+        deadline = inf if blocked is None else min(deadline, database.router.now() + database.timeout)
+        if blocked is not None and database.router.now() >= deadline:
+            raise Unavailable(f"the placement rule of {blocked.rule.name} cannot be met: {blocked.problem}")
+        if progress is not None:
+            total = sum(each.ranges for each in reports)
+            progress(
+                next((each.warning for each in reports if each.warning), "placing"),
+                total - sum(each.unmet_ranges for each in reports),
+                total,
+            )
+        yield _pause()
+
+
+def _pause() -> Coro[None]:
+    yield Sleep(NODE_HEARTBEAT_SECONDS)

@@ -1,0 +1,231 @@
+"""Placement rules follow their data through schema changes, copies and backups."""
+
+from contextlib import suppress
+from types import SimpleNamespace
+
+import pytest
+
+import argosy
+from argosy.api import placement
+from argosy.backup.placement import fetch_rules
+from argosy.node.base.coroutine import Sleep
+from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE
+from argosy.ranges.placement.protocol.admin import ListRanges
+from argosy.ranges.placement.protocol.messages import GetRoutes
+from argosy.ranges.placement.protocol.rules import RemovePlacementRule
+from argosy.sql.storage.catalog import all_tables
+from argosy.sql.storage.unpublished import storage
+from argosy.sql.watch.lookup import sql_database
+from argosy.testing.invariants.convergence import run_full_gc
+from argosy.testing.invariants.rest import check_rest
+from argosy.testing.invariants.rules import check_rules_met
+from argosy.testing.invariants.spread import groups
+from argosy.testing.runner.simulation import Simulation
+from argosy.testing.sim.zones import ZoneLayout, parse_sites
+from argosy.testing.workloads.sql.connections import Gateways, query
+from argosy.testing.workloads.sql.schema import SqlSchemaWorkload
+from argosy.txn.access.acting import act_as
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.gc.dropped_tables import DroppedTableCleaner
+from argosy.txn.placement import tables
+from tests.simulator.zone_scenarios import ZonedCluster
+from tests.txn.access.support import RULES, change
+
+SETTLE_SECONDS = 15.0
+CREATE = "CREATE TABLE {0} (k int PRIMARY KEY, a int); INSERT INTO {0} VALUES (1, 2)"
+
+
+def range_of(database, key):
+    return (yield from database.router.call_pd(ListRanges(key, 1), 10.0)).ranges[0]
+
+
+class Regions(ZonedCluster):
+    """One node in each of three regions, so a rule with one replica names its node."""
+
+    def __init__(self):
+        super().__init__(1, ZoneLayout(parse_sites("us/a eu/a asia/a")), ranges=1)
+        self.core = self.admin_client.open_core()
+        self.db = argosy.Database(self.core, SimpleNamespace(run=self.execute, try_read=lambda _: None))
+        self._session = Gateways().connect(self.core, {})
+
+    def sql(self, text):
+        return self.execute(query(self._session, text))
+
+    def pin(self, region, **data):
+        self.db.set_placement(replicas=1, require=f"region={region}", **data)
+        self.db.wait_for_placement()
+
+    def regions_of(self, key):
+        routes = yield from self.core.router.call_pd(GetRoutes(key, 1), 10.0)
+        voters = next(voters for each, _, voters in groups(self.cluster) if each == routes.descriptors[0].group_id)
+        return " ".join(sorted(each.locality.region for each in voters))
+
+    def prefixes(self, database=None):
+        tables = self.execute(self.execute(sql_database(self.core, database)).run(all_tables))
+        return {each.name: SQL_SPACE + each.prefix for each in tables}
+
+    def tables(self, database=None):
+        self.world.run(SETTLE_SECONDS)
+        return {name: self.execute(self.regions_of(key)) for name, key in self.prefixes(database).items()}
+
+    def rule_names(self):
+        return {each.name for each in self.db.placement_rules()}
+
+
+@pytest.fixture
+def regions():
+    return Regions()
+
+
+@pytest.fixture
+def spills(regions, monkeypatch):
+    """The regions that held unpublished storage at the moments when rows were written there."""
+    found, write = [], storage.write_in_batches
+
+    def observed(database, prefixes, keys, writes):
+        if keys:
+            found.append((yield from regions.regions_of(SQL_SPACE + keys[0])))
+        yield from write(database, prefixes, keys, writes)
+
+    monkeypatch.setattr(storage, "write_in_batches", observed)
+    return found
+
+
+def test_rules_follow_tables_until_their_rows_are_cleared(regions, spills):
+    regions.sql(CREATE.format("orders"))
+    regions.pin("asia", table="orders")
+    regions.pin("eu", database="argosy")
+    assert regions.tables() == {"orders": "asia"}
+    regions.sql("ALTER TABLE orders ALTER a TYPE text")
+    assert spills == ["asia"]
+    regions.sql("TRUNCATE orders; ALTER TABLE orders RENAME TO sales")
+    regions.sql(CREATE.format("orders"))
+    assert regions.tables() == {"sales": "asia", "orders": "eu"}
+
+    dropped = regions.prefixes()["sales"]
+    regions.sql("DROP TABLE sales")
+    assert regions.tables() == {"orders": "eu"}
+    assert regions.execute(regions.regions_of(dropped)) == "asia"
+    assert regions.rule_names() == {"database argosy", "table argosy.sales (dropped)"}
+    safe_point = regions.execute(run_full_gc(regions.core.router))
+    regions.execute(DroppedTableCleaner(regions.core.with_keyspace(SQL_SPACE)).resume(safe_point))
+    regions.world.run(SETTLE_SECONDS)
+    assert regions.rule_names() == {"database argosy"}
+
+
+def test_schema_change_makes_the_follower_read_only_its_descriptor(regions, monkeypatch):
+    regions.sql("; ".join(CREATE.format(name) for name in "abc"))
+    regions.pin("eu", database="argosy")
+    decoded, decode = [], tables.table_storage
+    monkeypatch.setattr(tables, "table_storage", lambda stored: decoded.append(decode(stored).name) or decode(stored))
+    regions.sql("TRUNCATE b")
+    assert regions.tables() == dict.fromkeys("abc", "eu")
+    assert decoded == ["b"]
+
+
+def test_rewrite_by_a_user_who_cannot_see_rules_stays_inside(regions, spills):
+    regions.sql(CREATE.format("orders"))
+    regions.pin("eu", database="argosy")
+    change(SimpleNamespace(database=regions.db, run_for=regions.world.run), lambda _: RULES)
+    rewrite = query(Gateways().connect(regions.core, {}), "ALTER TABLE orders ALTER a TYPE text")
+    regions.execute(act_as("sql_writer", rewrite))
+    assert spills == ["eu"]
+    with pytest.raises(argosy.PermissionDenied):
+        regions.execute(act_as("sql_writer", fetch_rules(regions.core)))
+
+
+def test_copies_get_the_rules_of_their_source_before_their_rows(regions, spills, tmp_path):
+    db = regions.db
+    regions.sql(CREATE.format("orders"))
+    regions.pin("asia", table="orders")
+    regions.pin("eu", database="argosy")
+    regions.pin("eu", prefix="a")
+    regions.pin("us", prefix="a/b/c")
+    at = db.backup(tmp_path).timestamp
+    regions.sql("DROP TABLE orders")
+    regions.world.run(3.0)
+    db.restore_copy(table="orders", to="undone", at=at)
+    db.remove_placement(table="orders")
+    db.restore_copy(database="argosy", to="shop", source=tmp_path)
+    assert spills == ["asia", "asia"]
+    assert (regions.tables(), regions.tables("shop")) == ({"undone": "asia"}, {"orders": "asia"})
+    assert {"table argosy.undone", "database shop", "table shop.orders"} <= regions.rule_names()
+    db.restore_copy(prefix="a/b", to="z", at=at)
+    assert [regions.execute(regions.regions_of(USER_SPACE + key)) for key in (b"z/a", b"z/c")] == ["eu", "us"]
+
+
+def test_restore_writes_rows_only_where_the_rules_allow(regions, tmp_path, monkeypatch):
+    with argosy.open(tmp_path / "old", locality="region=eu") as old:
+        old["eu/ada"] = "1"
+        old.set_placement(prefix="eu/", replicas=1, require="region=eu")
+        old.backup(tmp_path / "backups")
+    found, load = [], KvDatabase.bulk_load
+
+    def observed(database, rows):
+        found.append((yield from regions.regions_of(USER_SPACE + b"eu/ada")))
+        return (yield from load(database, rows))
+
+    monkeypatch.setattr(KvDatabase, "bulk_load", observed)
+    regions.db.restore(tmp_path / "backups")
+    assert set(found) == {"eu"}
+    assert regions.db["eu/ada"] == b"1"
+
+
+class PinnedSchemaWorkload(SqlSchemaWorkload):
+    """Rules change while the tables do. In the end, each table must lie in a range of its most specific rule."""
+
+    def prepare(self, database):
+        yield from super().prepare(database)
+        yield from self.retry_until_ok(lambda: self._change_rule(database, "items"))
+
+    def step(self, client, database):
+        if self.rng.random() < 0.1:
+            yield from self.run_operation(
+                client, self._change_rule(database, self.rng.choice((None, "items", "batch")))
+            )
+        else:
+            yield from super().step(client, database)
+
+    def _change_rule(self, database, table):
+        data = placement.find_data(database, database="argosy", table=table)
+        with suppress(argosy.BadInput):  # There is no such rule, or too few nodes are up.
+            if table != "items" and self.rng.random() < 0.3:
+                yield from placement.remove_rule(database, data, False)
+            else:
+                labels = self.rng.choice(("region=us", "region=eu", ""))
+                yield from placement.set_rule(database, data, 3, labels, (), False)
+
+    def finish(self, database):
+        yield from super().finish(database)
+        while not (yield from self.retry_until_ok(lambda: self._is_followed(database)))[1]:
+            yield Sleep(2.0)
+
+    def _is_followed(self, database):
+        names = {each.name for each in (yield from placement.list_rules(database))}
+        for table in (yield from database.with_keyspace(SQL_SPACE).run(all_tables)):
+            wanted = next((each for each in (f"table argosy.{table.name}", "database argosy") if each in names), "")
+            if (yield from range_of(database, SQL_SPACE + table.prefix)).rule != wanted:
+                return False
+        return True
+
+
+class PinnedSimulation(Simulation):
+    """A run with only the workload's rules. They are removed before the check of the spread, which ignores rules."""
+
+    def _run_with_rules(self, end):
+        self.world.run(self.seconds)
+
+    def _check_convergence(self, watch_checker):
+        check_rules_met(self.cluster)
+        check_rest(self.cluster)
+        for rule in self._run_until_done("the export", 60.0, fetch_rules(self.admin_client.open_core())):
+            removal = self.admin_operations.send_until_done(RemovePlacementRule(rule.subject, rule.name))
+            self._run_until_done("a removal", 60.0, removal)
+        super()._check_convergence(watch_checker)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(1, 5))
+def test_rules_change_under_faults_and_schema_changes(seed):
+    layout = ZoneLayout(parse_sites("us/a eu/a us/b eu/b us/c eu/c"))
+    PinnedSimulation(seed, PinnedSchemaWorkload, zones=layout).run()

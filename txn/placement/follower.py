@@ -1,0 +1,142 @@
+"""The work of the placement driver's leader that keeps the spans of databases and tables current (rules RF2, RF3)."""
+
+from bisect import bisect_left
+from collections import defaultdict
+from contextlib import suppress
+from math import inf
+from typing import Final
+
+from argosy.node.base.codec import decode_plain
+from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.base.errors import ArgosyError, Malformed
+from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.base.sql_layout import id_end
+from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
+from argosy.ranges.placement.protocol.config import RULE_SPANS_MAX
+from argosy.ranges.placement.protocol.rules import PlacementRule, RemovePlacementRule, SetRuleSpans
+from argosy.ranges.routing.router import Router
+from argosy.txn.access.database_sizes import database_names
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction, Row
+from argosy.txn.gc.dropped_tables import LEASE_PREFIX
+from argosy.txn.gc.owners import DECODING_ERRORS, visit_rows
+from argosy.txn.placement.subjects import DROPPED, SqlSubject, sql_name, sql_subject, storage_spans
+from argosy.txn.placement.tables import DatabaseTables
+from argosy.txn.protocol.drop_markers import DROP_MARKER_PREFIX, PREFIX_END, is_storage
+
+MARKER_SECONDS: Final = 10.0  # The removal of a drop marker changes no catalog version, so it is looked for this often.
+INCOMPLETE: Final = " (too many tables; the newest are not covered)"
+
+
+class _Unlisted:
+    """The storage that no descriptor names, because it is still `loading` or is `dropped`."""
+
+    def __init__(self, leases: list[Row]) -> None:
+        self.loading: list[bytes] = []
+        self.dropped: list[bytes] = []
+        self.claimed: defaultdict[SqlSubject, list[bytes]] = defaultdict(list)
+        for _, lease in leases:
+            with suppress(Malformed):
+                match decode_plain(lease):
+                    case [_, bytes(prefix), int(database_id), *table_ids] if _is_table(prefix):
+                        self.loading.append(prefix)
+                        if table_ids != [0]:  # That marks the table of a new database.
+                            for table_id in (0, *(each for each in table_ids if isinstance(each, int))):
+                                self.claimed[SqlSubject(database_id, table_id)].append(prefix)
+
+    def add_marker(self, _: bytes, prefix: bytes) -> None:
+        """Add a drop marker. Markers and leases come in the order of their prefixes."""
+        if _is_table(prefix):
+            self.dropped.append(prefix)
+
+
+def _is_table(prefix: bytes) -> bool:
+    return is_storage(prefix) and id_end(prefix) == len(prefix) and not prefix.startswith(PREFIX_END)
+
+
+def _covered(rule: PlacementRule, prefixes: list[bytes]) -> list[bytes]:
+    """Return those of the sorted prefixes that lie in a rule's spans."""
+    found = []
+    for start, end in rule.spans if prefixes else ():
+        found += prefixes[bisect_left(prefixes, start[1:]) : bisect_left(prefixes, end[1:])]
+    return found
+
+
+class RuleFollower:
+    """The copies of the catalogs that rules name. `_inputs` has all that the last complete update depended on."""
+
+    def __init__(self, router: Router) -> None:
+        self._router = router
+        self._database = KvDatabase(router, SQL_SPACE)
+        self._tables: dict[int, DatabaseTables] = {}
+        self._inputs: tuple[object, ...] = ()
+        self._updated_at = -inf
+        self._is_running = False
+
+    def poll(self, catalog: ClusterCatalog) -> Coro[None]:
+        """Update the rules, unless an earlier call is still doing so. This takes no timestamp."""
+        # A restore writes the SQL catalog last, so its tables would seem to be gone.
+        if self._is_running or catalog.leader_state is None or catalog.is_restoring:
+            return
+        rules = {subject: each for each in catalog.placement_rules.values() if (subject := sql_subject(each))}
+        databases = sorted({each.database_id for each in rules})
+        self._tables = {each: self._tables.get(each) or DatabaseTables(each) for each in databases}
+        if rules:
+            snapshot = self._database.read_at(catalog.leader_state.window.read_ts)
+            self._is_running = True
+            try:
+                with suppress(ArgosyError):
+                    yield from self._update(catalog, snapshot, rules)
+            finally:
+                self._is_running = False
+            snapshot.rollback()
+
+    def _update(
+        self, catalog: ClusterCatalog, snapshot: KvTransaction, rules: dict[SqlSubject, PlacementRule]
+    ) -> Coro[None]:
+        versions = yield from snapshot.get_many([each.version_key for each in self._tables.values()])
+        leases = yield from snapshot.scan(LEASE_PREFIX, LEASE_PREFIX + PREFIX_END)
+        if (rules, versions, leases) == self._inputs and self._router.now() < self._updated_at + MARKER_SECONDS:
+            return
+        names = yield from database_names(snapshot)
+        unlisted = _Unlisted(leases)
+        yield from visit_rows(unlisted.add_marker, snapshot, DROP_MARKER_PREFIX)
+        readable = set()
+        for (database_id, tables), version in zip(self._tables.items(), versions, strict=True):
+            with suppress(*DECODING_ERRORS):  # A damaged descriptor must not count as a dropped table.
+                yield from tables.advance(snapshot, version)
+                readable.add(database_id)
+        for subject, rule in rules.items():
+            if subject.database_id in readable and catalog.placement_rules.get(rule.subject) == rule:
+                command = self._change(rule, subject, names.get(subject.database_id), unlisted)
+                if command and (yield from self._router.call_pd(command, self._database.timeout)) is None:
+                    return
+                if not subject.table_id:
+                    yield Sleep(0.0)  # A database can have many tables.
+        self._inputs = (rules, versions, leases)
+        self._updated_at = self._router.now()
+
+    def _change(
+        self, rule: PlacementRule, subject: SqlSubject, database: str | None, unlisted: _Unlisted
+    ) -> SetRuleSpans | RemovePlacementRule | None:
+        """Return the command that brings a rule up to date, if it needs one."""
+        tables = self._tables[subject.database_id].by_id
+        live = [*unlisted.claimed[subject], *_covered(rule, unlisted.loading)]
+        dropped = _covered(rule, unlisted.dropped)
+        if database is not None and not subject.table_id:
+            name = sql_name(database)
+            live += [each.prefix for each in tables.values()]
+        elif database is not None and subject.table_id in tables:
+            name = sql_name(database, tables[subject.table_id].name)
+            live.append(tables[subject.table_id].prefix)
+        elif live or dropped:
+            name = rule.name.removesuffix(DROPPED).removesuffix(INCOMPLETE) + ("" if live else DROPPED)
+        else:
+            return RemovePlacementRule(rule.subject, rule.name)
+        spans = storage_spans(live + dropped)
+        if len(spans) > RULE_SPANS_MAX:
+            spans = storage_spans(live)
+        if len(spans) > RULE_SPANS_MAX:
+            name += INCOMPLETE
+            spans = spans[:RULE_SPANS_MAX]
+        return None if (name, spans) == (rule.name, rule.spans) else SetRuleSpans(rule.subject, name, spans)

@@ -1,0 +1,42 @@
+"""The requests about placement rules that loads and backups send."""
+
+from typing import ClassVar
+
+from argosy.node.base.codec import Message, UInt
+from argosy.node.base.permissions import Permission
+from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import RULES_VERSION
+from argosy.ranges.placement.protocol.requests import PdService
+from argosy.ranges.placement.protocol.rules import PlacementRule
+
+
+class GetStoragePlacement(PdService, Message, frozen=True, tag=Tag.GET_STORAGE_PLACEMENT):
+    """A question about the storage with `prefix`, which is to belong to a table. The reply is `StoragePlacement`."""
+
+    database_id: UInt
+    table_id: UInt
+    prefix: bytes
+    since: ClassVar[int] = RULES_VERSION
+    permission: ClassVar[Permission] = "user"
+
+
+class StoragePlacement(Message, frozen=True, tag=Tag.STORAGE_PLACEMENT):
+    """The storage `is_outside` if its table's rule requires labels, and its range has yet to move to such nodes."""
+
+    is_outside: bool
+    since: ClassVar[int] = RULES_VERSION
+
+
+class ExportRules(PdService, Message, frozen=True, tag=Tag.EXPORT_RULES):
+    """A request for all rules, or only for that of `subject`. The reply is `ExportedRules`."""
+
+    subject: bytes = b""
+    since: ClassVar[int] = RULES_VERSION
+    permission: ClassVar[Permission] = "inspect"
+
+
+class ExportedRules(Message, frozen=True, tag=Tag.EXPORTED_RULES):
+    """Placement rules with their spans."""
+
+    rules: tuple[PlacementRule, ...]
+    since: ClassVar[int] = RULES_VERSION

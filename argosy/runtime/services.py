@@ -1,7 +1,6 @@
 """The services of a node, and the tasks that a short run does without. `wiring` decides when they are loaded."""
 
 from collections.abc import Callable
-from functools import cached_property
 from math import inf
 from typing import TYPE_CHECKING, Any
 
@@ -45,6 +44,7 @@ class NodeServices:
         self._coordinator = TxnCoordinator(router, parts.resolver, store.settings.memory_scale, store.hooks.versions)
         self._rules = RulesFollower(router)
         self._led_catalog: ClusterCatalog | None = None
+        self._placement_follower: RuleFollower | None = None
         self._locks = LockEndpoint(lambda: store, router.range_cache.nodes)
         parts.lease_keeper.next_observer = self._locks
         store.start_serving()
@@ -85,10 +85,6 @@ class NodeServices:
             return NotLeader(PD_GROUP_ID, self._router.range_cache.leaders.get(PD_GROUP_ID, 0))
         return answer(context.catalog, request.message)
 
-    @cached_property
-    def _placement_follower(self) -> RuleFollower:
-        return RuleFollower(self._router)
-
     def on_heartbeat_response(self, response: NodeHeartbeatResponse) -> None:
         """Apply the size limits, send clients elsewhere if this node is sick, and let placement rules follow SQL."""
         store = self._store
@@ -96,6 +92,7 @@ class NodeServices:
         store.avoided_until = store.now + SUSPECT_SECONDS if response.is_avoided else -inf
         self._coordinator.avoided_until = store.avoided_until
         if self._led_catalog is not None and self._led_catalog.placement_rules and self._controller.context:
+            self._placement_follower = self._placement_follower or RuleFollower(self._router)
             store.start_task(self._placement_follower.poll(self._led_catalog))
 
     def lead(self, catalog: ClusterCatalog, term: int, delay: float) -> Coro[None]:

@@ -1,4 +1,4 @@
-"""The additional data in archives of format 18 and later: versions that name their leases, and an ending.
+"""The additional data in archives of format 18 and later: versions that name their leases, an ending, and a rule.
 
 From this format, the trigram index of `dataset16` also records its Unicode version.
 """
@@ -29,9 +29,11 @@ def write(db: argosy.Database) -> None:
         db.add(key, ttl=TTL_SECONDS)
         db.add(key, keep_ttl=True)
     db.persist("eighteen/detached")
+    db.set_placement(etcd_prefix="eighteen/", replicas=len(db.nodes()))
 
 
 def verify_and_remove_keys(db: argosy.Database) -> None:
+    assert [(each.name, each.replicas) for each in db.placement_rules()] == [("etcd prefix eighteen/", len(db.nodes()))]
     expected = {b"eighteen/attached": b"1", b"eighteen/detached": b"2", b"eighteen/kept": b"2"}
     assert dict(db.scan(prefix="eighteen/")) == expected
     assert [db.ttl(key) == inf for key in expected] == [False, True, False]

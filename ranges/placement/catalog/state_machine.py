@@ -633,6 +633,8 @@ class ClusterCatalog:
     def _list_ranges(self, message: ListRanges) -> Answer:
         from argosy.ranges.placement.scheduler.health import list_ranges
 
+        if not self.placement_rules:
+            return Answer(list_ranges(self.cluster_view, self.range_index, message))
         return Answer(list_ranges(self.refresh_view(), self.range_index, message, self.load_rules().map))
 
     def _cluster_status(self, _: GetClusterStatus) -> Answer:

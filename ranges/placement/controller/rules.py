@@ -36,10 +36,14 @@ def report_rules(
     view = catalog.refresh_view()
     reporter = RuleReporter(ProjectedView(view), catalog.range_index, rule_map, alive_nodes(view))
     reports: list[RuleReport] = []
-    for count, step in enumerate((step for rule in rules for step in reporter.report(rule)), 1):
-        if step is not None:
+    cost = 0
+    for step in (step for rule in rules for step in reporter.report(rule)):
+        if isinstance(step, RuleReport):
             reports.append(step)
-        if count % PLAN_OPERATORS_PER_STEP == 0:
+            continue
+        cost += step
+        if cost >= PLAN_OPERATORS_PER_STEP:
+            cost = 0
             yield Sleep(PLAN_PAUSE_SECONDS)
             if not context.is_current:
                 return NotLeader(PD_GROUP_ID, 0)

@@ -89,7 +89,12 @@ class RangeStatus(Message, frozen=True, tag=Tag.RANGE_STATUS):
     work: int = 0
     hot_spot: HotSpot | None = None
     rule: str = ""
-    is_rule_met: bool = True
+    is_rule_unmet: bool = False
+
+    @property
+    def is_rule_met(self) -> bool:
+        """Whether the range is where its rule wants it. That always holds in a cluster without placement rules."""
+        return not self.is_rule_unmet
 
 
 class ListRangesResponse(Message, frozen=True, tag=Tag.LIST_RANGES_RESPONSE):

@@ -93,7 +93,7 @@ def list_ranges(
     """Return one page of ranges in key order."""
     ranges: list[RangeStatus] = []
     weight = 0
-    projection = ProjectedView(cluster_view)
+    projection = ProjectedView(cluster_view) if rule_map else None
     for entry in range_index.iter_from(request.key):
         descriptor = entry.descriptor
         if len(ranges) == request.count or weight >= PAGE_WEIGHT_MAX:
@@ -105,8 +105,9 @@ def list_ranges(
         name = rules[0].name if rules else ""
         weight += len(name) // HEAVY_KEY_BYTES
         placement = cluster_view.placement(descriptor.group_id) or Placement(())
-        met = descriptor.group_id not in cluster_view.straddling and is_met(projection, placement)
-        ranges.append(RangeStatus(descriptor, stats.leader, stats.size, stats.load, stats.work, hot_spot, name, met))
+        must_split = descriptor.group_id in cluster_view.straddling
+        unmet = projection is not None and (must_split or not is_met(projection, placement))
+        ranges.append(RangeStatus(descriptor, stats.leader, stats.size, stats.load, stats.work, hot_spot, name, unmet))
     return ListRangesResponse(tuple(ranges), None)
 
 

@@ -9,7 +9,7 @@ A round costs time in proportion to the work to do: about 1 ms for an idle clust
 """
 
 from collections.abc import Callable, Iterable, Iterator
-from itertools import islice, product
+from itertools import chain, islice, product
 from math import inf
 
 from argosy.node.base.config import PD_GROUP_ID
@@ -132,8 +132,10 @@ def repair(projection: ProjectedView) -> Iterator[Operator]:
 
 def split_at_bounds(projection: ProjectedView) -> Iterator[Operator]:
     """Split the ranges that contain a bound of a placement rule (rule PL2)."""
-    for group_id, key in projection.cluster_view.straddling.items():
-        if group_id not in projection.cluster_view.target_placements and projection.can_split(group_id):
+    view = projection.cluster_view
+    for group_id, key in view.straddling.items():
+        placement = None if group_id in view.target_placements else view.placement(group_id)
+        if placement is not None and projection.has_majority(placement.voters) and projection.can_split(group_id):
             projection.reserved.add(group_id)
             yield SplitBySize(group_id, key)
 
@@ -160,15 +162,24 @@ def merge_idle(projection: ProjectedView) -> Iterator[Operator]:
     """Merge small, idle neighbors, but only while no range needs repair and every node with replicas is in service.
 
     A merge needs every replica of both ranges, and is never urgent. The right range moves to the nodes of the left
-    one, so it waits while those have a higher penalty (rule FD2).
+    one, so it waits while those have a higher penalty (rule FD2). A placement rule can keep its ranges from being
+    repaired for good, so those hold up no others.
     """
     cluster_view = projection.cluster_view
-    if projection.unhealthy_placements() or not projection.index.by_node.keys() <= set(projection.targets):
+    in_service = set(projection.targets)
+    stranded = [placements for node, placements in projection.index.by_node.items() if node not in in_service]
+    if not all(
+        each.policy.required or each.policy.replicas for each in chain(projection.unhealthy_placements(), *stranded)
+    ):
         return
     for group_id in cluster_view.idle_pairs():
         left, placement = cluster_view.merge_candidates.left_neighbor(group_id), cluster_view.placement(group_id)
         target = cluster_view.placement(left)
         if placement is None or target is None or {left, group_id} & projection.reserved:
+            continue
+        if placement.learners or target.learners or len(placement.voters) != len(target.voters):
+            continue
+        if not in_service.issuperset(placement.voters + target.voters):
             continue
         receivers = set(target.voters) - set(placement.voters)
         topology = projection.topology.under(placement.policy)
@@ -370,7 +381,9 @@ def _target_voters(projection: ProjectedView, placement: Placement, count: int, 
         if len(keep) < count:
             keep.append(node)
     # Do not grow to an even number. With two voters, the failure of either one would stop the range.
-    if len(keep) % 2 == 0 and keep[-1] not in placement.voters:
+    # Where labels keep a group from growing further, its new voter replaces a departing one instead.
+    grows_within_labels = placement.policy.required and len(keep) > len(placement.voters)
+    if len(keep) % 2 == 0 and (keep[-1] not in placement.voters or grows_within_labels):
         keep.pop()
     return tuple(sorted(keep)) if keep else placement.voters
 

@@ -22,7 +22,7 @@ from argosy.ranges.placement.scheduler.operators import (
     SplitBySize,
 )
 from argosy.ranges.placement.scheduler.placement_index import Placement
-from argosy.ranges.placement.scheduler.topology import Domain, Penalty, Policy
+from argosy.ranges.placement.scheduler.topology import DEFAULT_POLICY, Domain, Penalty, Policy
 
 
 def desired_voter_count(replicas: int, node_count: int, voter_count: int) -> int:
@@ -49,6 +49,7 @@ class ProjectedView:
         self._node_count = cluster_view.node_count
         self._queues: dict[Placement, list[int]] = {}
         self._movable_by_node: dict[int, list[Placement]] = {}
+        self._permitted: dict[Policy, list[int]] = {}
         self._unhealthy: set[Placement] | None = None
         self._responsive = {node for node, view in cluster_view.nodes.items() if view.is_responsive}
         self.rooms = cluster_view.space.rooms(cluster_view.nodes)
@@ -115,9 +116,11 @@ class ProjectedView:
         """Return the mean bytes of the node's ranges."""
         return self.range_bytes[node] // max(1, self.replicas[node])
 
-    def targets_with_room(self, size: int) -> list[int]:
-        """Return the targets on which a replica fits. An empty group, such as the placement driver, fills no disk."""
-        return [node for node in self.targets if not size or self.rooms[node].fits(size)]
+    def targets_with_room(self, size: int, policy: Policy = DEFAULT_POLICY) -> list[int]:
+        """Return the targets with the labels and room for a replica. The placement driver's empty one fills no disk."""
+        if policy not in self._permitted:
+            self._permitted[policy] = self.topology.under(policy).permitted(self.targets)
+        return [node for node in self._permitted[policy] if not size or self.rooms[node].fits(size)]
 
     def shared_groups(self, one: int, other: int) -> int:
         """Return the number of ranges with a replica on both nodes."""
@@ -142,7 +145,7 @@ class ProjectedView:
         machine = self.cluster_view.machine
         taken = set(map(machine, keep))
         topology = self.topology.under(placement.policy)
-        candidates = [node for node in topology.permitted(self.targets_with_room(size)) if machine(node) not in taken]
+        candidates = [node for node in self.targets_with_room(size, placement.policy) if machine(node) not in taken]
 
         def rank(node: int) -> tuple[Penalty, bool, bool, int, int, int]:
             penalty, is_reluctant = topology.penalty((*keep, node)), not self.welcomes(node, size)
@@ -258,13 +261,20 @@ class ProjectedView:
         return unhealthy
 
     def misplaced_placements(self, size: int = 0) -> list[Placement]:
-        """Return the placements with a higher penalty than the targets with this room allow, the highest first."""
+        """Return the placements with a higher penalty than the targets with this room allow, the highest first.
+
+        Without a size, the result also has those that lack their labels and have no machine to move to.
+        """
+        machine = self.cluster_view.machine
         targets = self.targets_with_room(size)
         result: list[Placement] = []
         for (count, penalty, policy), placements in sorted(self.index.by_penalty.items(), reverse=True):
             topology = self.topology.under(policy)
             ideal = topology.ideal_voters(targets, count)
-            if penalty.outside or (ideal and topology.penalty(ideal) < penalty):
+            if penalty.outside and size:
+                machines = set(map(machine, topology.permitted(targets)))
+                result += sorted(each for each in placements if machines.difference(map(machine, each.voters)))
+            elif penalty.outside or (ideal and topology.penalty(ideal) < penalty):
                 result += sorted(placements)
         return result
 

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from math import isqrt
 
 from argosy.node.base.terminal import format_size
 from argosy.ranges.placement.metadata.range_index import RangeIndex
@@ -37,7 +38,7 @@ def shortage(projection: ProjectedView, policies: Iterable[Policy]) -> str:
 
 def rule_shortage(projection: ProjectedView, rule_map: RuleMap, rule: PlacementRule) -> str:
     """Return the `shortage` of all keys in the rule's spans, with what they inherit."""
-    policies = {policy for span in rule.spans for policy in rule_map.policies(*span)}
+    policies = rule_map.policies(rule.spans)
     if not policies and rule.subject in rule_map.rules:
         policies = {inherited_policy([rule])}
     return shortage(projection, policies)
@@ -77,9 +78,10 @@ class RuleReporter:
         self._range_index = range_index
         self._rule_map = rule_map
         self._alive = alive
+        self._final: dict[Placement, Placement] = {}
 
-    def report(self, rule: PlacementRule) -> Iterator[RuleReport | None]:
-        """Yield None after each small step, to let the caller pause, and then the report."""
+    def report(self, rule: PlacementRule) -> Iterator[RuleReport | int]:
+        """Yield the cost of each step, to let the caller pause, and then the report. Visiting a range costs 1."""
         projection, view = self._projection, self._projection.cluster_view
         sizes: dict[int, int] = {}
         unmet: set[int] = set()
@@ -89,19 +91,24 @@ class RuleReporter:
             parts.setdefault(placement, set()).add(group_id)
             if must_split:
                 unmet.add(group_id)
-            yield None
+            yield 1
         final: Counter[Placement] = Counter()
         moving: Counter[Policy] = Counter()
         for placement, group_ids in parts.items():
             target = placement
             if not is_met(projection, placement):
                 unmet |= group_ids
-                target = self._final_placement(placement)
+                origin = placement._replace(leader=0)
+                if origin not in self._final:
+                    self._final[origin] = self._final_placement(origin)
+                    yield len(projection.targets)
+                target = self._final[origin]
             final[target] += len(group_ids)
             copies = len(set(target.voters) - set(placement.voters))
             moving[placement.policy] += copies * sum(sizes[each] for each in group_ids)
-            yield None
+            yield 1
         level, limit = survival(view, final or {self._ideal_placement(rule): 1}, self._alive)
+        yield isqrt(len(view.nodes))
         yield RuleReport(
             rule=rule.replace(spans=()),
             ranges=len(sizes),
@@ -122,9 +129,9 @@ class RuleReporter:
                 descriptor = entry.descriptor
                 placement = self._projection.cluster_view.placement(descriptor.group_id)
                 assert placement is not None, "the view has every range of the index"
-                must_split = any(self._rule_map.bounds_within(descriptor.start, descriptor.end))
+                must_split = self._rule_map.split_key(descriptor.start, descriptor.end) is not None
                 is_unreported = key < descriptor.start  # The catalog has only one side of a split.
-                for policy in sorted(self._rule_map.policies(key, min(end, descriptor.end))):
+                for policy in sorted(self._rule_map.policies([(key, min(end, descriptor.end))])):
                     yield descriptor.group_id, placement._replace(policy=policy), must_split or is_unreported
                 key = descriptor.end
 

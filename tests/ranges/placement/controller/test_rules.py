@@ -6,7 +6,8 @@ from argosy.node.base.codec import encode
 from argosy.node.protocol.messages import Done
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.metadata.unsafe_recovery import UnsafeRecoverCluster
-from argosy.ranges.placement.protocol.config import RULE_SITES_MAX
+from argosy.ranges.placement.protocol.admin import ListRanges
+from argosy.ranges.placement.protocol.config import RULE_DEPTH_MAX, RULE_SITES_MAX
 from argosy.ranges.placement.protocol.merge import BeginMerge
 from argosy.ranges.placement.protocol.rules import PlacementRule, RemovePlacementRule, SetPlacementRule, SetRuleSpans
 from argosy.ranges.state.merge import CommitMerge, PrepareMerge
@@ -68,3 +69,28 @@ def test_combinations_of_labels_are_limited():
         rule = PlacementRule(b"%d" % number, "rule", required=(("rack", str(number)),))
         assert pair.call(SetPlacementRule(rule, is_forced=True)) == Done()
     assert "at most 100 combinations" in pair.call(SET_RULE).reason
+
+
+def test_nesting_is_limited():
+    pair = Pair()
+    for number in range(RULE_DEPTH_MAX):
+        assert pair.call(SetPlacementRule(RULE.replace(subject=b"%d" % number), is_forced=True)) == Done()
+    assert "can cover the same key" in pair.call(SET_RULE).reason
+
+
+@pytest.mark.parametrize(("limit", "value"), [("ALL_SPANS_MAX", 1), ("ALL_SPAN_BYTES_MAX", 3)])
+def test_limit_on_all_spans_refuses_new_rules_but_leaves_no_table_uncovered(monkeypatch, limit, value):
+    monkeypatch.setattr(f"argosy.ranges.placement.catalog.rules.{limit}", value)
+    pair = Pair()
+    assert pair.call(SET_RULE) == Done()
+    assert "spans in all" in pair.call(SetPlacementRule(RULE.replace(subject=b"t"), is_forced=True)).reason
+    spans = ((b"\x01", b"\x02"), *RULE.spans)
+    assert pair.call(SetRuleSpans(b"s", "right", spans)) == Done()
+    assert pair.call(SetPlacementRule(RULE.replace(spans=spans, replicas=5), is_forced=True)) == Done()
+
+
+def test_no_range_is_unmet_without_rules():
+    pair = Pair(left=(1,))
+    assert [each.is_rule_met for each in pair.call(ListRanges(b"\x01", 2)).ranges] == [True, True]
+    pair.call(SET_RULE)
+    assert [each.is_rule_met for each in pair.call(ListRanges(b"\x01", 2)).ranges] == [False, False]

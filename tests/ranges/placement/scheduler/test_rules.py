@@ -12,8 +12,9 @@ from argosy.ranges.placement.protocol.config import SETTLED_SECONDS
 from argosy.ranges.placement.protocol.rules import PlacementRule
 from argosy.ranges.placement.scheduler.nodes.distance import Distances
 from argosy.ranges.placement.scheduler.nodes.view import NodeView
-from argosy.ranges.placement.scheduler.operators import ChangeReplicas
+from argosy.ranges.placement.scheduler.operators import ChangeReplicas, SplitBySize
 from argosy.ranges.placement.scheduler.policy import schedule
+from argosy.ranges.placement.scheduler.projection import ProjectedView
 from argosy.ranges.placement.scheduler.rules.span_map import RuleMap
 from argosy.ranges.placement.scheduler.topology import Policy
 from tests.ranges.support.scheduler_harness import SchedulerHarness
@@ -167,3 +168,52 @@ def test_nodes_that_were_always_overloaded_are_not_distant():
     distances = Distances(0.0)
     distances.observe({node: NodeView(node, Locality(REGIONS[node]), "up", 0.0, vitals=vitals) for node in (1, 2)})
     assert not distances.distant_from(1)
+
+
+def test_unsplit_range_regains_a_lost_replica():
+    rule_map = RuleMap()
+    rule_map.replace(b"b", PlacementRule(b"b", "five", ((b"b", b"c"),), replicas=5))
+    assert [rule_map.range_policy(b"a", b"c", voters).replicas for voters in (2, 3, 4)] == [3, 3, 5]
+
+
+def test_range_that_a_rule_keeps_from_repair_holds_up_only_its_own_merge():
+    harness = RuledHarness(9)
+    view = harness.cluster_view
+    harness.add_ranges(2, 3, 6, 9)
+    harness.add_ranges(2, 1, 2, 3)
+    for group_id in (1, 2):
+        view.set_policy(group_id, Policy(required=EAST))
+    view.set_left_neighbor(2, 1)
+    view.set_left_neighbor(4, 3)
+    harness.kill(9)
+    view.now = 1e6
+    harness.run_until_stable()
+    assert [group_id for group_id in (1, 2, 3, 4) if view.placement(group_id)] == [1, 2, 3]
+
+
+def test_range_that_cannot_grow_to_five_replaces_its_dead_voter():
+    harness = RuledHarness(12)
+    harness.add_ranges(1, 3, 6, 9)
+    harness.cluster_view.set_policy(1, Policy(5, EAST))
+    harness.kill(9)
+    harness.run_until_stable()
+    assert harness.cluster_view.placement(1).voters == (3, 6, 12)
+
+
+def test_range_with_conflicting_labels_drops_its_learner_and_splits_despite_a_dead_voter():
+    harness = RuledHarness(9)
+    harness.add_range(1, 1, 2, 3, learners=(4,))
+    harness.cluster_view.set_policy(1, Policy(0, (*EAST, ("region", "west"))), split_key=b"k")
+    harness.kill(3)
+    assert harness.step() == (ChangeReplicas(1, (1, 2, 3)),)
+    assert list(schedule(harness.cluster_view)) == [SplitBySize(1, b"k")]
+    harness.kill(2)
+    assert not schedule(harness.cluster_view)
+
+
+def test_ranges_without_a_machine_to_move_to_are_not_searched():
+    harness = RuledHarness(6)
+    for group_id, voters in enumerate([(1, 3, 6), (1, 2, 3)], 1):
+        harness.add_range(group_id, *voters)
+        harness.cluster_view.set_policy(group_id, Policy(required=EAST))
+    assert [each.voters for each in ProjectedView(harness.cluster_view).misplaced_placements(1)] == [(1, 2, 3)]

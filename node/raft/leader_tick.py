@@ -53,7 +53,7 @@ def _is_disk_stalled(raft: "Raft", leader: LeaderState) -> bool:
     """
     log = raft.log
     progressing = log.stable == log.last_index or log.stable > leader.stable_at_heartbeat
-    leader.stalled_heartbeats = 0 if progressing else leader.stalled_heartbeats + 1
+    leader.stalled_heartbeats = 0 if progressing else leader.stalled_heartbeats + raft.support.heartbeat_stretch
     leader.stable_at_heartbeat = log.stable
     return leader.stalled_heartbeats > raft.settings.stalled_heartbeats_max and not leader.is_sole_voter()
 

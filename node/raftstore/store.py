@@ -5,6 +5,7 @@ log store, and the frames for each connection. The driver performs the effects (
 """
 
 from collections.abc import Callable, Sequence
+from math import inf
 from typing import Any
 
 from mypy_extensions import mypyc_attr
@@ -275,6 +276,9 @@ class Store(StoreContext):
     def _tick_liveness(self) -> None:
         """Exchange support, and switch waves on or off by the recent load. A node without partners never ticks."""
         self.liveness.tick()
+        if self.liveness.wake_at == inf:
+            self._end_waves()
+            return
         if not self.is_serving or self.now < self._waves.meter.next_sample_at:
             return
         waves = self._waves
@@ -286,8 +290,12 @@ class Store(StoreContext):
             is_live = self.liveness.table.is_live
             waves.first_followers.review({node for node in self.outbox.connection_by_node if is_live(node, self.now)})
             self.dispatcher.waves = waves
-        elif self.dispatcher.waves is not None:
-            waves.end()
+        else:
+            self._end_waves()
+
+    def _end_waves(self) -> None:
+        if self.dispatcher.waves is not None:
+            self.dispatcher.waves.end()
             self.dispatcher.waves = None
 
     def _close_stalled_clients(self) -> None:

@@ -41,13 +41,15 @@ class SaturationMeter:
         elapsed = now - self._sampled_at
         busy = self._busy_seconds()
         is_busy = busy - self._sampled_busy >= self._settings.saturated_busy * elapsed
+        step_seconds = (busy - self._sampled_busy) / (steps - self._sampled_steps)
         # By Little's law, the summed latency in a second is the mean number of entries in flight.
         if is_busy and entry_seconds > self._settings.saturated_entries * elapsed:
-            step_seconds = (busy - self._sampled_busy) / (steps - self._sampled_steps)
             self.latency = min(entry_seconds / entries, WAVE_STEPS_MAX * step_seconds)
             self._saturated_until = now + LINGER_SECONDS
         elif now >= self._saturated_until:
             self.latency = 0.0
+        elif not is_busy:  # The remaining clients must not wait as if the steps were still long.
+            self.latency = min(self.latency, WAVE_STEPS_MAX * step_seconds)
         self._sampled_at = now
         self._sampled_steps = steps
         self._sampled_busy = busy

@@ -83,8 +83,10 @@ def test_restart_replays_committed_unapplied_entries() -> None:
     assert ready.first_committed_index == 2 and [each.body for each in ready.committed] == [b"2"]
 
 
-def test_leader_with_stalled_disk_steps_down() -> None:
+@pytest.mark.parametrize("heartbeat_stretch", [1, 3])
+def test_leader_with_stalled_disk_steps_down(heartbeat_stretch: int) -> None:
     raft = make_leader(disk_stall_seconds=0.5)
+    raft.support.heartbeat_stretch = heartbeat_stretch
     raft.step(m.Propose([b"x"]))
     for tick in range(1, 20):
         raft.step(m.Tick(tick / 10 + EPSILON))

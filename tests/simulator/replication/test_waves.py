@@ -16,6 +16,7 @@ from argosy.bench.scenarios.cost.load import SpreadMeter
 from argosy.node.waves.first_followers import spared_nodes
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import MoveLeader
+from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
 from argosy.testing.invariants.waves import check_waves
 
 
@@ -27,6 +28,7 @@ class Load(SpreadMeter):
         self.world = self._cluster.world
         self.nodes = {each.node: each for each in self._cluster.nodes}
         self.latencies = []
+        self.only_key = None  # If this is set, the writers of the other keys end.
         self.acknowledged = Counter()
         self._cluster.step_observers.append(check_waves)
         for node in self.nodes.values() if not has_waves else ():
@@ -37,7 +39,7 @@ class Load(SpreadMeter):
         self.world.run(self.warm_up_seconds)
 
     def _write(self, key):
-        while True:
+        while self.only_key in (None, key):
             started = self.world.now
             yield from self._database.put(key, b"%d" % (self.acknowledged[key] + 1))
             self.acknowledged[key] += 1
@@ -143,10 +145,10 @@ def follower_reads(_seed):
     assert not load.world.run(0.2, lambda: leader.deferred is not None)
 
 
-def slow_cluster():
+def slow_cluster(seconds_per_message=0.003):
     load = Load(leading=(1, 2, 3))
     for node in load.nodes.values():
-        node.stepper.seconds_per_message = 0.003
+        node.stepper.seconds_per_message = seconds_per_message
     load.world.run(3.0)
     return load
 
@@ -188,6 +190,26 @@ def test_scenario(name):
 
 def test_few_clients_never_wait_for_a_wave():
     assert Load(writers=4).watch(0.2) == Load(writers=4, has_waves=False).watch(0.2)
+
+
+def test_last_client_of_a_slow_node_is_not_delayed():
+    load = slow_cluster(0.001)
+    assert load.nodes[3].store._waves.meter.gather_seconds
+    load.only_key = load.keys(3)[0]
+    load.world.run(0.8)
+    soon = median(load.watch(0.2))
+    load.world.run(1.0)
+    assert soon < 1.1 * median(load.watch(0.2))
+
+
+def test_node_without_partners_ends_its_waves():
+    load = Load()
+    store = load.nodes[3].store
+    load._client.spawn(load._router.call_pd(SetSettings(ClusterSettings(replicas=1, merge_bytes=0)), 10.0))
+    load.only_key = b"no writer"
+    store._waves.meter._saturated_until = inf  # This stands for a load that lasts until the partners are gone.
+    assert load.world.run(60.0, lambda: store.liveness.wake_at == inf)
+    assert store.dispatcher.waves is None
 
 
 @pytest.mark.parametrize("nodes", [pytest.param(each, marks=pytest.mark.long) for each in (9, 27)])

@@ -456,6 +456,7 @@ class Tag:
     LIST_PLACEMENT_RULES: Final = 965
     RULE_REPORT: Final = 966
     PLACEMENT_RULES_RESPONSE: Final = 967
+    REPORT_DEMAND: Final = 968
 
     # txn/requests/skipped.py
     COUNT_SKIPPED: Final = 810

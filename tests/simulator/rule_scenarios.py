@@ -1,12 +1,19 @@
 """Simulated clusters with placement rules and distant regions (rules PL1 to PL4, FD5 and FD6)."""
 
-from argosy.node.protocol.messages import Refused
+from argosy.node.protocol.messages import Done, Refused
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.admin import ListRanges, MoveLeader, MoveReplica
+from argosy.ranges.placement.protocol.config import DEMAND_WINDOW_SECONDS
 from argosy.ranges.placement.protocol.decommission import GetNodePlan
 from argosy.ranges.placement.protocol.merge import AdminMerge
-from argosy.ranges.placement.protocol.rules import GetPlacementPlan, ListPlacementRules, PlacementRule, SetPlacementRule
+from argosy.ranges.placement.protocol.rules import (
+    GetPlacementPlan,
+    ListPlacementRules,
+    PlacementRule,
+    RemovePlacementRule,
+    SetPlacementRule,
+)
 from argosy.testing.checkers.history import Violation
 from argosy.testing.invariants.rest import check_rest
 from argosy.testing.invariants.rules import check_rules_met
@@ -73,21 +80,30 @@ def rule_during_move(seed: int) -> None:
 
 
 def distant_regions(seed: int) -> None:
-    """Check that leaders follow the oracle, and that the oracle follows the demand for timestamps."""
+    """Check that leaders follow the oracle, and that the oracle follows clients, pinned leaders and an admin."""
     zoned = ZonedCluster(seed, ZoneLayout(parse_sites("east/a west/a south/a")), ranges=3)
+
+    def write_while_oracle_is_on(node: int) -> None:
+        end = zoned.world.now + 4 * DEMAND_WINDOW_SECONDS
+        while zoned.world.now < end and zoned.cluster.nodes[node - 1].store.replicas.by_group[0].leader_term:
+            zoned.execute(zoned.admin_client.database.put(b"p", b"value"))
 
     def require_leaders_on(node: int) -> None:
         check_rest(zoned.cluster)
         leaders = {group_id: leader.node for group_id, leader, _ in groups(zoned.cluster)}
         require(set(leaders.values()) == {node}, leaders)
 
-    ask(zoned, MoveLeader(0, 2))
+    zoned.admin_client.client.locality = Locality("west")
+    write_while_oracle_is_on(1)
     require_leaders_on(2)
     zoned.order(SetPlacementRule(RULE.replace(leader_preferences=(Locality("south"),))))
-    end = zoned.world.now + 60.0
-    while zoned.world.now < end and zoned.cluster.nodes[1].store.replicas.by_group[0].leader_term:
-        zoned.execute(zoned.admin_client.database.put(b"p", b"value"))
+    write_while_oracle_is_on(2)
     require_leaders_on(3)
+    zoned.order(RemovePlacementRule(RULE.subject, RULE.name))
+    reply = ask(zoned, MoveLeader(0, 1))
+    require(reply == Done(), reply)
+    write_while_oracle_is_on(1)
+    require_leaders_on(1)
 
 
 SCENARIOS = {each.__name__: each for each in (pinned_prefix, rule_during_move, distant_regions)}

@@ -68,6 +68,8 @@ class CatalogLeaderState:
         # The timestamps that this node, and each connection, has asked for in the present window (rule FD6).
         self.local_demand = 0
         self.demand: defaultdict[int, int] = defaultdict(int)
+        self.client_demand: defaultdict[str, int] = defaultdict(int)  # the requests that clients report, by region
+        self.is_chosen = False  # whether an admin has asked for this leader, which then ignores the demand
         self.extending = False
         self.controller_started = False
         self.address_version = 1  # version of the address list

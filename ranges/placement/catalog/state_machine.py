@@ -58,6 +58,7 @@ from argosy.ranges.placement.protocol.config import (
     POLL_SECONDS,
     RELAYS_VERSION,
     SICK_SECONDS,
+    TIMESTAMPS_PER_REQUEST_MAX,
     WINDOW_TIMESTAMPS_MAX,
 )
 from argosy.ranges.placement.protocol.decommission import GetDrainProgress, NodeRemoved, NodeSuperseded
@@ -77,6 +78,7 @@ from argosy.ranges.placement.protocol.messages import (
     PutDescriptors,
     PutNode,
     RaiseGcBounds,
+    ReportDemand,
     RoutesResponse,
     SetLeaderPreferences,
     SetNodeState,
@@ -340,13 +342,25 @@ class ClusterCatalog:
             demand = Counter({self._node: state.local_demand})
             for conn_id, count in state.demand.items():
                 demand[self.node_of_connection(conn_id)] += count
+            # A client's request also causes a node's demand, which moves with the oracle unless a rule pins the leader.
+            is_pinned = any(each.required or each.preferences for each in view.index.policies())
+            clients = {region: count // 2 if is_pinned else 2 * count for region, count in state.client_demand.items()}
             state.local_demand = 0
             state.demand.clear()
-            distances.end_window(demand, self._node, tuple(each.node for each in self._configuration.voters), self.now)
-        view.better_pd_region = distances.better_region
+            state.client_demand.clear()
+            voters = tuple(each.node for each in self._configuration.voters)
+            distances.end_window(demand, clients, self._node, voters, self.now)
+        view.better_pd_region = "" if state.is_chosen else distances.better_region
         if (distant := distances.distant_from(self._node)) != view.distant:
             view.distant = distant
             self.refresh_view()
+
+    def choose_leader(self, node: int) -> bool:
+        """Return whether this leader is on the node that an admin has chosen. It then stays for its term (rule FD6)."""
+        if self.leader_state is None or node != self._node:
+            return False
+        self.leader_state.is_chosen = True
+        return True
 
     def update_relays(self) -> None:
         """Choose the timestamp relays from the cluster view. Each node learns its own from its next heartbeat."""
@@ -616,6 +630,12 @@ class ClusterCatalog:
         ages = tuple((wall_time - each.start, wall_time - each.end, each.read_ts) for each in periods[:-1])
         return Answer(TimelineResponse(ages, wall_time, self.timeline.ambiguous_after(self.gc_bounds.safe_point)))
 
+    def _report_demand(self, message: ReportDemand) -> Answer:
+        assert self.leader_state is not None, "only the leader serves queries"
+        if message.region and any(each.region == message.region for _, each in self.cluster_view.topology.localities):
+            self.leader_state.client_demand[message.region] += min(message.requests, TIMESTAMPS_PER_REQUEST_MAX)
+        return Answer(Done())
+
     def _get_routes(self, message: GetRoutes) -> Answer:
         routes = _lookup_routes(self.cluster_view, self.range_index, self.nodes, message, self._pd_addresses())
         routes = routes.replace(incarnations=self._incarnations(routes.addresses + routes.pd_nodes))
@@ -797,6 +817,7 @@ _QUERIES: dict[type, Callable[[ClusterCatalog, Any], Answer | Wait]] = {
     GetStaleTimestamp: ClusterCatalog._get_stale_timestamp,
     GetPastTimestamp: ClusterCatalog._get_past_timestamp,
     GetTimeline: ClusterCatalog._get_timeline,
+    ReportDemand: ClusterCatalog._report_demand,
     GetRoutes: ClusterCatalog._get_routes,
     NodeHeartbeat: ClusterCatalog._handle_heartbeat,
     ListNodes: ClusterCatalog._list_nodes,

@@ -1,5 +1,6 @@
 """Validation of admin requests to split, merge or move a range, and their translation into operators."""
 
+from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.keys import is_valid_key
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
@@ -82,6 +83,8 @@ def _move_leader_operator(catalog: ClusterCatalog, group_id: int, node: int) -> 
         return Refused(f"range {group_id} has no voting replica on node {node}")
     if catalog.nodes[node].state == "draining":
         return Refused(f"node {node} is draining and cannot become a leader; run `argosy undrain {node}` first")
+    if group_id == PD_GROUP_ID and catalog.choose_leader(node):
+        return None
     return None if placement.leader == node else _refuse_if_suspect(catalog, {node}) or MoveLeader(group_id, node)
 
 

@@ -174,9 +174,11 @@ class OperatorController:
         action = self._execute_and_reply(context, operator)
         return (yield from self._repeats.execute(context, message, action, keep_seconds))
 
-    def _execute_and_reply(self, context: LeaderContext, operator: Operator) -> Coro[Done | Refused]:
+    def _execute_and_reply(self, context: LeaderContext, operator: Operator) -> Coro[Done | Refused | NotLeader]:
         if (yield from self.execute(context, operator)):
             return Done()
+        if isinstance(operator, MoveLeader) and operator.group_id == PD_GROUP_ID and not context.is_current:
+            return NotLeader(PD_GROUP_ID, operator.node)  # Only the new leader can confirm its own election.
         return Refused(
             f"the change to range {operator.group_id} was not confirmed; run `argosy ranges` to check its state"
         )

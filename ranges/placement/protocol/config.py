@@ -196,6 +196,6 @@ RULE_DEPTH_MAX = 16  # the rules that cover one key. Every bound lists them.
 RULE_SITES_MAX = 100  # combinations of required labels and preferred leaders. Each needs a search for the best nodes.
 SETTLED_SECONDS = 30.0  # how long a futile search for a better balance is not repeated (rule PL5)
 DISTANT_SECONDS = 0.02  # the least round trip to a distant region
-DEMAND_WINDOW_SECONDS = 15.0  # Requests for timestamps are counted in windows of this length.
+DEMAND_WINDOW_SECONDS = 20.0  # Demand is counted in windows of this length, in which a client reports twice.
 DEMAND_RATE_MIN = 1.0  # timestamps per second and node. Background tasks stay below this.
 NEARER_FRACTION = 0.7  # The oracle moves only if that cuts the mean round trip to this share.

@@ -12,6 +12,7 @@ from argosy.node.protocol.versions import (
     FIRST_VERSION,
     OPERATIONS_VERSION,
     PLANES_VERSION,
+    RULES_VERSION,
     SUMMARIES_VERSION,
     WARMING_VERSION,
     VersionRange,
@@ -56,6 +57,15 @@ class GetTimestamps(PdQuery, Message, frozen=True, tag=Tag.GET_TIMESTAMPS):
     def check(self) -> None:
         """Raise ValueError if the count is out of range."""
         require_count(self.count, TIMESTAMPS_PER_REQUEST_MAX)
+
+
+class ReportDemand(PdQuery, Message, frozen=True, tag=Tag.REPORT_DEMAND):
+    """A client's region, and the number of its requests since its last report (rule FD6). The reply is `Done`."""
+
+    region: str
+    requests: UInt
+    permission: ClassVar[Permission] = "user"
+    since: ClassVar[int] = RULES_VERSION
 
 
 class RelayTimestamps(ServiceRequest, Message, frozen=True, tag=Tag.RELAY_TIMESTAMPS):

@@ -71,7 +71,7 @@ CLIENT_REQUESTS = {
     ),
     *("GetNodePlan", "AdminNodeOperation", "AdminMerge", "SetSettings", "AdminSplit", "MoveReplica", "MoveLeader"),
     *("SetLeaderPreferences", "SetPdVoters", "SetSnapshotRate", "GetHistory"),
-    *("SetPlacementRule", "RemovePlacementRule", "GetPlacementPlan", "ListPlacementRules"),
+    *("SetPlacementRule", "RemovePlacementRule", "GetPlacementPlan", "ListPlacementRules", "ReportDemand"),
     *("GetNodeRoutes", "GetKnownTimestamp", "GetKnownRules", "GetNodeReport"),
     *("ComputeRequest", "FollowerCompute"),
     *("VerifyRows", "CompareReplicas"),

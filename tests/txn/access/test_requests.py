@@ -10,7 +10,7 @@ from argosy.node.base import codec
 from argosy.node.base.permissions import DIRECTORY_OWNER, NAMELESS, NODE_CERTIFICATE
 from argosy.node.protocol.access import Sender
 from argosy.node.protocol.denials import Denied
-from argosy.node.protocol.messages import Refused
+from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.access import AccessControl
 from argosy.node.raftstore.audit import LINES_MAX, PERMISSION_DENIED
@@ -18,6 +18,7 @@ from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE, LOCK_MARKS, SQL_SPACE, SYSTEM_SPACE, USER_SPACE
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.placement.protocol.access import AccessRules, Grant, SetAccessRules, SqlRole, User
+from argosy.ranges.placement.protocol.rules import PlacementRule
 from argosy.txn.access.authority import NodeAuthority
 from argosy.txn.access.grants import DatabaseGrants
 from argosy.txn.access.privileges import DATABASE, PUBLIC_SCHEMA, Record
@@ -55,6 +56,7 @@ FOR_ANY_USER = {
     "GetRoutes",
     "GetNodeRoutes",
     "GetKnownTimestamp",
+    "ReportDemand",
     "FindLeader",
     "PollWatches",
     "GetConflictKey",
@@ -309,6 +311,21 @@ def test_prefix_covers_exactly_the_mappings_whose_names_have_it():
             name for name in names if rights.writable.has_key(USER_SPACE + RowFormat(name, "json").encode_key(1))
         ]
         assert covered == [name for name in names if name.encode().startswith(prefix)]
+
+
+def test_only_admins_see_placement_rules_and_their_changes_are_logged():
+    rule = PlacementRule(b"s", "table t", replicas=5, required=(("region", "east"),))
+    changes = [make("SetPlacementRule", rule), make("RemovePlacementRule", b"s", "table t")]
+    queries = [make("GetPlacementPlan", rule), make("ListPlacementRules"), make("ListRanges", KEY, 1)]
+    for message in changes + queries:
+        assert Node().permitted(message) == ADMINS
+    node, admin = Node(), min(ADMINS)
+    for message in changes:
+        node.admit(admin, message).caller.filter_reply(Done())
+    assert [(fields["user"], fields["action"], fields["result"]) for _, fields in node.lines] == [
+        (admin, "set the placement rule of table t: replicas 5, labels region=east, leaders inherited", "done"),
+        (admin, "remove the placement rule of table t (b's')", "done"),
+    ]
 
 
 def test_log_escapes_and_limits_refusals():

@@ -42,11 +42,11 @@ from argosy.ranges.base.locality import NO_LOCALITY
 from argosy.ranges.base.sizes import oversized_in_request
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.protocol.config import TIMESTAMPS_PER_REQUEST_MAX
-from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, TimestampsResponse
+from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, ReportDemand, TimestampsResponse
 from argosy.ranges.placement.protocol.outage import GetNodeRoutes
 from argosy.ranges.placement.protocol.upgrade import GetClusterVersion, UpgradeStatus
 from argosy.ranges.routing.range_cache import RangeCache
-from argosy.ranges.routing.router import PD_SILENT_REASON, Router
+from argosy.ranges.routing.router import PD_REFRESH_TIMEOUT_SECONDS, PD_SILENT_REASON, Router
 from argosy.txn.client.connection.flow_control import SendWindows
 
 RELAY_REDIAL_SECONDS = 0.02  # A dial to a relay stays on this machine, and fails at once.
@@ -92,6 +92,7 @@ class Client:
         self.cluster = cluster
         self.locality = NO_LOCALITY
         self._first_node = 0
+        self._unreported_requests = 0
         self._via_relay = via_relay
         self._relay_node = 0  # the relay's node id, once it has answered
         self._backoff = RedialBackoff(rng)
@@ -237,6 +238,18 @@ class Client:
         if self._starting and now >= self._pd_refresh_at:
             self._pd_refresh_at = now + PD_REFRESH_SECONDS
             self._starting.append((self.router.refresh_pd_nodes(), None))
+            if self.range_cache.localities and self._unreported_requests:
+                self._starting.append((self._report_demand(), None))
+
+    def _report_demand(self) -> Coro[None]:
+        """Tell the placement driver of a cluster in several regions where requests come from. It may be lost."""
+        localities = self.range_cache.localities
+        region = self.locality.region or localities.get(self._first_node, NO_LOCALITY).region
+        report = ReportDemand(region, self._unreported_requests)
+        self._unreported_requests = 0
+        if not self._gate.older and len({each.region for each in localities.values()}) > 1:
+            node = self.range_cache.leaders.get(PD_GROUP_ID, LOCAL_NODE)
+            yield Send(node, PD_GROUP_ID, 0, report, PD_REFRESH_TIMEOUT_SECONDS)
 
     def _withhold_unknown(self) -> bool:
         """Take the requests that their nodes may not know out of `_outgoing`. Returns whether there were any."""
@@ -424,12 +437,13 @@ class Client:
     def _send(self, request_id: int, instruction: Send) -> None:
         if type(instruction.message) is GetTimestamps:
             self._timestamp_waiters.setdefault(instruction.node, []).append((request_id, instruction.message.count))
-        elif type(instruction.message) in (GetRoutes, GetNodeRoutes, GetClusterVersion):
+        elif type(instruction.message) in (GetRoutes, GetNodeRoutes, GetClusterVersion, ReportDemand):
             self._send_request(
                 instruction.node,
                 (request_id, instruction.group_id, instruction.range_version, encode(instruction.message)),
             )
         else:
+            self._unreported_requests += 1
             self._windows.submit(
                 instruction.node,
                 (request_id, instruction.group_id, instruction.range_version, encode(instruction.message)),

@@ -45,15 +45,19 @@ class Distances:
         far = {other for (one, other), seconds in self._seconds.items() if one == home and seconds >= DISTANT_SECONDS}
         return frozenset(node for node, region in self._regions.items() if region in far)
 
-    def end_window(self, demand: Mapping[int, int], leader: int, voters: tuple[int, ...], now: float) -> None:
-        """Judge the timestamps that each node has asked for. A better region must win two windows in a row."""
-        choice = self._choose(demand, leader, voters)
+    def end_window(
+        self, demand: Mapping[int, int], clients: Mapping[str, int], leader: int, voters: tuple[int, ...], now: float
+    ) -> None:
+        """Judge the demand of each node and each region's clients. A better region must win two windows in a row."""
+        choice = self._choose(demand, clients, leader, voters)
         self.better_region = choice if choice == self._last_choice else ""
         self._last_choice = choice
         self.window_end = now + DEMAND_WINDOW_SECONDS
 
-    def _choose(self, demand: Mapping[int, int], leader: int, voters: tuple[int, ...]) -> str:
-        weights: Counter[str] = Counter()
+    def _choose(
+        self, demand: Mapping[int, int], clients: Mapping[str, int], leader: int, voters: tuple[int, ...]
+    ) -> str:
+        weights = Counter(clients)
         for node, region in self._regions.items():
             weights[region] += demand.get(node, 0)
         total = weights.total()

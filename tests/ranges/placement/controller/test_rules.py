@@ -9,6 +9,7 @@ from argosy.ranges.placement.metadata.unsafe_recovery import UnsafeRecoverCluste
 from argosy.ranges.placement.protocol.admin import ListRanges
 from argosy.ranges.placement.protocol.config import RULE_DEPTH_MAX, RULE_SITES_MAX
 from argosy.ranges.placement.protocol.merge import BeginMerge
+from argosy.ranges.placement.protocol.messages import ReportDemand
 from argosy.ranges.placement.protocol.rules import PlacementRule, RemovePlacementRule, SetPlacementRule, SetRuleSpans
 from argosy.ranges.state.merge import CommitMerge, PrepareMerge
 from tests.ranges.placement.controller.merge_support import BOUNDARY, Pair
@@ -94,3 +95,9 @@ def test_no_range_is_unmet_without_rules():
     assert [each.is_rule_met for each in pair.call(ListRanges(b"\x01", 2)).ranges] == [True, True]
     pair.call(SET_RULE)
     assert [each.is_rule_met for each in pair.call(ListRanges(b"\x01", 2)).ranges] == [False, False]
+
+
+def test_demand_from_an_unknown_region_takes_no_memory():
+    pair = Pair()
+    assert pair.call(ReportDemand("nowhere", 1)) == Done()
+    assert not pair.catalog.leader_state.client_demand

@@ -158,7 +158,7 @@ def test_oracle_moves_only_for_a_lasting_gain_in_distance(least, demand, region)
     )
     assert distances.distant_from(1) == (set() if least == 300 else {2, 3})
     for expected in ("", region):
-        distances.end_window(demand, 1, (1, 2, 3), 0.0)
+        distances.end_window(demand, {}, 1, (1, 2, 3), 0.0)
         assert distances.better_region == expected
 
 

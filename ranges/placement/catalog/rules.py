@@ -31,6 +31,7 @@ class RuleCatalog:
         self._range_index = range_index
         self._cluster_view = cluster_view
         self.map = RuleMap()
+        self.revision = 0  # This rises with every change.
         for rule in map(decode_trusted, storage.placement_rules()):
             self.map.replace(rule.subject, rule)
 
@@ -73,6 +74,7 @@ class RuleCatalog:
 
     def _replace(self, subject: bytes, rule: PlacementRule | None) -> None:
         self._storage.put_placement_rule(subject, None if rule is None else encode(rule))
+        self.revision += 1
         touched: dict[int, RangeDescriptor] = {}
         reached = b""
         for start, end in self.map.replace(subject, rule):

@@ -152,7 +152,7 @@ class OperatorController:
             return NotLeader(PD_GROUP_ID, self._router.range_cache.leaders.get(PD_GROUP_ID, 0))
         message = request.message
         if isinstance(message, GetPlacementPlan | ListPlacementRules):
-            return (yield from report_rules(context, message))
+            return (yield from report_rules(context, message, self._repeats))
         if isinstance(message, GetNodePlan):
             return (yield from self._decommissioner.handle(context, message))
         if self._repeats.is_repeat(context, message):

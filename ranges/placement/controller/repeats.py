@@ -32,11 +32,11 @@ class RepeatedRequests:
         """Return whether an equal request is being executed or has just succeeded."""
         return (context.term, message) in self._executions
 
-    def wait_for_reply(self, context: LeaderContext, message: Any) -> Coro[Any]:
+    def wait_for_reply(self, context: LeaderContext, message: Any, seconds: float = REPEAT_WAIT_SECONDS) -> Coro[Any]:
         """Return the reply to the equal request. If that takes long, say so before the caller gives up."""
         execution = self._executions[context.term, message]
         while execution.reply is None:
-            if not context.is_current or context.catalog.now - execution.started_at >= REPEAT_WAIT_SECONDS:
+            if not context.is_current or context.catalog.now - execution.started_at >= seconds:
                 return Refused("this change has begun and is not finished yet; run `argosy status` to follow it", True)
             yield Sleep(POLL_SECONDS)
         return execution.reply

@@ -4,7 +4,8 @@ from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.protocol.messages import NotLeader
 from argosy.ranges.placement.controller.leader_context import LeaderContext
-from argosy.ranges.placement.protocol.config import PLAN_OPERATORS_PER_STEP, PLAN_PAUSE_SECONDS
+from argosy.ranges.placement.controller.repeats import RepeatedRequests
+from argosy.ranges.placement.protocol.config import PLAN_OPERATORS_PER_STEP, PLAN_PAUSE_SECONDS, REPORT_WAIT_SECONDS
 from argosy.ranges.placement.protocol.rules import (
     GetPlacementPlan,
     ListPlacementRules,
@@ -19,12 +20,24 @@ from argosy.ranges.placement.scheduler.rules.reports import RuleReporter
 
 
 def report_rules(
-    context: LeaderContext, request: GetPlacementPlan | ListPlacementRules
+    context: LeaderContext, request: GetPlacementPlan | ListPlacementRules, repeats: RepeatedRequests
 ) -> Coro[RuleReport | PlacementRulesResponse | NotLeader]:
-    """Answer a request for a plan or a list."""
+    """Answer a request for a plan or a list. That can outlast an attempt, so repetitions share the work."""
     # Any query confirms the lease. A deposed leader could otherwise omit a rule.
     if type((yield from context.call_pd(GetClusterVersion()))) is not UpgradeStatus or not context.is_current:
         return NotLeader(PD_GROUP_ID, 0)
+    key = (request, context.catalog.load_rules().revision)
+    reply: RuleReport | PlacementRulesResponse | NotLeader
+    if repeats.is_repeat(context, key):
+        reply = yield from repeats.wait_for_reply(context, key, REPORT_WAIT_SECONDS)
+    else:
+        reply = yield from repeats.execute(context, key, _report(context, request))
+    return reply if context.is_current else NotLeader(PD_GROUP_ID, 0)
+
+
+def _report(
+    context: LeaderContext, request: GetPlacementPlan | ListPlacementRules
+) -> Coro[RuleReport | PlacementRulesResponse | NotLeader]:
     catalog = context.catalog
     rule_map = catalog.load_rules().map
     if isinstance(request, ListPlacementRules):

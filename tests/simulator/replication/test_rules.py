@@ -2,7 +2,11 @@
 
 import pytest
 
-from tests.simulator.rule_scenarios import SCENARIOS
+from argosy.ranges.placement.protocol.rules import GetPlacementPlan
+from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
+from argosy.testing.sim.zones import ZoneLayout, parse_sites
+from tests.simulator.rule_scenarios import EAST, SCENARIOS, ask
+from tests.simulator.zone_scenarios import ZonedCluster
 
 
 @pytest.mark.parametrize(
@@ -10,3 +14,11 @@ from tests.simulator.rule_scenarios import SCENARIOS
 )
 def test_scenario(name):
     SCENARIOS[name](1)
+
+
+def test_plan_that_outlasts_every_attempt_is_answered(monkeypatch):
+    zoned = ZonedCluster(1, ZoneLayout(parse_sites("east/a east/b east/c")), ranges=1)
+    expected = ask(zoned, GetPlacementPlan(EAST))
+    monkeypatch.setattr("argosy.ranges.placement.controller.rules.PLAN_OPERATORS_PER_STEP", 1)
+    monkeypatch.setattr("argosy.ranges.placement.controller.rules.PLAN_PAUSE_SECONDS", RPC_TIMEOUT_SECONDS_MAX / 2)
+    assert ask(zoned, GetPlacementPlan(EAST)) == expected

@@ -98,9 +98,9 @@ class RuleReporter:
             target = placement
             if not is_met(projection, placement):
                 unmet |= group_ids
-                origin = placement._replace(leader=0)
+                origin = self._origin(placement)
                 if origin not in self._final:
-                    self._final[origin] = self._final_placement(origin)
+                    self._final[origin] = self._final_placement(placement)
                     yield len(projection.targets)
                 target = self._final[origin]
             final[target] += len(group_ids)
@@ -134,6 +134,14 @@ class RuleReporter:
                 for policy in sorted(self._rule_map.policies([(key, min(end, descriptor.end))])):
                     yield descriptor.group_id, placement._replace(policy=policy), must_split or is_unreported
                 key = descriptor.end
+
+    def _origin(self, placement: Placement) -> Placement:
+        """Return what the final placement depends on. Voters that are sure to be replaced all count as node 0."""
+        projection, voters = self._projection, placement.voters
+        topology = projection.topology.under(placement.policy)
+        if projection.can_change(placement) and topology.ideal_voters(projection.targets, len(voters)):
+            voters = tuple(sorted(node if topology.permits(node) else 0 for node in voters))
+        return placement._replace(voters=voters, leader=0)
 
     def _final_placement(self, placement: Placement) -> Placement:
         """Return the placement at which repairs and the spread come to rest."""

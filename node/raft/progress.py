@@ -139,9 +139,7 @@ class LeaderState:
         self.needs_broadcast = True  # Some follower may have entries to receive.
         self.last_active_at = now  # The time of the last activity, which delays quiescence.
         self.stable_at_heartbeat = 0  # `log.stable` at the last heartbeat.
-        self.stalled_heartbeats = (
-            0  # The unstretched heartbeat intervals since the last progress of pending log writes.
-        )
+        self.stalled_heartbeats = 0  # The plain heartbeat intervals without progress of pending log writes.
         self.transferee = 0  # The target of the leadership transfer in progress, or 0.
         self.transfer_deadline = 0.0
         self.timeout_now_sent = False  # The transfer target has been sent TimeoutNow.

@@ -257,13 +257,11 @@ class Store(StoreContext):
         has_waves = self.dispatcher.waves is not None  # The end of a late wave schedules its groups.
         if (self.dispatcher.batched or has_waves) and (self.dispatcher.release_batches() or has_waves):
             self._run_until_idle()
-        effects = Effects(
-            [], [], [], self.log_batcher.pop_record() if self.log_batcher.batch else None, self.stop_reason
-        )
+        record = self.log_batcher.pop_record() if self.log_batcher.batch else None
+        gather_seconds = self._waves.meter.gather_seconds if has_waves else 0.0
+        effects = Effects([], [], [], record, self.stop_reason, gather_seconds)
         if effects.record is not None and not self.has_ample_room and self.state.load() >= FLUSH_LOAD:
             self.dispatcher.flush_early()
-        if has_waves:
-            effects.gather_seconds = self._waves.meter.gather_seconds
         if self.admission.completed:
             self.admission.end_step()
         if self.reply_budget.total:

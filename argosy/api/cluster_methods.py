@@ -90,17 +90,21 @@ class ClusterMethods:
         return self._runner.run(remove_rule(self._core, find_data(self._core, **data), dry_run))
 
     def wait_for_placement(
-        self, name: str | None = None, *, progress: Callable[[str, int, int], None] | None = None
+        self,
+        name: str | None = None,
+        *,
+        progress: Callable[[str, int, int], None] | None = None,
+        timeout: float | None = None,
     ) -> None:
         """Wait until all rules are met, or the one with this name.
 
         `progress` gets a text, the number of ranges in place, and their total. Raises `Unavailable` if the nodes
-        cannot meet a rule.
+        cannot meet a rule or `timeout` seconds have passed, and `BadInput` for an unknown name.
         """
         from argosy.backup.jobs import run_job
         from argosy.backup.placement import wait_for_rules
 
-        job = wait_for_rules(self._core, None if name is None else [name], progress)
+        job = wait_for_rules(self._core, name, progress, timeout)
         run_job(job, self._runner.run)
 
 
@@ -168,11 +172,15 @@ class AsyncClusterMethods:
         return await self._runner.run(remove_rule(self._core, find_data(self._core, **data), dry_run))
 
     async def wait_for_placement(
-        self, name: str | None = None, *, progress: Callable[[str, int, int], None] | None = None
+        self,
+        name: str | None = None,
+        *,
+        progress: Callable[[str, int, int], None] | None = None,
+        timeout: float | None = None,  # noqa: ASYNC109 - as in `Database`
     ) -> None:
         """Wait until all rules are met, or the one with this name, as `Database.wait_for_placement` does."""
         from argosy.backup.jobs import run_job_async
         from argosy.backup.placement import wait_for_rules
 
-        job = wait_for_rules(self._core, None if name is None else [name], progress)
+        job = wait_for_rules(self._core, name, progress, timeout)
         await run_job_async(job, self._runner.run, self._runner.run_in_thread)

@@ -6,7 +6,6 @@ from dataclasses import dataclass
 from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.api.mapping.rows import RowFormat
 from argosy.node.base.coroutine import Coro
-from argosy.node.base.spans import SpanSet
 from argosy.node.protocol.messages import Done, Refused
 from argosy.ranges.base.keys import ETCD_SPACE, SQL_SPACE
 from argosy.ranges.base.locality import parse_locality
@@ -24,7 +23,7 @@ from argosy.ranges.placement.protocol.rules import (
 from argosy.txn.client.admin import ask_pd
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.placement.messages import ExportedRules, ExportRules
-from argosy.txn.placement.subjects import DROPPED, SqlSubject, prefix_rule, sql_name
+from argosy.txn.placement.subjects import DROPPED, SqlSubject, joined_spans, prefix_rule, sql_name
 from argosy.txn.protocol.errors import BadInput, BadType, OutcomeUnknown
 
 
@@ -139,12 +138,10 @@ def set_rule(
     rule = yield from data
     if not rule.subject:
         raise BadInput(f"{rule.name} does not exist; create it before its rule")
-    spans = SpanSet()  # An earlier rule also has the storage that is dropped, or is being loaded.
-    for each in (rule, *(yield from ask_pd(core, ExportRules(rule.subject), ExportedRules)).rules):
-        for start, end in each.spans:
-            spans.add(start, end)
+    # An earlier rule also has the storage that is dropped, or is being loaded.
+    spans = joined_spans((rule, *(yield from ask_pd(core, ExportRules(rule.subject), ExportedRules)).rules))
     try:
-        rule = rule.replace(spans=tuple(spans.spans()), replicas=replicas or 0, required=_parse_labels(labels))
+        rule = rule.replace(spans=spans, replicas=replicas or 0, required=_parse_labels(labels))
         rule = rule.replace(leader_preferences=tuple(map(parse_locality, leaders)))
         rule.check()
     except ValueError as error:

@@ -2,14 +2,16 @@
 
 from collections.abc import Collection, Iterable
 from math import inf
+from typing import Final
 
 from argosy.backup.jobs import Job, Progress
 from argosy.backup.manifest import BackupError
+from argosy.backup.selection import RestoreTarget
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.terminal import escape_control_chars
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.versions import RULES_VERSION
-from argosy.ranges.placement.protocol.config import NODE_HEARTBEAT_SECONDS
+from argosy.ranges.placement.protocol.config import NODE_HEARTBEAT_SECONDS, RULE_SPANS_MAX
 from argosy.ranges.placement.protocol.rules import (
     GetPlacementPlan,
     ListPlacementRules,
@@ -22,14 +24,31 @@ from argosy.txn.client.admin import ask_pd
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.placement.messages import ExportedRules, ExportRules
-from argosy.txn.protocol.errors import BadInput, Unavailable
+from argosy.txn.placement.subjects import joined_spans, sql_subject
+from argosy.txn.protocol.errors import BadInput, PermissionDenied, Unavailable
+
+# The time that the empty ranges of a restore get to move: a fixed part, and a part for each span.
+INSTALL_SECONDS: Final = 120.0
+SPAN_SECONDS: Final = 2.0
 
 
 def fetch_rules(database: KvDatabase) -> Coro[tuple[PlacementRule, ...]]:
-    """Return all rules with their spans. A cluster of an earlier version has none."""
+    """Return all rules with their present spans. A cluster of an earlier version has none."""
     if not (yield from has_cluster_version(database, RULES_VERSION, recheck_seconds=0.0)):
         return ()
-    return (yield from ask_pd(database, ExportRules(), ExportedRules)).rules
+    return (yield from ask_pd(database, ExportRules(is_fresh=True), ExportedRules)).rules
+
+
+def rules_at(target: RestoreTarget) -> tuple[PlacementRule, ...]:
+    """Return the rules for a restore. Between two backups, only the earlier may know a table or its storage."""
+    last = target.chain[-1]
+    rules = {each.subject: each for each in last.placement_rules}
+    earlier = target.chain[-2].placement_rules if target.timestamp < last.timestamp else ()
+    for old in filter(sql_subject, earlier):
+        rule = rules.get(old.subject, old)
+        spans = joined_spans([old, rule])
+        rules[old.subject] = rule.replace(spans=spans) if len(spans) <= RULE_SPANS_MAX else rule
+    return tuple(rules.values())
 
 
 def rule_like(model: PlacementRule, rule: PlacementRule) -> PlacementRule:
@@ -64,12 +83,16 @@ def install_rules(database: KvDatabase, rules: Collection[PlacementRule], progre
     if rules:
         if progress is not None:
             progress("placing ranges", 0, 0)
-        yield from wait_for_rules(database, {each.subject for each in rules}, None)
+        timeout = INSTALL_SECONDS + SPAN_SECONDS * sum(len(each.spans) for each in rules)
+        yield from _wait(database, {each.subject for each in rules}, None, timeout)
 
 
 def place_copy(database: KvDatabase, rules: Collection[PlacementRule]) -> Job[tuple[str, ...]]:
     """Install those rules of a copy whose data has none yet, and return a note for each."""
-    existing = {each.subject for each in (yield fetch_rules(database))} if rules else set()
+    try:
+        existing = {each.subject for each in (yield fetch_rules(database))} if rules else set()
+    except PermissionDenied:
+        return ("the placement rules of the source were left out, because only an admin can set them",)
     added = [each for each in rules if each.subject not in existing]
     yield check_rules(database, added)
     yield from install_rules(database, added, None)
@@ -77,19 +100,29 @@ def place_copy(database: KvDatabase, rules: Collection[PlacementRule]) -> Job[tu
 
 
 def wait_for_rules(
-    database: KvDatabase, wanted: Collection[str | bytes] | None, progress: Progress | None
+    database: KvDatabase, name: str | None, progress: Progress | None, timeout: float | None
 ) -> Job[None]:
-    """Wait until the rules with these names or subjects are met, or all. Raises Unavailable if one cannot be."""
+    """Wait until the rule with this name is met, or all. Raises BadInput or Unavailable."""
+    if timeout is not None and not (isinstance(timeout, int | float) and timeout >= 0):
+        raise BadInput(f"the timeout must be a number of seconds or None, not {timeout!r}")
+    subjects = {each.subject for each in (yield fetch_rules(database)) if name in (None, each.name)}
+    if subjects:
+        yield from _wait(database, subjects, progress, inf if timeout is None else timeout)
+    elif name is not None:
+        raise BadInput(f"no placement rule has the name {name!r}; `argosy placement list` shows the rules")
+
+
+def _wait(database: KvDatabase, subjects: set[bytes], progress: Progress | None, timeout: float) -> Job[None]:
+    end = database.router.now() + timeout
     deadline = inf  # A node that restarts is a problem only for a moment.
     while True:
         listing: PlacementRulesResponse = yield ask_pd(database, ListPlacementRules(), PlacementRulesResponse)
-        reports = [
-            each
-            for each in listing.reports
-            if wanted is None or each.rule.name in wanted or each.rule.subject in wanted
-        ]
-        if all(each.is_met for each in reports):
+        reports = [each for each in listing.reports if each.rule.subject in subjects]
+        if (unmet := next((each for each in reports if not each.is_met), None)) is None:
             return
+        if database.router.now() >= end:
+            reason = unmet.problem or unmet.warning or "`argosy status` shows what delays its ranges"
+            raise Unavailable(f"the placement rule of {unmet.rule.name} is not met after {timeout:g} s: {reason}")
         blocked = next((each for each in reports if each.problem), None)
         deadline = inf if blocked is None else min(deadline, database.router.now() + database.timeout)
         if blocked is not None and database.router.now() >= deadline:

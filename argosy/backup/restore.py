@@ -19,7 +19,7 @@ from argosy.backup.jobs import Job, Progress
 from argosy.backup.leases import LeaseLoader, live_ttls, under_lease
 from argosy.backup.manifest import BackupError, Manifest
 from argosy.backup.merge import ROW_OVERHEAD_BYTES, Sorter, Spool, merge_streams, visible_versions, with_attachments
-from argosy.backup.placement import check_rules, install_rules
+from argosy.backup.placement import check_rules, fetch_rules, install_rules, rules_at
 from argosy.backup.repository import Repository, Secret
 from argosy.backup.scope import ATTACHMENTS, NOT_RESTORED, spans_without
 from argosy.backup.selection import RestoreTarget, select_target
@@ -190,7 +190,7 @@ class Restore:
         return marker
 
     def _placement_rules(self) -> tuple[PlacementRule, ...]:
-        return () if self._options.ignore_placement else self._target.chain[-1].placement_rules
+        return () if self._options.ignore_placement else rules_at(self._target)
 
     def _access_rules(self, database: KvDatabase) -> Coro[AccessRules]:
         rules: AccessRules = yield from call_pd(database, GetAccessRules())
@@ -228,6 +228,8 @@ class Restore:
         if self._has_etcd_keys:
             yield _forget_etcd_history(EtcdStore(database))
         yield call_pd(database, SetRestoreMarker(marker, b"", 0))
+        if self._placement_rules():  # This ends the rules of later tables, whose ids the cluster will allocate again.
+            yield fetch_rules(database)
         return RestoreInfo(target.chain[-1].number, target.timestamp, target.precision, rows)
 
     def _load_expiring(self, database: KvDatabase, marker: bytes) -> Job[int]:

@@ -80,10 +80,16 @@ class NodeServices:
         }
 
     def _serve_placement(self, request: Request) -> Coro[Message]:
-        yield from ()
+        needs_update = isinstance(request.message, ExportRules) and request.message.is_fresh
+        if needs_update and (context := self._controller.context) and context.catalog.placement_rules:
+            yield from self._rule_follower().catch_up(context.catalog)
         if (context := self._controller.context) is None:
             return NotLeader(PD_GROUP_ID, self._router.range_cache.leaders.get(PD_GROUP_ID, 0))
         return answer(context.catalog, request.message)
+
+    def _rule_follower(self) -> RuleFollower:
+        self._placement_follower = self._placement_follower or RuleFollower(self._router)
+        return self._placement_follower
 
     def on_heartbeat_response(self, response: NodeHeartbeatResponse) -> None:
         """Apply the size limits, send clients elsewhere if this node is sick, and let placement rules follow SQL."""
@@ -92,8 +98,7 @@ class NodeServices:
         store.avoided_until = store.now + SUSPECT_SECONDS if response.is_avoided else -inf
         self._coordinator.avoided_until = store.avoided_until
         if self._led_catalog is not None and self._led_catalog.placement_rules and self._controller.context:
-            self._placement_follower = self._placement_follower or RuleFollower(self._router)
-            store.start_task(self._placement_follower.poll(self._led_catalog))
+            store.start_task(self._rule_follower().poll(self._led_catalog))
 
     def lead(self, catalog: ClusterCatalog, term: int, delay: float) -> Coro[None]:
         """Measure the databases and run the controller, for one term of the placement driver."""

@@ -25,6 +25,7 @@ from argosy.txn.placement.tables import DatabaseTables
 from argosy.txn.protocol.drop_markers import DROP_MARKER_PREFIX, PREFIX_END, is_storage
 
 MARKER_SECONDS: Final = 10.0  # The removal of a drop marker changes no catalog version, so it is looked for this often.
+CATCH_UP_SECONDS: Final = 0.05
 INCOMPLETE: Final = " (too many tables; the newest are not covered)"
 
 
@@ -38,11 +39,11 @@ class _Unlisted:
         for _, lease in leases:
             with suppress(Malformed):
                 match decode_plain(lease):
-                    case [_, bytes(prefix), int(database_id), *table_ids] if _is_table(prefix):
+                    case [_, bytes(prefix), int(database_id), int(table_id), *_] if _is_table(prefix):
                         self.loading.append(prefix)
-                        if table_ids != [0]:  # That marks the table of a new database.
-                            for table_id in (0, *(each for each in table_ids if isinstance(each, int))):
-                                self.claimed[SqlSubject(database_id, table_id)].append(prefix)
+                        if table_id:  # Storage without one may be meant for a new database.
+                            self.claimed[SqlSubject(database_id)].append(prefix)
+                            self.claimed[SqlSubject(database_id, table_id)].append(prefix)
 
     def add_marker(self, _: bytes, prefix: bytes) -> None:
         """Add a drop marker. Markers and leases come in the order of their prefixes."""
@@ -72,6 +73,15 @@ class RuleFollower:
         self._inputs: tuple[object, ...] = ()
         self._updated_at = -inf
         self._is_running = False
+        self._started_updates = 0
+
+    def catch_up(self, catalog: ClusterCatalog) -> Coro[None]:
+        """Wait for an update that starts after this call. Concurrent calls share one."""
+        wanted = self._started_updates + 1
+        while self._is_running and self._started_updates <= wanted:
+            yield Sleep(CATCH_UP_SECONDS)
+        if self._started_updates < wanted:
+            yield from self.poll(catalog)
 
     def poll(self, catalog: ClusterCatalog) -> Coro[None]:
         """Update the rules, unless an earlier call is still doing so. This takes no timestamp."""
@@ -84,6 +94,7 @@ class RuleFollower:
         if rules:
             snapshot = self._database.read_at(catalog.leader_state.window.read_ts)
             self._is_running = True
+            self._started_updates += 1
             try:
                 with suppress(ArgosyError):
                     yield from self._update(catalog, snapshot, rules)

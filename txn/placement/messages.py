@@ -21,16 +21,20 @@ class GetStoragePlacement(PdService, Message, frozen=True, tag=Tag.GET_STORAGE_P
 
 
 class StoragePlacement(Message, frozen=True, tag=Tag.STORAGE_PLACEMENT):
-    """The storage `is_outside` if its table's rule requires labels, and its range has yet to move to such nodes."""
+    """The storage `is_outside` if its table's rule requires labels, and its range is going to move to such nodes."""
 
     is_outside: bool
     since: ClassVar[int] = RULES_VERSION
 
 
 class ExportRules(PdService, Message, frozen=True, tag=Tag.EXPORT_RULES):
-    """A request for all rules, or only for that of `subject`. The reply is `ExportedRules`."""
+    """A request for all rules, or only for that of `subject`. The reply is `ExportedRules`.
+
+    If it `is_fresh`, the rules first follow all schema changes that have committed.
+    """
 
     subject: bytes = b""
+    is_fresh: bool = False
     since: ClassVar[int] = RULES_VERSION
     permission: ClassVar[Permission] = "inspect"
 

@@ -6,6 +6,10 @@ from operator import itemgetter
 from argosy.node.base.codec import Message
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
+from argosy.ranges.placement.scheduler.projection import ProjectedView
+from argosy.ranges.placement.scheduler.rules.reports import shortage
+from argosy.ranges.placement.scheduler.rules.span_map import inherited_policy
+from argosy.txn.placement.follower import INCOMPLETE
 from argosy.txn.placement.messages import ExportedRules, ExportRules, GetStoragePlacement, StoragePlacement
 from argosy.txn.placement.subjects import SqlSubject
 
@@ -22,5 +26,11 @@ def answer(catalog: ClusterCatalog, message: object) -> Message:
         if rule is not None and rule.required:
             position = bisect_right(rule.spans, key, key=itemgetter(0))
             is_covered = position > 0 and key < rule.spans[position - 1][1]
-            return StoragePlacement(not is_covered or catalog.is_outside(key))
+            return StoragePlacement(_will_move(catalog, key) if is_covered else not rule.name.endswith(INCOMPLETE))
     return StoragePlacement(is_outside=False)
+
+
+def _will_move(catalog: ClusterCatalog, key: bytes) -> bool:
+    """Return whether a key lies outside its labels, although enough nodes have them."""
+    policy = inherited_policy(catalog.load_rules().map.covering(key))._replace(preferences=())
+    return catalog.is_outside(key) and not shortage(ProjectedView(catalog.cluster_view), [policy])

@@ -54,6 +54,14 @@ def storage_spans(prefixes: Iterable[bytes]) -> tuple[Span, ...]:
     return tuple(spans.spans())
 
 
+def joined_spans(rules: Iterable[PlacementRule]) -> tuple[Span, ...]:
+    """Return the union of some rules' spans."""
+    spans = SpanSet()
+    for start, end in sorted(span for each in rules for span in each.spans):
+        spans.add(start, end)
+    return tuple(spans.spans())
+
+
 def prefix_rule(prefix: bytes, kind: str = "prefix", shown: bytes | None = None) -> PlacementRule:
     """Return a rule without requirements for a prefix of range keys. A longer prefix has the higher priority."""
     name = f"{kind} {format_key(shown or prefix[1:]) or '(all keys)'}"

@@ -9,6 +9,7 @@ from typing import Final, Protocol
 from argosy.backup.jobs import Job
 from argosy.backup.manifest import Manifest, as_datetime
 from argosy.backup.merge import ROW_OVERHEAD_BYTES, merge_streams
+from argosy.backup.placement import rules_at
 from argosy.backup.repository import Repository
 from argosy.backup.selection import RestoreTarget
 from argosy.backup.storage.base import file_errors
@@ -96,7 +97,7 @@ class BackupSource:
         self.timestamp = target.timestamp
         self.time = as_datetime(last.time) if target.timestamp == last.timestamp else None
         self.backup: int | None = last.number
-        self.placement_rules = last.placement_rules
+        self.placement_rules = rules_at(target)
         self._repository = repository
         self._chain = target.chain
         self._keyspace = keyspace

@@ -13,6 +13,7 @@ from argosy.sql.storage.unpublished.buffer import Changes, LoadBuffer
 from argosy.sql.storage.unpublished.leases import REVOKED_MESSAGE, end_leases, holds_leases, take_leases
 from argosy.sql.storage.unpublished.placement import is_outside, wait_until_placed
 from argosy.sql.storage.unpublished.spilling import revert, write_in_batches
+from argosy.txn.client.locks.barriers import raise_barrier
 from argosy.txn.client.savepoint import Savepoint, UndoLog
 from argosy.txn.client.transaction import KvTransaction, ScanPage
 from argosy.txn.protocol.errors import Aborted, BadInput, OutcomeUnknown
@@ -236,7 +237,12 @@ class UnpublishedStorage:
     def prepare_commit(self) -> Coro[None]:
         """Make the transaction ready to publish the storage with its commit."""
         is_large = self._leased or self._buffer.size > self.limits.inline_bytes
-        if is_large or (yield from is_outside(self._inner, self._rewritten())) or not self._write_inline():
+        must_ask = not is_large or (self.scanned_tables and not self._leased)
+        must_move = must_ask and (yield from is_outside(self._inner, self._rewritten()))
+        if must_move and self._inner.state.locker is not None:  # Any write during the move would abort the rewrite.
+            for prefix in sorted(self.scanned_tables):
+                yield from raise_barrier(self._inner, self._inner.range_key(prefix))
+        if is_large or must_move or not self._write_inline():
             yield from self._spill()
             yield from end_leases(self._prefixes, self._inner)
 

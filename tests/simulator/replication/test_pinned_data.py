@@ -4,17 +4,23 @@ from contextlib import suppress
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 import argosy
 from argosy.api import placement
-from argosy.backup.placement import fetch_rules
-from argosy.node.base.coroutine import Sleep
+from argosy.backup import restore
+from argosy.backup.jobs import run_job
+from argosy.backup.placement import fetch_rules, place_copy
+from argosy.node.base.codec import encode_plain
+from argosy.node.base.coroutine import Sleep, Spawn
 from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE
 from argosy.ranges.placement.protocol.admin import ListRanges
 from argosy.ranges.placement.protocol.messages import GetRoutes
-from argosy.ranges.placement.protocol.rules import RemovePlacementRule
+from argosy.ranges.placement.protocol.rules import RemovePlacementRule, SetPlacementRule
 from argosy.sql.storage.catalog import all_tables
+from argosy.sql.storage.key_encoding import lease_key, table_prefix
 from argosy.sql.storage.unpublished import storage
+from argosy.sql.storage.unpublished.placement import WAIT_SECONDS_MAX
 from argosy.sql.watch.lookup import sql_database
 from argosy.testing.invariants.convergence import run_full_gc
 from argosy.testing.invariants.rest import check_rest
@@ -68,6 +74,11 @@ class Regions(ZonedCluster):
         self.world.run(SETTLE_SECONDS)
         return {name: self.execute(self.regions_of(key)) for name, key in self.prefixes(database).items()}
 
+    def clear_dropped(self):
+        safe_point = self.execute(run_full_gc(self.core.router))
+        self.execute(DroppedTableCleaner(self.core.with_keyspace(SQL_SPACE)).resume(safe_point))
+        self.world.run(SETTLE_SECONDS)
+
     def rule_names(self):
         return {each.name for each in self.db.placement_rules()}
 
@@ -107,9 +118,7 @@ def test_rules_follow_tables_until_their_rows_are_cleared(regions, spills):
     assert regions.tables() == {"orders": "eu"}
     assert regions.execute(regions.regions_of(dropped)) == "asia"
     assert regions.rule_names() == {"database argosy", "table argosy.sales (dropped)"}
-    safe_point = regions.execute(run_full_gc(regions.core.router))
-    regions.execute(DroppedTableCleaner(regions.core.with_keyspace(SQL_SPACE)).resume(safe_point))
-    regions.world.run(SETTLE_SECONDS)
+    regions.clear_dropped()
     assert regions.rule_names() == {"database argosy"}
 
 
@@ -169,6 +178,80 @@ def test_restore_writes_rows_only_where_the_rules_allow(regions, tmp_path, monke
     regions.db.restore(tmp_path / "backups")
     assert set(found) == {"eu"}
     assert regions.db["eu/ada"] == b"1"
+
+
+def test_wait_covers_a_table_that_was_just_created(regions):
+    regions.pin("eu", database="argosy")
+    regions.sql(CREATE.format("orders"))
+    with pytest.raises(argosy.Unavailable, match="not met after 0 s"):
+        regions.db.wait_for_placement(timeout=0)
+    regions.db.wait_for_placement("database argosy")
+    assert regions.execute(regions.regions_of(regions.prefixes()["orders"])) == "eu"
+    with pytest.raises(argosy.BadInput, match="no placement rule has the name"):
+        regions.db.wait_for_placement("argosy")
+
+
+@pytest.mark.parametrize("form", ["{}", "BEGIN; {}; COMMIT"])
+def test_write_during_the_move_does_not_abort_a_rewrite(regions, monkeypatch, form):
+    regions.sql(CREATE.format("orders"))
+    regions.pin("eu", table="orders")
+    wait = storage.wait_until_placed
+
+    def wait_beside_writer(*arguments):
+        yield Spawn(query(Gateways().connect(regions.core, {}), "UPDATE orders SET a = a + 1"))
+        yield from wait(*arguments)
+
+    monkeypatch.setattr(storage, "wait_until_placed", wait_beside_writer)
+    regions.sql(form.format("ALTER TABLE orders ALTER a TYPE bigint USING a * 10"))
+    regions.world.run(SETTLE_SECONDS)
+    assert regions.sql("SELECT a FROM orders") == [(21,)]
+
+
+def test_rewrite_does_not_wait_for_a_rule_that_cannot_be_met(regions):
+    regions.sql(CREATE.format("orders"))
+    rule = regions.execute(placement.find_data(regions.core, table="orders"))
+    regions.order(SetPlacementRule(rule.replace(required=(("region", "eu"),)), is_forced=True))
+    started_at = regions.world.now
+    regions.sql("ALTER TABLE orders ALTER a TYPE text")
+    assert regions.world.now - started_at < WAIT_SECONDS_MAX / 4
+
+
+def test_lease_of_an_earlier_release_is_not_claimed(regions):
+    """It names the session's database, even if the storage is for a new one."""
+    regions.pin("eu", database="argosy")
+    prefix = table_prefix(500)
+    regions.execute(regions.core.with_keyspace(SQL_SPACE).put(lease_key(prefix), encode_plain((1, prefix, 0))))
+    assert [each.spans for each in regions.execute(fetch_rules(regions.core))] == [()]
+
+
+def test_restore_between_backups_has_the_rules_of_the_tables_of_that_time(regions, tmp_path, monkeypatch):
+    regions.sql(CREATE.format("orders"))
+    regions.pin("eu", table="orders")
+    at = regions.db.backup(tmp_path).timestamp + 1
+    regions.sql("DROP TABLE orders; " + CREATE.format("later"))
+    regions.pin("asia", table="later")
+    regions.db.remove_placement(table="orders")
+    regions.db.backup(tmp_path)
+    target = Regions()
+    select = restore.select_target
+
+    def from_other_cluster(*arguments):  # All simulated clusters have the same id.
+        found = select(*arguments)
+        return found._replace(chain=[replace(each, cluster_id="ab" * 16) for each in found.chain])
+
+    monkeypatch.setattr(restore, "select_target", from_other_cluster)
+    target.db.restore(tmp_path, at=at)
+    assert target.rule_names() == {"table argosy.orders"}
+    target.sql(CREATE.format("other"))  # It gets the id of `later`.
+    assert target.tables() == {"orders": "eu", "other": "asia eu us"}
+
+
+def test_copy_by_a_user_who_cannot_set_rules_has_a_note(regions):
+    regions.pin("eu", prefix="a")
+    rules = regions.execute(fetch_rules(regions.core))
+    change(SimpleNamespace(database=regions.db, run_for=regions.world.run), lambda _: RULES)
+    (note,) = run_job(place_copy(regions.core, rules), lambda step: regions.execute(act_as("sql_writer", step)))
+    assert "only an admin" in note
 
 
 class PinnedSchemaWorkload(SqlSchemaWorkload):

@@ -5,6 +5,7 @@ start and load their data without the cap. They all stay up, and take turns in s
 machine can change by a third within minutes.
 """
 
+import time
 from collections import Counter
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
@@ -35,6 +36,7 @@ from argosy.bench.scenarios.scaling.measurement import (
 )
 from argosy.bench.scenarios.scaling.placement import spread_evenly
 from argosy.bench.workloads.spread import Gets
+from argosy.node.storage.state.writer_process import COMMIT_DUE_SECONDS
 
 WIRE_WORKLOADS = ("put", "get")
 # Go's advice for a CPU limit below one core. More threads would spend the share on spinning.
@@ -96,6 +98,8 @@ def _measure(
     progress(f"scaling: loading the rows for {workload}")
     trials = [_trial(params, workload, cluster) for cluster in ours]
     etcd_trials = [_etcd_trials(params, workload, cluster) for cluster in theirs]
+    if params.realistic and workload != "put":
+        time.sleep(2 * COMMIT_DUE_SECONDS)  # Under the cap, the flush of the loaded rows would fill the first run.
     before = [realistic.count_disruptions(cluster) for cluster in ours if params.realistic]
     run_rounds([trials], [each for pair in etcd_trials for each in pair], params, progress)
     rows = []

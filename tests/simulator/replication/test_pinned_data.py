@@ -221,6 +221,7 @@ def test_lease_of_an_earlier_release_is_not_claimed(regions):
     regions.pin("eu", database="argosy")
     prefix = table_prefix(500)
     regions.execute(regions.core.with_keyspace(SQL_SPACE).put(lease_key(prefix), encode_plain((1, prefix, 0))))
+    regions.world.run(3.0)
     assert [each.spans for each in regions.execute(fetch_rules(regions.core))] == [()]
 
 

@@ -38,7 +38,7 @@ class FirstFollowers:
             self._spared = spared_nodes(self._pairs, self._node)
             self._pairs = set()
 
-    def assign(self, replicas: Iterable[Replica], now: float) -> list[Replica]:
+    def assign(self, replicas: Iterable[Replica], now: float, may_defer: bool) -> list[Replica]:
         """Defer a follower of each leader in a new wave. Returns the leaders that should reach a quorum promptly."""
         self._wave += 1
         prompt = self._live - {node for node, each in self._avoided.items() if self._wave <= each.last_wave}
@@ -58,7 +58,7 @@ class FirstFollowers:
                 if first.member.node not in prompt:
                     leader.end_deferral()
                     continue
-                if leader.deferred is not second or leader.deferred_until <= now:
+                if may_defer and (leader.deferred is not second or leader.deferred_until <= now):
                     defer_follower(replica.raft, leader, first, second, now)
             elif 2 * sum([each.member.node in prompt for each in followers]) < len(followers):
                 continue

@@ -54,7 +54,7 @@ class Waves:
                 if replica.raft.leader_state is not None:
                     replica.raft.leader_state.end_deferral()
             return
-        self.awaited = self.first_followers.assign(replicas, store.now)
+        self.awaited = self.first_followers.assign(replicas, store.now, may_defer=not self.meter.gather_seconds)
         self._unstamped = unstamped
         self._started_at = store.now
         self._wait_until = store.now + min(WAVE_LATENCIES_MAX * self.meter.latency, WAVE_SECONDS_MAX)

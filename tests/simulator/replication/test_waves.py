@@ -164,6 +164,7 @@ def saturated_node_pauses(_seed):
 
 def saturated_node_is_killed(_seed):
     load = slow_cluster()
+    assert not load.world.run(1.0, lambda: any(raft.leader_state.deferred for raft in load.leaders().values()))
     load.nodes[3].crash()
     assert load.world.run(0.9, lambda: 3 not in load.nodes[1].store.liveness.table.supporting)
 

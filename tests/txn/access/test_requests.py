@@ -57,6 +57,7 @@ FOR_ANY_USER = {
     "GetNodeRoutes",
     "GetKnownTimestamp",
     "ReportDemand",
+    "GetStoragePlacement",
     "FindLeader",
     "PollWatches",
     "GetConflictKey",

@@ -27,11 +27,11 @@ def report_rules(
     if type((yield from context.call_pd(GetClusterVersion()))) is not UpgradeStatus or not context.is_current:
         return NotLeader(PD_GROUP_ID, 0)
     key = (request, context.catalog.load_rules().revision)
-    reply: RuleReport | PlacementRulesResponse | NotLeader
     if repeats.is_repeat(context, key):
-        reply = yield from repeats.wait_for_reply(context, key, REPORT_WAIT_SECONDS)
+        work = repeats.wait_for_reply(context, key, REPORT_WAIT_SECONDS)
     else:
-        reply = yield from repeats.execute(context, key, _report(context, request))
+        work = repeats.execute(context, key, _report(context, request))
+    reply: RuleReport | PlacementRulesResponse | NotLeader = yield from work
     return reply if context.is_current else NotLeader(PD_GROUP_ID, 0)
 
 

@@ -42,6 +42,7 @@ EXEMPTIONS = {
     "These are the view that one statement, request or round has of its inputs, and end with it.": """
         ranges.placement.scheduler.projection:ProjectedView._movable_by_node
         ranges.placement.scheduler.projection:ProjectedView.relevant_labels
+        ranges.placement.scheduler.rules.span_map:RuleMap._toggle
         sql.functions.text_search.headlines:_Document.__init__
         sql.system.context:SystemContext.is_dump
         sql.system.context:SystemContext.qualifies_names

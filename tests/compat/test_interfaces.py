@@ -15,7 +15,10 @@ from tests.compat.contract import load, violations
 # The source joins these keys from two parts.
 JOINED_KEYS = {
     "endurance": list(product(("update", "queue", "scan"), ("_per_second", "_p99_ms"))),
-    "large": list(product(("later_",), ("per_second", "cpu_us_per_request", "p99_ms"))),
+    "large": [
+        *product(("later_",), ("per_second", "cpu_us_per_request", "p99_ms")),
+        *product(("rare", "rare_and_common"), ("_ms", "_ratio")),
+    ],
 }
 
 

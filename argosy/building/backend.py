@@ -5,8 +5,8 @@
 A further setting, such as `optimize=2`, chooses the C compiler's level of optimization.
 
 Compiling needs a C compiler and several minutes, so interpreted Python is the default. The build loads this file on its
-own, before Argosy's dependencies are installed. `compiled_modules.txt` lists the modules, and docs/contributing.md has
-the rules that make both builds behave alike.
+own, before Argosy's dependencies are installed. `compiled_modules.txt` lists the modules, and
+docs/internals/contributing.md has the rules that make both builds behave alike.
 """
 
 import tomllib

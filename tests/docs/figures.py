@@ -25,8 +25,8 @@ from tests.release.journal import REPORTS, Journal
 from tests.release.steps import ROUNDS, measurements, round_name
 
 ROOT = Path(__file__).resolve().parents[2]
-RESULTS = ROOT / "docs/benchmarks.jsonl"
-PAGES = (ROOT / "README.md", ROOT / "docs/benchmarks.md")
+RESULTS = ROOT / "docs/reference/benchmarks.jsonl"
+PAGES = (ROOT / "README.md", ROOT / "docs/reference/benchmarks.md")
 PLOTS = ("scaling", "elasticity", "planes")
 PAUSES = ("leader_pause_seconds", "quorum_pause_seconds")
 REGION = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
@@ -185,7 +185,7 @@ def machine(rows):
         f"memory. It measured Argosy {versions['argosy']} under Python {versions['python']}, beside etcd "
         f"{versions['etcd']}, PostgreSQL {postgres} and SQLite {versions['sqlite3']}. The figures are those of the "
         f"interpreted build, unless a column says otherwise. `make figures` copies the results to "
-        f"`docs/{RESULTS.name}`, and the tables and plots to this page."
+        f"`docs/reference/{RESULTS.name}`, and the tables and plots to this page."
     )
     if matching(rows, "curve"):
         text += " The scaling plot and its table come from a later run of `argosy bench scaling --realistic`."

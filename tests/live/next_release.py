@@ -1,4 +1,4 @@
-"""A stand-in for the next release: a copy of the source, changed as docs/contributing.md prescribes."""
+"""A stand-in for the next release: a copy of the source, changed as docs/internals/contributing.md prescribes."""
 
 import ast
 import re

@@ -8,7 +8,7 @@ from argosy.node.base.codec import Message
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro, Spawn
 from argosy.node.protocol.access import Authority
-from argosy.node.protocol.messages import NotLeader
+from argosy.node.protocol.messages import NotLeader, Refused
 from argosy.node.protocol.state_machine import Request
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.controller.controller import OperatorController
@@ -23,7 +23,7 @@ from argosy.txn.activity.relay import GatewayRelay
 from argosy.txn.contention.endpoint import LockEndpoint
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.gc.hold_service import HoldService
-from argosy.txn.placement.follower import RuleFollower
+from argosy.txn.placement.follower import STALE_RULES, RuleFollower
 from argosy.txn.placement.messages import ExportRules, GetStoragePlacement
 from argosy.txn.placement.service import answer
 from argosy.txn.watch.endpoint import WatchEndpoint
@@ -81,10 +81,14 @@ class NodeServices:
 
     def _serve_placement(self, request: Request) -> Coro[Message]:
         needs_update = isinstance(request.message, ExportRules) and request.message.is_fresh
-        if needs_update and (context := self._controller.context) and context.catalog.placement_rules:
-            yield from self._rule_follower().catch_up(context.catalog)
+        is_current = not needs_update
+        if needs_update and (context := self._controller.context):
+            catalog = context.catalog
+            is_current = not catalog.placement_rules or (yield from self._rule_follower().catch_up(catalog))
         if (context := self._controller.context) is None:
             return NotLeader(PD_GROUP_ID, self._router.range_cache.leaders.get(PD_GROUP_ID, 0))
+        if not is_current:
+            return Refused(STALE_RULES, retryable=True)
         return answer(context.catalog, request.message)
 
     def _rule_follower(self) -> RuleFollower:

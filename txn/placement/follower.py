@@ -9,6 +9,7 @@ from typing import Final
 from argosy.node.base.codec import decode_plain
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import ArgosyError, Malformed
+from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.sql_layout import id_end
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
@@ -27,6 +28,10 @@ from argosy.txn.protocol.drop_markers import DROP_MARKER_PREFIX, PREFIX_END, is_
 MARKER_SECONDS: Final = 10.0  # The removal of a drop marker changes no catalog version, so it is looked for this often.
 CATCH_UP_SECONDS: Final = 0.05
 INCOMPLETE: Final = " (too many tables; the newest are not covered)"
+STALE_RULES: Final = (
+    "the placement rules cannot be brought up to date, because the SQL catalog is unavailable; "
+    "`argosy status` shows the unavailable ranges"
+)
 
 
 class _Unlisted:
@@ -74,41 +79,47 @@ class RuleFollower:
         self._updated_at = -inf
         self._is_running = False
         self._started_updates = 0
+        self._last_complete_update = 0
 
-    def catch_up(self, catalog: ClusterCatalog) -> Coro[None]:
-        """Wait for an update that starts after this call. Concurrent calls share one."""
+    def catch_up(self, catalog: ClusterCatalog) -> Coro[bool]:
+        """Wait for an update that starts after this call, and return whether it succeeded. Callers share updates."""
         wanted = self._started_updates + 1
         while self._is_running and self._started_updates <= wanted:
             yield Sleep(CATCH_UP_SECONDS)
         if self._started_updates < wanted:
             yield from self.poll(catalog)
+        return self._last_complete_update >= wanted
 
     def poll(self, catalog: ClusterCatalog) -> Coro[None]:
         """Update the rules, unless an earlier call is still doing so. This takes no timestamp."""
-        # A restore writes the SQL catalog last, so its tables would seem to be gone.
-        if self._is_running or catalog.leader_state is None or catalog.is_restoring:
+        if self._is_running or catalog.leader_state is None:
             return
+        self._started_updates += 1
         rules = {subject: each for each in catalog.placement_rules.values() if (subject := sql_subject(each))}
         databases = sorted({each.database_id for each in rules})
         self._tables = {each: self._tables.get(each) or DatabaseTables(each) for each in databases}
-        if rules:
-            snapshot = self._database.read_at(catalog.leader_state.window.read_ts)
-            self._is_running = True
-            self._started_updates += 1
-            try:
-                with suppress(ArgosyError):
-                    yield from self._update(catalog, snapshot, rules)
-            finally:
-                self._is_running = False
-            snapshot.rollback()
+        # A restore writes the SQL catalog last, so its tables would seem to be gone.
+        if not rules or catalog.is_restoring:
+            self._last_complete_update = self._started_updates
+            return
+        snapshot = self._database.read_at(catalog.leader_state.window.read_ts)
+        self._is_running = True
+        try:
+            with suppress(ArgosyError):
+                if (yield from self._update(catalog, snapshot, rules)):
+                    self._last_complete_update = self._started_updates
+        finally:
+            self._is_running = False
+        snapshot.rollback()
 
     def _update(
         self, catalog: ClusterCatalog, snapshot: KvTransaction, rules: dict[SqlSubject, PlacementRule]
-    ) -> Coro[None]:
+    ) -> Coro[bool]:
+        """Bring the rules up to the snapshot. Returns False if a change was not confirmed."""
         versions = yield from snapshot.get_many([each.version_key for each in self._tables.values()])
         leases = yield from snapshot.scan(LEASE_PREFIX, LEASE_PREFIX + PREFIX_END)
         if (rules, versions, leases) == self._inputs and self._router.now() < self._updated_at + MARKER_SECONDS:
-            return
+            return True
         names = yield from database_names(snapshot)
         unlisted = _Unlisted(leases)
         yield from visit_rows(unlisted.add_marker, snapshot, DROP_MARKER_PREFIX)
@@ -120,12 +131,13 @@ class RuleFollower:
         for subject, rule in rules.items():
             if subject.database_id in readable and catalog.placement_rules.get(rule.subject) == rule:
                 command = self._change(rule, subject, names.get(subject.database_id), unlisted)
-                if command and (yield from self._router.call_pd(command, self._database.timeout)) is None:
-                    return
+                if command and (yield from self._router.call_pd(command, self._database.timeout)) != Done():
+                    return False
                 if not subject.table_id:
                     yield Sleep(0.0)  # A database can have many tables.
         self._inputs = (rules, versions, leases)
         self._updated_at = self._router.now()
+        return True
 
     def _change(
         self, rule: PlacementRule, subject: SqlSubject, database: str | None, unlisted: _Unlisted

@@ -30,7 +30,8 @@ class StoragePlacement(Message, frozen=True, tag=Tag.STORAGE_PLACEMENT):
 class ExportRules(PdService, Message, frozen=True, tag=Tag.EXPORT_RULES):
     """A request for all rules, or only for that of `subject`. The reply is `ExportedRules`.
 
-    If it `is_fresh`, the rules first follow all schema changes that have committed.
+    If it `is_fresh`, the rules first follow all schema changes that have committed. The request is
+    refused while they cannot.
     """
 
     subject: bytes = b""

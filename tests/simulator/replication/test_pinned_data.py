@@ -14,6 +14,7 @@ from argosy.backup.placement import fetch_rules, place_copy
 from argosy.node.base.codec import encode_plain
 from argosy.node.base.coroutine import Sleep, Spawn
 from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE
+from argosy.ranges.placement.catalog.rules import RuleCatalog
 from argosy.ranges.placement.protocol.admin import ListRanges
 from argosy.ranges.placement.protocol.messages import GetRoutes
 from argosy.ranges.placement.protocol.rules import RemovePlacementRule, SetPlacementRule
@@ -33,7 +34,7 @@ from argosy.testing.workloads.sql.schema import SqlSchemaWorkload
 from argosy.txn.access.acting import act_as
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.gc.dropped_tables import DroppedTableCleaner
-from argosy.txn.placement import tables
+from argosy.txn.placement import follower, tables
 from tests.simulator.zone_scenarios import ZonedCluster
 from tests.txn.access.support import RULES, change
 
@@ -178,6 +179,26 @@ def test_restore_writes_rows_only_where_the_rules_allow(regions, tmp_path, monke
     regions.db.restore(tmp_path / "backups")
     assert set(found) == {"eu"}
     assert regions.db["eu/ada"] == b"1"
+
+
+@pytest.mark.parametrize("fault", ["read", "change"])
+def test_wait_and_backup_fail_while_the_rules_cannot_follow(regions, tmp_path, monkeypatch, fault):
+    def fail_to_read(_):
+        yield Sleep(0.1)
+        raise argosy.Unavailable("the range has no quorum")
+
+    regions.pin("eu", database="argosy")
+    with monkeypatch.context() as patch:
+        if fault == "read":
+            patch.setattr(follower, "database_names", fail_to_read)
+        else:
+            patch.setattr(RuleCatalog, "refusal", lambda *_: "the leader is busy")
+        regions.sql(CREATE.format("orders"))
+        for operation in (regions.db.wait_for_placement, lambda: regions.db.backup(tmp_path)):
+            with pytest.raises(argosy.Unavailable, match="cannot be brought up to date"):
+                operation()
+    regions.db.wait_for_placement()
+    assert regions.execute(regions.regions_of(regions.prefixes()["orders"])) == "eu"
 
 
 def test_wait_covers_a_table_that_was_just_created(regions):

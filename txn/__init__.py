@@ -22,6 +22,8 @@ X, U, Q and M), and argues their correctness.
 - `etcd`: the keys, revisions, watches, leases and locks of etcd's API.
 - `activity`: the requests that list and stop the sessions of gateways, and read their statistics.
 - `access`: the enforcement of roles, changes to users, and passwords.
+- `size_limits`: the sizes of SQL databases, and their limits.
 - `placement`: the prefixes, databases and tables that placement rules name.
 - `gc`: garbage collection of old versions and of dropped tables.
+- `sql_catalog`: the databases, tables and indexes, as far as nodes must know them.
 """

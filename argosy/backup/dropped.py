@@ -12,10 +12,10 @@ from argosy.node.base.spans import SpanSet
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.sql_layout import CATALOG_END
 from argosy.txn.evaluation.export import Version
-from argosy.txn.gc.owners import Owners
 from argosy.txn.protocol.drop_markers import DROP_MARKERS, is_storage, prefix_span
 from argosy.txn.protocol.reclaiming import SQL_CATALOG_PREFIX
 from argosy.txn.requests.export import ExportResponse
+from argosy.txn.sql_catalog.owners import Owners
 
 CATALOGS: Final = (SQL_CATALOG_PREFIX, SQL_SPACE + CATALOG_END)
 _MARKERS_START, _MARKERS_END = DROP_MARKERS

@@ -4,6 +4,7 @@ Each command family is one module, which holds its click declarations and its im
 
     start.py         start: runs a node
     init.py          init: creates the cluster for nodes that wait to join
+    node_log/        the events and warnings that a node logs
     cores/           the supervisor of start --cores
     store.py         the program of one of its stores
     dev/             dev: runs a local cluster in one terminal

@@ -20,11 +20,11 @@ import trio
 
 from argosy.cli.cores.link import SupervisorLink
 from argosy.cli.cores.supervisor import run_stores
+from argosy.cli.node_log.event_log import EventLog
+from argosy.cli.node_log.event_observer import EventObserver
+from argosy.cli.node_log.monitors import MONITOR_INTERVAL_SECONDS, CertificateMonitor, HealthMonitor, PeerMonitor
 from argosy.cli.support.backup_schedule import backup_options, backup_schedule
-from argosy.cli.support.event_log import EventLog
-from argosy.cli.support.event_observer import EventObserver
 from argosy.cli.support.memory_option import choose_budget, parse_bytes
-from argosy.cli.support.monitors import MONITOR_INTERVAL_SECONDS, CertificateMonitor, HealthMonitor, PeerMonitor
 from argosy.cli.support.options import DEFAULT_ADDRESS, POSTGRES_DEFAULTS_HELP, StrictFloatRange
 from argosy.cli.support.variables import VariableOption
 from argosy.gateway.base.config import BackupSchedule, GatewayConfig

@@ -18,7 +18,6 @@ from argosy.ranges.placement.protocol.messages import NodeHeartbeatResponse, Rel
 from argosy.ranges.placement.protocol.outage import GetKnownRules
 from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
 from argosy.txn.access.follower import RulesFollower
-from argosy.txn.access.size_monitor import enforce_sizes, monitor_sizes
 from argosy.txn.activity.relay import GatewayRelay
 from argosy.txn.contention.endpoint import LockEndpoint
 from argosy.txn.coordinator.coordinator import TxnCoordinator
@@ -26,6 +25,7 @@ from argosy.txn.gc.hold_service import HoldService
 from argosy.txn.placement.follower import STALE_RULES, RuleFollower
 from argosy.txn.placement.messages import ExportRules, GetStoragePlacement
 from argosy.txn.placement.service import answer
+from argosy.txn.size_limits.monitor import enforce_sizes, monitor_sizes
 from argosy.txn.watch.endpoint import WatchEndpoint
 from argosy.txn.watch.limits import limits_for
 from argosy.txn.watch.messages import PollWatches

@@ -25,8 +25,8 @@ from argosy.node.raftstore.store import Store
 from argosy.node.replica.lifecycle import initial_replica_state
 from argosy.ranges.base.config import SIZES_VERSION
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE
+from argosy.ranges.base.legacy_limits import oversized_in_request
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.base.sizes import oversized_in_request
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.controller.heartbeat_sender import HeartbeatSender, LocalReplicas
 from argosy.ranges.placement.controller.outage import OutageService

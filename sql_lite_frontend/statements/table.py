@@ -29,10 +29,10 @@ from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.dropped_spans import push_writers
 from argosy.txn.client.transaction import KvTransaction, Row
-from argosy.txn.gc.owners import read_owners
 from argosy.txn.protocol.config import CLEAR_SPAN_VERSION
 from argosy.txn.protocol.drop_markers import is_storage
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
+from argosy.txn.sql_catalog.owners import read_owners
 
 # Most rows per batch. A batch is one scan page, which is also bounded by bytes and by keys visited.
 PURGE_BATCH_ROWS = 2_000

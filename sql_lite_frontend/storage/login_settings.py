@@ -10,9 +10,9 @@ from argosy.ranges.base.sql_layout import database_prefix
 from argosy.sql.base.errors import SqlError
 from argosy.sql.storage.databases import catalog_prefix
 from argosy.sql.storage.key_encoding import DATABASE_SETTINGS_KEY, POSTGRES_DEFAULTS_KEY, SIZE_LIMIT_KEY
-from argosy.txn.access.size_limits import SizeLimit, decode_limit
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.size_limits.enforcement import SizeLimit, decode_limit
 
 DATABASE_SETTINGS_MAX = 50
 

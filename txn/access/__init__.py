@@ -11,9 +11,6 @@ The placement driver stores the users (`ranges/placement/protocol/access.py`). A
 - `sql_spans`: the span that those grants permit around a key.
 - `grants_follower`: a node's copy of the records.
 - `schema_audit`: the audit of the schema changes of client certificates.
-- `database_sizes`: the measurement of SQL databases.
-- `size_limits`: the limits on those sizes, and their enforcement.
-- `size_monitor`: the tasks of a node for those limits.
 - `acting`: requests on behalf of a user, for the holder of a node certificate.
 - `editing`: reading and changing the rules.
 - `passwords`: SCRAM-SHA-256 verifiers.

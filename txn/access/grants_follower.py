@@ -14,7 +14,6 @@ from argosy.ranges.base.sql_layout import (
 )
 from argosy.ranges.placement.protocol.access import VALID_SECONDS
 from argosy.ranges.routing.router import Router
-from argosy.txn.access.database_sizes import database_names
 from argosy.txn.access.follower import POLL_TIMEOUT_SECONDS, RulesFollower
 from argosy.txn.access.grants import DatabaseGrants
 from argosy.txn.access.privileges import DATABASE, Record, decode_record, records_prefix, version_key
@@ -23,6 +22,7 @@ from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.catalog_log import LOG_SUFFIX, decode_log, keys_between
 from argosy.txn.protocol.drop_markers import PREFIX_END
 from argosy.txn.protocol.errors import OPERATION_ERRORS
+from argosy.txn.sql_catalog.databases import database_names
 
 POLL_SECONDS: Final = 0.5
 PAUSE_SECONDS: Final = 0.01  # between two reads, however many requests are refused

@@ -7,5 +7,4 @@
 - `collector`: the choice of the ranges that a node collects, and its pace.
 - `survey`: the scan that finds the garbage of one range.
 - `dropped_tables`: removal of the rows of dropped SQL tables and indexes.
-- `owners`: the published objects whose keys must not be removed.
 """

@@ -16,14 +16,14 @@ from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.protocol.config import RULE_SPANS_MAX
 from argosy.ranges.placement.protocol.rules import PlacementRule, RemovePlacementRule, SetRuleSpans
 from argosy.ranges.routing.router import Router
-from argosy.txn.access.database_sizes import database_names
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction, Row
 from argosy.txn.gc.dropped_tables import LEASE_PREFIX
-from argosy.txn.gc.owners import DECODING_ERRORS, visit_rows
 from argosy.txn.placement.subjects import DROPPED, SqlSubject, sql_name, sql_subject, storage_spans
 from argosy.txn.placement.tables import DatabaseTables
 from argosy.txn.protocol.drop_markers import DROP_MARKER_PREFIX, PREFIX_END, is_storage
+from argosy.txn.sql_catalog.databases import database_names
+from argosy.txn.sql_catalog.owners import DECODING_ERRORS, visit_rows
 
 MARKER_SECONDS: Final = 10.0  # The removal of a drop marker changes no catalog version, so it is looked for this often.
 CATCH_UP_SECONDS: Final = 0.05

@@ -3,8 +3,8 @@
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.sql_layout import CatalogPart, catalog_key, database_prefix
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.gc.owners import TableStorage, table_storage, visit_rows
 from argosy.txn.protocol.catalog_log import LOG_SUFFIX, decode_log, keys_between
+from argosy.txn.sql_catalog.owners import TableStorage, table_storage, visit_rows
 
 
 class DatabaseTables:

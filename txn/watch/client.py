@@ -10,7 +10,7 @@ from argosy.node.base.permissions import KeyAccess
 from argosy.node.protocol.denials import Denied
 from argosy.ranges.base.config import SIZES_VERSION
 from argosy.ranges.base.descriptor import RangeDescriptor
-from argosy.ranges.base.sizes import oversized_part, too_old
+from argosy.ranges.base.legacy_limits import oversized_part, too_old
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.retries.loop import backoff_seconds

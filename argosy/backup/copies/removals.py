@@ -14,12 +14,12 @@ from argosy.sql.base.system.qualified import bare_name, is_temporary, schema_of,
 from argosy.sql.storage import key_encoding as keys
 from argosy.sql.storage.descriptor_encoding import decode_table
 from argosy.sql.storage.descriptors import Table
-from argosy.txn.access.database_sizes import database_names
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.reads.past import time_of
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.drop_markers import prefix_span
 from argosy.txn.protocol.errors import HistoryCollected
+from argosy.txn.sql_catalog.databases import database_names
 
 STEM_BYTES_MAX = 48  # A name must leave room for the suffix of a copy.
 RELATION_PREFIXES = (keys.TABLES_PREFIX, keys.VIEWS_PREFIX, keys.SEQUENCES_PREFIX)

@@ -17,8 +17,5 @@ holds.py         the holders of garbage collection, as text and JSON
 sql_check.py     the run and the output of `argosy check --sql`
 supervised.py    a child command that runs while a lock is held
 streams.py       closed or full output streams
-event_log.py     the names and the rate limit of cluster events in the log
-event_observer.py  joins, splits, merges, moves and leadership changes as such events
-monitors.py      health, peer and certificate warnings of a running node
 cert_expiry.py   certificate expiry warnings
 """

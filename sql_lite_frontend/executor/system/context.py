@@ -31,11 +31,11 @@ from argosy.sql.system.context import CatalogCache, ShownLock, Size, SystemConte
 from argosy.sql.system.functions.library import FUNCTIONS
 from argosy.sql.system.objects import Relation
 from argosy.sql.system.terms import Descriptor, system_terms
-from argosy.txn.access.database_sizes import measure_database
 from argosy.txn.access.privileges import DATABASE, MONITOR, SELECT, USAGE, Record, decode_record
 from argosy.txn.activity.client import describe_silence, find_gateways
 from argosy.txn.activity.messages import SessionInfo, StatementList
 from argosy.txn.protocol.errors import ClusterTooOld, PermissionDenied
+from argosy.txn.size_limits.measurement import measure_database
 
 SIZE_SAMPLE_ROWS = 64  # entries whose average size stands for that of all
 SINGLE_READS = 2  # After the statistics of this many tables, a statement reads those of all in one request.

@@ -10,11 +10,11 @@ from cryptography.hazmat.primitives import hashes, serialization
 
 import argosy
 from argosy.cli import main
-from argosy.cli.support.monitors import CertificateMonitor
+from argosy.cli.node_log.monitors import CertificateMonitor
 from argosy.node.base.errors import Malformed
 from argosy.node.transport.certificates import create_ca, create_certificate
 from argosy.node.transport.tls import TlsContexts, TlsPipe
-from tests.argosy.cli.cert_monitor_support import FakeLog
+from tests.argosy.cli.node_log.cert_monitor_support import FakeLog
 from tests.argosy.runtime.remote_support import address_of
 
 NOT_A_NODE_CERTIFICATE = "node.crt is not a node certificate"

@@ -8,9 +8,9 @@ import pytest
 from click.testing import CliRunner
 
 from argosy.cli import main
+from argosy.cli.node_log.event_log import EventLog
+from argosy.cli.node_log.event_observer import EventObserver
 from argosy.cli.support.admin_client import AdminSession
-from argosy.cli.support.event_log import EventLog
-from argosy.cli.support.event_observer import EventObserver
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.messages import HOT_KEY, SEQUENTIAL_KEYS, HotSpot
 from argosy.ranges.placement.protocol.messages import RangeReport

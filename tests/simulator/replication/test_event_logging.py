@@ -4,8 +4,8 @@ from collections import Counter, defaultdict
 
 import pytest
 
-from argosy.cli.support.event_log import Event
-from argosy.cli.support.event_observer import EventObserver
+from argosy.cli.node_log.event_log import Event
+from argosy.cli.node_log.event_observer import EventObserver
 from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit, MoveLeader, MoveReplica

@@ -38,8 +38,8 @@ from argosy.node.transport.frame import decode_payload
 from argosy.node.transport.heartbeat import HEARTBEAT_INTERVAL_SECONDS, RECEIVING, FailureDetector
 from argosy.node.transport.redial import REDIAL_SECONDS, RedialBackoff
 from argosy.ranges.base.config import SIZES_VERSION
+from argosy.ranges.base.legacy_limits import oversized_in_request
 from argosy.ranges.base.locality import NO_LOCALITY
-from argosy.ranges.base.sizes import oversized_in_request
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.protocol.config import TIMESTAMPS_PER_REQUEST_MAX
 from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, ReportDemand, TimestampsResponse

@@ -6,18 +6,17 @@ from typing import Final, NamedTuple
 from argosy.node.base.codec import decode_plain
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import Malformed
-from argosy.ranges.base.sql_layout import DEFAULT_DATABASE_ID, CatalogPart, id_end, part_key
+from argosy.ranges.base.sql_layout import id_end
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.sampling import Effort, SpanSampler
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.gc.dropped_tables import LEASE_PREFIX
-from argosy.txn.gc.owners import read_index_prefixes
 from argosy.txn.protocol.drop_markers import PREFIX_END, is_storage, prefix_span
+from argosy.txn.sql_catalog.owners import read_index_prefixes
 
 EXACT_KEYS_MAX: Final = 512  # A larger index is sampled.
 QUICK: Final = Effort(ranges=16, blocks=48, values=0, size=0, wide_reads=32)
 THOROUGH: Final = Effort(ranges=64, blocks=384, values=0, size=0, wide_reads=256)
-_DATABASE_NAMES: Final = part_key(CatalogPart.DATABASE_NAMES)
 
 
 class DatabaseSize(NamedTuple):
@@ -25,17 +24,6 @@ class DatabaseSize(NamedTuple):
 
     size: int
     tables: tuple[bytes, ...]
-
-
-def database_names(snapshot: KvTransaction) -> Coro[dict[int, str]]:
-    """Return all databases by id. Any user with a cluster-wide role can write these rows, so they are checked."""
-    names = {DEFAULT_DATABASE_ID: "argosy"}
-    for _, stored in (yield from snapshot.scan(_DATABASE_NAMES, _DATABASE_NAMES + PREFIX_END)):
-        with suppress(Malformed):
-            match decode_plain(stored):
-                case [name, int(database_id), *_] if 0 < database_id < 1 << 63:
-                    names[database_id] = str(name)[:63]
-    return names
 
 
 def measure_database(snapshot: KvTransaction, database_id: int, effort: Effort = THOROUGH) -> Coro[DatabaseSize]:

@@ -15,10 +15,11 @@ from argosy.node.base.errors import Malformed
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.sql_layout import COUNTER_INDEX_ID, CatalogPart, catalog_key, encode_ids, id_end
 from argosy.ranges.placement.protocol.messages import FullDatabase
-from argosy.txn.access.database_sizes import QUICK, database_names, measure_database
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import ArgosyError
 from argosy.txn.requests.write import Prewrite
+from argosy.txn.size_limits.measurement import QUICK, measure_database
+from argosy.txn.sql_catalog.databases import database_names
 
 _COUNTER_INDEX: Final = encode_ids(COUNTER_INDEX_ID)
 

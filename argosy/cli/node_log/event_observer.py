@@ -4,7 +4,7 @@ Every replica reports the changes that it applies, and not only the leader. A ch
 leader fails right after committing it.
 """
 
-from argosy.cli.support.event_log import Event, EventLog
+from argosy.cli.node_log.event_log import Event, EventLog
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.containment import containing
 from argosy.node.base.terminal import escape_control_chars

@@ -10,7 +10,7 @@ from argosy.node.protocol.versions import VersionRange
 from argosy.node.raftstore import send_gate
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.ranges.base.keys import ETCD_SPACE, USER_SPACE, count_fitting, encode_key, key_weight
-from argosy.ranges.base.sizes import LONG_KEY, too_old
+from argosy.ranges.base.legacy_limits import LONG_KEY, too_old
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.runtime import wiring
 from argosy.testing.runner import simulation

@@ -1,6 +1,6 @@
 """Tests of `PeerMonitor`, which logs each lasting connection problem once, and logs its end."""
 
-from argosy.cli.support.monitors import PeerMonitor
+from argosy.cli.node_log.monitors import PeerMonitor
 
 
 class FakeLog:

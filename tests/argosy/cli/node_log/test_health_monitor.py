@@ -1,6 +1,6 @@
 """Tests of `HealthMonitor`, which logs one line when a problem starts and one when it ends."""
 
-from argosy.cli.support.monitors import QUORUM_LOST_AFTER_POLLS, HealthMonitor
+from argosy.cli.node_log.monitors import QUORUM_LOST_AFTER_POLLS, HealthMonitor
 from argosy.node.protocol.events import Hello, PeerRole
 from argosy.node.replica.liveness import UnavailableGroups
 

@@ -4,12 +4,12 @@ from datetime import timedelta
 
 import pytest
 
-from argosy.cli.support import monitors
+from argosy.cli.node_log import monitors
+from argosy.cli.node_log.monitors import CertificateMonitor
 from argosy.cli.support.cert_expiry import REMOVE_OLD_CA_HINT, RENEW_CA_HINT, RENEW_CERTIFICATE_HINT
-from argosy.cli.support.monitors import CertificateMonitor
 from argosy.node.base.clock import days_from_now
 from argosy.node.transport.certificates import create_ca, create_certificate
-from tests.argosy.cli.cert_monitor_support import FakeLog
+from tests.argosy.cli.node_log.cert_monitor_support import FakeLog
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from argosy.cli.support.event_log import Event, EventLog
+from argosy.cli.node_log.event_log import Event, EventLog
 
 
 @pytest.fixture
@@ -77,5 +77,5 @@ def test_memory_does_not_grow_with_a_burst(events):
 
 
 def test_event_names_are_the_documented_ones():
-    text = (Path(__file__).parents[3] / "docs" / "reference" / "log-events.md").read_text()
+    text = (Path(__file__).parents[4] / "docs" / "reference" / "log-events.md").read_text()
     assert [each.value for each in Event if f"`{each.value}`" not in text] == []

@@ -19,7 +19,7 @@ MEASURE_SECONDS: Final = 10.0
 def monitor_sizes(router: Router, catalog: ClusterCatalog, term: int) -> Coro[None]:
     """Measure for one term of the placement driver. This takes no timestamp, so an idle cluster stays idle."""
     yield Sleep(MEASURE_SECONDS)
-    from argosy.txn.access.size_limits import find_full_databases
+    from argosy.txn.size_limits.enforcement import find_full_databases
 
     database = KvDatabase(router, SQL_SPACE)
     # A write can arrive just after the measurement at its timestamp, so each timestamp gets a second one.
@@ -41,7 +41,7 @@ def monitor_sizes(router: Router, catalog: ClusterCatalog, term: int) -> Coro[No
 def enforce_sizes(admission: DiskAdmission, full: tuple[FullDatabase, ...] | None) -> None:
     """Apply the reply to a heartbeat. None comes from a leader that has not measured yet, and changes nothing."""
     if full:
-        from argosy.txn.access.size_limits import FullTables
+        from argosy.txn.size_limits.enforcement import FullTables
 
         admission.set_size_check(FullTables(full).refusal)
     elif full is not None:

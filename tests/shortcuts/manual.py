@@ -6,7 +6,7 @@ from pathlib import Path
 from tests.shortcuts.entries import SHORTCUTS
 
 PAGE = Path(__file__).parents[2] / "docs/internals/shortcuts.md"
-HEADER = "| Shortcut | Assumption | Audit | Workload | Saves |\n|---|---|---|---|---:|\n"
+HEADER = "| Shortcut | Assumption | Saves |\n|---|---|---:|\n"
 
 
 def updated_page(figures: dict[str, str]) -> str:
@@ -15,8 +15,5 @@ def updated_page(figures: dict[str, str]) -> str:
     figures = dict(re.findall(r"^\| `(.*?)` .*\| (.*) \|$", table, re.MULTILINE)) | figures
     text += HEADER
     for name, each in SHORTCUTS.items():
-        workload = "a query" if " " in each.workload else f"`{each.workload}`"
-        text += (
-            f"| `{name}` | {each.assumes} | {'yes' if each.audit else ''} | {workload} | {figures.get(name, '')} |\n"
-        )
+        text += f"| `{name}` | {each.assumes} | {figures.get(name, '')} |\n"
     return text

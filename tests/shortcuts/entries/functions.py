@@ -6,7 +6,7 @@ from tests.shortcuts.hooks import Hook, Shortcut
 from tests.shortcuts.patching import resolve, set_global
 
 STEMMER = "sql.functions.text_search.dictionaries:english_stemmer"
-ASSUMPTION = "Equal arguments give the same result, which nothing changes."
+ASSUMPTION = "The function is pure."  # Equal arguments give the same result, and nothing modifies that result.
 
 
 def _switch(hook: Hook, cached, plain, *arguments, **named):

@@ -44,6 +44,14 @@ def holders(cluster, rule):
     return {replica["node"] for each in ranges if each["rule"] == rule for replica in each["replicas"]}
 
 
+def check_data(cluster, addresses, acknowledged):
+    assert holders(cluster, "prefix asia/") == REGIONS["asia"]
+    assert holders(cluster, "database argosy") == REGIONS["eu"]
+    with argosy.connect(addresses, timeout=60.0) as db, closing(dbapi.connect(addresses, timeout=60.0)) as sql:
+        assert {int(value) for _, value in db.scan(prefix="asia/")} >= acknowledged
+        assert {number for (number,) in sql.execute("SELECT id FROM orders")} >= acknowledged
+
+
 @pytest.mark.long
 def test_pinned_prefix_and_database_survive_a_kill():
     stop, acknowledged = Event(), []
@@ -61,14 +69,15 @@ def test_pinned_prefix_and_database_survive_a_kill():
             run(cluster, "placement", "list", "--wait")
             pinned = [each for each in json.loads(run(cluster, "ranges", "--json")) if each["rule"] != "default"]
             assert len(pinned) == 2 and all(each["rule_met"] for each in pinned)
-            for each in pinned:
-                cluster.kill(each["leader"] or each["replicas"][0]["node"])
-            wait_for_writes(acknowledged)
+            # The other ranges span the regions, and would not survive the loss of two nodes at once.
+            for each, region in zip(pinned, ("asia", "eu"), strict=True):
+                victim = each["leader"] or each["replicas"][0]["node"]
+                cluster.kill(victim)
+                wait_for_writes(acknowledged)
+                check_data(cluster, addresses, set(acknowledged))
+                cluster.restart(victim, "--label", f"region={region}")
+                cluster.wait_healthy(9, WAIT_SECONDS)
         finally:
             stop.set()
         writer.result()
-        assert holders(cluster, "prefix asia/") == REGIONS["asia"]
-        assert holders(cluster, "database argosy") == REGIONS["eu"]
-        with argosy.connect(addresses, timeout=60.0) as db, closing(dbapi.connect(addresses, timeout=60.0)) as sql:
-            assert {int(value) for _, value in db.scan(prefix="asia/")} >= set(acknowledged)
-            assert {number for (number,) in sql.execute("SELECT id FROM orders")} >= set(acknowledged)
+        check_data(cluster, addresses, set(acknowledged))

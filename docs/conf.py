@@ -27,11 +27,12 @@ html_theme = "furo"
 html_show_copyright = False
 html_copy_source = False
 
+INTERNALS_INDEX = "docs/internals/index"
 API_MODULES = ("argosy", "argosy.dbapi", "argosy.testing")
 
 
 def navigation(index: str) -> str:
-    """Return one table of contents for each section of the index page, with the pages that the section links to."""
+    """Return one table of contents for each section of an index page, with the pages that the section links to."""
     tables = []
     for section in re.split(r"^## ", index, flags=re.MULTILINE)[1:]:
         caption = section.partition("\n")[0]
@@ -44,7 +45,9 @@ def extend_page(app, name: str, source: list[str]) -> None:
     """Append the generated parts to the text of a page."""
     if name == root_doc:
         source[0] += navigation(source[0])
-    elif name == "docs/api":
+    elif name == INTERNALS_INDEX:  # As an orphan, it keeps its pages out of the users' navigation.
+        source[0] = "---\norphan: true\n---\n" + source[0] + navigation(source[0])
+    elif name == "docs/reference/api":
         source[0] += "".join(f"\n## {each}\n\n```{{eval-rst}}\n.. automodule:: {each}\n```\n" for each in API_MODULES)
 
 

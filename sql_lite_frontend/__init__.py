@@ -1,7 +1,7 @@
 """The SQL front end: tables and indexes on top of the transactional key-value store in `txn`.
 
-See docs/sql.md for the dialect, the DB-API driver and the list of unsupported features. PostgreSQL connections have a
-second dialect on the same planner and executor (docs/postgres.md).
+See docs/reference/sql/index.md for the two dialects, which share one planner and executor, and for the list of
+unsupported features.
 
 Each statement is a strictly serializable transaction, and BEGIN ... COMMIT groups several statements into one. The
 engine performs no I/O. Statements are coroutines (node/base/coroutine.py) over a `KvDatabase` and its `KvTransaction`s,

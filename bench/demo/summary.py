@@ -7,7 +7,7 @@ from argosy.bench.demo.accounts import CLIENTS, OPENING_BALANCE, TransferStats
 NEXT_STEPS = (
     ("argosy sql --data ./data", "Open a SQL shell on an embedded database."),
     ("argosy dev", "Run a cluster of three nodes in one terminal."),
-    ("docs/tutorial.md", "Use the Python API and start your own cluster."),
+    ("docs/guide/tutorial.md", "Use the Python API and start your own cluster."),
 )
 
 

@@ -6,8 +6,9 @@ Each page runs in its own temporary directory:
   starts with `test_` is called with the `argosy_cluster` fixture.
 - The `sql` blocks run in order, on one database. A `text` block directly after one is the result of its last statement.
 - The addresses of the documented local cluster are replaced with the address of a one-node cluster.
-- docs/postgres.md needs a gateway, so tests/live/postgres/test_frameworks.py runs it.
-- docs/tutorial.md needs three nodes, so tests/live/test_tutorial.py runs it.
+- The `console` blocks need real processes, so tests/live/test_guide.py runs them.
+- docs/guide/postgres.md needs a gateway, so tests/live/postgres/test_frameworks.py runs it.
+- docs/guide/tutorial.md needs three nodes, so tests/live/test_tutorial.py runs it.
 
 Use a `text` block for a fragment that cannot run.
 """
@@ -22,15 +23,10 @@ import pytest
 import argosy
 from argosy import dbapi
 from argosy.testing.workloads import WORKLOADS
-from tests.docs.examples_support import PAGES, PYTHON_BLOCK, ROOT, SHELL_BLOCK
+from tests.docs.examples_support import PAGES, PYTHON_BLOCK, ROOT, SHELL_BLOCK, SQL_BLOCK, pages_with
 
-SQL_BLOCK = re.compile(r"^```sql\n(.*?)^```$(?:\n\n```text\n(.*?)^```$)?", re.MULTILINE | re.DOTALL)
-LIVE_PAGES = ("docs/postgres.md", "docs/tutorial.md")
+LIVE_PAGES = ("docs/guide/postgres.md", "docs/guide/tutorial.md")
 LOCAL_CLUSTER = re.compile(r"127\.0\.0\.1:448\d")
-
-
-def pages_with(block):
-    return [name for name, text in PAGES.items() if block.search(text)]
 
 
 def free_address():
@@ -58,7 +54,7 @@ def command_lines(program):
 
 def test_the_examples_are_found():
     assert "README.md" in pages_with(PYTHON_BLOCK)
-    assert any(expected for _, expected in SQL_BLOCK.findall(PAGES["docs/sql/queries.md"]))
+    assert any(expected for _, expected in SQL_BLOCK.findall(PAGES["docs/reference/sql/queries.md"]))
     assert list(command_lines("argosy"))
     assert list(command_lines("make"))
 
@@ -116,8 +112,3 @@ def test_the_make_targets_exist():
 def test_every_workload_is_described():
     section = PAGES["docs/internals/testing.md"].split("### Workloads")[1].split("\n#")[0]
     assert set(re.findall(r"^\| `([\w-]+)` \|", section, re.MULTILINE)) == set(WORKLOADS)
-
-
-def test_every_page_is_in_the_index():
-    listed = {f"docs/{each}" for each in re.findall(r"\]\(([^)]+)\)", PAGES["docs/index.md"])}
-    assert set(PAGES) - listed == {"README.md", "docs/index.md"}

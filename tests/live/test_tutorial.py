@@ -1,4 +1,4 @@
-"""Follows docs/tutorial.md, with its Python blocks and commands in order, on real processes."""
+"""Follows docs/guide/tutorial.md, with its Python blocks and commands in order, on real processes."""
 
 import os
 import re
@@ -29,7 +29,7 @@ def test_tutorial(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     namespace, dev, addresses, pids, output = {}, None, "", [], ""
     try:
-        for language, block in BLOCK.findall(PAGES["docs/tutorial.md"]):
+        for language, block in BLOCK.findall(PAGES["docs/guide/tutorial.md"]):
             block = ADDRESSES.sub(addresses, block)
             if language == "python":
                 exec(block, namespace)

@@ -1,4 +1,4 @@
-"""Follows the guide in docs/undo.md on real processes."""
+"""Follows the guide in docs/guide/backup.md on real processes."""
 
 import shlex
 import signal
@@ -13,7 +13,7 @@ from tests.docs.examples_support import PAGES, SHELL_BLOCK
 from tests.live.dev_support import Dev
 from tests.live.undo_support import time_with_all_writes
 
-GUIDE = PAGES["docs/undo.md"].partition("## Naming a time")[0].split("\n## ")[1:]
+GUIDE = PAGES["docs/guide/backup.md"].split("\n### ")[1:]
 SUMMARY = "SELECT count(*), sum(id * customer), sum(length(note)) FROM orders"
 
 

@@ -57,7 +57,7 @@ def test_wheel_works_beside_user_modules_and_keeps_the_old_commands(installed, t
         assert {each.name for each in installed.glob(pattern)} == {each.name for each in ROOT.glob(pattern)} != set()
 
     assert run_python(installed, tmp_path, "-m", "bench", "--help").startswith("Usage: argosy bench")
-    assert "docs/sql.md" in run_python(installed, tmp_path, "-m", "pydoc", "sql_lite_frontend")
+    assert "docs/reference/sql/index.md" in run_python(installed, tmp_path, "-m", "pydoc", "sql_lite_frontend")
 
     (metadata,) = installed.glob("*.dist-info")
     dialects = PathDistribution(metadata).entry_points.select(group="sqlalchemy.dialects")

@@ -88,7 +88,7 @@ def normalize(answer: Answer, statement: Statement) -> Answer:
 
 
 def documented_difference(statement: Statement, ours: Answer, theirs: Answer, version: int) -> str | None:
-    """Return the topic in docs/postgres/differences.md that explains two different answers in the text format."""
+    """Return the topic in docs/reference/postgres-differences.md that explains two different answers in text."""
     classes = {ours.state[:2], theirs.state[:2]}
     if statement.several_faults and ours.status == theirs.status and classes <= {"22", "23", "25"}:
         return "order of evaluation"

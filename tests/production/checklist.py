@@ -1,4 +1,4 @@
-"""The checklist for production in docs/operations.md, as certificates, options, users and settings."""
+"""The checklist for production in docs/guide/production.md, as certificates, options, users and settings."""
 
 import secrets
 from collections.abc import Callable, Sequence
@@ -20,6 +20,7 @@ ITEMS = {
     "Run each node under a service manager": "The test restarts the nodes, with the same options.",
     "Give each node a memory budget": "Each node has MEMORY.",
     "Keep the clocks roughly right": "The nodes share a clock.",
+    "**Never pause a node's virtual machine": "The nodes are processes, whose clock runs on while they are paused.",
     "Give every node `--http`": "A `Monitor` scrapes all nodes. It does not evaluate the alert rules.",
     "Set `log_min_duration_statement`": "`secure` applies DATABASE_SETTINGS.",
     "Schedule backups": "The nodes share a directory, from which `make test-upgrade` restores.",

@@ -18,6 +18,7 @@ CHECKS = (
     thresholds.unlisted_sizes,
     prose.broken_references,
     prose.broken_links,
+    prose.missing_pages,
     prose.unfinished_words,
     prose.sleeping_tests,
 )

@@ -4,12 +4,14 @@ import ast
 import re
 from pathlib import Path
 
-from tests.tidy.sources import modules, parse
+from tests.tidy.sources import PACKAGES, modules, parse
 
 REFERENCE = re.compile(r"(?<![\w/.-])((?:\w+/)+\w+\.py)(?::([A-Za-z_]\w*(?:\.\w+)*))?")
 UNFINISHED = re.compile(r"\b(TO" + r"DO|FIX" + r"ME|XX" + r"X|HA" + r"CK)\b")
 LINK = re.compile(r"\]\((?!\w+:)([^)#]*)(?:#([^)]*))?\)")
 SYMBOL_LINK = re.compile(r"\[`([A-Za-z_][\w.]*)(?<!\.py)`\]\(([^)]+\.py)\)")  # [`Class.method`](file.py)
+PAGE = re.compile(r"(?<![\w/.-])(docs/[\w/-]+\.md)(?:#([\w-]+))?")
+TEXT_SUFFIXES = (".py", ".txt", ".toml", ".yml", ".yaml", ".json", ".html", ".js")
 HEADING = re.compile(r"^#+ (.*)", re.MULTILINE)
 SLEEPERS = ("time.sleep", "trio.sleep", "asyncio.sleep")
 # real processes; simulated time
@@ -78,6 +80,21 @@ def broken_links(root: Path) -> list[str]:
             for symbol, file in SYMBOL_LINK.findall(line):
                 if not _resolves(path.parent, file, symbol):
                     findings.append(f"{name}:{number}: {symbol} does not exist in {file}")
+    return findings
+
+
+def missing_pages(root: Path) -> list[str]:
+    """Find pages and headings that do not exist, among those that messages, comments and settings name."""
+    findings = []
+    paths = [path for folder in (*PACKAGES, "tests", "examples") for path in (root / folder).rglob("*")]
+    for path in sorted(paths):
+        name = path.relative_to(root).as_posix()
+        if path.suffix not in TEXT_SUFFIXES or _about_examples(name):
+            continue
+        for match in PAGE.finditer(path.read_text(encoding="utf-8")):
+            page, anchor = root / match[1], match[2]
+            if not page.exists() or (anchor and anchor not in _anchors(page)):
+                findings.append(f"{name}: {match[0]} does not exist")
     return findings
 
 

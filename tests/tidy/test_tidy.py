@@ -63,6 +63,8 @@ CASES = [
     (prose.broken_links, "docs/a.md", "[`Absent.run`](../node/__init__.py)\n", "Absent.run does not exist"),
     (prose.broken_links, "docs/a.md", "# Title\n[b](a.md#other)\n", "a.md#other does not exist"),
     (prose.broken_references, "txn/a.py", "class A:\n    x = 1\n# txn/a.py:A.y\n", "txn/a.py:A.y does not exist"),
+    (prose.missing_pages, "txn/a.py", 'HINT = "see docs/a.md"\n', "docs/a.md does not exist"),
+    (prose.missing_pages, "examples/a.yaml", "# docs/a.md#b\n", "docs/a.md#b does not exist"),
     (prose.unfinished_words, "txn/a.py", "# TO" + "DO: later\n", "finish the work"),
     (prose.sleeping_tests, "tests/txn/test_a.py", "import time\ntime.sleep(1)\n", "time.sleep in a test"),
     (imports.root_name_imports, "tests/test_a.py", "import " + "txn.errors\n", "imports txn.errors"),

@@ -1,4 +1,4 @@
-"""The steps of docs/upgrades.md, with the clients upgraded before, during or after them."""
+"""The steps of docs/guide/upgrades.md, with the clients upgraded before, during or after them."""
 
 import time
 

@@ -1,4 +1,4 @@
-# Prometheus alert rules for Argosy. docs/operations.md says what to do about each alert.
+# Prometheus alert rules for Argosy. docs/reference/monitoring.md says what to do about each alert.
 # Scrape each cluster under a job name of its own that starts with "argosy".
 groups:
   - name: argosy-cluster

@@ -1,4 +1,4 @@
-"""The processes of the check. They follow docs/kubernetes.md."""
+"""The processes of the check. They follow docs/reference/kubernetes.md."""
 
 import json
 import ssl

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-DOCS = Path(__file__).parents[3] / "docs"
-GUIDE = (DOCS / "operations.md").read_text() + (DOCS / "reference/metrics.md").read_text()
+DOCS = Path(__file__).parents[3] / "docs" / "reference"
+GUIDE = (DOCS / "monitoring.md").read_text() + (DOCS / "metrics.md").read_text()
 
 
 def promtool(*arguments, stdin=""):

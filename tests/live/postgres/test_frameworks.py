@@ -1,4 +1,4 @@
-"""SQLAlchemy against a real node, and the examples of docs/postgres.md with its retry loops."""
+"""SQLAlchemy against a real node, and the examples of docs/guide/postgres.md with its retry loops."""
 
 import subprocess
 import sys
@@ -75,6 +75,7 @@ def test_tables_are_reflected(engine):
 
 
 def test_documented_examples_run_and_retry(server):
-    script = "\n".join(PYTHON_BLOCK.findall(PAGES["docs/postgres.md"])).replace("4680", str(server.port)) + CONFLICTS
+    examples = "\n".join(PYTHON_BLOCK.findall(PAGES["docs/guide/postgres.md"]))
+    script = examples.replace("4680", str(server.port)) + CONFLICTS
     done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, timeout=300)
     assert done.returncode == 0, done.stderr

@@ -1,4 +1,4 @@
-"""The documented differences (docs/postgres/locks.md), each recognized by the situation that causes it.
+"""The documented differences (docs/reference/postgres-differences.md), each recognized by the situation that causes it.
 
 Each function of `DIFFERENCES` gets a run, and a statement with different outcomes in its last step.
 """

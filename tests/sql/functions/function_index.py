@@ -8,12 +8,12 @@ from argosy.sql.functions.windows import WindowFunction
 from argosy.sql.parser.query.lowering import OPERATOR_NAMES
 from argosy.sql.planner.binding.rules import rules_of
 
-PAGE = Path(__file__).parents[3] / "docs" / "sql" / "function-index.md"
+PAGE = Path(__file__).parents[3] / "docs/reference/sql/function-index.md"
 HEAD = """# Index of functions
 
 This page lists the functions in the engine's registry, from which it is generated. It leaves out those that a parser
-rewrites, casts that are written as calls, and the `generate_series` of Argosy's dialect. The functions are described
-[for the shell and `argosy.dbapi`](functions.md) and [for PostgreSQL connections](../postgres/types.md).
+rewrites, casts that are written as calls, and the `generate_series` of Argosy's dialect. Their
+[descriptions](functions.md) have a page of their own.
 
 | Kind | Dialects | Functions |
 |---|---|---|

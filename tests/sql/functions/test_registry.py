@@ -1,7 +1,6 @@
 """The registries of functions, and the tables of functions in the manual."""
 
 import re
-from pathlib import Path
 
 import pytest
 
@@ -11,13 +10,16 @@ from argosy.sql.planner.binding.registry import Registry
 from argosy.sql.planner.binding.rules import rules_of
 from tests.sql.functions import function_index
 
-DOCS = Path(__file__).parents[3] / "docs"
+PAGES = function_index.PAGE.parent
+SETTINGS = PAGES.parent / "settings.md"
+POSTGRES_HEADING = "\n## In PostgreSQL's dialect\n"
 
 
-def names_in_tables(*pages):
+def names_in_tables(dialect):
     """Return the lower-case names that stand in code spans of table rows, alone or with their arguments."""
-    text = "".join((DOCS / page).read_text() for page in pages)
-    text = re.sub(r"(?s)## Types\n.*?\n## ", "", text)
+    own, _, postgres = (PAGES / "functions.md").read_text().partition(POSTGRES_HEADING)
+    text = own if dialect is Dialect.ARGOSY else postgres.partition("### Extensions")[0]
+    assert text
     rows = (line.partition("; with `json_`")[0] for line in text.splitlines() if line.startswith("|"))
     return {name for row in rows for name in re.findall(r"`([a-z]\w*)(?:\([^`]*\))?`", row)}
 
@@ -41,7 +43,8 @@ def test_the_index_in_the_manual_is_current():
 
 
 def test_the_manual_names_every_function_of_the_own_dialect():
-    manual = "".join(each.read_text() for each in (DOCS / "sql").glob("*.md") if each != function_index.PAGE)
+    pages = [each.read_text() for each in [*PAGES.glob("*.md"), SETTINGS] if each != function_index.PAGE]
+    manual = "".join(each.partition(POSTGRES_HEADING)[0] for each in pages)
     words = set(re.findall(r"\w+", " ".join(re.findall(r"`([^`\n]+)`", manual)).lower()))
     # The manual says once that each `json` function has a `jsonb` twin.
     names = {
@@ -50,11 +53,8 @@ def test_the_manual_names_every_function_of_the_own_dialect():
     assert names - words == set()
 
 
-@pytest.mark.parametrize(
-    ("dialect", "pages"),
-    [(Dialect.ARGOSY, ["sql/functions.md"]), (Dialect.POSTGRES, ["postgres/types.md"])],
-)
-def test_the_tables_in_the_manual_name_only_functions_that_exist(dialect, pages):
+@pytest.mark.parametrize("dialect", Dialect)
+def test_the_tables_in_the_manual_name_only_functions_that_exist(dialect):
     # The tables also mention some types, and two calls that the parser rewrites.
-    syntax = {"numeric", "jsonb", "int2vector", "oidvector", "trim", "regr_count"}
-    assert names_in_tables(*pages) - syntax - set(rules_of(dialect).functions.public_names()) == set()
+    syntax = {"numeric", "jsonb", "trim", "regr_count"}
+    assert names_in_tables(dialect) - syntax - set(rules_of(dialect).functions.public_names()) == set()

@@ -2,7 +2,7 @@
 
 The arguments are the seeds as FIRST:END, etcd's address, and the gateways' addresses. This is a program, because grpcio
 starts threads that cannot be stopped. Each comment that starts with "Documented" leaves out a difference that
-docs/etcd.md lists.
+docs/reference/etcd-differences.md lists.
 """
 
 import sys

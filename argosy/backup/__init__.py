@@ -13,6 +13,7 @@ ordinary bulk load. `argosy/api/backup_methods.py` and `argosy/runtime/offline/`
 - `leases`: the restore of keys with a TTL or a lease.
 - `placement`: the restore of placement rules, and the wait until they are met.
 - `merge`: the rows that a chain of backups holds at one timestamp.
+- `counting`: the versions in a backup that a restore does not write.
 - `dropped`: the rows of dropped SQL tables, which are left out.
 - `repository`: the backups in one place, and the one that is being written.
 - `retention`: the choice of the backups that have expired.

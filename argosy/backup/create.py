@@ -146,11 +146,12 @@ def _write(
     except HistoryCollected as error:
         raise _history_error(base, error.safe_point) from error
     *files, leases = [each.describe() for each in staging.writers]
+    unrestored_rows = yield staging.unrestored.total
     cluster_id, base_id = database.router.cluster.hex(), None if base is None else base.id
     manifest = Manifest(
         *identity, cluster_id, base_id, after, read_ts, time, settings, rules.enabled, stored_users(rules),
         tuple(files), timeline, version, leases, status.leader_preferences, staging.salt, rules.revoked_keys,
-        status.fixed_pd_voters, rules.max_age, placement_rules,
+        status.fixed_pd_voters, rules.max_age, placement_rules, unrestored_rows,
     )  # fmt: skip
     yield partial(staging.commit, manifest)
     return manifest

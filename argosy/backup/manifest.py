@@ -109,7 +109,8 @@ class Manifest(msgspec.Struct, frozen=True):
     """The description of one backup. `base_id` is None and `after` is 0 for a full backup.
 
     `cluster_version` was read after the timestamp was chosen, so no row is of a later version. `leases` describes the
-    file of lease records, which format 1 lacks. Only an encrypted backup has a `salt`.
+    file of lease records, which format 1 lacks. Only an encrypted backup has a `salt`. `unrestored_rows` counts the
+    versions in `files` that no restore writes.
     """
 
     id: Id
@@ -132,6 +133,7 @@ class Manifest(msgspec.Struct, frozen=True):
     placement_voters: Count = 0
     access_max_age: Count = 0
     placement_rules: tuple[PlacementRule, ...] = ()
+    unrestored_rows: Count = 0
 
     @property
     def size(self) -> int:
@@ -140,7 +142,8 @@ class Manifest(msgspec.Struct, frozen=True):
 
     def info(self) -> BackupInfo:
         """Return the summary for users."""
-        base, rows = None if self.base_id is None else self.number - 1, sum(each.rows for each in self.files)
+        base = None if self.base_id is None else self.number - 1
+        rows = sum(each.rows for each in self.files) - self.unrestored_rows
         time = as_datetime(self.time)
         return BackupInfo(self.number, base, self.timestamp, time, rows, self.size, self.cluster_id, bool(self.salt))
 

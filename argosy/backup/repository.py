@@ -13,6 +13,7 @@ from importlib.util import find_spec
 from typing import Final
 
 from argosy.backup.blocks import BlockWriter, read_blocks
+from argosy.backup.counting import UnrestoredRows
 from argosy.backup.encryption import SALT_BYTES, Cipher, Passphrase
 from argosy.backup.manifest import (
     MANIFEST_BYTES_MAX,
@@ -202,6 +203,7 @@ class Staging:
         self._cipher: Cipher | None = None
         self.salt = b""
         self.writers: list[BlockWriter] = []
+        self.unrestored = UnrestoredRows(self._resources)
 
     def open(self) -> None:
         """Check that the place is meant for backups, and lock it if it has locks."""
@@ -224,6 +226,8 @@ class Staging:
         with file_errors("write", self._repository.storage.path()):
             for index, versions in pages:
                 self.writers[index].write(versions)
+                if index < len(self.writers) - 1:  # The last one is the lease file.
+                    self.unrestored.add(versions)
 
     def commit(self, manifest: Manifest) -> None:
         """Finish the backup."""

@@ -18,9 +18,9 @@ def test_keys_keep_their_age_and_clients_must_list_again(tmp_path):
             run(store.compact(run(store.put(PutRequest(key, key))).revision))
         run(store.put(PutRequest(b"leased", lease=run(store.leases.grant(600, 7)).id)))
         before = run(store.range(EVERYTHING))
-        db.backup(tmp_path / "backups")
+        info = db.backup(tmp_path / "backups")
     with argosy.open(":memory:") as db:
-        db.restore(tmp_path / "backups")
+        assert db.restore(tmp_path / "backups").rows == info.rows
         store, run = EtcdStore(db._core), db.runner.run
         after, (lease,) = run(store.range(EVERYTHING)), run(store.leases.list_all()).leases
         for old, new in zip(before.kvs, after.kvs, strict=True):

@@ -97,3 +97,17 @@ def test_a_kept_ttl_is_restored_from_any_backup_of_a_chain(tmp_path, passphrase)
     with argosy.open(tmp_path / "restored") as db:
         assert dict(db.scan()) == {b"full": b"2", b"incremental": b"2"}
         assert ttls_in_hours(db) == {b"full": 2, b"incremental": 5}
+
+
+def test_a_backup_counts_the_rows_that_its_restore_writes(db, tmp_path):
+    db.put("plain", "")
+    db.put("brief", "", ttl=HOUR)
+    db.put("detached", "", lease=db.lease(HOUR))
+    db.put("detached", "")
+    db.queue("jobs").put(b"job")
+    with db.lock("released"):
+        pass
+    with db.lock("held"):
+        info = db.backup(tmp_path)
+    with argosy.open(":memory:") as new:
+        assert new.restore(tmp_path).rows == info.rows == argosy.verify_backup(tmp_path)[0].rows

@@ -18,6 +18,7 @@ from argosy.sql.statements.schema.storage import empty_table
 from argosy.sql.statements.table import ProgressCallback, purge_dropped
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.key_encoding import VERSION_BYTES, prefix_end
+from argosy.sql.storage.login_settings import require_room
 from argosy.sql.storage.unpublished.fence import wait_at_fence
 from argosy.sql.storage.unpublished.leases import revoke_leases
 from argosy.sql.storage.unpublished.storage import UnpublishedStorage
@@ -105,6 +106,7 @@ def prepare_load(name: str, engine: EngineResources, state: TransactionState) ->
     # The scan is in the read set, so a row that another client inserts meanwhile fails the commit and is not lost.
     if (yield from state.transaction.scan(table.prefix, prefix_end(table.prefix), 1)):
         return False
+    yield from require_room(state.transaction.database)
     context = schema_context(state, engine)
     if state.is_read_committed:
         context.will_read_all(table)

@@ -27,6 +27,7 @@ from argosy.sql.statements.schema.storage import discard_storage, with_new_stora
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.index_entries import split_by_terms
 from argosy.sql.storage.key_encoding import table_prefix
+from argosy.sql.storage.login_settings import require_room
 from argosy.sql.storage.row_encoding import LAYOUT_VERSIONS_MAX
 
 TARGET = ast.TableName("", "")  # No table has an empty name.
@@ -35,11 +36,13 @@ TARGET = ast.TableName("", "")  # No table has an empty name.
 def rewrite_table(
     context: SchemaContext, old: Table, new: Table, values: Mapping[str, ast.Expression] | None = None
 ) -> Coro[Table]:
-    """Replace `old` with `new`, copy the rows and build all indexes. Raises the errors of an INSERT.
+    """Replace `old` with `new`, copy the rows and build all indexes. Raises the errors of an INSERT, and 53100.
 
     `values` maps column names to AST expressions over the old row. Other columns keep their values, or get their
     defaults if they are new.
     """
+    if values or _can_grow(old, new):
+        yield from require_room(context.transaction.database)
     context.will_read_all(old)
     new = yield from with_new_storage(context, new)
     new = replace(new, columns=tuple(replace(each, missing=b"") for each in new.columns))
@@ -66,6 +69,12 @@ def rewrite_table(
     context.state.schedule(conversions={**context.state.pending.conversions, **converted})
     discard_storage(context, table_prefix(old.storage_id))
     return context.save(old, new)
+
+
+def _can_grow(old: Table, new: Table) -> bool:
+    """Return whether a copy stores more than the rows do. One that does not can free the space of dropped columns."""
+    old_ids = {each.id for each in old.columns}
+    return any(each.missing or each.id not in old_ids for each in new.columns) or len(new.indexes) > len(old.indexes)
 
 
 def _copy_beside_code(old: Table, context: SchemaContext, compiled: Executable) -> Coro[None]:

@@ -8,6 +8,7 @@ from argosy.node.base.config import FREE_BYTES_MIN
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.placement.protocol.backup import SetRestoreMarker
+from argosy.sql.base.errors import SqlError
 from argosy.sql.storage.unpublished.storage import LoadLimits
 from tests.compat.dataset8 import connect
 
@@ -84,6 +85,22 @@ def test_a_backup_above_its_limit_is_restored_and_then_limited(tmp_path):
             db.runner.run(db.router.call_pd(SetRestoreMarker(expected=b"unfinished", marker=b"", floor=0), 30.0))
             other.run_for(15)
             assert restored.error("UPDATE t SET v = 'y'").state == "53100"
+
+
+def test_a_full_database_takes_no_rows_in_new_storage_unless_they_free_space(cluster, shop):
+    shop(FILL)
+    cluster.run_for(15)
+    for each in ("ADD r float8 DEFAULT random()", "ADD n serial", "ALTER v TYPE text USING v || v"):
+        assert shop.error(f"ALTER TABLE t {each}").state == "53100"
+    assert shop.error("CREATE INDEX ON t (v)").state == "53100"
+    shop.engine.load_limits = LoadLimits(10, 10)
+    with pytest.raises(SqlError, match="size_limit"):
+        shop.answers("COPY small FROM STDIN", [b"%d\n" % each for each in range(100)])
+    shop("ALTER TABLE t ADD w text DEFAULT repeat('x', 1000)")
+    assert shop.error("ALTER TABLE t SET (bucket_count = 2)").state == "53100"
+    shop("ALTER TABLE t DROP v, DROP w; ALTER TABLE t SET (bucket_count = 2)")
+    cluster.run_for(25)
+    shop("INSERT INTO t VALUES (0)")
 
 
 def test_a_load_counts_before_its_commit(cluster, shop):

@@ -145,9 +145,11 @@ def set_database_owner(context: SchemaContext, statement: privileges.SetDatabase
     state = context.state
     yield from users.require_users(state)
     yield from require_database_owner(state, statement.name)
-    require_database_creator(state)
     owner = _new_database_owner(state, statement.owner, (yield from read_access(state)))
     store = yield from objects.database_store(state, statement.name)
+    if (record := (yield from store.get(p.DATABASE))) is not None and record.owner == owner:
+        return
+    require_database_creator(state)
     store.put(acl.with_owner((yield from objects.manage(store)), owner))
     users.warn_if_unenforced(state, [statement.owner])
 

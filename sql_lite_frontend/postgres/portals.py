@@ -45,6 +45,7 @@ class Portal:
         self.count = -1
         self.seconds = 0.0
         self.number = 0
+        self.created_at = 0.0  # of a named portal, in seconds since the Unix epoch
         self.mark: Position | None = None
         self.done = self.binary = self.holds = self.is_kept = False
         self.formats: tuple[int, ...] | None = None
@@ -126,7 +127,8 @@ class NamedObjects:
     `mark` is the position from which the client's messages can be repeated, because none of their answers has left.
     """
 
-    def __init__(self, session: SessionState) -> None:
+    def __init__(self, session: SessionState, wall_clock: Callable[[], float]) -> None:
+        self._wall_clock = wall_clock
         self.statements = Namespace[Prepared](
             "prepared statement", PREPARED_MAX, PREPARED_BYTES_MAX, session.undo, no_statement
         )
@@ -141,8 +143,10 @@ class NamedObjects:
 
     def add_statement(self, name: str, prepared: Prepared) -> None:
         """Add a prepared statement, or replace the unnamed one. Raises 42P05 or 54000."""
-        if name and name in self.statements.by_name:
-            raise SqlError("42P05", f'prepared statement "{name[:80]}" already exists')
+        if name:
+            if name in self.statements.by_name:
+                raise SqlError("42P05", f'prepared statement "{name[:80]}" already exists')
+            prepared.created_at = self._wall_clock()
         self.statements.put(name, prepared, len(prepared.parsed.text) + 8 * len(prepared.parameter_types))
 
     def cursor(self, name: str) -> Portal:
@@ -154,8 +158,10 @@ class NamedObjects:
 
     def add_portal(self, name: str, portal: Portal) -> None:
         """Add a portal, or replace the unnamed one. Raises 42P03 or 54000."""
-        if name and name in self.portals.by_name:
-            raise SqlError("42P03", f'cursor "{name[:80]}" already exists')
+        if name:
+            if name in self.portals.by_name:
+                raise SqlError("42P03", f'cursor "{name[:80]}" already exists')
+            portal.created_at = self._wall_clock()
         self._portal_count += 1
         portal.number = self._portal_count
         if self._session.savepoint is not None:

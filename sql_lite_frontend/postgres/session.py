@@ -2,17 +2,19 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import starmap
 from sys import maxsize
 from typing import Any, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.definition import Reader, Writer
-from argosy.sql.base.datatypes.pg_types import text_decoder, type_of_oid
+from argosy.sql.base.datatypes.pg_types import pg_type_of, text_decoder, type_of_oid
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import TREE_BYTES_PER_CHAR
 from argosy.sql.base.memory import HeldMemory
-from argosy.sql.base.rows import Rows
+from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.system.backend import Backend
+from argosy.sql.base.temporal import epoch_to_timestamptz
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser.parameters import Kind
 from argosy.sql.parser.pg_query.script import PostgresStatement
@@ -25,6 +27,7 @@ from argosy.sql.postgres.cursors import Cursor
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.errors import client_error
 from argosy.sql.postgres.portals import NamedObjects, Portal
+from argosy.sql.postgres.settings.descriptions import setting_row
 from argosy.sql.postgres.state import PostgresState
 from argosy.sql.postgres.statements import Prepared, undescribed
 from argosy.sql.postgres.templates import TemplateUse
@@ -74,7 +77,7 @@ class PostgresSession:
             cursors=self._cursor_rows,
             text_encoder=self.text_encoder,
         )
-        state.results = self._objects = NamedObjects(state)
+        state.results = self._objects = NamedObjects(state, engine.sources.clock)
         self._transactions = Session(engine, state, POSTGRES_RULES)
         self._commands = Commands(engine, self._transactions, state, self._objects)
         self.notices, self.locker, self.usage = state.notices, state.locker, self._transactions.usage
@@ -379,17 +382,19 @@ class PostgresSession:
     # -- The rows of system views ------------------------------------------------------------------------------------
 
     def _setting_rows(self) -> Iterator[dict[str, Any]]:
-        for name, value, reset_value in self.state.listing():
-            yield {"name": name, "setting": value, "reset_val": reset_value}
+        return starmap(setting_row, self.state.listing())
 
     def _prepared_rows(self) -> Iterator[dict[str, Any]]:
         for name, each in self._objects.statements:
             if name:
-                types = {"parameter_types": each.parameter_oids, "from_sql": each.from_sql}
+                types: dict[str, Value] = {"parameter_types": each.parameter_oids, "from_sql": each.from_sql}
+                results = None if each.columns is None else [pg_type_of(kind).oid for kind in each.column_types]
+                types |= {"result_types": results, "prepare_time": epoch_to_timestamptz(each.created_at)}
                 yield {"name": name, "statement": each.parsed.text, **types}
 
     def _cursor_rows(self) -> Iterator[dict[str, Any]]:
         for name, each in self._objects.portals:
             if name:
                 flags = {"is_holdable": each.holds, "is_scrollable": each.cursor is not None and each.cursor.scroll}
-                yield {"name": name, "statement": each.prepared.parsed.text, "is_binary": each.binary, **flags}
+                row = {"name": name, "statement": each.prepared.parsed.text, "is_binary": each.binary, **flags}
+                yield {**row, "creation_time": epoch_to_timestamptz(each.created_at)}

@@ -22,7 +22,6 @@ from argosy.sql.postgres.settings.definitions import (
     MESSAGE_LEVELS,
     READ_ONLY,
     admin_only_warning,
-    display_name,
     require_permitted,
     require_settable,
     standard_value,
@@ -193,8 +192,7 @@ class PostgresState(SessionState):
 
     def listing(self) -> list[tuple[str, str, str]]:
         """Return the name, the value and the value after RESET of each setting that is not a custom one."""
-        values = [(name, self.current_setting(name, False) or "") for name in sorted(DEFAULTS)]
-        return [(display_name(name), value, self.reset_values[name]) for name, value in values]
+        return [(name, self.current_setting(name, False) or "", self.reset_values[name]) for name in sorted(DEFAULTS)]
 
     def notify(self, message: str, sqlstate: str = "00000") -> None:
         """Queue a notice for the client."""

@@ -48,6 +48,7 @@ class Prepared:
     column_types: tuple[TypeInfo, ...] = ()
     is_described: bool = False
     from_sql: bool = False
+    created_at: float = 0.0  # of a named statement, in seconds since the Unix epoch
     parameter_format: ref[object] | None = None
     row_format: ref[object] | None = None
     statistics: ref[object] | None = None

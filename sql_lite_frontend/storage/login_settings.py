@@ -33,23 +33,33 @@ def read_login_settings(transaction: KvTransaction) -> Coro[LoginSettings]:
     switch, settings, limit = yield from transaction.get_many(
         (POSTGRES_DEFAULTS_KEY, DATABASE_SETTINGS_KEY, SIZE_LIMIT_KEY)
     )
-    pairs = () if settings is None else tuple(map(tuple, decode_plain(settings)))
-    return LoginSettings(switch == POSTGRES_DEFAULTS_ON, pairs, decode_limit(limit).size)
+    return LoginSettings(switch == POSTGRES_DEFAULTS_ON, _decode_settings(settings), decode_limit(limit).size)
+
+
+def _decode_settings(stored: bytes | None) -> tuple[tuple[str, str], ...]:
+    return () if stored is None else tuple(map(tuple, decode_plain(stored)))
+
+
+def _settings_key(database_id: int) -> bytes:
+    return (catalog_prefix(database_id) if database_id else b"") + DATABASE_SETTINGS_KEY
+
+
+def read_database_settings(transaction: KvTransaction, database_id: int) -> Coro[tuple[tuple[str, str], ...]]:
+    """Return the names and values of the settings of any database."""
+    return _decode_settings((yield from transaction.in_keyspace(SQL_SPACE).get(_settings_key(database_id))))
 
 
 def change_database_setting(
     transaction: KvTransaction, database_id: int, name: str, value: str | None, kept: Container[str]
 ) -> Coro[None]:
     """Set one of a database's settings. None resets it, or all but those in `kept` if `name` is empty. Raises 54000."""
-    view = transaction.in_keyspace(SQL_SPACE)
-    key = (catalog_prefix(database_id) if database_id else b"") + DATABASE_SETTINGS_KEY
-    stored = yield from view.get(key)
-    earlier = () if stored is None else decode_plain(stored)
+    earlier = yield from read_database_settings(transaction, database_id)
     settings = [each for each in earlier if (each[0] != name if name else each[0] in kept)]
     settings += [] if value is None else [(name, value)]
     if len(settings) > DATABASE_SETTINGS_MAX:
         raise SqlError("54000", f"a database can have at most {DATABASE_SETTINGS_MAX} settings")
-    view.write_many({key: encode_plain(tuple(settings)) if settings else None})
+    stored = encode_plain(tuple(settings)) if settings else None
+    transaction.in_keyspace(SQL_SPACE).write_many({_settings_key(database_id): stored})
 
 
 def change_size_limit(transaction: KvTransaction, database_id: int, size: int) -> None:
@@ -61,7 +71,7 @@ def change_size_limit(transaction: KvTransaction, database_id: int, size: int) -
 
 
 def require_room(database: KvDatabase) -> Coro[None]:
-    """Raise 53100 if a database exceeds its size limit. The nodes would learn of a new table only after its writes."""
+    """Raise 53100 if a database exceeds its size limit. The nodes would learn of new storage only after its writes."""
     limit = decode_limit((yield from database.get(SIZE_LIMIT_KEY)))
     if limit.is_exceeded:
         raise SqlError("53100", limit.refusal("this database"))

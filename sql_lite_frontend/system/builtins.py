@@ -31,6 +31,10 @@ PATTERN_CLASSES = {
     "varchar_pattern_ops": (4218, 2095, "text"),
     "bpchar_pattern_ops": (4219, 2097, "bpchar"),
 }
+GIN_CLASSES = {
+    "array_ops": (10064, 2745, "anyarray"), "jsonb_ops": (10090, 4036, "jsonb"), "gin_trgm_ops": (10095, 4038, "text"),
+    "jsonb_path_ops": (10091, 4037, "jsonb"), "tsvector_ops": (10073, 3659, "tsvector"),
+}  # fmt: skip
 FIRST_FUNCTION_OID, FIRST_OPERATOR_OID = 14_000, 7_000  # Clients take OIDs from 16,384 for those of users' objects.
 _JOINED_PREFIXES = ("bool", "bytea", "char", "name", "int", "text", "oid", "float", "reg", "bpchar", "varchar", "ts")
 _JOINED_NAMES = ("tid", "xid", "cid", "unknown", "aclitem")
@@ -58,8 +62,10 @@ def type_functions(kind: PgType) -> TypeFunctions:
     return TypeFunctions(*(name + "_" * (not is_joined) + each for each in ("in", "out", "recv", "send")))
 
 
-def operator_class(type_oid: int, declared: str | None) -> int:
+def operator_class(type_oid: int, declared: str | None, term_class: str | None) -> int:
     """Return the OID of the operator class of an index key, which may have been `declared` with one."""
+    if term_class:
+        return GIN_CLASSES[term_class][0]
     if declared in PATTERN_CLASSES:
         return PATTERN_CLASSES[declared][0]
     kind = find_type(type_oid)

@@ -116,7 +116,7 @@ class CatalogObjects:
         group = self._unlinked(owner)
         if owner not in self._linked:
             for table in group.tables:
-                self._link_table(group, table)
+                self._link_table(table)
             for sequence in group.sequences:
                 self._link_sequence(sequence)
             self._linked.add(owner)
@@ -209,11 +209,9 @@ class CatalogObjects:
             oids |= {member: oid for (rival, member), oid in assigned if rival is owner}
         return oids
 
-    def _link_table(self, group: ObjectGroup, relation: Relation) -> None:
+    def _link_table(self, relation: Relation) -> None:
         table: Table = relation.source
         relation.is_referenced = self.sections.tables.has(system_terms, (Term.READS, table.name))
-        if self.owners(Term.USES_TYPE, table.id):
-            group.add_type(table.row_type)
         for each in relation.constraints:
             if each.kind == "f" and (parent := self.sections.tables.get(table_key(each.source.parent))):
                 _link_foreign_key(each, self._unlinked(parent).tables[0])

@@ -136,6 +136,10 @@ class SystemContext(ABC):
         """Return the owner and the grants of one of the `databases`, or None if it is not managed."""
 
     @abstractmethod
+    def database_settings(self, database_id: int) -> tuple[tuple[str, str], ...]:
+        """Return the names and values that ALTER DATABASE has set."""
+
+    @abstractmethod
     def access(self) -> Access:
         """Return the session's rights."""
 

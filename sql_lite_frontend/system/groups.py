@@ -46,7 +46,7 @@ class ObjectGroup:
         self.rules: dict[int, Relation] = {}
         self.row_types: dict[int, Relation] = {}
         self.enums: dict[int, EnumType] = {}
-        self.types: dict[int, PgType] = {}  # a user's type or a row type that is in use, and its array type
+        self.types: dict[int, PgType] = {}  # a user's type or a table's row type, and its array type
         self.user_types: dict[int, TypeDescriptor] = {}  # a composite type or a domain
         self.composites: dict[int, Relation] = {}
         self.domain_checks: dict[int, tuple[int, str, str]] = {}  # the OID of the domain, the name and the text
@@ -56,7 +56,7 @@ class ObjectGroup:
         self._member_oids = member_oids
         self._add(descriptor)
 
-    def add_type(self, declared: UserType) -> None:
+    def _add_type(self, declared: UserType) -> None:
         """Add a type and its array type."""
         for kind in (enum_type(declared, False), enum_type(declared, True)):
             self.types[kind.oid] = kind
@@ -88,7 +88,7 @@ class ObjectGroup:
     def _add_enum(self, enum: EnumType) -> None:
         oid = FIRST_OBJECT_OID + enum.id
         self.enums[oid] = enum
-        self.add_type(enum.declared)
+        self._add_type(enum.declared)
         for number, label in enumerate(enum.labels, 1):
             self.labels[self._member_oids["label", label]] = oid, number, label
 
@@ -97,7 +97,7 @@ class ObjectGroup:
         declared = descriptor.declared
         self.user_types[oid] = descriptor
         assert isinstance(declared, UserType), "the descriptor defines a type"
-        self.add_type(declared)
+        self._add_type(declared)
         if isinstance(declared, Composite):
             fields = _attributes(Column(name, kind, False, declared=typed) for name, kind, typed in declared.members)
             relation = Relation(oid, schema_of(descriptor.name), bare_name(descriptor.name), "c", fields, type_oid=oid)
@@ -123,6 +123,7 @@ class ObjectGroup:
     def _add_table(self, table: Table) -> None:
         relation = self._add_relation(table, "r", table.visible_columns)
         relation.type_oid = relation.oid
+        self._add_type(table.row_type)
         self.tables.append(relation)
         self.row_types[relation.type_oid] = relation
         self.triggers = {FIRST_OBJECT_OID + each.id: (relation, each) for each in table.triggers}

@@ -84,7 +84,7 @@ def object_id(descriptor: Descriptor) -> int:
 
 def has_expression(column: Column) -> bool:
     """Return whether a column of a table has a row in pg_attrdef."""
-    return bool((column.has_default and not identity_code(column)) or column.generated)
+    return bool((column.has_default and not (identity_code(column) or column.inherits_default)) or column.generated)
 
 
 def wanted_oids(descriptor: Descriptor) -> dict[Member, int]:

@@ -98,7 +98,7 @@ def format_type(oid: int, modifier: int | None = None) -> str:
     if kind.name == "numeric":
         return f"numeric({numeric_precision(oid, modifier)},{numeric_scale(oid, modifier)})"
     if kind.name == "interval":
-        return f"interval {(interval_type(oid, modifier) or '').lower()}".strip() + _interval_places(modifier)
+        return f"interval {(interval_type(oid, modifier) or '').lower()}".strip() + interval_places(modifier)
     if kind.name in _TIME_TYPES:
         return kind.sql_name.replace(" ", f"({modifier}) ", 1)
     if kind.name in _CHARACTER_TYPES:
@@ -106,7 +106,8 @@ def format_type(oid: int, modifier: int | None = None) -> str:
     return kind.sql_name if kind.name in (*_BINARY_PRECISIONS, "bool") else f"{kind.sql_name}({modifier})"
 
 
-def _interval_places(modifier: int) -> str:
+def interval_places(modifier: int) -> str:
+    """Return the precision of an interval type in parentheses, if it has one."""
     return "" if modifier & _ANY_PRECISION == _ANY_PRECISION else f"({modifier & _ANY_PRECISION})"
 
 

@@ -37,9 +37,8 @@ class Backend:
     0. Only with one does the session check the privileges of its statements.
 
     `settings`, `prepared` and
-    `cursors` return the rows of pg_settings, pg_prepared_statements and pg_cursors. A row of `settings` needs `name`,
-    `setting` and `reset_val`. The types in `prepared` are sequences of OIDs. `text_encoder` writes the values of a type
-    under the session's settings.
+    `cursors` return the rows of pg_settings, pg_prepared_statements and pg_cursors. The types in `prepared` are
+    sequences of OIDs. `text_encoder` writes the values of a type under the session's settings.
 
     `started_at` is the start of the gateway in seconds since the Unix epoch. `addresses` holds the host and the port of
     the client, and then those of the server.

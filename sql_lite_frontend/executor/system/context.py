@@ -21,6 +21,7 @@ from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.counters import sequence_counter
 from argosy.sql.storage.databases import created_databases, databases_with_c_ctype
 from argosy.sql.storage.key_encoding import prefix_end
+from argosy.sql.storage.login_settings import read_database_settings
 from argosy.sql.storage.mirror import sections
 from argosy.sql.storage.privileges import UNMANAGED_DATABASE, Access, RecordStore
 from argosy.sql.storage.statistics.model import TableStatistics
@@ -114,6 +115,12 @@ class StatementContext(SystemContext):
         """Return the owner and the grants of one of the `databases`, or None if it is not managed."""
         stored = self._once(self._read_database_records)[self.created_databases().get(database, 0)]
         return None if stored is None else decode_record(stored)
+
+    def database_settings(self, database_id: int) -> tuple[tuple[str, str], ...]:
+        """Return the names and values that ALTER DATABASE has set. A limited user sees those of its own database."""
+        if self.roles.access.is_limited and database_id != self.backend.database_id:
+            return ()
+        return self._once(read_database_settings, self._state.transaction, database_id)
 
     def access(self) -> Access:
         """Return the session's rights."""

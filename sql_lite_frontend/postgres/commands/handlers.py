@@ -26,6 +26,7 @@ from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.errors import in_failed_transaction, name_table
 from argosy.sql.postgres.portals import ATTACHED_PORTALS_MAX, NamedObjects, Portal
 from argosy.sql.postgres.settings.definitions import display_name
+from argosy.sql.postgres.settings.descriptions import description_of
 from argosy.sql.postgres.state import PostgresState
 from argosy.sql.postgres.statements import (
     TEXT,
@@ -296,7 +297,8 @@ class Commands:
         yield from ()
         rows = list[Row]()
         if statement.name == "all":
-            rows += [(name, value, "") for name, value, _ in self._state.listing()]
+            described = ((description_of(name), value) for name, value, _ in self._state.listing())
+            rows += [(each["name"], value, each["short_desc"]) for each, value in described]
         else:
             rows.append((self._state.current_setting(statement.name, False),))
         portal.columns, portal.column_types = self.columns_of(statement)

@@ -25,14 +25,12 @@ from argosy.sql.system.rows.relations import PG_CLASS
 from argosy.sql.system.rows.tables import find_rows
 
 ALL_WRITES = 28  # the bits of UPDATE, INSERT and DELETE in the result of pg_relation_is_updatable
-_INDEX_METHOD_PROPERTIES = {
-    "can_order": True, "can_unique": True, "can_multi_col": True, "can_exclude": False, "can_include": True,
-}  # fmt: skip
-
-_OPERATOR_CLASSES = [*builtins.OPERATOR_CLASSES.values(), *(each[:2] for each in builtins.PATTERN_CLASSES.values())]
+_INDEX_METHOD_PROPERTIES = ("can_order", "can_unique", "can_multi_col", "can_exclude", "can_include")
+_NAMED_CLASSES = builtins.PATTERN_CLASSES | builtins.GIN_CLASSES
+_OPERATOR_CLASSES = [*builtins.OPERATOR_CLASSES.values(), *(each[:2] for each in _NAMED_CLASSES.values())]
 
 
-def find_relation(context: SystemContext, name_or_oid: str | int, kinds: str = "rvSi") -> Relation | None:
+def find_relation(context: SystemContext, name_or_oid: str | int, kinds: str = "rvSic") -> Relation | None:
     """Return the relation if it is of one of `kinds`, or else None. Raises 42P01 for a name that does not exist."""
     oid = to_alias("regclass", context, name_or_oid) if isinstance(name_or_oid, str) else name_or_oid
     relation = context.objects.relations.get(oid)
@@ -74,6 +72,10 @@ def _expression(context: SystemContext, handle: str, _: int, pretty: bool = Fals
         return definitions.source_of(domain.default)
     if kind == "CHECK" and oid in objects.constraints and objects.constraints[oid].kind == "c":
         return definitions.check_text(objects.constraints[oid], _style(context, pretty))
+    if kind == "ARGUMENTS" and oid in objects.routines:
+        return ", ".join(
+            definitions.source_of(each.default) for each in objects.routines[oid].parameters if each.default
+        )
     if kind == "WHEN" and oid in objects.triggers:
         return definitions.source_of(objects.triggers[oid][1].condition)
     index = objects.relations.get(oid)
@@ -123,7 +125,7 @@ def _rule(context: SystemContext, oid: int, _: bool = False) -> str | None:
 def _serial_sequence(context: SystemContext, table: str, column: str) -> str | None:
     relation = context.objects.relations.get(to_alias("regclass", context, table))
     sequence = "" if relation is None else require_attribute(relation, column).column.sequence
-    return quote_name(qualified_name(sequence)) if sequence else None
+    return quote_name(qualified_name(sequence)) if sequence and relation and relation.kind == "r" else None
 
 
 def _function(describe: Callable[[Routine], str]) -> Callable[[SystemContext, int], str | None]:
@@ -174,13 +176,22 @@ def _replica_identity(context: SystemContext, oid: int) -> NamedOid | None:
 
 def _index_column_property(context: SystemContext, oid: int, column: int, name: str) -> bool | None:
     index = find_relation(context, oid, "i")
-    if index is None or not 1 <= column <= len(index.source.columns):
+    if index is None or not 1 <= column <= len(index.attributes):
         return None
+    if column > len(index.source.columns):
+        return dict(orderable=False, distance_orderable=False, returnable=True).get(name.lower())
     descending = column - 1 in index.source.descending
     nulls_first = index.source.has_nulls_first(column - 1)
     properties = dict(asc=not descending, desc=descending, nulls_first=nulls_first, nulls_last=not nulls_first)
     constant = dict(orderable=True, distance_orderable=False, returnable=True, search_array=True, search_nulls=True)
-    return (properties | constant).get(name.lower())
+    found = (properties | constant).get(name.lower())
+    return found and index.source.method != "gin"
+
+
+def _index_method_property(_: SystemContext, oid: int, name: str) -> bool | None:
+    if oid not in builtins.INDEX_METHODS.values() or name.lower() not in _INDEX_METHOD_PROPERTIES:
+        return None
+    return oid == builtins.BTREE_OID or name.lower() == "can_multi_col"
 
 
 def _pure(function: Callable[..., Value]) -> Callable[..., Value]:
@@ -225,15 +236,13 @@ FUNCTIONS: dict[str, Callable[..., Value]] = {
     "pg_opfamily_is_visible": _builtin_visibility(lambda: [each[1] for each in _OPERATOR_CLASSES]),
     "pg_relation_is_publishable": partial(_relation_property, lambda relation: relation.is_writable),
     "pg_relation_filenode": partial(
-        _relation_property, lambda relation: None if relation.kind == "v" else relation.oid
+        _relation_property, lambda relation: None if relation.kind in "vc" else relation.oid
     ),
     "pg_relation_is_updatable": lambda context, oid, _: ALL_WRITES * _column_is_updatable(context, oid, 1, False),
     "pg_column_is_updatable": _column_is_updatable,
     "pg_get_replica_identity_index": _replica_identity,
     "pg_index_column_has_property": _index_column_property,
-    "pg_indexam_has_property": lambda _, oid, name: (
-        _INDEX_METHOD_PROPERTIES.get(name.lower()) if oid == builtins.BTREE_OID else None
-    ),
+    "pg_indexam_has_property": _index_method_property,
     "_pg_char_max_length": _pure(type_names.character_length),
     "_pg_char_octet_length": _pure(type_names.octet_length),
     "_pg_numeric_precision": _pure(type_names.numeric_precision),

@@ -170,9 +170,9 @@ def _try_alias(kind: AliasType, context: SystemContext, text: str) -> NamedOid |
     return None if oid is None else named_oid(oid, kind.find_name(context, oid))
 
 
-def _type_modifier(_: SystemContext, text: str) -> int | None:
+def _type_modifier(context: SystemContext, text: str) -> int | None:
     found = parse_type(text)
-    return None if found is None else found[1]
+    return _type_oid(context, text) and -1 if found is None else found[1]
 
 
 FUNCTIONS: dict[str, Callable[..., Value]] = {

@@ -78,7 +78,8 @@ def _is_writable(context: SystemContext, kind: str, target: str | int) -> bool |
     if kind == "type":
         return False if type_name(context, to_alias("regtype", context, target)) else None
     if kind == "function":
-        return False if to_alias("regprocedure", context, target) in builtins.functions() else None
+        oid: int = to_alias("regprocedure", context, target)
+        return False if oid in builtins.functions() or oid in context.objects.routines else None
     builtin = {"schema": context.objects.namespaces, "language": builtins.LANGUAGES, "tablespace": builtins.TABLESPACES}
     oids_by_name = context.databases if kind == "database" else builtin.get(kind, {})
     if isinstance(target, str) and target not in oids_by_name:
@@ -99,7 +100,7 @@ def _has_privilege(kind: str, context: SystemContext, *arguments: Value) -> bool
         return True
     if role.sql is None:
         return False
-    if not is_writable or kind == "tablespace":  # Every role may read and use what cannot have grants.
+    if not is_writable or kind in ("language", "tablespace"):  # Every role may read and use what cannot have grants.
         return any(each.strip().lower() in _PRIVILEGES[kind][0].split() for each in privileges.split(","))
     return _is_granted(context, role.sql, _record(context, kind, target), privileges)
 

@@ -1,5 +1,6 @@
 """The views of the cluster's sessions and of the statistics of their statements."""
 
+from collections import Counter
 from collections.abc import Iterator
 from datetime import datetime
 from decimal import Decimal
@@ -52,6 +53,11 @@ def _sessions(context: SystemContext) -> Iterator[Row]:
         )  # fmt: skip
 
 
+def _databases(context: SystemContext) -> Iterator[Row]:
+    counts = Counter(each["datid"] for each in _sessions(context))
+    return (dict(datid=oid, datname=name, numbackends=counts[oid]) for name, oid in context.databases.items())
+
+
 def _gssapi(context: SystemContext) -> Iterator[Row]:
     for each in _sessions(context):
         yield dict(pid=each["pid"], gss_authenticated=False, encrypted=False, credentials_delegated=False)
@@ -78,6 +84,7 @@ def _statements_info(context: SystemContext) -> Iterator[Row]:
 
 ROW_SOURCES = (
     RowSource("pg_stat_activity", _sessions, Lifetime.STATEMENT),
+    RowSource("pg_stat_database", _databases, Lifetime.STATEMENT),
     RowSource("pg_stat_gssapi", _gssapi, Lifetime.STATEMENT),
     RowSource("pg_stat_statements", _statements, Lifetime.STATEMENT),
     RowSource("pg_stat_statements_info", _statements_info, Lifetime.STATEMENT),

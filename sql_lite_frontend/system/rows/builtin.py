@@ -122,10 +122,11 @@ def _operator_classes(_: SystemContext) -> Iterator[Row]:
             oid=oid, opcmethod=builtins.BTREE_OID, opcname=f"{name.removeprefix('any')}_ops", opcnamespace=NAMESPACE,
             opcowner=OWNER_OID, opcfamily=family, opcintype=OIDS[name], opcdefault=True,
         )  # fmt: skip
-    for name, (oid, family, kind) in builtins.PATTERN_CLASSES.items():
+    for name, (oid, family, kind) in (builtins.PATTERN_CLASSES | builtins.GIN_CLASSES).items():
+        method = builtins.INDEX_METHODS["gin" * (name in builtins.GIN_CLASSES)]
         yield dict(
-            oid=oid, opcmethod=builtins.BTREE_OID, opcname=name, opcnamespace=NAMESPACE, opcowner=OWNER_OID,
-            opcfamily=family, opcintype=OIDS[kind], opcdefault=False,
+            oid=oid, opcmethod=method, opcname=name, opcnamespace=NAMESPACE, opcowner=OWNER_OID,
+            opcfamily=family, opcintype=OIDS[kind], opcdefault=name == f"{kind.removeprefix('any')}_ops",
         )  # fmt: skip
 
 
@@ -136,6 +137,9 @@ def _operator_families(_: SystemContext) -> Iterator[Row]:
         yield dict(
             oid=oid, opfmethod=builtins.BTREE_OID, opfname=f"{name}_ops", opfnamespace=NAMESPACE, opfowner=OWNER_OID
         )
+    for name, (_oid, oid, _kind) in builtins.GIN_CLASSES.items():
+        gin = builtins.INDEX_METHODS["gin"]
+        yield dict(oid=oid, opfmethod=gin, opfname=name, opfnamespace=NAMESPACE, opfowner=OWNER_OID)
 
 
 def _collations(_: SystemContext) -> Iterator[Row]:

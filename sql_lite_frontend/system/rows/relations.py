@@ -1,7 +1,7 @@
 """The tables of pg_catalog that describe relations, their columns and their constraints."""
 
 from collections.abc import Iterator
-from itertools import zip_longest
+from itertools import starmap, zip_longest
 
 from argosy.sql.base.arrays import Array, vector
 from argosy.sql.base.datatypes.builtin.integers import INTEGER
@@ -14,7 +14,7 @@ from argosy.sql.base.system.qualified import is_temporary
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, PUBLIC_COMMENT, system_relations
 from argosy.sql.planner.stored.defaults import default_relations, named_by_type, named_by_view
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Index
-from argosy.sql.storage.terms import is_unbuilt
+from argosy.sql.storage.terms import is_unbuilt, supported_classes
 from argosy.sql.system.builtins import COLLATIONS, HEAP_OID, INDEX_METHODS, operator_class
 from argosy.sql.system.catalog import CatalogObjects
 from argosy.sql.system.context import SystemContext
@@ -124,6 +124,7 @@ def _indexes(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
             numbers = [
                 position + 1 if position < FIRST_EXPRESSION else 0 for position in index.columns + index.included
             ]
+            classes = zip_longest(types, index.operator_classes, supported_classes(table.source, index))
             yield dict(
                 indexrelid=each.oid, indrelid=table.oid, indnatts=len(numbers), indnkeyatts=len(types),
                 indisunique=index.declared_unique and not index.exclusion, indisexclusion=bool(index.exclusion),
@@ -132,7 +133,7 @@ def _indexes(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
                 indisvalid=not index.building, indislive=True, indnullsnotdistinct=index.nulls_not_distinct,
                 indkey=vector(numbers),
                 indcollation=vector(list(map(_collation, each.attributes[: len(types)]))),
-                indclass=vector([operator_class(*pair) for pair in zip_longest(types, index.operator_classes)]),
+                indclass=vector(list(starmap(operator_class, classes))),
                 indoption=vector([_index_option(index, offset) for offset in range(len(types))]),
                 indexprs=node_tree("KEYS", each.oid) if index.expressions else None,
                 indpred=node_tree("PREDICATE", each.oid) if index.predicate else None,

@@ -6,7 +6,7 @@ from itertools import count
 from argosy.ranges.placement.protocol.access import SqlRole
 from argosy.sql.base.arrays import Array
 from argosy.sql.system.context import SystemContext
-from argosy.sql.system.objects import FIRST_ROLE_OID, OWNER_OID
+from argosy.sql.system.objects import DATABASE_OID, FIRST_ROLE_OID, OWNER_OID
 from argosy.sql.system.rows.registry import Lifetime, Row, RowSource
 
 HIDDEN_PASSWORD = "********"  # PostgreSQL shows this for every role, whether or not it has a password.
@@ -47,6 +47,17 @@ def _settings(context: SystemContext) -> Iterator[Row]:
     for each in _authorizations(context):
         if each["rolconfig"] is not None:
             yield dict(setrole=each["oid"], setconfig=each["rolconfig"])
+    for oid in context.databases.values():
+        if settings := context.database_settings(oid - DATABASE_OID):
+            yield dict(setdatabase=oid, setconfig=Array(map("=".join, settings)))
+
+
+def _groups(context: SystemContext) -> Iterator[Row]:
+    memberships = list(_memberships(context))
+    for each in _authorizations(context):
+        if not each["rolcanlogin"]:
+            members = Array(row["member"] for row in memberships if row["roleid"] == each["oid"])
+            yield dict(groname=each["rolname"], grosysid=each["oid"], grolist=members)
 
 
 def _memberships(context: SystemContext) -> Iterator[Row]:
@@ -79,6 +90,7 @@ def _default_privileges(context: SystemContext) -> Iterator[Row]:
 ROW_SOURCES = (
     RowSource("pg_authid", _authorizations, Lifetime.STATEMENT),
     RowSource("pg_roles", _roles, Lifetime.STATEMENT),
+    RowSource("pg_group", _groups, Lifetime.STATEMENT),
     RowSource("pg_shadow", _logins, Lifetime.STATEMENT),
     RowSource("pg_user", _users, Lifetime.STATEMENT),
     RowSource("pg_db_role_setting", _settings, Lifetime.STATEMENT),

@@ -8,7 +8,7 @@ from argosy.sql.base.lexical import quote_text
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.names import quote_name
-from argosy.sql.base.system.qualified import bare_name, schema_of
+from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.system.relations import PG_CATALOG, system_relations
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.trees import find_nodes
@@ -45,25 +45,11 @@ def functions(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
             provolatile=each.volatility[0], pronargs=len(each.input_oids), prorettype=each.result_oid,
             pronargdefaults=sum(bool(one.default) for one in own), provariadic=variadic.oid if variadic else 0,
             proargtypes=_vector(each.input_oids), prosrc=each.body,
+            proargdefaults=f"{{ARGUMENTS {oid}}}" if any(one.default for one in own) else None,
             proallargtypes=None if is_plain else Array(one.type_oid for one in own),
             proargmodes=None if is_plain else Array(one.mode for one in own),
             proargnames=Array(one.name for one in own) if any(one.name for one in own) else None,
             proconfig=Array(map("=".join, each.settings)) if each.settings else None,
-        )  # fmt: skip
-
-
-def standard_functions(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
-    """Yield the rows of information_schema.routines."""
-    for oid, each in group.routines.items():
-        name, schema, result = bare_name(each.name), schema_of(each.name), TYPES_BY_OID.get(each.result_oid)
-        yield dict(
-            specific_catalog=context.backend.database, specific_schema=schema, specific_name=f"{name}_{oid}",
-            routine_catalog=context.backend.database, routine_schema=schema, routine_name=name, routine_type="FUNCTION",
-            data_type="USER-DEFINED" if result is None else "ARRAY" if result.element else result.sql_name,
-            routine_body="SQL" if each.language == "sql" else "EXTERNAL", routine_definition=each.body,
-            external_language=each.language.upper(), parameter_style="GENERAL", security_type="INVOKER",
-            is_deterministic="YES" if each.volatility == "immutable" else "NO",
-            is_null_call="YES" if each.strict else "NO",
         )  # fmt: skip
 
 
@@ -95,6 +81,17 @@ def _standard_triggers(context: SystemContext, group: ObjectGroup) -> Iterator[R
             )  # fmt: skip
 
 
+def _triggered_columns(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    database = context.backend.database
+    for table, each in group.triggers.values():
+        for position in table.source.positions_of(each.column_ids):
+            yield dict(
+                trigger_catalog=database, trigger_schema=table.schema, trigger_name=each.name,
+                event_object_catalog=database, event_object_schema=table.schema, event_object_table=table.name,
+                event_object_column=table.source.columns[position].name,
+            )  # fmt: skip
+
+
 def descriptions(group: ObjectGroup) -> Iterator[Row]:
     """Yield the rows of pg_description."""
     comments = [(oid, PG_PROC, each.comment) for oid, each in group.routines.items()]
@@ -123,4 +120,8 @@ def dependencies(objects: CatalogObjects, group: ObjectGroup) -> Iterator[tuple[
         yield from ((kind, user, PG_PROC, oid, 0, "n") for oid, each in objects.routines.items() if each.name in called)
 
 
-ROW_SOURCES = (KeyedSource("pg_trigger", _triggers), KeyedSource("triggers", _standard_triggers, Lifetime.USER))
+ROW_SOURCES = (
+    KeyedSource("pg_trigger", _triggers),
+    KeyedSource("triggers", _standard_triggers, Lifetime.USER),
+    KeyedSource("triggered_update_columns", _triggered_columns, Lifetime.USER),
+)

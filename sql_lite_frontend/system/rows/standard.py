@@ -12,7 +12,6 @@ from argosy.sql.system.context import SystemContext
 from argosy.sql.system.groups import ObjectGroup
 from argosy.sql.system.objects import Attribute, Constraint, Relation, identity_code
 from argosy.sql.system.printing.definitions import check_text, default_text, source_of, view_definition
-from argosy.sql.system.rows import routines
 from argosy.sql.system.rows.registry import KeyedSource, Lifetime, Row, RowSource
 from argosy.sql.system.rows.relations import constraint_columns, sequence_type
 from argosy.txn.access.privileges import NO_OWNER, PRIVILEGE_NAMES
@@ -46,6 +45,7 @@ def _type_names(context: SystemContext, kind: PgType) -> dict[str, Value]:
 
 
 def _type_columns(context: SystemContext, oid: int, modifier: int = -1) -> dict[str, Value]:
+    fields = type_names.interval_type(oid, modifier)
     return dict(
         _type_names(context, type_names.find_type(oid)),
         character_maximum_length=type_names.character_length(oid, modifier),
@@ -53,7 +53,7 @@ def _type_columns(context: SystemContext, oid: int, modifier: int = -1) -> dict[
         numeric_precision=type_names.numeric_precision(oid, modifier),
         numeric_scale=type_names.numeric_scale(oid, modifier),
         numeric_precision_radix=type_names.numeric_radix(oid, modifier),
-        interval_type=type_names.interval_type(oid, modifier),
+        interval_type=fields and fields + type_names.interval_places(modifier),
         datetime_precision=type_names.datetime_precision(oid, modifier),
     )  # fmt: skip
 
@@ -65,7 +65,26 @@ def _schemata(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
 
 
 def _session(context: SystemContext) -> Iterator[Row]:
-    yield dict(catalog_name=context.backend.database, role_name=context.backend.user)
+    yield dict(catalog_name=context.backend.database)
+
+
+def _enabled_roles(context: SystemContext) -> Iterator[Row]:
+    roles = context.roles
+    for user in roles.users.values():
+        if (
+            context.backend.is_admin
+            or user.name == context.backend.user
+            or (user.sql and user.sql.id in roles.access.roles)
+        ):
+            yield dict(role_name=user.name)
+
+
+def _applicable_roles(context: SystemContext) -> Iterator[Row]:
+    enabled = {each["role_name"] for each in _enabled_roles(context)}
+    for user in context.roles.users.values():
+        for group in user.sql.member_of if user.sql and user.name in enabled else ():
+            if group in context.roles.oids:
+                yield dict(grantee=user.name, role_name=context.roles.name(group), is_grantable="NO")
 
 
 def _character_sets(context: SystemContext) -> Iterator[Row]:
@@ -100,12 +119,15 @@ def _columns(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
             table, domain = _table(context, relation), attribute.domain
             if domain is not None and domain.element is None:
                 table = dict(table, **_named(context, "domain", bare_name(domain.name), schema_of(domain.name)))
+            own = column.domain if domain and not domain.element else None
+            typed = by_type[key] | (_type_names(context, domain) if domain and domain.element else {})
             if column.collation:
                 table = dict(table, **_named(context, "collation", column.collation, PG_CATALOG))
             yield dict(
-                table | by_type[key] | _identity(context, attribute), column_name=column.name,
+                table | typed | _identity(context, attribute), column_name=column.name,
                 ordinal_position=number, column_default=None if column.generated else text,
-                is_nullable=_yes(not column.not_null), dtd_identifier=str(number), is_self_referencing="NO",
+                is_nullable=_yes(not (column.not_null or (isinstance(own, Domain) and own.not_null))),
+                dtd_identifier=str(number), is_self_referencing="NO",
                 is_generated="ALWAYS" if column.generated else "NEVER",
                 generation_expression=text if column.generated else None, is_updatable=_yes(relation.is_writable),
             )  # fmt: skip
@@ -135,6 +157,22 @@ def _domains(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
             )  # fmt: skip
 
 
+def _domain_checks(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for type_oid, name, text in group.domain_checks.values():
+        domain = group.user_types[type_oid].name
+        yield dict(
+            _named(context, "constraint", name, schema_of(domain))
+            | _named(context, "domain", bare_name(domain), schema_of(domain)),
+            check_clause=f"({source_of(text)})", is_deferrable="NO", initially_deferred="NO",
+        )  # fmt: skip
+
+
+def _composites(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    for each in group.composites.values():
+        names = _named(context, "user_defined_type", each.name, each.schema)
+        yield dict(names, user_defined_type_category="STRUCTURED", is_instantiable="YES")
+
+
 def _attributes(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     """Yield the fields of composite types. The `udt` columns name the composite type, not the type of the field."""
     for composite in group.composites.values():
@@ -154,7 +192,7 @@ def _attributes(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
 def _element_types(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     for relation in _tables_and_views(group):
         for each in relation.attributes:
-            if element := type_names.find_type(each.type_oid).element:
+            if element := (each.domain or type_names.find_type(each.type_oid)).element:
                 yield dict(
                     _named(context, "object", relation.name, relation.schema) | _type_names(context, element),
                     object_type="TABLE", collection_type_identifier=str(each.number), dtd_identifier=f"a{each.number}",
@@ -188,16 +226,33 @@ def _sequences(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
             )  # fmt: skip
 
 
+def _routine_names(context: SystemContext, oid: int, name: str, schema: str) -> dict[str, Value]:
+    return _named(context, "specific", f"{name}_{oid}", schema) | _named(context, "routine", name, schema)
+
+
+def _routine(context: SystemContext, result_oid: int, is_immutable: bool, is_strict: bool) -> dict[str, Value]:
+    names = _type_names(context, context.objects.type_of(result_oid))
+    return dict(
+        {f"type_{key}" if key.startswith("udt") else key: value for key, value in names.items()},
+        routine_type="FUNCTION", dtd_identifier="0", parameter_style="GENERAL", is_deterministic=_yes(is_immutable),
+        sql_data_access="MODIFIES", is_null_call=_yes(is_strict), schema_level_routine="YES", max_dynamic_result_sets=0,
+        security_type="INVOKER", as_locator="NO", is_udt_dependent="NO",
+    )  # fmt: skip
+
+
 def _routines(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
-    yield from routines.standard_functions(context, group)
-    for oid, each in builtins.functions().items() if group.is_builtin else ():
-        result = TYPES_BY_OID[each.result]
+    for oid, own in group.routines.items():
         yield dict(
-            _named(context, "specific", f"{each.name}_{oid}", PG_CATALOG)
-            | _named(context, "routine", each.name, PG_CATALOG) | _named(context, "type_udt", result.name, PG_CATALOG),
-            routine_type="FUNCTION", routine_body="EXTERNAL", external_language="INTERNAL",
-            data_type="ARRAY" if result.element else result.sql_name, is_deterministic=_yes(each.volatility == "i"),
-            parameter_style="GENERAL", is_null_call=_yes(each.strict), security_type="INVOKER",
+            _routine_names(context, oid, bare_name(own.name), schema_of(own.name))
+            | _routine(context, own.result_oid, own.volatility == "immutable", own.strict),
+            routine_body="SQL" if own.language == "sql" else "EXTERNAL", routine_definition=own.body,
+            external_language=own.language.upper(),
+        )  # fmt: skip
+    for oid, each in builtins.functions().items() if group.is_builtin else ():
+        yield dict(
+            _routine_names(context, oid, each.name, PG_CATALOG)
+            | _routine(context, each.result, each.volatility == "i", each.strict),
+            routine_body="EXTERNAL", routine_definition=each.name, external_language="INTERNAL",
         )  # fmt: skip
 
 
@@ -252,7 +307,7 @@ def _constraints(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
             _constraint(context, each), constraint_type=CONSTRAINT_TYPES[each.kind], enforced="YES",
             is_deferrable=_yes(each.kind != "c" and each.source.deferrable),
             initially_deferred=_yes(each.kind != "c" and each.source.initially_deferred),
-            nulls_distinct="YES" if each.kind == "u" else None,
+            nulls_distinct=_yes(not each.source.nulls_not_distinct) if each.kind == "u" else None,
         )  # fmt: skip
     yield from _not_null_constraints(context, group)
 
@@ -261,6 +316,7 @@ def _checks(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     for each in group.constraints.values():
         if each.kind == "c":
             yield dict(_constraint(context, each), check_clause=check_text(each))
+    yield from _domain_checks(context, group)
     yield from _not_null_constraints(context, group)
 
 
@@ -306,6 +362,7 @@ def _grants(context: SystemContext, relation: Relation, privileges: tuple[str, .
     """Yield the privileges on a relation. A limited user sees those that it has or has given."""
     roles = context.roles
     record = roles.of_relation(relation)
+    can_grant = record.owner != NO_OWNER or context.backend.is_admin
     for each in roles.known(record.items, record.owner):
         name = PRIVILEGE_NAMES[each.letter]
         if roles.access.is_limited:
@@ -315,7 +372,7 @@ def _grants(context: SystemContext, relation: Relation, privileges: tuple[str, .
         if is_shown and name in privileges:
             yield dict(
                 grantor=roles.name(each.grantor), grantee=roles.name(each.grantee), privilege_type=name,
-                is_grantable=_yes(each.is_grantable or each.grantee == record.owner != NO_OWNER),
+                is_grantable=_yes(each.is_grantable or (each.grantee == record.owner and can_grant)),
             )  # fmt: skip
 
 
@@ -332,6 +389,17 @@ def _column_privileges(context: SystemContext, group: ObjectGroup) -> Iterator[R
                 yield dict(each | _table(context, relation), column_name=attribute.column.name)
 
 
+def _routine_privileges(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
+    """Yield the privileges on stored functions, which everyone can call."""
+    for oid, each in group.routines.items():
+        owner = context.roles.name(context.roles.of_oid(oid, "function").owner)
+        names = _routine_names(context, oid, bare_name(each.name), schema_of(each.name))
+        for grantee in (owner, "PUBLIC"):
+            yield dict(
+                names, grantor=owner, grantee=grantee, privilege_type="EXECUTE", is_grantable=_yes(grantee == owner)
+            )
+
+
 def _usage_privileges(context: SystemContext, group: ObjectGroup) -> Iterator[Row]:
     for sequence in group.sequences:
         for each in _grants(context, sequence, ("USAGE",)):
@@ -340,7 +408,12 @@ def _usage_privileges(context: SystemContext, group: ObjectGroup) -> Iterator[Ro
 
 ROW_SOURCES = (
     KeyedSource("schemata", _schemata, Lifetime.USER),
-    RowSource("information_schema_catalog_name enabled_roles", _session, Lifetime.USER),
+    RowSource("information_schema_catalog_name", _session, Lifetime.USER),
+    RowSource("enabled_roles", _enabled_roles, Lifetime.STATEMENT),
+    RowSource("applicable_roles", _applicable_roles, Lifetime.STATEMENT),
+    KeyedSource("domain_constraints", _domain_checks, Lifetime.USER),
+    KeyedSource("user_defined_types", _composites, Lifetime.USER),
+    KeyedSource("routine_privileges role_routine_grants", _routine_privileges, Lifetime.USER),
     RowSource("character_sets", _character_sets, Lifetime.USER),
     RowSource("collations", _collations, Lifetime.USER),
     KeyedSource("tables", _tables, Lifetime.USER),

@@ -96,7 +96,7 @@ def _databases(context: SystemContext) -> Iterator[Row]:
     for name, oid in context.databases.items():
         record = context.database_record(name) or Record(DATABASE, "database", name)
         yield dict(
-            oid=oid, datid=oid, datname=name, encoding=UTF8, datlocprovider="c", datallowconn=True,
+            oid=oid, datname=name, encoding=UTF8, datlocprovider="c", datallowconn=True,
             datconnlimit=-1, dattablespace=DEFAULT_TABLESPACE_OID, datcollate="C",
             datctype=context.character_type(name), datdba=context.roles.owner(record), datacl=context.roles.acl(record),
         )  # fmt: skip
@@ -106,7 +106,9 @@ def _locks(context: SystemContext) -> Iterator[Row]:
     oids = {table_prefix(each.source.storage_id): each.oid for each in context.objects.tables}
     for each in context.locks():
         mode = each.mode.title().replace(" ", "") + "Lock"
-        row: Row = dict(locktype=each.kind, pid=each.process_id or None, mode=mode, granted=each.is_granted)
+        row: Row = dict(
+            locktype=each.kind, pid=each.process_id or None, mode=mode, granted=each.is_granted, fastpath=False
+        )
         if each.numbers:
             halves = divmod(each.numbers[0], 1 << 32) if len(each.numbers) == 1 else each.numbers[:2]
             classid, objid = (half % (1 << 32) for half in halves)
@@ -117,12 +119,8 @@ def _locks(context: SystemContext) -> Iterator[Row]:
             yield dict(row, database=relation and context.database_oid, relation=relation)
 
 
-def _settings(context: SystemContext) -> Iterator[Row]:
-    for each in context.backend.settings():
-        default = each["reset_val"]
-        kind = "bool" if default in ("on", "off") else "integer" if default.removeprefix("-").isdigit() else "string"
-        source = "default" if each["setting"] == default else "session"
-        yield dict(context="user", vartype=kind, source=source, boot_val=default, pending_restart=False) | dict(each)
+def _settings(context: SystemContext) -> Iterable[Row]:
+    return context.backend.settings()
 
 
 def _prepared_statements(context: SystemContext) -> Iterator[Row]:
@@ -158,7 +156,7 @@ ROW_SOURCES = (
         "pg_stat_user_indexes pg_stat_all_indexes pg_statio_user_indexes pg_statio_all_indexes", _index_statistics
     ),
     KeyedSource("pg_statio_all_sequences", _sequence_reads),
-    RowSource("pg_database pg_stat_database", _databases, Lifetime.STATEMENT),
+    RowSource("pg_database", _databases, Lifetime.STATEMENT),
     RowSource("pg_locks", _locks, Lifetime.STATEMENT),
     RowSource("pg_settings", _settings, Lifetime.STATEMENT),
     RowSource("pg_prepared_statements", _prepared_statements, Lifetime.STATEMENT),

@@ -79,6 +79,20 @@ def _numeric_operator(operation: Callable[[Value, Value], Decimal]) -> Callable[
     return calculate
 
 
+def scale_of(value: Decimal) -> int:
+    """Return the number of digits after the decimal point."""
+    return max(-int(value.as_tuple().exponent), 0)
+
+
+def rounded_quotient(left: Decimal, right: Decimal, places: int) -> Decimal:
+    """Divide by a number other than zero, and round once to `places` places. The result may have over 38 digits."""
+    (a, b), (c, d) = left.as_integer_ratio(), right.as_integer_ratio()
+    numerator, denominator = abs(a * d) * 10**places, abs(b * c)
+    sign = "-" * ((a < 0) != (c < 0))
+    quotient = Decimal((2 * numerator + denominator) // (2 * denominator))  # A program can limit the digits of an int.
+    return Decimal(f"{sign}{quotient}e-{places}")
+
+
 def _fmod(left: float, right: float) -> float:
     if right == 0:
         raise ZeroDivisionError

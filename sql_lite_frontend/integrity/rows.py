@@ -1,12 +1,16 @@
 """The constraints that each row must satisfy. Those that are NOT VALID promise nothing, and are left out."""
 
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from itertools import compress
 from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.builtin.fractions import precision_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows
+from argosy.sql.base.types import Type
+from argosy.sql.base.values import round_to_scale
 from argosy.sql.executor.references.links import Link
 from argosy.sql.expression.compiler import compile_projection
 from argosy.sql.expression.nodes import Field
@@ -15,7 +19,7 @@ from argosy.sql.integrity.report import Damage
 from argosy.sql.integrity.values import stored_form
 from argosy.sql.planner.domains import within_domains
 from argosy.sql.planner.plan import table_fields
-from argosy.sql.planner.stored.defaults import compile_generated_columns
+from argosy.sql.planner.stored.defaults import bind_stored
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
 from argosy.sql.storage.catalog import Check, Column, Table
 from argosy.txn.client.transaction import KvTransaction
@@ -40,10 +44,9 @@ class RowRule(NamedTuple):
 def row_rules(table: Table, nullable_table: Table) -> list[RowRule]:
     """Return the rules of a table's columns and CHECK constraints."""
     fields = table_fields(nullable_table, table.name)
-    compute = compile_generated_columns(nullable_table)
     rules = [_check_rule(each, fields) for each in table.checks if each.validated]
     for column, field in zip(table.columns, fields, strict=True):
-        rules += _column_rules(column, field, compute)
+        rules += _column_rules(column, field, fields)
     return rules
 
 
@@ -53,7 +56,7 @@ def _check_rule(check: Check, fields: tuple[Field, ...]) -> RowRule:
     return RowRule(check.name, lambda row: evaluate([row], ()) != [(False,)], Damage.CHECK)
 
 
-def _column_rules(column: Column, field: Field, compute: Callable[[Rows], Rows] | None) -> Iterator[RowRule]:
+def _column_rules(column: Column, field: Field, fields: tuple[Field, ...]) -> Iterator[RowRule]:
     at = field.position
     if column.not_null:
         yield RowRule(column.name, lambda row: row[at] is not None, Damage.NOT_NULL)
@@ -62,8 +65,24 @@ def _column_rules(column: Column, field: Field, compute: Callable[[Rows], Rows] 
     if (checked := within_domains(field, column.full_type)) is not field:
         validate = compile_projection((checked,), (field,))
         yield RowRule(column.name, lambda row: bool(validate([(row[at],)], ())), Damage.INVALID_VALUE)
-    if column.generated and compute is not None:
-        yield RowRule(column.name, lambda row: compute([row])[0][at] == row[at], Damage.GENERATED)
+    if column.generated:
+        yield RowRule(column.name, _generated_rule(column, at, fields), Damage.GENERATED)
+
+
+def _generated_rule(column: Column, at: int, fields: tuple[Field, ...]) -> Callable[[Row], bool]:
+    """Return the test of a generated value. Releases up to 0.5.0 rounded a NUMERIC without regard to its column."""
+    binder = row_binder(fields)
+    compute = compile_projection((bind_stored(column, column.generated, binder),), fields)
+    if column.type is not Type.NUMERIC or (numeric := precision_of(column)) is None:
+        return lambda row: compute([row], ()) == [(row[at],)]
+    compute_plain = compile_projection((bind_stored(replace(column, declared=None), column.generated, binder),), fields)
+
+    def holds(row: Row) -> bool:
+        ((plain,),) = compute_plain([row], ())
+        is_as_released = plain is not None and round_to_scale(plain, numeric.scale, is_exact=True) == row[at]
+        return bool(is_as_released or compute([row], ()) == [(row[at],)])
+
+    return holds
 
 
 def find_orphans(link: Link, rows: Rows, snapshot: KvTransaction) -> Coro[Rows]:

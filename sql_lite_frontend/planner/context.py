@@ -171,6 +171,7 @@ class PlanContext:
             name or "value",  # A parameter without a name would count as the client's.
             field.literal,
             field.declared,
+            field.wide_scale,
         )
 
     def next_subquery_number(self) -> int:

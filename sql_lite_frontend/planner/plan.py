@@ -14,6 +14,7 @@ from argosy.sql.base.memory import estimate_row_bytes
 from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.base.values import NUMERIC_DIGITS_MAX
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter
 from argosy.sql.functions.accumulators import Count
@@ -180,7 +181,8 @@ def table_fields(table: Table, alias: str = "", nullable: bool = False) -> tuple
             alias,
             position,
             declared=value_type(each).declared,
-            precision=precision_of(each),
+            precision=(numeric := precision_of(each)),
+            wide_scale=numeric.scale if numeric and numeric.digits > NUMERIC_DIGITS_MAX else 0,
         )
         for position, each in enumerate(table.columns)
     )

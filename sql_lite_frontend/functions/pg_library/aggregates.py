@@ -13,9 +13,10 @@ from argosy.sql.base.interval import Interval, add_intervals, scale
 from argosy.sql.base.rows import Value
 from argosy.sql.base.values import NUMERIC_PLACES_MAX
 from argosy.sql.functions.accumulators import Count
+from argosy.sql.functions.arithmetic import scale_of
 from argosy.sql.functions.library.json_values import assemble
 from argosy.sql.functions.limits import check_length, check_text_length
-from argosy.sql.functions.pg_library.arithmetic import divide_numeric, scale_of
+from argosy.sql.functions.pg_library.arithmetic import divide_numeric
 from argosy.sql.functions.pg_library.mathematics import round_numeric
 from argosy.sql.functions.statistics import PERCENTILES
 

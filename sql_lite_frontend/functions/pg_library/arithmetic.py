@@ -14,7 +14,7 @@ from argosy.sql.base.native_operators import native
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import NUMERIC_PLACES_MAX, normalize_numeric
-from argosy.sql.functions.arithmetic import ARITHMETIC, divide, remainder
+from argosy.sql.functions.arithmetic import ARITHMETIC, divide, remainder, rounded_quotient, scale_of
 
 Operator = Callable[[Value, Value], Value]
 SIGNIFICANT_DIGITS = 16  # the least that a quotient or an irrational result has
@@ -70,11 +70,6 @@ def _single_operator(calculate: Operator) -> Operator:
     return lambda left, right: to_single(calculate(left, right))
 
 
-def scale_of(value: Decimal) -> int:
-    """Return the number of digits after the decimal point."""
-    return max(-int(value.as_tuple().exponent), 0)
-
-
 def leading_group(value: Decimal) -> tuple[int, int]:
     """Return the position and the value of the first digit in base 10,000, in which PostgreSQL stores a NUMERIC."""
     if not value:
@@ -91,11 +86,7 @@ def divide_numeric(left: Decimal, right: Decimal) -> Decimal:
     (left_weight, left_digit), (right_weight, right_digit) = leading_group(left), leading_group(right)
     weight = left_weight - right_weight - (left_digit <= right_digit)
     places = min(max(SIGNIFICANT_DIGITS - 4 * weight, scale_of(left), scale_of(right)), NUMERIC_PLACES_MAX)
-    (a, b), (c, d) = left.as_integer_ratio(), right.as_integer_ratio()
-    numerator, denominator = abs(a * d) * 10**places, abs(b * c)
-    sign = "-" * ((a < 0) != (c < 0))
-    quotient = Decimal((2 * numerator + denominator) // (2 * denominator))  # A program can limit the digits of an int.
-    return normalize_numeric(Decimal(f"{sign}{quotient}e-{places}"))
+    return normalize_numeric(rounded_quotient(left, right, places))
 
 
 _PLAIN: dict[str, Operator] = {"+": operator.add, "-": operator.sub, "*": operator.mul}

@@ -15,13 +15,13 @@ from argosy.sql.base.floats import NAN, canonical_float
 from argosy.sql.base.rows import Value
 from argosy.sql.base.values import DECIMAL_CONTEXT, NUMERIC_PLACES_MAX, normalize_numeric
 from argosy.sql.functions import environment as sources
+from argosy.sql.functions.arithmetic import scale_of
 from argosy.sql.functions.pg_library.arithmetic import (
     OPERATORS,
     SIGNIFICANT_DIGITS,
     check_float,
     division_by_zero,
     leading_group,
-    scale_of,
 )
 from argosy.sql.functions.registry import Function, in_postgres
 

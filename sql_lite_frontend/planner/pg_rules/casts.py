@@ -30,6 +30,7 @@ from argosy.sql.functions.pg_library.conversions import find_conversion, from_st
 from argosy.sql.planner.binding.clock import RELATIVE_DAYS, ClockWord, transaction_time
 from argosy.sql.planner.binding.coercion import bind_parameter, may_hide_padding, strict, to_client_type, to_result
 from argosy.sql.planner.binding.composites import field_at, is_row_constructor, make_row
+from argosy.sql.planner.binding.quotients import for_scale
 from argosy.sql.planner.binding.session import call_system_function
 from argosy.sql.planner.binding.site import Site, UntypedParameter
 from argosy.sql.planner.domains import within_domains
@@ -274,6 +275,8 @@ def coerce_to_declared(value: Expression, column: Typed, mode: Mode, site: Site)
         raise too_many_digits(number.value)
     if numeric is None:
         return within_domains(value, column)
+    if not is_exact and (mode is Mode.ASSIGNMENT or site.source):  # An index must find the entries that it has.
+        value = for_scale(value, numeric.scale)
     fit = partial(fit_precision, numeric.digits, numeric.scale, is_exact=is_exact)
     name = f"fit_{numeric.digits}_{numeric.scale}"
     return _apply(name, over_elements(fit) if column.type.element else fit, (value,), target)

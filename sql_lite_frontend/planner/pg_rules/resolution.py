@@ -16,6 +16,7 @@ from argosy.sql.functions.registry import Overload, by_name
 from argosy.sql.functions.session import SESSION_FUNCTIONS
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.coercion import to_client_type
+from argosy.sql.planner.binding.quotients import with_wide_scale
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.session import bind_session_function
@@ -34,7 +35,7 @@ def bind_postgres_call(name: str, args: Arguments, site: Site) -> Expression:
     )
     if bound is None:
         raise undefined_call(args, site)
-    return bound
+    return bound if site.source is None else with_wide_scale(bound)  # An index must find the entries that it has.
 
 
 @lru_cache(4096)

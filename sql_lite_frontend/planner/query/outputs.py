@@ -37,6 +37,7 @@ def output_field(expression: Expression, name: str) -> Field:
         literal=nodes.is_literal(expression),
         declared=expression.declared,
         precision=getattr(expression, "precision", None),
+        wide_scale=nodes.wide_scale(expression),
     )
 
 

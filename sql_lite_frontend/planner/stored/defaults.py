@@ -90,10 +90,11 @@ def bind_default(column: Column, context: PlanContext) -> Expression:
     text = nextval_text(column.sequence) if column.identity else column.default_text
     if not text:
         return enforce_not_null(column, column_default(column))
-    return _bind_stored(column, text, ClauseBinder(context, Scope()).binder)
+    return bind_stored(column, text, ClauseBinder(context, Scope()).binder)
 
 
-def _bind_stored(column: Column, text: str, binder: Binder) -> Expression:
+def bind_stored(column: Column, text: str, binder: Binder) -> Expression:
+    """Bind the stored default or generating expression of a column, with the conversion to its type."""
     value = binder.bind(resolve_default(rewrite(parse_stored_expression(text), pin_literal), column))
     return rules_of(stored_dialect(text)).to_default(column, value, binder.site("DEFAULT", -1))
 
@@ -104,7 +105,7 @@ def with_dependent_columns(table: Table, assigned: Iterable[int]) -> set[int]:
     binder = row_binder(table_fields(table, table.name))
     for position, column in enumerate(table.columns):
         if column.generated:
-            inputs = referenced_fields(_bind_stored(column, column.generated, binder))
+            inputs = referenced_fields(bind_stored(column, column.generated, binder))
             if table.has_row_trigger("UPDATE", only_before=True) or any(each.position in positions for each in inputs):
                 positions.add(position)
     return positions
@@ -117,7 +118,7 @@ def compile_generated_columns(table: Table) -> Callable[[Rows], Rows] | None:
     fields, steps = table_fields(table, table.name), []
     for position, column in enumerate(table.columns):
         if column.generated:
-            value = _bind_stored(column, column.generated, row_binder(fields))
+            value = bind_stored(column, column.generated, row_binder(fields))
             steps.append(compile_projection((*fields[:position], value, *fields[position + 1 :]), fields))
 
     def compute(rows: Rows) -> Rows:

@@ -1,5 +1,7 @@
 """The check finds each kind of damage, and its advice repairs it."""
 
+from decimal import Decimal
+
 import pytest
 
 from argosy.sql.base.arrays import Array
@@ -46,6 +48,12 @@ def damage(pg):
         ("char(3) UNIQUE", ["a  "], ["padding"], "UPDATE t SET c = rtrim(c)"),
         ("pair[]", [Array([RowValue(("a  ", 1)), None])], ["padding"], "UPDATE t SET c = c::text::pair[]"),
         ("int GENERATED ALWAYS AS (id * 2) STORED", [2, 5], ["generated"], "UPDATE t SET c = DEFAULT"),
+        (  # Release 0.5.0 has stored the first value, whose last place is wrong.
+            "numeric(65, 30) GENERATED ALWAYS AS ((id * 100000000)::numeric(65, 30) / 3) STORED",
+            [Decimal("33333333." + "3" * 29 + "0"), Decimal(5)],
+            ["generated"],
+            "UPDATE t SET c = DEFAULT",
+        ),
     ],
 )
 def test_a_broken_constraint_is_found(pg, column, values, expected, repair):

@@ -1,0 +1,75 @@
+"""Quotients in columns with more places than the 38 digits of NUMERIC may leave."""
+
+from decimal import Decimal
+from fractions import Fraction
+from random import Random
+
+import pytest
+
+from argosy.sql.base.errors import SqlError
+
+THIRD = Decimal("33333333." + "3" * 30)
+
+
+@pytest.fixture
+def account(pg):
+    pg("CREATE TABLE account (n decimal(65, 30), q decimal(65, 30)); INSERT INTO account VALUES (100000000)")
+    return pg
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "UPDATE account SET q = n / 3",
+        "UPDATE account SET q = (n - 99999999) / 3 + 33333333",
+        "UPDATE account SET q = (SELECT sum(n) / 3 FROM account)",
+        "UPDATE account SET q = (SELECT avg(n * k) FROM account, (VALUES (1), (0), (0)) AS v (k))",
+        "UPDATE account SET q = (SELECT avg(n * k) OVER () FROM account, (VALUES (1), (0), (0)) AS v (k) LIMIT 1)",
+        "UPDATE account SET q = (SELECT max(n / 3) FROM account)",
+        "UPDATE account SET q = third FROM (SELECT m / 3 AS third FROM (SELECT n AS m FROM account) a) b",
+        "UPDATE account SET q = (SELECT (SELECT n - 99999999 FROM account) / 3) + 33333333",
+        "UPDATE account SET q = (SELECT max(m / 3) FROM (SELECT 0 AS m UNION SELECT n FROM account) u)",
+        "DO 'DECLARE v numeric := (SELECT n FROM account); BEGIN UPDATE account SET q = v / 3; END'",
+    ],
+)
+def test_a_quotient_has_all_places_of_its_column(account, statement):
+    account(statement)
+    assert account.value("SELECT q FROM account") == THIRD
+
+
+@pytest.mark.parametrize("dialect", ["pg", "run"])
+def test_a_quotient_is_right_or_refused(account, request, dialect):
+    execute, rng, outcomes = request.getfixturevalue(dialect), Random(1), set()
+    for _ in range(60):
+        dividend, divisor = rng.randrange(10**8, 10 ** rng.choice([9, 10, 18])), rng.randrange(3, 99)
+        account("UPDATE account SET n = $1", Decimal(dividend))
+        try:
+            execute(f"UPDATE account SET q = n / {divisor}")
+        except SqlError as error:
+            outcomes.add(error.state)
+        else:
+            outcomes.add("stored")
+            assert Fraction(account.value("SELECT q FROM account")) == round(Fraction(dividend, divisor), 30)
+    assert outcomes == {"stored", "22003"}
+
+
+def test_a_rounded_average_that_ends_in_zero_is_refused(account):
+    average = "SELECT avg(n * 100 * (k = 1)::int) FROM account, generate_series(1, 99) k"
+    assert account.value(average) == Decimal("101010101." + "01" * 14 + "0")
+    assert account.error(f"UPDATE account SET q = ({average})").state == "22003"
+
+
+def test_an_index_keeps_the_quotients_of_earlier_releases(account):
+    account("CREATE UNIQUE INDEX ON account ((n / 3))")
+    error = account.error("INSERT INTO account VALUES (100000000)")
+    assert f"=({str(THIRD)[:-1]})" in error.fields["detail"]
+    assert account("SELECT count(*) FROM account WHERE n / 3 = $1", THIRD) == [(1,)]
+
+
+def test_a_generated_quotient_has_all_places(account):
+    account("ALTER TABLE account ADD third decimal(65, 30) GENERATED ALWAYS AS (n / 3) STORED")
+    assert account.value("SELECT third FROM account") == THIRD
+
+
+def test_a_root_has_all_places_of_its_column(account):
+    assert account.text("UPDATE account SET q = sqrt(n + 1) RETURNING q") == [("10000.000049999999875000000624999996",)]

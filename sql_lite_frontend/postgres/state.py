@@ -143,6 +143,8 @@ class PostgresState(SessionState):
             value = self.reset_values.get(f"default_{name}" if name == "transaction_isolation" else name, "")
         else:
             value = standard_value(name, value, self.user, self.locker.is_firm)
+        if name == "datestyle" and value in ("ISO", "ISO, DEFAULT"):
+            value = self.settings.value(name) if value == "ISO" else self.reset_values[name]
         if name == "transaction_isolation" and state is not None and state.isolation and value != state.setting(name):
             raise SqlError("25001", "SET TRANSACTION ISOLATION LEVEL must be called before any query")
         if name not in self.settings.session:

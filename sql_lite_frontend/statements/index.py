@@ -137,7 +137,7 @@ def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
 
 def _describe(context: SchemaContext, table: Table, statement: CreateIndex) -> Coro[Index]:
     """Return the new index. Like earlier releases, it ignores a NULLS order that the cluster version cannot store."""
-    index = describe_index(table, statement)
+    index = describe_index(table, statement, context.state.session.settings.zone)
     database = context.transaction.database
     if index.reversed_nulls and (
         index.method or not (yield from has_cluster_version(database, TABLE_FEATURES_VERSION, 0.0))

@@ -5,7 +5,13 @@ from dataclasses import fields, is_dataclass
 from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import FINALIZE_ADVICE, FIRST_VERSION, POSTGRES_VERSION, ROUTINES_VERSION
+from argosy.node.protocol.versions import (
+    DAY_FIRST_VERSION,
+    FINALIZE_ADVICE,
+    FIRST_VERSION,
+    POSTGRES_VERSION,
+    ROUTINES_VERSION,
+)
 from argosy.sql.base.datatypes.builtin.enums import Enumeration
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.registry import postgres_spelling
@@ -38,6 +44,12 @@ def require_version(database: KvDatabase, version: int, subject: str = "this sta
 def require_infinite_times(transaction: KvTransaction) -> Coro[None]:
     """Raise 0A000 unless the cluster version allows a stored date or timestamp to be infinite."""
     return require_version(transaction.database, ROUTINES_VERSION, "storing an infinite date or timestamp")
+
+
+def require_login_setting(database: KvDatabase, name: str, value: str | None) -> Coro[None]:
+    """Raise 0A000 for a stored setting with which the gateways of an earlier release would refuse every login."""
+    if name == "datestyle" and value in ("ISO, DMY", "ISO, DEFAULT"):
+        yield from require_version(database, DAY_FIRST_VERSION, f"storing DateStyle {value}")
 
 
 def parts_of(descriptor: object) -> Iterator[Part]:

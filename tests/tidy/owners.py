@@ -192,6 +192,8 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "sql_lite_frontend/functions/*",
         "sql_lite_frontend/planner/binding/site.py",
         "sql_lite_frontend/planner/check_constraints.py",
+        "sql_lite_frontend/statements/definition/columns.py",
+        "sql_lite_frontend/statements/schema/index_definition.py",
         "sql_lite_frontend/planner/sets/records.py",
         "sql_lite_frontend/planner/stored/moments.py",
         "sql_lite_frontend/statements/schema/clock_words.py",

@@ -5,6 +5,7 @@ import re
 from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.lexical import quote_identifier, quote_unless_plain
 from argosy.sql.base.limits import NAME_BYTES_MAX
+from argosy.sql.base.pausing import allow_pause
 
 # The keywords that PostgreSQL does not accept as a name everywhere, with the catcode of pg_get_keywords.
 _RESERVED = """
@@ -31,6 +32,7 @@ KEYWORDS = {
     for word in words.split()
 }
 _PART = r'\s*+("(?>[^"]|"")++"|[^".\s]++)\s*+'
+_IDENTIFIER = re.compile(r'\s*+(?:"((?>[^"]|"")++)"|((?![\d$])[\w$\x80-\U0010ffff]++))\s*+(\.?)', re.ASCII)
 _QUALIFIED = re.compile(rf"(?:(?:{_PART}\.)?{_PART}\.)?{_PART}")
 
 
@@ -47,6 +49,22 @@ def parse_name(text: str) -> tuple[str, str]:
     if match is None:
         raise SqlError("42602", "invalid name syntax")
     return _unquote(match[2] or ""), _unquote(match[3])
+
+
+def split_identifier(text: str, is_strict: bool = True) -> list[str]:
+    """Return the parts of a qualified name, which may be followed by anything unless `is_strict`. Raises 22023."""
+    parts: list[str] = []
+    position = 0
+    while match := _IDENTIFIER.match(text, position):
+        allow_pause()
+        quoted, plain, dot = match.groups()
+        parts.append(quoted.replace('""', '"') if quoted else plain.encode().lower().decode())
+        position = match.end()
+        if not dot:
+            if position == len(text) or not is_strict:
+                return parts
+            break
+    raise SqlError("22023", f'string is not a valid identifier: "{text[:200]}"')
 
 
 def _unquote(part: str) -> str:

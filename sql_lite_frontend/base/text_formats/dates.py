@@ -39,10 +39,11 @@ _POSIX_ZONE = re.compile(r"(?:[a-z]{3,}|<[^>]*>)?([-+]?)(\d{1,2})(?::(\d\d)(?::(
 
 
 @dataclass(frozen=True)
-class YearFirst(tzinfo):
-    """The zone of a session with DateStyle YMD. Every reader of text gets the zone, which thus carries the order."""
+class OrderedZone(tzinfo):
+    """The zone of a session with DateStyle DMY or YMD. Every reader of text gets the zone, and so the order."""
 
     zone: tzinfo
+    order: str
 
     def utcoffset(self, value: datetime | None) -> timedelta | None:
         """Return the offset at a local time."""
@@ -141,11 +142,13 @@ def _read_clock(match: re.Match[str], text: str) -> timedelta:
     return clock
 
 
-def _date_fields(match: re.Match[str], is_year_first: bool) -> tuple[str, str, str]:
+def _date_fields(match: re.Match[str], order: str) -> tuple[str, str, str]:
     """Return the year, the month and the day. A name always is the month, and beside it a long number is the year."""
     year, month, day = match.group("year", "month", "day")
-    if not is_year_first or match.start("year") < match.start("day"):
+    if order == "MDY" or match.start("year") < match.start("day"):
         return year, month, day
+    if order == "DMY":
+        return (year, day, month) if month.isdigit() else (year, month, day)
     if month.isdigit():
         return month, day, year
     return (day, month, year) if len(year) <= 2 else (year, month, day)
@@ -162,7 +165,8 @@ def _read_parts(type_name: str, text: str, session_zone: tzinfo) -> tuple[dateti
     match = next(filter(None, (each.fullmatch(stripped) for each in patterns)), None)
     if match is None or not (match["month"].isdigit() or match["month"].lower() in temporal.MONTH_NUMBERS):
         raise invalid_input(type_name, text, "22007")
-    year_text, month_text, day_text = _date_fields(match, isinstance(session_zone, YearFirst))
+    order = session_zone.order if isinstance(session_zone, OrderedZone) else "MDY"
+    year_text, month_text, day_text = _date_fields(match, order)
     year, month = int(year_text), temporal.MONTH_NUMBERS.get(month_text.lower()) or int(month_text)
     if len(year_text) <= 2:
         year += 2000 if year < 70 else 1900

@@ -5,11 +5,13 @@ import re
 from collections.abc import Callable, Iterator
 from functools import partial
 
+from argosy.node.protocol.versions import DAY_FIRST_VERSION
+from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.text import read_bytea
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import paced_sub
 from argosy.sql.base.rows import Value
-from argosy.sql.base.system.names import quote_name
+from argosy.sql.base.system.names import quote_name, split_identifier
 from argosy.sql.base.values import ilike, like
 from argosy.sql.functions import long_text, scalar
 from argosy.sql.functions.limits import check_length, check_text_length
@@ -191,6 +193,9 @@ FUNCTIONS = (
     ),
     in_postgres("like_escape", "text text", "text", _like_escape),
     in_postgres("quote_ident", "text", "text", quote_name),
+    in_postgres(
+        "parse_ident", "text bool?", "text[]", lambda *both: Array(split_identifier(*both)), since=DAY_FIRST_VERSION
+    ),
     in_postgres(
         "encode", "bytea text", "text", lambda data, how: _to_escaped(data) if how == "escape" else _encode(data, how)
     ),

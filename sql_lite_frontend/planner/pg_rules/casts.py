@@ -123,6 +123,10 @@ def _clock_word(text: str, target: TypeInfo) -> str:
     )
 
 
+def _is_ordered(text: str, target: TypeInfo) -> bool:
+    return target.type in TEMPORAL_TYPES and ordered_conversion(Constant(text, Type.TEXT), target) is not None
+
+
 def _numeric_literal(text: str) -> Expression:
     """Read a number. One that needs rounding cannot be stored, but can be a bound, as in `CHECK (n < 2^256)`."""
     try:
@@ -234,7 +238,7 @@ def _to_base_type(value: Expression, target: TypeInfo, mode: Mode, site: Site) -
     read_as = target if modifier_affects_reading(target) else kind.info
     match value:
         case Constant(text, Type.UNKNOWN):
-            if isinstance(text, ClockWord) and _clock_word(text, read_as):
+            if isinstance(text, ClockWord) and (_clock_word(text, read_as) or _is_ordered(text, read_as)):
                 text.is_time = True
             return _from_literal(text, read_as, site)
         case Constant(text, Type.TEXT) if mode is Mode.EXPLICIT and _clock_word(text or "", target):

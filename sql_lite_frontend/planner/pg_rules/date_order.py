@@ -1,4 +1,4 @@
-"""The casts from text whose result depends on the order of DateStyle. A plan serves sessions with either order."""
+"""The casts from text whose result depends on the order of DateStyle. A plan serves sessions with any order."""
 
 from datetime import UTC, tzinfo
 
@@ -7,7 +7,7 @@ from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.datatypes.user_types import composite_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
-from argosy.sql.base.text_formats.dates import YearFirst
+from argosy.sql.base.text_formats.dates import OrderedZone
 from argosy.sql.base.types import TEMPORAL_TYPES, Type, Typed, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression
 from argosy.sql.functions.pg_library.conversions import over_elements
@@ -32,8 +32,10 @@ def ordered_conversion(value: Expression, target: TypeInfo) -> Conversion | None
         except SqlError:
             return None
 
-    if isinstance(value, Constant) and outcome(UTC, value.value) == outcome(YearFirst(UTC), value.value):
-        return None
+    if isinstance(value, Constant):
+        usual = outcome(UTC, value.value)
+        if all(outcome(OrderedZone(UTC, each), value.value) == usual for each in ("DMY", "YMD")):
+            return None
     return Conversion(Mode.EXPLICIT, convert, zoned=True)
 
 

@@ -6,6 +6,7 @@ text is bound again by other sessions, so the offset is written into it. So is a
 
 from datetime import tzinfo
 
+from argosy.sql.base.text_formats.dates import OrderedZone
 from argosy.sql.base.types import TEMPORAL_TYPES, Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Operation
@@ -34,3 +35,8 @@ def _zoned_literal(value: Expression) -> str | None:
         if isinstance(operand, Constant) and operand.type is Type.TEXT:
             return operand.value and str(operand.value)
     return None
+
+
+def with_date_order(text: str, bound: Expression, zone: tzinfo) -> str:
+    """Return `with_offsets` for an index or a generated column, which would read every date in the order MDY."""
+    return with_offsets(text, bound, zone) if isinstance(zone, OrderedZone) else text

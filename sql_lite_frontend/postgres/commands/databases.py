@@ -32,6 +32,7 @@ from argosy.sql.storage.databases import (
     missing_database,
 )
 from argosy.sql.storage.login_settings import change_database_setting, change_size_limit
+from argosy.sql.storage.versions import require_login_setting
 from argosy.sql.system.functions.session import parse_size
 from argosy.txn.client.cluster_version import fetch_cluster_version
 from argosy.txn.client.revalidation import ALL_KEYS
@@ -95,6 +96,7 @@ def alter_database(statement: AlterDatabase, backend: Backend, state: Transactio
         change_size_limit(state.transaction, ids[name], parse_size(value or "0"))
         return
     value = None if value is None else standard_value(setting, value, backend.user, has_levels=True)
+    yield from require_login_setting(state.transaction.database, setting, value)
     state.statement.kept_reads, kept = ALL_KEYS, () if backend.is_admin else ADMIN_ONLY
     yield from change_database_setting(state.transaction, ids[name], setting, value, kept)
 

@@ -126,6 +126,7 @@ _SUMMER_TIME_ZONES = {
     "EET": "Europe/Athens",
     "WET": "Europe/Lisbon",
 }
+_DATE_ORDERS = {"MDY": "mdy|us|noneuro.*", "DMY": "dmy|euro.*", "YMD": "ymd"}
 _CUSTOM_NAME = re.compile(r"[^\W\d][\w$]*(\.[^\W\d][\w$]*)+")
 _HOURS_EAST = re.compile(r"[+-]?[0-9]{1,2}(\.[0-9]{1,6})?")
 _INTERVAL_EAST = re.compile(r"(?i)interval\s*'([+-]?)([0-9]{1,2})(?::([0-9]{2}))?(?::00)?'.*")
@@ -183,10 +184,19 @@ def _time_zone(name: str, value: str) -> str:
 
 
 def _date_style(name: str, value: str) -> str:
-    words = set(value.lower().replace(",", " ").split())
-    if not words or not words <= {"iso", "mdy", "us", "noneuro", "noneuropean", "ymd"}:
-        raise _unsupported(name, value, "dates are written in the ISO format, and are never read with the day first")
-    return "ISO, YMD" if "ymd" in words else "ISO, MDY"
+    """Check a style. A value without an order stays so, because it keeps the order that is in effect."""
+    words = set(value.lower().replace(",", " ").replace('"', "").split())
+    orders = {order for word in words for order, spelling in _DATE_ORDERS.items() if re.fullmatch(spelling, word)}
+    styles = {word for word in words if not re.fullmatch("|".join((*_DATE_ORDERS.values(), "default")), word)}
+    if (
+        len(orders) > 1
+        or len(styles) > 1
+        or not all(re.fullmatch("iso|sql|german|postgres.*", each) for each in styles)
+    ):
+        raise _invalid(name, value, "use ISO, with one of the orders MDY, DMY and YMD")
+    if styles - {"iso"}:
+        raise _unsupported(name, value, "dates are always written in the ISO format")
+    return ", ".join(("ISO", *(orders or ["DEFAULT"] * ("default" in words))))
 
 
 def _search_path(_: str, value: str) -> str:

@@ -5,7 +5,7 @@ from datetime import tzinfo
 from functools import cached_property
 
 from argosy.sql.base.settings import TIMEOUT_LIMITS, Settings, seconds_of
-from argosy.sql.base.text_formats.dates import YearFirst
+from argosy.sql.base.text_formats.dates import OrderedZone
 from argosy.sql.postgres.settings.definitions import REPORTED, Tracking, display_name, tracking_of, zone_of
 from argosy.sql.postgres.settings.formats import TextStyle
 
@@ -30,7 +30,8 @@ class PostgresSettings(Settings):
     def zone(self) -> tzinfo:
         """The zone that TimeZone names, with the order of DateStyle."""
         zone = zone_of(self.value("timezone"))
-        return YearFirst(zone) if self.value("datestyle").endswith("YMD") else zone
+        order = self.value("datestyle").upper()[-3:]
+        return OrderedZone(zone, order) if order in ("DMY", "YMD") else zone
 
     @cached_property
     def text_style(self) -> TextStyle:

@@ -18,10 +18,10 @@ from argosy.sql.statements.alter.rewrite import rewrite_table, save_layout
 from argosy.sql.statements.alter.shape import find_column, has_column, require_new_column, with_column, with_columns
 from argosy.sql.statements.definition.columns import (
     build_column,
-    check_generated_columns,
     encode_default,
     with_default,
     with_domain_default,
+    with_generated_columns,
     with_sequence,
 )
 from argosy.sql.statements.definition.sequences import change_sequence, drop_sequence
@@ -47,7 +47,7 @@ def add_column(context: SchemaContext, table: Table, definition: ast.ColumnDef) 
     column = replace(column, id=table.next_column_id, missing=missing or b"")
     new = with_columns(table, (*visible, column, *table.columns[len(visible) :]))
     new = replace(new, next_column_id=column.id + 1)
-    check_generated_columns(new, (definition,))
+    new = with_generated_columns(new, (definition,), context.state.session.settings.zone)
     if missing is None:
         new = yield from rewrite_table(context, table, new)
     else:

@@ -99,7 +99,11 @@ def add_unique(context: SchemaContext, table: Table, definition: ast.IndexDef) -
         method = definition.method
         statement = replace(statement, keys=definition.keys, operator_classes=definition.operator_classes)
         statement = replace(statement, included=definition.included, predicate=definition.predicate)
-    index = replace(describe_index(table, statement), constraint=True, nulls_not_distinct=definition.nulls_not_distinct)
+    index = replace(
+        describe_index(table, statement, context.state.session.settings.zone),
+        constraint=True,
+        nulls_not_distinct=definition.nulls_not_distinct,
+    )
     index = replace(
         index,
         unique=not definition.deferral,

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
+from datetime import tzinfo
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import NORMALIZED_KEYS_VERSION
@@ -31,7 +32,7 @@ from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.stored.defaults import nextval_sequence, nextval_text
 from argosy.sql.planner.stored.enums import resolve_default
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
-from argosy.sql.planner.stored.moments import with_offsets
+from argosy.sql.planner.stored.moments import with_date_order, with_offsets
 from argosy.sql.planner.stored.paths import find_uses, uses_in
 from argosy.sql.planner.subquery import ClauseBinder
 from argosy.sql.statements.definition.sequences import create_owned_sequence
@@ -169,9 +170,9 @@ def with_sequence(
     )
 
 
-def check_generated_columns(table: Table, definitions: Sequence[ast.ColumnDef]) -> None:
-    """Check the expressions of new generated columns. Each may use the generated columns before it, but no other."""
-    fields = table_fields(table, table.name)
+def with_generated_columns(table: Table, definitions: Sequence[ast.ColumnDef], zone: tzinfo) -> Table:
+    """Check and store the expressions of new generated columns. Each may use only the generated columns before it."""
+    fields, columns = table_fields(table, table.name), list(table.columns)
     for each in definitions:
         if each.generated is not None:
             position = [column.name for column in table.columns].index(each.name)
@@ -182,3 +183,6 @@ def check_generated_columns(table: Table, definitions: Sequence[ast.ColumnDef]) 
                 if field.position >= position and table.columns[field.position].generated:
                     message = f"generated column {each.name} cannot use {field.name}, which is not computed before it"
                     raise SqlError("42P16", message, each.location)
+            generated = with_date_order(columns[position].generated, value, zone)
+            columns[position] = replace(columns[position], generated=generated)
+    return replace(table, columns=tuple(columns))

@@ -9,7 +9,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.planner.check_constraints import add_check
-from argosy.sql.statements.definition.columns import ROW_ID_COLUMN, build_column, check_generated_columns
+from argosy.sql.statements.definition.columns import ROW_ID_COLUMN, build_column, with_generated_columns
 from argosy.sql.statements.definition.foreign_keys import add_foreign_key
 from argosy.sql.statements.table import add_index, column_positions
 from argosy.sql.storage.catalog import Schema, Table
@@ -63,6 +63,6 @@ def _with_columns(statement: ast.CreateTable, state: TransactionState, rng: Rng,
         key = (len(columns),)
         columns.append(ROW_ID_COLUMN)
     table = replace(table, columns=tuple(columns), primary_key=key, bucket_count=statement.bucket_count)
-    check_generated_columns(table, statement.columns)
+    table = with_generated_columns(table, statement.columns, state.session.settings.zone)
     is_default_name = statement.primary_key_name == table.primary_key_constraint
     return table if is_default_name else replace(table, primary_key_name=statement.primary_key_name)

@@ -29,6 +29,7 @@ from argosy.sql.storage.privileges import (
     RecordStore,
     database_id_of,
 )
+from argosy.sql.storage.versions import require_login_setting
 from argosy.txn.access import editing
 from argosy.txn.access import privileges as p
 from argosy.txn.access.grants_follower import scan_records
@@ -54,7 +55,7 @@ def change_roles(context: SchemaContext, statement: privileges.RoleChange) -> Co
         case privileges.AlterRole():
             _alter(state, statement)
         case privileges.SetRoleDefault():
-            _set_default(state, statement)
+            yield from _set_default(state, statement)
         case privileges.GrantRole():
             _change_members(state, statement)
             users.warn_if_unenforced(state, statement.members)
@@ -172,12 +173,13 @@ def _verifier(password: str, seed: bytes) -> str:
     return derive_verifier(password.encode(), blake2b(seed, digest_size=SALT_BYTES).digest()).to_text()
 
 
-def _set_default(state: TransactionState, statement: privileges.SetRoleDefault) -> None:
+def _set_default(state: TransactionState, statement: privileges.SetRoleDefault) -> Coro[None]:
     name = statement.name or users.own_name(state)
     if name != users.own_name(state) or users.existing_user(rules_of(state), name).sql is None:
         _require_manager(state, "alter role", name)
     names = [statement.setting] if statement.setting else list(dict(users.role_of(state, name).settings))
     values = {each: state.session.checked_default(each, statement.value) for each in names}
+    yield from require_login_setting(state.transaction.database, statement.setting, values.get(statement.setting))
 
     def change(role: SqlRole) -> SqlRole:
         settings = tuple(

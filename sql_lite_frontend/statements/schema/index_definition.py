@@ -1,5 +1,7 @@
 """The descriptor of a new index."""
 
+from datetime import tzinfo
+
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
@@ -11,6 +13,7 @@ from argosy.sql.parser.schema.changes import CreateIndex
 from argosy.sql.planner.binding.coercion import to_client_type
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.expressions import row_binder
+from argosy.sql.planner.stored.moments import with_date_order
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.source_text import column_names, without_qualifiers
 from argosy.sql.statements.table import column_positions
@@ -18,7 +21,7 @@ from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Index, IndexExpress
 from argosy.sql.storage.key_encoding import index_key
 
 
-def describe_index(table: Table, statement: CreateIndex) -> Index:
+def describe_index(table: Table, statement: CreateIndex, zone: tzinfo) -> Index:
     """Return the index that a statement defines, with the name as written. Raises 42703, 42701 and others."""
     if len(statement.keys) > INDEX_COLUMNS_MAX:
         raise SqlError("54000", f"an index can have at most {INDEX_COLUMNS_MAX} columns", statement.location)
@@ -33,7 +36,8 @@ def describe_index(table: Table, statement: CreateIndex) -> Index:
         if isinstance(value, ast.Column):
             columns.append(next(plain))
             continue
-        kind = to_client_type(binder.bind(value.node)).type
+        bound = binder.bind(value.node)
+        kind = to_client_type(bound).type
         # SQLite would take a string for the name of a column.
         is_quoted_name = (
             kind is Type.TEXT and statement.table.dialect is Dialect.ARGOSY and type(value.node) is ast.Constant
@@ -41,11 +45,11 @@ def describe_index(table: Table, statement: CreateIndex) -> Index:
         if kind is Type.NULL or is_quoted_name:
             raise SqlError("42P17", "an indexed expression must use a column of the table", value.location)
         columns.append(FIRST_EXPRESSION + len(expressions))
-        expressions.append(IndexExpression(without_qualifiers(value.text), kind))
+        expressions.append(IndexExpression(with_date_order(without_qualifiers(value.text), bound, zone), kind))
     predicate = ""
     if statement.predicate is not None:
-        binder.bind_condition(statement.predicate.node)
-        predicate = without_qualifiers(statement.predicate.text)
+        bound = binder.bind_condition(statement.predicate.node)
+        predicate = with_date_order(without_qualifiers(statement.predicate.text), bound, zone)
     used = column_names(predicate).union(*(column_names(each.text) for each in expressions))
     included = column_positions(names, statement.included, label)
     return Index(

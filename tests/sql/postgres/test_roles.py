@@ -63,3 +63,11 @@ def test_limits_and_builtin_roles_need_their_cluster_version(pg, at_version):
             "ALTER DATABASE d SET argosy.size_limit = 5",
         ):
             assert "cluster version 14" in pg.error(each).message
+
+
+def test_a_stored_order_with_the_day_first_needs_its_cluster_version(pg, at_version):
+    pg("CREATE SCHEMA s; CREATE USER ann")
+    pg("CREATE DATABASE d")
+    with at_version(14):
+        for each in ("ROLE ann", "DATABASE d"):
+            assert "cluster version 15" in pg.error(f"ALTER {each} SET DateStyle = 'ISO, DMY'").message

@@ -40,7 +40,7 @@ def test_values_are_shown_in_their_standard_spelling(pg, statement, name, shown)
         ("SET TIME ZONE 'Nowhere/Land'", "22023"),
         ("SET TIME ZONE 99", "22023"),
         ("SET datestyle = 'German'", "0A000"),
-        ("SET datestyle = 'ISO, DMY'", "0A000"),
+        ("SET datestyle = 'SQL, DMY'", "0A000"),
         ("SELECT set_config('search_path', 'a b', false)", "22023"),
         ("SET ROLE other", "0A000"),
         ("SELECT set_config('a..b', '', false)", "42602"),
@@ -100,3 +100,14 @@ def test_custom_settings_are_bounded(pg):
 def test_null_resets_a_setting(pg):
     pg("SET a.tenant = '7'")
     assert (pg.value("SELECT set_config('a.tenant', NULL, false)"), pg.value("SHOW a.tenant")) == ("", "")
+
+
+def test_the_order_of_dates_is_reported_and_applies_to_parameters_and_copy(pg):
+    pg = pg.connect(DateStyle="iso, dmy")
+    assert pg.session.changed_parameters()["DateStyle"] == "ISO, DMY"
+    pg("CREATE TABLE t (d date, m timestamp); INSERT INTO t VALUES ('1/2/2024', '1/2/2024')")
+    pg("INSERT INTO t VALUES ($1, $2)", "1/2/2024", "1/2/2024")
+    pg.answers("COPY t FROM STDIN", [b"1/2/2024\t1/2/2024\n"])
+    pg("SET DateStyle = US; INSERT INTO t VALUES ('2/1/2024', '2/1/2024')")
+    assert pg.session.changed_parameters() == {"DateStyle": "ISO, MDY"}
+    assert pg.text("SELECT d, m, count(*) FROM t GROUP BY d, m") == [("2024-02-01", "2024-02-01 00:00:00", "4")]

@@ -142,7 +142,7 @@ class _Date(DataType):
         }
 
     def reader(self, zone: tzinfo = UTC) -> Reader:
-        return self.fitted(partial(dates.read_date, zone=zone) if isinstance(zone, dates.YearFirst) else self.read)
+        return self.fitted(partial(dates.read_date, zone=zone) if isinstance(zone, dates.OrderedZone) else self.read)
 
 
 def _midnight(zone: tzinfo, day: date) -> datetime:
@@ -263,7 +263,9 @@ class _Timestamp(WithSeconds):
         }
 
     def reader(self, zone: tzinfo = UTC) -> Reader:
-        return self.fitted(partial(dates.read_timestamp, zone=zone) if isinstance(zone, dates.YearFirst) else self.read)
+        return self.fitted(
+            partial(dates.read_timestamp, zone=zone) if isinstance(zone, dates.OrderedZone) else self.read
+        )
 
 
 def _round_half_up(places: int, value: datetime) -> datetime:

@@ -53,6 +53,7 @@ NAMED_PARAMETERS: dict[str, dict[str, str | None]] = {
     "make_date": dict.fromkeys(("year", "month", "day")),
     "make_time": dict.fromkeys(("hour", "min", "sec")),
     "make_timestamp": dict.fromkeys(("year", "month", "mday", "hour", "min", "sec")),
+    "parse_ident": {"str": None, "strict": "true"},
     "jsonb_set": {"jsonb_in": None, "path": None, "replacement": None, "create_if_missing": "true"},
     **{
         f"jsonb_path_{name}": {"target": None, "path": None, "vars": "{}", "silent": "false"}

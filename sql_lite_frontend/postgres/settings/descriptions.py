@@ -47,6 +47,7 @@ xmloption enum content,document
 password_encryption enum md5,scram-sha-256: The form in which passwords are stored.
 # Connections and Authentication / Connection Settings
 max_connections integer 1..262143: The most clients that one gateway serves.
+# Connections and Authentication / TCP Settings
 tcp_keepalives_count integer 0..
 tcp_keepalives_idle tcp_keepalives_interval integer s 0..
 # Customized Options
@@ -96,10 +97,9 @@ log_min_duration_statement integer ms -1..: Logs each statement that runs for th
 # Resource Usage / Asynchronous Behavior
 max_parallel_maintenance_workers max_parallel_workers max_parallel_workers_per_gather integer 0..1024
 # Resource Usage / Memory
-maintenance_work_mem integer kB 1024..
 max_prepared_transactions integer 0..262143: The most prepared transactions, which are not supported.
 temp_buffers integer 8kB 100..1073741823
-work_mem integer kB 64..
+maintenance_work_mem work_mem integer kB 64..
 # Version and Platform Compatibility / Other Platforms and Clients
 transform_null_equals bool: Whether = NULL means IS NULL, which it never does.
 # Version and Platform Compatibility / Previous PostgreSQL Versions

@@ -31,6 +31,7 @@ KEYS = {
     "columns": "table_name column_name", "attributes": "udt_name attribute_name", "domains": "domain_name",
     "element_types": "object_name collection_type_identifier", "parameters": "specific_name ordinal_position",
     "routines": "specific_name", "triggers": "trigger_name event_manipulation",
+    "triggered_update_columns": "trigger_name event_object_column",
 }  # fmt: skip
 NAMING = re.compile(r"\w*name|grantee|privilege_type")
 # The rows of these describe the engine or the session. Of the others, only the rows that the schema adds are read.

@@ -128,6 +128,8 @@ def _write(
 ) -> Job[Manifest]:
     """Choose the timestamp, write the data files, and commit the manifest."""
     after = 0 if base is None else base.timestamp
+    # A rule keeps only the dropped storage that it has covered, and a table may be dropped just after the timestamp.
+    yield fetch_rules(database)
     # A pass that has not seen the hold began before it was written, and so stays below the next timestamp (rule F6).
     yield hold.take(after or (yield closed_timestamp(database)))
     read_ts, time = (yield closed_timestamp(database)), wall_time()

@@ -34,9 +34,13 @@ SPAN_SECONDS: Final = 2.0
 
 def fetch_rules(database: KvDatabase) -> Coro[tuple[PlacementRule, ...]]:
     """Return all rules with their present spans. A cluster of an earlier version has none."""
+    return (yield from _export_rules(database)).rules
+
+
+def _export_rules(database: KvDatabase) -> Coro[ExportedRules]:
     if not (yield from has_cluster_version(database, RULES_VERSION, recheck_seconds=0.0)):
-        return ()
-    return (yield from ask_pd(database, ExportRules(is_fresh=True), ExportedRules)).rules
+        return ExportedRules(())
+    return (yield from ask_pd(database, ExportRules(is_fresh=True), ExportedRules))
 
 
 def rules_at(target: RestoreTarget) -> tuple[PlacementRule, ...]:
@@ -105,9 +109,15 @@ def wait_for_rules(
     """Wait until the rule with this name is met, or all. Raises BadInput or Unavailable."""
     if timeout is not None and not (isinstance(timeout, int | float) and timeout >= 0):
         raise BadInput(f"the timeout must be a number of seconds or None, not {timeout!r}")
-    subjects = {each.subject for each in (yield fetch_rules(database)) if name in (None, each.name)}
-    if subjects:
-        yield from _wait(database, subjects, progress, inf if timeout is None else timeout)
+    exported: ExportedRules = yield _export_rules(database)
+    rules = [each for each in exported.rules if name in (None, each.name)]
+    if stale := next((each for each in rules if each.subject in exported.unreadable), None):
+        raise Unavailable(
+            f"the placement rule of {stale.name} may miss new tables, because a table's definition in that database is "
+            "damaged; restore the database from a backup, or remove the rule"
+        )
+    if rules:
+        yield from _wait(database, {each.subject for each in rules}, progress, inf if timeout is None else timeout)
     elif name is not None:
         raise BadInput(f"no placement rule has the name {name!r}; `argosy placement list` shows the rules")
 

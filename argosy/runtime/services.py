@@ -83,13 +83,13 @@ class NodeServices:
         needs_update = isinstance(request.message, ExportRules) and request.message.is_fresh
         is_current = not needs_update
         if needs_update and (context := self._controller.context):
-            catalog = context.catalog
-            is_current = not catalog.placement_rules or (yield from self._rule_follower().catch_up(catalog))
+            is_current = not context.catalog.placement_rules or (yield from self._rule_follower().catch_up(context))
         if (context := self._controller.context) is None:
             return NotLeader(PD_GROUP_ID, self._router.range_cache.leaders.get(PD_GROUP_ID, 0))
         if not is_current:
             return Refused(STALE_RULES, retryable=True)
-        return answer(context.catalog, request.message)
+        unreadable = () if self._placement_follower is None else self._placement_follower.unreadable
+        return answer(context.catalog, request.message, unreadable)
 
     def _rule_follower(self) -> RuleFollower:
         self._placement_follower = self._placement_follower or RuleFollower(self._router)
@@ -101,8 +101,8 @@ class NodeServices:
         enforce_sizes(store.dispatcher.disk, response.full_databases)
         store.avoided_until = store.now + SUSPECT_SECONDS if response.is_avoided else -inf
         self._coordinator.avoided_until = store.avoided_until
-        if self._led_catalog is not None and self._led_catalog.placement_rules and self._controller.context:
-            store.start_task(self._rule_follower().poll(self._led_catalog))
+        if self._led_catalog is not None and self._led_catalog.placement_rules and (leader := self._controller.context):
+            store.start_task(self._rule_follower().poll(leader))
 
     def lead(self, catalog: ClusterCatalog, term: int, delay: float) -> Coro[None]:
         """Measure the databases and run the controller, for one term of the placement driver."""

@@ -12,7 +12,7 @@ from argosy.node.base.errors import ArgosyError, Malformed
 from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.sql_layout import id_end
-from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
+from argosy.ranges.placement.controller.leader_context import LeaderContext
 from argosy.ranges.placement.protocol.config import RULE_SPANS_MAX
 from argosy.ranges.placement.protocol.rules import PlacementRule, RemovePlacementRule, SetRuleSpans
 from argosy.ranges.routing.router import Router
@@ -69,9 +69,13 @@ def _covered(rule: PlacementRule, prefixes: list[bytes]) -> list[bytes]:
 
 
 class RuleFollower:
-    """The copies of the catalogs that rules name. `_inputs` has all that the last complete update depended on."""
+    """The copies of the catalogs that rules name. `_inputs` has all that the last complete update depended on.
+
+    `unreadable` has the subjects of the rules which that update left as they were, because of a damaged descriptor.
+    """
 
     def __init__(self, router: Router) -> None:
+        self.unreadable: tuple[bytes, ...] = ()
         self._router = router
         self._database = KvDatabase(router, SQL_SPACE)
         self._tables: dict[int, DatabaseTables] = {}
@@ -81,17 +85,18 @@ class RuleFollower:
         self._started_updates = 0
         self._last_complete_update = 0
 
-    def catch_up(self, catalog: ClusterCatalog) -> Coro[bool]:
+    def catch_up(self, context: LeaderContext) -> Coro[bool]:
         """Wait for an update that starts after this call, and return whether it succeeded. Callers share updates."""
         wanted = self._started_updates + 1
         while self._is_running and self._started_updates <= wanted:
             yield Sleep(CATCH_UP_SECONDS)
         if self._started_updates < wanted:
-            yield from self.poll(catalog)
+            yield from self.poll(context)
         return self._last_complete_update >= wanted
 
-    def poll(self, catalog: ClusterCatalog) -> Coro[None]:
+    def poll(self, context: LeaderContext) -> Coro[None]:
         """Update the rules, unless an earlier call is still doing so. This takes no timestamp."""
+        catalog = context.catalog
         if self._is_running or catalog.leader_state is None:
             return
         self._started_updates += 1
@@ -106,16 +111,19 @@ class RuleFollower:
         self._is_running = True
         try:
             with suppress(ArgosyError):
-                if (yield from self._update(catalog, snapshot, rules)):
+                if (yield from self._update(context, snapshot, rules)):
                     self._last_complete_update = self._started_updates
         finally:
             self._is_running = False
         snapshot.rollback()
 
     def _update(
-        self, catalog: ClusterCatalog, snapshot: KvTransaction, rules: dict[SqlSubject, PlacementRule]
+        self, context: LeaderContext, snapshot: KvTransaction, rules: dict[SqlSubject, PlacementRule]
     ) -> Coro[bool]:
-        """Bring the rules up to the snapshot. Returns False if a change was not confirmed."""
+        """Bring the rules up to the snapshot. Returns False if a change was not confirmed.
+
+        Changes go only to the local catalog in this term, because a later leader may have seen a later snapshot.
+        """
         versions = yield from snapshot.get_many([each.version_key for each in self._tables.values()])
         leases = yield from snapshot.scan(LEASE_PREFIX, LEASE_PREFIX + PREFIX_END)
         if (rules, versions, leases) == self._inputs and self._router.now() < self._updated_at + MARKER_SECONDS:
@@ -129,12 +137,13 @@ class RuleFollower:
                 yield from tables.advance(snapshot, version)
                 readable.add(database_id)
         for subject, rule in rules.items():
-            if subject.database_id in readable and catalog.placement_rules.get(rule.subject) == rule:
+            if subject.database_id in readable and context.catalog.placement_rules.get(rule.subject) == rule:
                 command = self._change(rule, subject, names.get(subject.database_id), unlisted)
-                if command and (yield from self._router.call_pd(command, self._database.timeout)) != Done():
+                if command and (yield from context.call_pd(command)) != Done():
                     return False
                 if not subject.table_id:
                     yield Sleep(0.0)  # A database can have many tables.
+        self.unreadable = tuple(each.encoded for each in rules if each.database_id not in readable)
         self._inputs = (rules, versions, leases)
         self._updated_at = self._router.now()
         return True

@@ -41,7 +41,8 @@ class ExportRules(PdService, Message, frozen=True, tag=Tag.EXPORT_RULES):
 
 
 class ExportedRules(Message, frozen=True, tag=Tag.EXPORTED_RULES):
-    """Placement rules with their spans."""
+    """Placement rules with their spans. A damaged table descriptor keeps the `unreadable` subjects from updates."""
 
     rules: tuple[PlacementRule, ...]
+    unreadable: tuple[bytes, ...] = ()
     since: ClassVar[int] = RULES_VERSION

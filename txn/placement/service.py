@@ -14,11 +14,12 @@ from argosy.txn.placement.messages import ExportedRules, ExportRules, GetStorage
 from argosy.txn.placement.subjects import SqlSubject
 
 
-def answer(catalog: ClusterCatalog, message: object) -> Message:
-    """Return the reply to a request."""
+def answer(catalog: ClusterCatalog, message: object, unreadable: tuple[bytes, ...]) -> Message:
+    """Return the reply to a request. `unreadable` is that of the `RuleFollower`."""
     rules = catalog.placement_rules
     if isinstance(message, ExportRules):
-        return ExportedRules(tuple(each for each in rules.values() if message.subject in (b"", each.subject)))
+        wanted = tuple(each for each in rules.values() if message.subject in (b"", each.subject))
+        return ExportedRules(wanted, unreadable)
     assert isinstance(message, GetStoragePlacement), f"unexpected request about rules: {message!r}"
     key = SQL_SPACE + message.prefix
     for table_id in (message.table_id, 0):

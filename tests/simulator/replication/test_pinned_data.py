@@ -8,12 +8,14 @@ from msgspec.structs import replace
 
 import argosy
 from argosy.api import placement
-from argosy.backup import restore
+from argosy.backup import create, restore
 from argosy.backup.jobs import run_job
 from argosy.backup.placement import fetch_rules, place_copy
+from argosy.backup.repository import Repository
 from argosy.node.base.codec import encode_plain
 from argosy.node.base.coroutine import Sleep, Spawn
 from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE
+from argosy.ranges.base.sql_layout import DEFAULT_DATABASE_ID, CatalogPart, catalog_key
 from argosy.ranges.placement.catalog.rules import RuleCatalog
 from argosy.ranges.placement.protocol.admin import ListRanges
 from argosy.ranges.placement.protocol.messages import GetRoutes
@@ -199,6 +201,65 @@ def test_wait_and_backup_fail_while_the_rules_cannot_follow(regions, tmp_path, m
                 operation()
     regions.db.wait_for_placement()
     assert regions.execute(regions.regions_of(regions.prefixes()["orders"])) == "eu"
+
+
+def pd_leader(regions):
+    return next(leader for group_id, leader, _ in groups(regions.cluster) if not group_id)
+
+
+def test_deposed_leader_does_not_uncover_a_newer_table(regions, monkeypatch):
+    regions.pin("eu", database="argosy")
+    deposed, storage_spans = pd_leader(regions), follower.storage_spans
+    paused = []
+
+    def pause_before_change(prefixes):
+        if prefixes and not paused:
+            paused.append(deposed)
+            deposed.stepper.pause(6.0)
+        return storage_spans(prefixes)
+
+    monkeypatch.setattr(follower, "storage_spans", pause_before_change)
+    regions.sql(CREATE.format("orders"))
+    assert regions.world.run(5.0, lambda: bool(paused))
+    regions.sql(CREATE.format("sales"))
+    key = regions.prefixes()["sales"]
+    regions.execute(fetch_rules(regions.core))
+    successor = next(each for each in regions.cluster.nodes if each is not deposed)
+    rules = successor.store.replicas.by_group[0].machine.load_rules().map
+    assert regions.world.run(1.0, lambda: bool(rules.covering(key)))
+    assert not regions.world.run(8.0, lambda: not rules.covering(key))
+
+
+def test_damaged_descriptor_fails_a_wait_but_not_a_backup(regions, tmp_path):
+    regions.pin("eu", prefix="a")
+    key = catalog_key(DEFAULT_DATABASE_ID, CatalogPart.TABLES) + b"damaged"
+    catalog = regions.core.with_keyspace(SQL_SPACE)
+    regions.db.set_placement(database="argosy", replicas=1, require="region=eu")
+    regions.execute(catalog.put(key, b"junk"))
+    regions.sql(CREATE.format("orders"))
+    with pytest.raises(argosy.Unavailable, match="database argosy may miss new tables"):
+        regions.db.wait_for_placement()
+    regions.db.wait_for_placement("prefix a")
+    regions.db.backup(tmp_path)
+
+
+def test_backup_covers_a_new_table_that_is_dropped_after_its_timestamp(regions, tmp_path, monkeypatch):
+    regions.pin("eu", database="argosy")
+    regions.sql(CREATE.format("orders"))
+    key, closed_timestamp = regions.prefixes()["orders"], create.closed_timestamp
+    timestamps = []
+
+    def drop_after_last_timestamp(database):
+        timestamps.append((yield from closed_timestamp(database)))
+        if len(timestamps) == 2:  # The first is only for the hold.
+            yield from query(Gateways().connect(regions.core, {}), "DROP TABLE orders")
+        return timestamps[-1]
+
+    monkeypatch.setattr(create, "closed_timestamp", drop_after_last_timestamp)
+    regions.db.backup(tmp_path)
+    assert not regions.prefixes()
+    (rule,) = Repository(tmp_path, None).manifest(1).placement_rules
+    assert any(start <= key < end for start, end in rule.spans)
 
 
 def test_wait_covers_a_table_that_was_just_created(regions):

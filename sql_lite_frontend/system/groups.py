@@ -1,7 +1,7 @@
 """The objects that follow from one descriptor, such as a table with its indexes, constraints and defaults."""
 
 from collections.abc import Iterable, Iterator, Mapping
-from functools import cache
+from functools import cache, cached_property
 
 from argosy.sql.base.datatypes.builtin.enums import EnumType
 from argosy.sql.base.datatypes.definition import UserType
@@ -46,20 +46,22 @@ class ObjectGroup:
         self.rules: dict[int, Relation] = {}
         self.row_types: dict[int, Relation] = {}
         self.enums: dict[int, EnumType] = {}
-        self.types: dict[int, PgType] = {}  # a user's type or a table's row type, and its array type
         self.user_types: dict[int, TypeDescriptor] = {}  # a composite type or a domain
         self.composites: dict[int, Relation] = {}
         self.domain_checks: dict[int, tuple[int, str, str]] = {}  # the OID of the domain, the name and the text
         self.labels: dict[int, tuple[int, int, str]] = {}  # the OID of each label's type, its number and its text
         self.routines: dict[int, Routine] = {}
         self.extensions: list[str] = []
-        self._member_oids = member_oids
+        self._descriptor, self._member_oids = descriptor, member_oids
         self._add(descriptor)
 
-    def _add_type(self, declared: UserType) -> None:
-        """Add a type and its array type."""
-        for kind in (enum_type(declared, False), enum_type(declared, True)):
-            self.types[kind.oid] = kind
+    @cached_property
+    def types(self) -> dict[int, PgType]:
+        """A user's type or a table's row type, and its array type."""
+        source = self._descriptor
+        declared = source.row_type if isinstance(source, Table) else getattr(source, "declared", None)
+        kinds = (enum_type(declared, False), enum_type(declared, True)) if isinstance(declared, UserType) else ()
+        return {each.oid: each for each in kinds}
 
     def _add(self, descriptor: Descriptor | None) -> None:
         match descriptor:
@@ -88,7 +90,6 @@ class ObjectGroup:
     def _add_enum(self, enum: EnumType) -> None:
         oid = FIRST_OBJECT_OID + enum.id
         self.enums[oid] = enum
-        self._add_type(enum.declared)
         for number, label in enumerate(enum.labels, 1):
             self.labels[self._member_oids["label", label]] = oid, number, label
 
@@ -96,8 +97,6 @@ class ObjectGroup:
         oid = FIRST_OBJECT_OID + descriptor.id
         declared = descriptor.declared
         self.user_types[oid] = descriptor
-        assert isinstance(declared, UserType), "the descriptor defines a type"
-        self._add_type(declared)
         if isinstance(declared, Composite):
             fields = _attributes(Column(name, kind, False, declared=typed) for name, kind, typed in declared.members)
             relation = Relation(oid, schema_of(descriptor.name), bare_name(descriptor.name), "c", fields, type_oid=oid)
@@ -123,7 +122,6 @@ class ObjectGroup:
     def _add_table(self, table: Table) -> None:
         relation = self._add_relation(table, "r", table.visible_columns)
         relation.type_oid = relation.oid
-        self._add_type(table.row_type)
         self.tables.append(relation)
         self.row_types[relation.type_oid] = relation
         self.triggers = {FIRST_OBJECT_OID + each.id: (relation, each) for each in table.triggers}

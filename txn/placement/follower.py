@@ -7,7 +7,7 @@ from math import inf
 from typing import Final
 
 from argosy.node.base.codec import decode_plain
-from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.node.base.errors import ArgosyError, Malformed
 from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import SQL_SPACE
@@ -15,6 +15,7 @@ from argosy.ranges.base.sql_layout import id_end
 from argosy.ranges.placement.controller.leader_context import LeaderContext
 from argosy.ranges.placement.protocol.config import RULE_SPANS_MAX
 from argosy.ranges.placement.protocol.rules import PlacementRule, RemovePlacementRule, SetRuleSpans
+from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction, Row
@@ -27,6 +28,7 @@ from argosy.txn.sql_catalog.owners import DECODING_ERRORS, visit_rows
 
 MARKER_SECONDS: Final = 10.0  # The removal of a drop marker changes no catalog version, so it is looked for this often.
 CATCH_UP_SECONDS: Final = 0.05
+CATCH_UP_SECONDS_MAX: Final = 0.75 * RPC_TIMEOUT_SECONDS_MAX  # A later refusal would not reach the client.
 INCOMPLETE: Final = " (too many tables; the newest are not covered)"
 STALE_RULES: Final = (
     "the placement rules cannot be brought up to date, because the SQL catalog is unavailable; "
@@ -86,12 +88,14 @@ class RuleFollower:
         self._last_complete_update = 0
 
     def catch_up(self, context: LeaderContext) -> Coro[bool]:
-        """Wait for an update that starts after this call, and return whether it succeeded. Callers share updates."""
+        """Wait for an update that starts after this call, and return whether it succeeded in time. Callers share it."""
         wanted = self._started_updates + 1
-        while self._is_running and self._started_updates <= wanted:
+        deadline = self._router.now() + CATCH_UP_SECONDS_MAX
+        while context.is_current and self._router.now() < deadline:
+            if self._started_updates > wanted or (self._started_updates == wanted and not self._is_running):
+                break
+            yield Spawn(self.poll(context))
             yield Sleep(CATCH_UP_SECONDS)
-        if self._started_updates < wanted:
-            yield from self.poll(context)
         return self._last_complete_update >= wanted
 
     def poll(self, context: LeaderContext) -> Coro[None]:

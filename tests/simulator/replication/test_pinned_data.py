@@ -183,15 +183,15 @@ def test_restore_writes_rows_only_where_the_rules_allow(regions, tmp_path, monke
     assert regions.db["eu/ada"] == b"1"
 
 
-@pytest.mark.parametrize("fault", ["read", "change"])
+@pytest.mark.parametrize("fault", ["read", "timeout", "change"])
 def test_wait_and_backup_fail_while_the_rules_cannot_follow(regions, tmp_path, monkeypatch, fault):
     def fail_to_read(_):
-        yield Sleep(0.1)
+        yield Sleep(regions.core.timeout if fault == "timeout" else 0.1)
         raise argosy.Unavailable("the range has no quorum")
 
     regions.pin("eu", database="argosy")
     with monkeypatch.context() as patch:
-        if fault == "read":
+        if fault != "change":
             patch.setattr(follower, "database_names", fail_to_read)
         else:
             patch.setattr(RuleCatalog, "refusal", lambda *_: "the leader is busy")

@@ -24,7 +24,7 @@ from argosy.txn.client.admin import ask_pd
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.placement.messages import ExportedRules, ExportRules
-from argosy.txn.placement.subjects import joined_spans, sql_subject
+from argosy.txn.placement.subjects import INCOMPLETE, joined_spans, sql_subject
 from argosy.txn.protocol.errors import BadInput, PermissionDenied, Unavailable
 
 # The time that the empty ranges of a restore get to move: a fixed part, and a part for each span.
@@ -115,6 +115,11 @@ def wait_for_rules(
         raise Unavailable(
             f"the placement rule of {stale.name} may miss new tables, because a table's definition in that database is "
             "damaged; restore the database from a backup, or remove the rule"
+        )
+    if partial := next((each for each in rules if sql_subject(each) and each.name.endswith(INCOMPLETE)), None):
+        raise Unavailable(
+            f"the placement rule of {partial.name} cannot be met, because a rule has at most {RULE_SPANS_MAX:,} spans; "
+            "move some tables to another database"
         )
     if rules:
         yield from _wait(database, {each.subject for each in rules}, progress, inf if timeout is None else timeout)

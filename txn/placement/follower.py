@@ -20,7 +20,7 @@ from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction, Row
 from argosy.txn.gc.dropped_tables import LEASE_PREFIX
-from argosy.txn.placement.subjects import DROPPED, SqlSubject, sql_name, sql_subject, storage_spans
+from argosy.txn.placement.subjects import DROPPED, INCOMPLETE, SqlSubject, sql_name, sql_subject, storage_spans
 from argosy.txn.placement.tables import DatabaseTables
 from argosy.txn.protocol.drop_markers import DROP_MARKER_PREFIX, PREFIX_END, is_storage
 from argosy.txn.sql_catalog.databases import database_names
@@ -29,7 +29,6 @@ from argosy.txn.sql_catalog.owners import DECODING_ERRORS, visit_rows
 MARKER_SECONDS: Final = 10.0  # The removal of a drop marker changes no catalog version, so it is looked for this often.
 CATCH_UP_SECONDS: Final = 0.05
 CATCH_UP_SECONDS_MAX: Final = 0.75 * RPC_TIMEOUT_SECONDS_MAX  # A later refusal would not reach the client.
-INCOMPLETE: Final = " (too many tables; the newest are not covered)"
 STALE_RULES: Final = (
     "the placement rules cannot be brought up to date, because the SQL catalog is unavailable; "
     "`argosy status` shows the unavailable ranges"

@@ -9,9 +9,8 @@ from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.scheduler.projection import ProjectedView
 from argosy.ranges.placement.scheduler.rules.reports import shortage
 from argosy.ranges.placement.scheduler.rules.span_map import inherited_policy
-from argosy.txn.placement.follower import INCOMPLETE
 from argosy.txn.placement.messages import ExportedRules, ExportRules, GetStoragePlacement, StoragePlacement
-from argosy.txn.placement.subjects import SqlSubject
+from argosy.txn.placement.subjects import INCOMPLETE, SqlSubject
 
 
 def answer(catalog: ClusterCatalog, message: object, unreadable: tuple[bytes, ...]) -> Message:

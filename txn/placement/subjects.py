@@ -12,6 +12,7 @@ from argosy.ranges.base.keys import SQL_SPACE, format_key
 from argosy.ranges.placement.protocol.rules import PlacementRule
 
 DROPPED: Final = " (dropped)"  # ends the name of a rule whose database or table is gone
+INCOMPLETE: Final = " (too many tables; the newest are not covered)"
 NAME_CHARACTERS_MAX: Final = 200
 _SQL_ID: Final = Struct(">cQQ")
 

@@ -243,6 +243,14 @@ def test_damaged_descriptor_fails_a_wait_but_not_a_backup(regions, tmp_path):
     regions.db.backup(tmp_path)
 
 
+def test_wait_fails_for_a_rule_that_cannot_cover_all_tables(regions, monkeypatch):
+    regions.pin("eu", database="argosy")
+    monkeypatch.setattr(follower, "RULE_SPANS_MAX", 0)
+    regions.sql(CREATE.format("orders"))
+    with pytest.raises(argosy.Unavailable, match="too many tables.*move some tables"):
+        regions.db.wait_for_placement()
+
+
 def test_backup_covers_a_new_table_that_is_dropped_after_its_timestamp(regions, tmp_path, monkeypatch):
     regions.pin("eu", database="argosy")
     regions.sql(CREATE.format("orders"))

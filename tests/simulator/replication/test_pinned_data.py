@@ -247,7 +247,7 @@ def test_wait_fails_for_a_rule_that_cannot_cover_all_tables(regions, monkeypatch
     regions.pin("eu", database="argosy")
     monkeypatch.setattr(follower, "RULE_SPANS_MAX", 0)
     regions.sql(CREATE.format("orders"))
-    with pytest.raises(argosy.Unavailable, match="too many tables.*move some tables"):
+    with pytest.raises(argosy.Unavailable, match=r"too many tables.*move some tables"):
         regions.db.wait_for_placement()
 
 

@@ -76,6 +76,7 @@ def test_copies_come_from_every_format():
         assert dict(db.scan()) == {b"2": b"2", b"3": b"2"}
 
 
+@pytest.mark.extended
 def test_etcd_keys_postgres_objects_and_long_keys_survive_a_restore(tmp_path):
     with argosy.open(tmp_path / "source") as db:
         dataset8.write(db)

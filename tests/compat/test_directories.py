@@ -31,6 +31,7 @@ def test_every_format_since_the_first_release_has_archives() -> None:
     assert archives.recorded_formats() == list(range(5, FORMAT_VERSION + 1)), advice
 
 
+@pytest.mark.extended
 @every_format
 @every_ending
 def test_embedded_directory(tmp_path: Path, version: int, ending: str) -> None:

@@ -46,6 +46,7 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "sql-watch": 2,
 }
 SLOWEST = ("queues", *sorted(each for each in WORKLOADS if each.startswith("sql")))
+QUICK = ("bank", "lists", "registers")
 SHORT_SECONDS = 10.0
 SECONDS_OF = {"sql-triggers": 2 * DEFAULT_SECONDS}  # Its long transactions commit rarely under heavy faults.
 # The soak also runs the other workloads without leases.
@@ -60,11 +61,16 @@ def run(config, record_totals):
     record_totals(totals)
 
 
-@pytest.mark.quick
+def tier(workload, seed):
+    if seed or workload in SLOWEST:
+        return pytest.mark.long
+    return pytest.mark.quick if workload in QUICK else pytest.mark.extended
+
+
 @pytest.mark.parametrize(
     ("workload", "seed"),
     [
-        pytest.param(each, seed, marks=[pytest.mark.long] if seed or each in SLOWEST else [])
+        pytest.param(each, seed, marks=tier(each, seed))
         for each in sorted(WORKLOADS)
         for seed in range(SEEDS_OF.get(each, SEEDS))
     ],

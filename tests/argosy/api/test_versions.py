@@ -140,6 +140,7 @@ WRITES = {
 }
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("write", WRITES)
 @pytest.mark.parametrize("applied", [True, False])
 def test_outcome_agrees_with_the_data(cluster, db, write, applied):

@@ -50,6 +50,7 @@ EMBEDDED_BUDGETS = {
 }
 
 
+@pytest.mark.extended
 def test_operations_stay_within_their_budgets():
     rows = {row.pop("operation"): row for row in run(lambda _: None)}
     budgets = BUDGETS if IS_COMPILED else BUDGETS | LOAD_BUDGETS | EMBEDDED_BUDGETS

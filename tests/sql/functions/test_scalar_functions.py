@@ -14,6 +14,7 @@ def lines_of(name):
     return Path(__file__).with_name(name).read_text(encoding="utf-8").splitlines()[1:]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("line", lines_of("postgres_results.txt"))
 def test_expression_gives_the_result_of_postgres(module_session, line):
     expression, expected = line.split("  ==>  ")

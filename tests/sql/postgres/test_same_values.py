@@ -23,6 +23,7 @@ pytestmark = pytest.mark.quick
 SECTIONS = Path(__file__).with_name("same_values.txt").read_text().split("\n== ")[1:]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
 def test_recorded_answers(pg, section):
     pg.check_script(section)

@@ -41,6 +41,7 @@ def test_a_known_shape_is_not_parsed(pg, monkeypatch):
         assert pg(f"SELECT s FROM t WHERE id = {number}") == [(f"n{number}",)]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("kind", ["smallint", "numeric(4, 1)", "real", "varchar(3)", "char(3)", "date", "timestamptz"])
 def test_a_template_gives_the_answers_of_the_text(pg, kind):
     pg(f"SET TIME ZONE 'Asia/Tokyo'; CREATE TABLE t (v {kind}); CREATE INDEX ON t (v)")
@@ -68,6 +69,7 @@ def test_a_literal_follows_the_type_that_another_gateway_gives_its_column(pg):
     assert pg.error(f" {insert}").offset == pg.error(f" {insert}").offset == insert.index("t VALUES") + 1
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("kind", "literal", "expected"),
     [

@@ -78,6 +78,7 @@ def plain(pg, text):
         return other.text(text)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_local", [True, False])
 def test_repeated_scans_follow_writes_and_schema_changes(pg, monkeypatch, is_local):
     monkeypatch.setattr(SpanComputation, "_is_local", lambda *_: is_local)

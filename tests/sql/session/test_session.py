@@ -278,6 +278,7 @@ def test_join_output_batches_are_bounded(table):
         assert table(f"SELECT count(*) FROM {text}") == [(1_100**2,)]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "text",
     [

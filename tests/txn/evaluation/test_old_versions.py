@@ -133,6 +133,7 @@ def test_index_entries_that_move_among_tombstones_stay_cheap_to_read(machine, na
         assert rows_visited(machine, action, 300) < 250, other
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 def test_reads_agree_with_a_model(machine, monkeypatch, seed):
     monkeypatch.setattr(read, "RUN_KEYS_MIN", 3)

@@ -32,6 +32,7 @@ def write_at_random(rng, mvcc, ts):
             mvcc.put_version(encode_key(chosen), ts, TXN, value)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(12))
 def test_scans_and_refreshes_agree_with_those_that_skip_nothing(monkeypatch, seed):
     for module in (read, span_cache):

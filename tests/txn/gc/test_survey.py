@@ -81,6 +81,7 @@ def run_interleavings(seed):
         assert summary._replace(newest_write=0) == exact._replace(newest_write=0)
 
 
+@pytest.mark.extended
 def test_summaries_stay_safe_and_become_exact():
     for seed in range(300):
         run_interleavings(seed)

@@ -167,6 +167,7 @@ def disable_rule(monkeypatch: pytest.MonkeyPatch, owner: Any, name: str, line: s
     monkeypatch.setattr(owner, name, names[name])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("rule", RULES)
 def test_schedules_detect_each_disabled_rule(monkeypatch, rule):
     disable_rule(monkeypatch, *RULES[rule])

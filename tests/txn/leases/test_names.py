@@ -72,6 +72,7 @@ def requests_and_entries(cluster, act):
     return leader.machine.request_count - requests, leader.raft.log.last_index - entries
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("commit", ["one phase", "two phases", "large", "large, earlier", "large, earlier, split"])
 @pytest.mark.parametrize("count", [3, 40])
 def test_every_kind_of_commit_names_the_leases(cluster, db, monkeypatch, commit, count):
@@ -227,6 +228,7 @@ def export_as_earlier_release(db, after, read_ts):
         request = request.replace(start=page.resume_key, start_ts=page.resume_ts)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("small", [None, "SCAN_ROWS_MAX", "CONCURRENT_HISTORIES", "SCAN_BYTES_MAX"])
 def test_the_backup_of_an_earlier_release_has_a_row_for_each_expiring_version(cluster, db, monkeypatch, small):
     if small:

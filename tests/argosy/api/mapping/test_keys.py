@@ -55,6 +55,7 @@ def test_format_is_pinned(key, digits):
     assert unpack(bytes.fromhex(digits)) == key
 
 
+@pytest.mark.extended
 @given(st.lists(KEYS, max_size=6))
 def test_packed_keys_round_trip_in_natural_order(keys):
     assert [unpack(each) for each in sorted(map(pack, keys))] == sorted(keys, key=natural_order)

@@ -43,6 +43,7 @@ def test_requests_of_a_repeated_statement(peer, messages, requests):
     assert [type(each.message).__name__ for each in instructions if hasattr(each, "message")] == requests
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("trusts_its_pin", [False, True])
 @pytest.mark.parametrize("before", [b"", described("BEGIN"), described("SELECT 2")], ids=["alone", "block", "second"])
 @pytest.mark.parametrize(

@@ -155,6 +155,7 @@ for each in pkgutil.walk_packages(argosy.sql.__path__, "argosy.sql."):
 """
 
 
+@pytest.mark.extended
 def test_no_late_import_can_pause_and_so_show_others_half_of_a_module():
     subprocess.run([sys.executable, "-c", IMPORT_ALL], check=True)
 

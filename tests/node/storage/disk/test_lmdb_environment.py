@@ -95,6 +95,7 @@ with argosy.open(sys.argv[1]) as db:
 """
 
 
+@pytest.mark.extended
 def test_full_map_reports_the_limit_and_loses_nothing(tmp_path: Path):
     result = run(FILL, tmp_path, limit_mib=1024)
     assert "outgrown its memory map under `ulimit -v 1048576`" in result.stderr

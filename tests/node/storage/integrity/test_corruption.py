@@ -78,6 +78,7 @@ def clear_failure(state: StateStore) -> StateStore:
     return state
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("damage", DAMAGE)
 def test_damage_before_startup_is_never_served(path, open_store, damage):
     damage(path, VICTIM)
@@ -92,6 +93,7 @@ def test_damage_before_startup_is_never_served(path, open_store, damage):
         state.get(prefix(2), SUFFIX)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("mask", [1, 2, 4, 0x10, 0x40])
 def test_key_corrupted_at_run_time_hides_no_row(path, open_store, mask):
     state = open_store()

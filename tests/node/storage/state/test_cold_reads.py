@@ -123,6 +123,7 @@ def test_first_pass_stops_the_node_at_damage(state, path, damage):
     assert state._verified.containing(prefix(4_000)) is None
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("event", ["nothing", "unfinished pass", "crash", "later crash", "damage", "copy", "boot"])
 def test_store_stays_verified_only_across_a_clean_stop(path, tmp_path, monkeypatch, event):
     monkeypatch.setattr(store, "FIRST_PASS_BYTES_MIN", 0)

@@ -133,7 +133,8 @@ def test_thinning_keeps_the_period_before_a_step(monkeypatch):
     assert max(each.end_ms for each in rows.values()) == 60
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.extended
+@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.long) for each in (1, 2, 3))])
 @pytest.mark.parametrize("nodes", [1, 3])
 @pytest.mark.parametrize("stepping", [{"client"}, {"nodes"}, {"client", "nodes"}], ids=["client", "nodes", "both"])
 @pytest.mark.parametrize("is_measured", [True, False])
@@ -251,6 +252,7 @@ def value_at(cluster, at):
         return past.get("key")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("event", ["restart", "election"])
 def test_a_step_back_of_an_idle_cluster_outlasts_its_leader(event):
     with idle_cluster(3) as (cluster, machines):
@@ -323,6 +325,7 @@ def test_a_new_leader_allows_for_a_step_back_that_it_measured_as_a_follower():
         assert value_at(cluster, datetime.fromtimestamp(cluster.now - 16, UTC)) is None
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("followers_restart", [False, True])
 def test_a_constant_difference_between_clocks_causes_no_refusal(followers_restart):
     with idle_cluster(3) as (cluster, machines):
@@ -350,6 +353,7 @@ def test_a_constant_difference_between_clocks_causes_no_refusal(followers_restar
         assert value_at(cluster, datetime.fromtimestamp(cluster.now - 1, UTC)) is None
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("skew", [-40, 0, 8, 40])
 def test_an_age_allows_for_the_clock_of_a_new_leader(skew, calm_network):
     with idle_cluster(3) as (cluster, machines):

@@ -2,6 +2,8 @@
 
 from typing import Any
 
+import pytest
+
 from argosy.node.protocol.messages import ChangeMembers, Done, NotLeader, Refused, TransferLeader
 from argosy.node.raft.membership import all_members
 from argosy.ranges.base.descriptor import ReplicaDescriptor
@@ -250,6 +252,7 @@ def hot_cluster(split_key: bytes | None) -> Cluster:
     return cluster
 
 
+@pytest.mark.extended
 def test_hot_range_is_sampled_split_by_load_and_not_merged() -> None:
     cluster = hot_cluster(b"\x10k")
     assert cluster.sent_requests() == ["FindLoadSplitKey"] * 5 + ["Split"]

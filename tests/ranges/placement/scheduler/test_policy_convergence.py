@@ -2,6 +2,7 @@
 
 from itertools import combinations
 
+import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
@@ -13,6 +14,7 @@ from tests.ranges.placement.scheduler.policy_convergence_support import random_c
 from tests.ranges.support.scheduler_harness import SchedulerHarness
 
 
+@pytest.mark.extended
 @settings(max_examples=150, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(random_clusters())
 def test_scheduling_converges_and_meets_its_goals(harness: SchedulerHarness) -> None:

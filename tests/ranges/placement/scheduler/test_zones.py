@@ -50,6 +50,7 @@ def leader_zones(harness: SchedulerHarness) -> set[str]:
 SITES = st.builds(Locality, *(st.sampled_from(names) for names in ("xxy", "abc", ("", "1", "2"), "ghij")))
 
 
+@pytest.mark.extended
 @settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(st.lists(SITES, min_size=5, max_size=8), st.sampled_from((3, 5)), st.booleans(), st.randoms())
 def test_any_cluster_reaches_the_best_spread_and_stays(

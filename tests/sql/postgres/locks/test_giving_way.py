@@ -33,6 +33,7 @@ b: => 23505""",
     )
 
 
+@pytest.mark.extended
 @in_small_batches
 @pytest.mark.parametrize("room", [0, 1_000])
 @pytest.mark.parametrize("level", LEVELS)

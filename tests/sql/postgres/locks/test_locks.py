@@ -18,6 +18,7 @@ def lose_all_locks(cluster):
         lock_table(cluster).remove(owner, 0.0)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("script", read_scripts(FOLDER / "read_committed.txt"), ids=lambda each: each.split("\n")[0])
 def test_read_committed(connect, script):
     run_script(connect(), script)

@@ -78,6 +78,7 @@ b: SELECT id FROM t WHERE v = 30 => 3"""
     run_script(connect(), script)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("build", "outcome"),
     [

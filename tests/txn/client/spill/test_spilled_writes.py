@@ -18,6 +18,7 @@ def db():
         yield database
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 def test_reads_savepoints_and_commit_agree_with_a_dict(db, monkeypatch, seed):
     for name, value in {

@@ -37,7 +37,7 @@ help:
 	@echo "make compiled       Build that wheel and unpack it into build/compiled, for the benchmarks."
 	@echo "make test-compiled  Build the compiled version and run the real-process tests on it."
 	@echo "make test-sqlalchemy  Run SQLAlchemy's test suite for dialects (1 minute). TESTS='-k JSON' runs a subset."
-	@echo "make test-postgres  Compare random SQL, writes and locks with PostgreSQL (18 minutes). Options: SEED=, COUNT=, DURATION=."
+	@echo "make test-postgres  Compare random SQL, writes and locks with PostgreSQL (20 minutes). Options: SEED=, COUNT=, DURATION=."
 	@echo "make test-restarts  Restart random SQL statements at each of their waits, and compare the results (6 minutes). Option: SEED=."
 	@echo "make test-apps      Install Django, dbt, Kubernetes and others, and check them on three nodes. ONLY=dbt runs one."
 	@echo "make test-hosts     Check the library under gevent, PyInstaller, -O and the lowest dependencies. ONLY=gevent runs one."
@@ -102,6 +102,7 @@ test-sqlalchemy: $(WITH)-test
 
 # This needs PostgreSQL's server programs, which `make test` does not.
 test-postgres: $(WITH)-test
+	$(BIN)/python -m tests.postgres_differential.catalog
 	$(BIN)/python -m tests.postgres_differential $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
 		$(if $(DURATION),--seconds $(DURATION))
 	$(BIN)/python -m tests.postgres_differential.histories $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \

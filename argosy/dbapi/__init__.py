@@ -281,7 +281,7 @@ async def _configured_async(
 def _configured(connection: C, read_only: bool, isolation_level: str | None) -> C:
     if read_only:
         connection.read_only = True
-    if isolation_level != "" and not connection._autocommit:
+    if isolation_level != "":
         connection.isolation_level = isolation_level
     return connection
 

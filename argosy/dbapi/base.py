@@ -72,6 +72,7 @@ class ConnectionBase:
     _runner: Runner | AsyncRunner
     _autocommit = _closed = _rollback_pending = False
     _isolation_level = ""
+    _is_autocommit_from_level = False
     _trace: ReadTrace | None = None
 
     def _open_session(self, engine: SqlEngine, target: SqlTarget) -> None:
@@ -87,13 +88,15 @@ class ConnectionBase:
 
     @property
     def isolation_level(self) -> str | None:
-        """None with autocommit, as in sqlite3. Assigning one of sqlite3's strings turns autocommit off."""
+        """None with autocommit, as in sqlite3. A string ends the autocommit of None, but not that of `autocommit`."""
         return None if self._autocommit else self._isolation_level
 
     @isolation_level.setter
     def isolation_level(self, level: str | None) -> None:
         check_isolation_level(level)
-        self._switch_autocommit(level is None)
+        if self._is_autocommit_from_level or not self._autocommit:
+            self._switch_autocommit(level is None)
+            self._is_autocommit_from_level = level is None
         self._isolation_level = (level or "").upper()
 
     def _switch_autocommit(self, enabled: bool) -> None:

@@ -86,6 +86,7 @@ class Connection(ConnectionBase):
                 "autocommit must be True or False", "0A000", hint="set isolation_level alone"
             )
         self._switch_autocommit(enabled)
+        self._is_autocommit_from_level = False
 
     def _switch_autocommit(self, enabled: bool) -> None:
         self._lock.call(self._set_autocommit, enabled)

@@ -75,6 +75,7 @@ class AsyncConnection(ConnectionBase):
             if state is not None:
                 state.transaction.end_queries()
         self._autocommit = enabled
+        self._is_autocommit_from_level = False
 
     def cursor(self) -> "AsyncCursor":
         """Return a new cursor. Raises `InterfaceError` if the connection is closed."""

@@ -50,6 +50,16 @@ def test_habits_have_the_effects_that_they_have_in_sqlite3(connection):
         assert list(use_habits(connection)) == list(use_habits(peer))
 
 
+def test_isolation_level_does_not_end_the_autocommit_that_a_program_has_chosen(connection):
+    connection.isolation_level = None
+    connection.autocommit = True
+    for key, level in enumerate(("IMMEDIATE", None, "")):
+        connection.isolation_level = level
+        connection.execute(f"INSERT INTO t VALUES ({key}, '')")
+        connection.rollback()
+    assert connection.execute("SELECT count(*) FROM t").fetchone() == (3,)
+
+
 def test_async_connection_has_the_same_attributes():
     async def main():
         async with dbapi.connect_async(":memory:", isolation_level=None) as connection:
@@ -57,6 +67,9 @@ def test_async_connection_has_the_same_attributes():
                 await connection.executescript(f"{CREATE}; {SCRIPT}")
             connection.row_factory = dbapi.Row
             assert [row["v"] async for row in await connection.execute("SELECT * FROM t")] == ["a;b"]
+            assert connection.autocommit
+            await connection.set_autocommit(True)
+            connection.isolation_level = "IMMEDIATE"
             assert connection.autocommit
 
     asyncio.run(main())

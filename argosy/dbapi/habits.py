@@ -26,6 +26,10 @@ class Row(tuple[Value, ...]):
         row._names = [column[0] for column in cursor.description or ()]
         return row
 
+    def __reduce__(self) -> tuple[object, ...]:
+        """Let `copy` and `pickle` create a row without a cursor."""
+        return tuple.__new__, (type(self), tuple(self)), vars(self)
+
     def keys(self) -> list[str]:
         """Return the names of the columns."""
         return list(self._names)

@@ -1,6 +1,8 @@
 """Tests of what programs for sqlite3 and psycopg expect beyond PEP 249."""
 
 import asyncio
+import copy
+import pickle
 import sqlite3
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
@@ -73,6 +75,13 @@ def test_async_connection_has_the_same_attributes():
             assert connection.autocommit
 
     asyncio.run(main())
+
+
+def test_rows_keep_their_names_in_a_copy(connection):
+    connection.row_factory = dbapi.Row
+    row = connection.execute("SELECT 1 AS a, 'x' AS b").fetchone()
+    for copied in (copy.copy(row), copy.deepcopy(row), pickle.loads(pickle.dumps(row))):
+        assert (copied, dict(copied)) == ((1, "x"), {"a": 1, "b": "x"})
 
 
 def test_attributes_of_other_drivers_work_or_raise(connection):

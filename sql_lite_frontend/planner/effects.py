@@ -20,12 +20,13 @@ from argosy.sql.expression.nodes import (
 from argosy.sql.planner import plan
 
 # These are volatile only because they show what other calls have done.
-_OBSERVERS = frozenset(("currval", "lastval", "current_setting", "let_value"))
+_SESSION_READS = frozenset(("currval", "lastval", "current_setting"))
+_STABLE_IN_POSTGRES = frozenset(("current_setting", "let_value"))
 _RANDOM_AND_CLOCK = frozenset((
     "random", "randomblob", "gen_random_bytes", "gen_random_uuid", "uuid_generate_v4", "uuidv4", "uuidv7",
     "clock_timestamp",
 ))  # fmt: skip
-_READ_ONLY = _OBSERVERS | _RANDOM_AND_CLOCK
+_READ_ONLY = _SESSION_READS | _STABLE_IN_POSTGRES | _RANDOM_AND_CLOCK
 # These have a result for all arguments.
 _TOTAL = frozenset((
     "in", "= any", "@>", "<@", "&&", "@@", "?", "?|", "?&", "length", "octet_length", "lower", "upper",
@@ -61,8 +62,15 @@ def has_effect(part: object) -> bool:
 
 
 def has_own_effect(part: object) -> bool:
-    """Return whether a part has an effect other than showing those of the rest of its statement."""
-    return may_write(part) or any(each.volatile and each.name not in _OBSERVERS for each in plan.operations_in(part))
+    """Return whether a part may write, or has a call that is volatile in PostgreSQL too."""
+    return may_write(part) or any(
+        each.volatile and each.name not in _STABLE_IN_POSTGRES for each in plan.operations_in(part)
+    )
+
+
+def observes(part: object) -> bool:
+    """Return whether a part can show what other calls of its statement have done, so that it must not run ahead."""
+    return any(isinstance(each, SubqueryRun) or each.name in _SESSION_READS for each in plan.operations_in(part))
 
 
 def may_fail(part: object) -> bool:

@@ -280,9 +280,11 @@ class ClauseBinder:
         )
 
     def _must_be_reached(self, root: plan.Node, is_correlated: bool) -> bool:
-        """Return whether a run of a subquery could be both needless and harmful."""
+        """Return whether a run of a subquery could be both needless and harmful, or could come too early."""
         context = self._context
         if not context.may_write(root):
+            if context.uses_session and effects.observes(root):
+                return context.is_in_choice or not self._is_in_condition
             if not context.calls_routines:
                 return False
             # A stored function may call itself in a subquery, and rely on CASE to end the recursion.

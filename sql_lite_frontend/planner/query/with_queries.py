@@ -44,6 +44,7 @@ def plan_with_query(
         own = plan.InitPlan(item.alias, "rows", query.root, position, is_lazy=True)
         return _read_shared(owner.shared.setdefault(definition, own), query.columns)
     is_lazy = (context.is_in_branch or context.uses_session) and context.may_write(query.root)
+    is_lazy |= context.uses_session and effects.observes(query.root)
     context.init_plans.append(plan.InitPlan(item.alias, "rows", query.root, position, is_lazy))
     context.shared_queries[definition] = context.init_plans[-1], query.columns
     return _read_shared(context.init_plans[-1], query.columns)

@@ -31,6 +31,7 @@ from argosy.sql.storage.login_settings import require_room
 from argosy.sql.storage.row_encoding import LAYOUT_VERSIONS_MAX
 
 TARGET = ast.TableName("", "")  # No table has an empty name.
+SHORT_DEFAULTS_BYTES = 64  # A rewrite above the size limit may store this much of added columns' defaults in each row.
 
 
 def rewrite_table(
@@ -72,9 +73,12 @@ def rewrite_table(
 
 
 def _can_grow(old: Table, new: Table) -> bool:
-    """Return whether a copy stores more than the rows do. One that does not can free the space of dropped columns."""
+    """Return whether a copy stores much more than the rows do. Any other can free the space of dropped columns."""
     old_ids = {each.id for each in old.columns}
-    return any(each.missing or each.id not in old_ids for each in new.columns) or len(new.indexes) > len(old.indexes)
+    has_long_defaults = sum(len(each.missing) for each in new.columns) > SHORT_DEFAULTS_BYTES
+    return (
+        has_long_defaults or any(each.id not in old_ids for each in new.columns) or len(new.indexes) > len(old.indexes)
+    )
 
 
 def _copy_beside_code(old: Table, context: SchemaContext, compiled: Executable) -> Coro[None]:

@@ -99,6 +99,7 @@ def test_a_full_database_takes_no_rows_in_new_storage_unless_they_free_space(clu
         shop.answers("COPY small FROM STDIN", [b"%d\n" % each for each in range(100)])
     shop("ALTER TABLE t ADD w text DEFAULT repeat('x', 1000)")
     assert shop.error("ALTER TABLE t SET (bucket_count = 2)").state == "53100"
+    shop("ALTER TABLE t ADD flag bool DEFAULT false")
     shop("ALTER TABLE t DROP v, DROP w; ALTER TABLE t SET (bucket_count = 2)")
     cluster.run_for(25)
     shop("INSERT INTO t VALUES (0)")

@@ -79,7 +79,7 @@ def coerce_to_column(column: Column, value: Expression, location: int) -> Expres
     expression = assignment_cast(value, column.type, f"column {column.name}", location)
     if numeric := precision_of(column):
         name, fit = f"fit_{numeric.digits}_{numeric.scale}", data_type(column).fit(column.name)
-        expression = for_scale(expression, numeric.scale)
+        expression = for_scale(expression, numeric.scale, Dialect.ARGOSY)
         return enforce_not_null(column, Operation(name, (expression,), column.type, expression.nullable, fit))
     return enforce_not_null(column, fit_declared(expression, column.declared, column.name))
 

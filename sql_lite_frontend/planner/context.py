@@ -172,6 +172,7 @@ class PlanContext:
             field.literal,
             field.declared,
             field.wide_scale,
+            field.undivided,
         )
 
     def next_subquery_number(self) -> int:

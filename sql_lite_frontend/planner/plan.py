@@ -183,6 +183,7 @@ def table_fields(table: Table, alias: str = "", nullable: bool = False) -> tuple
             declared=value_type(each).declared,
             precision=(numeric := precision_of(each)),
             wide_scale=numeric.scale if numeric and numeric.digits > NUMERIC_DIGITS_MAX else 0,
+            undivided=True,
         )
         for position, each in enumerate(table.columns)
     )

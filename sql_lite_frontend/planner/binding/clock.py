@@ -15,7 +15,7 @@ from argosy.sql.base.datatypes.registry import PLAIN_TYPES
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.temporal import to_timestamptz
-from argosy.sql.base.types import NUMBER_TYPES, TEMPORAL_TYPES, Type
+from argosy.sql.base.types import NUMBER_TYPES, TEMPORAL_TYPES, Type, TypeInfo
 from argosy.sql.base.values import micros_to_timestamp
 from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.functions import environment as sources
@@ -53,9 +53,13 @@ transaction_time = partial(_reading, "now", attrgetter("transaction_time"))
 
 
 class ClockWord(str):
-    """A literal such as 'now' in a definition. Binding notes whether it `is_time`, rather than text."""
+    """A literal such as 'now' in a definition. Binding notes whether it `is_time`, rather than text.
+
+    If its value depends on the order of DateStyle, binding notes its `ordered_type` instead.
+    """
 
     is_time = False
+    ordered_type: TypeInfo | None = None
 
 
 def bind_clock(args: Arguments, site: Site) -> Expression:

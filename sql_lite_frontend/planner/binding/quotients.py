@@ -2,46 +2,91 @@
 
 The value 100000000 in a column of NUMERIC(65, 30) has only 29 places, and PostgreSQL's division takes the places of its
 result from its operands. The operator itself cannot change, because indexes hold its results and ranges evaluate it.
+
+The arithmetic of an assignment to such a column has no limit of 38 digits, and is rounded once. A quotient from a
+subquery or a function has already been rounded, so its digits must show whether it is complete.
 """
 
 from collections.abc import Callable
 from dataclasses import replace
-from decimal import Decimal
+from decimal import ROUND_HALF_UP, Decimal
 from functools import partial
 
+from argosy.node.base.decimals import new_context
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import (
     DECIMAL_CONTEXT,
     EXACT_PLACES,
     NUMERIC_DIGITS_MAX,
+    NUMERIC_PLACES_MAX,
     normalize_numeric,
     too_many_digits,
 )
-from argosy.sql.expression.nodes import Expression, Operation, is_literal, wide_scale
+from argosy.sql.expression.nodes import (
+    DIVIDING,
+    Expression,
+    Operation,
+    StoredCall,
+    is_literal,
+    is_undivided,
+    wide_scale,
+)
 from argosy.sql.functions.arithmetic import rounded_quotient, scale_of
 
 SPARE_DIGITS = 6  # A number whose 38 digits end in this many zeros counts as exact.
-_SCALED = ("/", "^", "exp", "ln", "log", "log10", "pow", "power", "sqrt")  # as many places as their operands
+_WIDE = new_context(prec=2 * NUMERIC_PLACES_MAX, rounding=ROUND_HALF_UP)
 Compute = Callable[..., Decimal]
+_UNLIMITED: dict[str, Compute] = {
+    "+": _WIDE.add,
+    "-": _WIDE.subtract,
+    "*": _WIDE.multiply,
+    "neg": _WIDE.minus,
+    "abs": _WIDE.abs,
+}
 
 
 def with_wide_scale(value: Expression) -> Expression:
     """Give a division or an irrational function the places of the wide columns that its operands come from."""
-    if isinstance(value, Operation) and value.name in _SCALED and value.function and (scale := wide_scale(value)):
+    if isinstance(value, Operation) and value.name in DIVIDING and value.function and (scale := wide_scale(value)):
         function = partial(_with_padding, scale, value.function)
         return replace(value, name=f"wide {value.name}", function=function, variant=(scale, value.function))
     return value
 
 
-def for_scale(value: Expression, scale: int) -> Expression:
-    """Prepare a NUMERIC for the rounding to `scale` places. It then raises 22003 if some of those may be unknown."""
+def for_scale(value: Expression, scale: int, dialect: Dialect, is_cast: bool = False) -> Expression:
+    """Prepare a NUMERIC for the rounding to `scale` places. It then raises 22003 if some of those may be unknown.
+
+    The operand of a cast stays as it is, because it may have to match an expression of GROUP BY.
+    """
     if scale < EXACT_PLACES or value.type is not Type.NUMERIC or is_literal(value) or getattr(value, "precision", None):
         return value
-    value = with_wide_scale(value)
-    if isinstance(value, Operation) and value.name in ("/", "wide /") and value.function:
-        divide = partial(_divide_to_scale, scale, value.function)
-        return replace(value, name=f"divide_{scale}", function=divide, variant=(value.variant or value.function))
-    return Operation(f"places_{scale}", (value,), value.type, value.nullable, partial(_require_places, scale))
+    inputs = [value] if is_cast else []
+    if not is_cast:
+        value = _without_limit(value, scale, 0 if dialect is Dialect.POSTGRES else scale + NUMERIC_DIGITS_MAX, inputs)
+    if doubtful := [each for each in inputs if not is_undivided(each)]:
+        is_from_function = any(isinstance(each, StoredCall) and wide_scale(each) for each in doubtful)
+        check = partial(_require_places, scale, is_from_function)
+        value = Operation(f"places_{scale}", (value,), value.type, value.nullable, check)
+    return Operation(f"round_{scale}", (value,), value.type, value.nullable, partial(_round_once, scale))
+
+
+def _without_limit(value: Expression, scale: int, least_places: int, inputs: list[Expression]) -> Expression:
+    """Lift the limit of 38 digits from arithmetic, and append its other operands to `inputs`."""
+    if type(value) is Operation and value.type is Type.NUMERIC:
+        name = value.name.removeprefix("wide ")
+        has_numbers = all(each.type in (Type.NUMERIC, Type.INTEGER) for each in value.arguments)
+        is_choice = value.function is None and name in ("case", "coalesce")
+        if is_choice or (has_numbers and (name == "/" or name in _UNLIMITED)):
+            arguments = tuple([_without_limit(each, scale, least_places, inputs) for each in value.arguments])
+            if value.function is None:
+                return replace(value, arguments=arguments)
+            compute = _UNLIMITED.get(name) or partial(_divide, scale, least_places, value.function)
+            function = partial(_with_padding, wide_scale(value), compute)
+            variant = (scale, least_places)
+            return replace(value, name=f"unlimited {name}", arguments=arguments, function=function, variant=variant)
+    inputs.append(value)
+    return with_wide_scale(value)
 
 
 def _is_full(value: Decimal) -> bool:
@@ -49,31 +94,42 @@ def _is_full(value: Decimal) -> bool:
 
 
 def _with_padding(scale: int, compute: Compute, *operands: Decimal | int) -> Decimal:
-    """Compute with the zeros that the limit of 38 digits may have cut from the operands."""
+    """Compute with the zeros that the limit of 38 digits may have cut from the operands. Raises 22003 on overflow."""
 
     def padded(value: Decimal) -> Decimal:
         is_cut = scale_of(value) < scale and (_is_full(value) or scale_of(value) >= EXACT_PLACES)
         return Decimal(f"{value:.{scale}f}") if is_cut else value
 
-    return compute(*(padded(Decimal(each)) for each in operands))
+    result = compute(*(padded(Decimal(each)) for each in operands))
+    normalize_numeric(result)
+    return result
 
 
-def _divide_to_scale(scale: int, divide: Compute, *operands: Decimal | int) -> Decimal:
-    """Divide again if the limit of 38 digits has touched the quotient, which must not be rounded twice."""
-    left, right = map(Decimal, operands)
+def _divide(scale: int, least_places: int, divide: Compute, left: Decimal, right: Decimal) -> Decimal:
+    """Divide again if the limit of 38 digits has touched the quotient, or may have cut places from an operand."""
     quotient = divide(left, right)
-    if not (_is_full(quotient) or (scale_of(quotient) < scale and (_is_full(left) or _is_full(right)))):
+    may_be_cut = _is_full(left) or _is_full(right)
+    if not (may_be_cut or _is_full(quotient)):
         return quotient
-    wanted = rounded_quotient(left, right, scale)
-    if (quotient := normalize_numeric(wanted)) != wanted:
-        raise too_many_digits(wanted)
-    return quotient
+    places = max(*map(scale_of, (left, right, quotient)), least_places, scale if may_be_cut else 0)
+    return rounded_quotient(left, right, places)
 
 
-def _require_places(scale: int, value: Decimal) -> Decimal:
-    """Refuse a number that lacks places and has nearly 38 digits, because rounding can leave zeros at its end."""
-    if _is_full(value) and scale_of(value) < scale:
-        stripped = value.normalize(DECIMAL_CONTEXT)
-        if scale_of(stripped) > max(scale_of(value) - SPARE_DIGITS, EXACT_PLACES):
+def _require_places(scale: int, is_from_function: bool, value: Decimal) -> Decimal:
+    """Refuse a number that lacks places and has nearly 38 digits, because rounding can leave zeros at its end.
+
+    A stored function does not know the places of its arguments' columns, so its quotients can have even fewer digits.
+    """
+    if (is_from_function or _is_full(value)) and scale_of(value) < scale:
+        significant_count = len(value.normalize(_WIDE).as_tuple().digits)
+        if significant_count > NUMERIC_DIGITS_MAX - SPARE_DIGITS:
             raise too_many_digits(value)
     return value
+
+
+def _round_once(scale: int, value: Decimal) -> Decimal:
+    """Round to `scale` places. Raises 22003 if the result has more than 38 significant digits."""
+    wanted = _WIDE.quantize(value, Decimal((0, (1,), -scale)))
+    if (result := DECIMAL_CONTEXT.plus(wanted)) != wanted:
+        raise too_many_digits(wanted)
+    return result

@@ -16,6 +16,7 @@ from argosy.sql.base.datatypes.builtin.times import IntervalType
 from argosy.sql.base.datatypes.definition import Conversion, DataType, Mode
 from argosy.sql.base.datatypes.pg_types import OID_TYPES, PgType, data_type, named_type, pg_type_of
 from argosy.sql.base.datatypes.user_types import Composite, Domain, base_type, composite_of, record_type
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.rows import Value
@@ -123,10 +124,6 @@ def _clock_word(text: str, target: TypeInfo) -> str:
     )
 
 
-def _is_ordered(text: str, target: TypeInfo) -> bool:
-    return target.type in TEMPORAL_TYPES and ordered_conversion(Constant(text, Type.TEXT), target) is not None
-
-
 def _numeric_literal(text: str) -> Expression:
     """Read a number. One that needs rounding cannot be stored, but can be a bound, as in `CHECK (n < 2^256)`."""
     try:
@@ -144,6 +141,8 @@ def _from_literal(text: str, target: TypeInfo, site: Site) -> Expression:
             value = strict(word, (today,), Type.DATE, lambda day: day + days)
         return coerce(value, target, Mode.EXPLICIT, site)
     if ordered := ordered_conversion(Constant(text, Type.TEXT), target):
+        if isinstance(text, ClockWord):
+            text.ordered_type = target
         return _convert(Constant(text, Type.TEXT), ordered, target, site)
     conversion = from_string(target)
     assert conversion.function is not None, "reading text needs a function"
@@ -238,7 +237,7 @@ def _to_base_type(value: Expression, target: TypeInfo, mode: Mode, site: Site) -
     read_as = target if modifier_affects_reading(target) else kind.info
     match value:
         case Constant(text, Type.UNKNOWN):
-            if isinstance(text, ClockWord) and (_clock_word(text, read_as) or _is_ordered(text, read_as)):
+            if isinstance(text, ClockWord) and _clock_word(text, read_as):
                 text.is_time = True
             return _from_literal(text, read_as, site)
         case Constant(text, Type.TEXT) if mode is Mode.EXPLICIT and _clock_word(text or "", target):
@@ -280,7 +279,7 @@ def coerce_to_declared(value: Expression, column: Typed, mode: Mode, site: Site)
     if numeric is None:
         return within_domains(value, column)
     if not is_exact and (mode is Mode.ASSIGNMENT or site.source):  # An index must find the entries that it has.
-        value = for_scale(value, numeric.scale)
+        value = for_scale(value, numeric.scale, Dialect.POSTGRES, is_cast=mode is not Mode.ASSIGNMENT)
     fit = partial(fit_precision, numeric.digits, numeric.scale, is_exact=is_exact)
     name = f"fit_{numeric.digits}_{numeric.scale}"
     return _apply(name, over_elements(fit) if column.type.element else fit, (value,), target)

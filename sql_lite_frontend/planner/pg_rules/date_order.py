@@ -15,7 +15,7 @@ from argosy.sql.functions.pg_library.conversions import over_elements
 
 def ordered_conversion(value: Expression, target: TypeInfo) -> Conversion | None:
     """Return the cast that follows the session's order, or None if the order cannot matter for this value."""
-    if (value.type.element or value.type) not in (Type.TEXT, Type.UNKNOWN) or not _has_dates(target):
+    if (value.type.element or value.type) not in (Type.TEXT, Type.UNKNOWN) or not has_dates(target):
         return None
     kind = data_type(
         target._replace(type=target.type.element) if value.type.element and target.type.element else target
@@ -39,7 +39,8 @@ def ordered_conversion(value: Expression, target: TypeInfo) -> Conversion | None
     return Conversion(Mode.EXPLICIT, convert, zoned=True)
 
 
-def _has_dates(typed: Typed) -> bool:
+def has_dates(typed: Typed) -> bool:
+    """Return whether a type is a date or a timestamp, or holds one."""
     if (composite := composite_of(typed)) is not None:
-        return any(map(_has_dates, composite.members))
+        return any(map(has_dates, composite.members))
     return (typed.type.element or typed.type) in TEMPORAL_TYPES

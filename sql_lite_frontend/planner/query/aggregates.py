@@ -99,7 +99,12 @@ class AggregateBinder:
         by_keys = node.distinct and node.dialect is Dialect.POSTGRES and _is_ordered_by_element(node)
         aggregate = plan.Aggregate(name, argument, node.distinct, separator, order, accumulator, distinct_keys=by_keys)
         field = Field(
-            name, result.type, name != "count", declared=result.declared, wide_scale=nodes.wide_scale(argument)
+            name,
+            result.type,
+            name != "count",
+            declared=result.declared,
+            wide_scale=nodes.wide_scale(argument),
+            undivided=name in ("sum", "min", "max") and nodes.is_undivided(argument),
         )
         return self.field(aggregate, field)
 

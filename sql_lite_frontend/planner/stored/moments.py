@@ -4,10 +4,12 @@ A literal without an offset means a time in the zone of the session that defines
 text is bound again by other sessions, so the offset is written into it. So is a date that depends on DateStyle.
 """
 
+from collections.abc import Iterator
 from datetime import tzinfo
 
+from argosy.sql.base.lexical import quote_text
 from argosy.sql.base.text_formats.dates import OrderedZone
-from argosy.sql.base.types import TEMPORAL_TYPES, Type
+from argosy.sql.base.types import Type, Typed
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.parser.stored import embed_postgres, postgres_source
@@ -16,21 +18,37 @@ from argosy.sql.parser.stored import embed_postgres, postgres_source
 def with_offsets(text: str, bound: Expression, zone: tzinfo) -> str:
     """Return a stored text with the standard form of each literal that `bound`, its expression, reads with a zone."""
     source = postgres_source(text)
-    literals = {literal: each for each in nodes.walk(bound) if (literal := _zoned_literal(each))} if source else None
+    literals = {literal: each for each in _parts(bound) if (literal := _zoned_literal(each))} if source else None
     if not source or not literals:
         return text
-    from argosy.sql.base.datatypes.pg_types import data_type
     from argosy.sql.parser.pg_query.schema.tokens import tokens_of
 
     for start, end, word, _ in reversed(tokens_of(source)):
-        if word.startswith("'") and (quoted := source[start + 1 : end - 1]) in literals:
-            kind = data_type(literals[quoted])
-            source = f"{source[:start]}'{kind.writer(zone)(kind.reader(zone)(quoted))}'{source[end:]}"
+        if word.startswith("'") and (quoted := source[start + 1 : end - 1].replace("''", "'")) in literals:
+            source = source[:start] + standard_literal(quoted, literals[quoted], zone) + source[end:]
     return embed_postgres(source, text.startswith("("))
 
 
+def standard_literal(text: str, target: Typed, zone: tzinfo) -> str:
+    """Return a quoted literal that every session reads as a session with this zone reads `text`."""
+    from argosy.sql.base.datatypes.pg_types import data_type
+
+    kind = data_type(target)
+    return quote_text(kind.writer(zone)(kind.reader(zone)(text)))
+
+
+def _parts(value: Expression) -> Iterator[Expression]:
+    """Yield all subexpressions, including those of an array that is computed once."""
+    for each in nodes.walk(value):
+        yield each
+        if isinstance(each, Operation) and isinstance(each.variant, Operation):
+            yield from _parts(each.variant)
+
+
 def _zoned_literal(value: Expression) -> str | None:
-    if isinstance(value, Operation) and value.type in TEMPORAL_TYPES and value.name == f"to_{value.type}":
+    from argosy.sql.planner.pg_rules.date_order import has_dates
+
+    if isinstance(value, Operation) and value.name == f"to_{value.declared or value.type}" and has_dates(value):
         operand = value.arguments[-1]
         if isinstance(operand, Constant) and operand.type is Type.TEXT:
             return operand.value and str(operand.value)

@@ -17,6 +17,7 @@ from argosy.sql.planner.columns import column_position
 from argosy.sql.planner.routines.functions import TRIGGER
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.statements.routines.functions import find_function, qualified_expression
+from argosy.sql.statements.schema.clock_words import with_clock_words, with_fixed_clock
 from argosy.sql.statements.schema.comments import COMMENT_BYTES_MAX
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.views import bind_query
@@ -53,6 +54,9 @@ def create_trigger(context: SchemaContext, statement: routines.CreateTrigger) ->
         raise SqlError("0A000", "TRUNCATE FOR EACH ROW triggers are not supported")
     if condition := (yield from qualified_expression(context, statement.condition)):
         yield from _check_condition(context, statement, parse_stored_expression(condition))
+        if marked := with_clock_words(parse_stored_expression(condition)):
+            yield from _check_condition(context, statement, marked)
+            condition = with_fixed_clock(condition, marked, context.state.environment())
     trigger = Trigger(
         (yield from allocate_id(context.transaction)),
         statement.name,

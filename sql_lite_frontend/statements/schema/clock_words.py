@@ -5,16 +5,16 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import TypeVar
 
-from argosy.sql.base.text_formats.dates import read_date
 from argosy.sql.base.types import Type
 from argosy.sql.functions.environment import Environment
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.trees import find_nodes, rewrite
 from argosy.sql.planner.binding.clock import RELATIVE_DAYS, ClockWord
+from argosy.sql.planner.stored.moments import standard_literal
 from argosy.sql.statements.schema.source_text import replace_whole_names
 
 T = TypeVar("T")
-_ORDERED_DATE = re.compile(r"\s*([0-9]{1,2}([-/.])[0-9]{1,2}\2[0-9]+)([^']*)")  # DateStyle decides on its order.
+_ORDERED_DATE = re.compile(r"\b[0-9]{1,2}([-/.])[0-9]{1,2}\1[0-9]")  # DateStyle decides on its order.
 
 
 def with_clock_words(tree: T) -> T | None:
@@ -24,9 +24,7 @@ def with_clock_words(tree: T) -> T | None:
         if not isinstance(node, ast.Constant) or node.type is not Type.UNKNOWN:
             return None
         is_word = str(node.value).strip().lower() in ("now", *RELATIVE_DAYS)
-        return (
-            replace(node, value=ClockWord(node.value)) if is_word or _ORDERED_DATE.fullmatch(str(node.value)) else None
-        )
+        return replace(node, value=ClockWord(node.value)) if is_word or _ORDERED_DATE.search(str(node.value)) else None
 
     marked = rewrite(tree, mark)
     return None if marked is tree else marked
@@ -37,10 +35,9 @@ def with_fixed_clock(text: str, bound_tree: object, environment: Environment) ->
     now = datetime.fromtimestamp(environment.transaction_time, environment.zone)
     literals = {}
     for each in find_nodes(bound_tree, ast.Constant):
-        if isinstance(each.value, ClockWord) and each.value.is_time:
-            if match := _ORDERED_DATE.fullmatch(each.value):
-                literals[each.location] = f"'{read_date(match[1], environment.zone)}{match[3]}'"
-                continue
+        if isinstance(each.value, ClockWord) and each.value.ordered_type:
+            literals[each.location] = standard_literal(str(each.value), each.value.ordered_type, environment.zone)
+        elif isinstance(each.value, ClockWord) and each.value.is_time:
             days = RELATIVE_DAYS.get(each.value.strip().lower())
             literals[each.location] = f"'{now if days is None else now.date() + timedelta(days)}'"
     return replace_whole_names(text, literals) if literals else text

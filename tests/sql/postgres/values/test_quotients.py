@@ -73,3 +73,37 @@ def test_a_generated_quotient_has_all_places(account):
 
 def test_a_root_has_all_places_of_its_column(account):
     assert account.text("UPDATE account SET q = sqrt(n + 1) RETURNING q") == [("10000.000049999999875000000624999996",)]
+
+
+@pytest.mark.parametrize("dialect", ["pg", "run"])
+@pytest.mark.parametrize("value", ["n / 11 - trunc(n / 11)", "CASE WHEN n > 0 THEN abs(n / 11 - 39429990074909) END"])
+def test_arithmetic_after_a_quotient_loses_no_places(account, request, dialect, value):
+    account("UPDATE account SET n = 433729890824005")
+    request.getfixturevalue(dialect)(f"UPDATE account SET q = {value}")
+    assert Fraction(account.value("SELECT q FROM account")) == round(Fraction(6, 11), 30)
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        "n + 1 - 1",
+        "greatest(n, 0)",
+        "(n + 0)::numeric(65, 30)",
+        "(SELECT sum(n) FROM account)",
+        "(SELECT first_value(n) OVER () FROM account)",
+    ],
+)
+def test_an_exact_number_of_nearly_38_digits_is_stored(account, value):
+    exact = Decimal("232436498.171235503813707115779302759")
+    account("UPDATE account SET n = $1", exact)
+    assert account.value(f"UPDATE account SET q = {value} RETURNING q") == exact
+
+
+def test_a_function_stores_no_quotient_that_lacks_places(account):
+    account("CREATE FUNCTION third(x numeric) RETURNS numeric LANGUAGE sql AS 'SELECT x / 3'")
+    assert account.error("UPDATE account SET q = third(n)").state == "22003"
+
+
+def test_a_cast_finds_its_quotient_in_group_by(account):
+    query = "SELECT (n / 3)::numeric(65, 30) FROM account GROUP BY n / 3"
+    assert account.value(query) == THIRD

@@ -2,8 +2,6 @@
 
 from typing import NamedTuple
 
-from argosy.bench.suite.sections import SECTION_NAMES
-
 PYTHONS = ("python3.11", "python3.15")  # The oldest and the newest that Argosy supports.
 DEBIAN_PYTHON = "/usr/bin/python3"
 # conda-forge's build is portable, and so lacks some system calls.
@@ -11,11 +9,12 @@ CREATE_CONDA = 'micromamba create --yes --prefix "$OUTPUT/conda" --channel conda
 CONDA_PYTHON = '"$OUTPUT/conda/bin/python"'
 LAST_RELEASE = "a899dc0d"
 CHECK_MINUTES_MAX = 165
-BUILDS = {"plain": "ARGOSY_BENCH_PLAIN=1 python -m argosy.bench", "compiled": "python -m argosy.bench"}
+FIGURES_MINUTES_MAX = 60
+COMPILED_BENCH = "python -m argosy.bench"
+PLAIN_BENCH = f"ARGOSY_BENCH_PLAIN=1 {COMPILED_BENCH}"
 # Tests and faults are skipped without these.
 PROGRAMS = ("chromium", "etcd", "etcdctl", "h2load", "ip", "nft", "npm", "pgbench", "promtool", "psql", "sysbench")
-ROUNDS = (1, 2, 3)
-UNPUBLISHED_SECTIONS = ("ycsb", "events", "idle", "scale", "skew")
+RANGE_COUNTS = (100, 2_000)
 HEADLINE_BENCHMARKS = (
     "kv --write --peer etcd --seconds 2",
     "kv --write --ranges 100 --peer etcd --seconds 2",
@@ -89,29 +88,42 @@ def checks(is_full: bool = False) -> list[Step]:
 
 
 def measurements() -> list[Step]:
-    """Return the measurements. A machine's speed drifts, so the rounds of the headline figures lie between them."""
-    bench = BUILDS["plain"]
-    sections = [
-        Step(name, f'{bench} suite --full --only {name} --output "$OUTPUT"', minutes_max=70, omission='"note": .*')
-        for name in SECTION_NAMES
-        if name not in UNPUBLISHED_SECTIONS
+    """Return the measurements. Some are smaller than their sections of the full suite, so that all fit into an hour."""
+
+    def section(name, minutes):
+        command = f'{PLAIN_BENCH} suite --full --only {name} --output "$OUTPUT"'
+        return Step(name, command, omission='"note": .*', planned_minutes=minutes)
+
+    def single(name, minutes, *benchmarks, bench=PLAIN_BENCH):
+        commands = [f'{bench} {each} --json >> "$OUTPUT/results.json"' for each in benchmarks]
+        return Step(name, " && ".join(commands), planned_minutes=minutes)
+
+    curve = "scaling --realistic --nodes 3,6,9 --peer etcd --members 3,7 --seconds 3 --runs 6"
+    return [
+        single("scaling", 9, f'{curve} --workload put --workload transfer --plot "$OUTPUT/scaling.png"'),
+        section("kv", 3),
+        section("bank", 0.5),
+        section("coordination", 1.5),
+        section("etcd", 1),
+        section("pgbench", 2),
+        section("tpcc", 2),
+        section("embedded", 0.5),
+        section("sql", 0.5),
+        section("failover", 1),
+        section("takeover", 0.5),
+        section("contention", 0.5),
+        section("elasticity", 1.5),
+        single("sql-bulk", 1.5, "sql-bulk --rows 100000"),
+        single("analytics", 1, "tpch --scale 0.01"),
+        single("sql-scaling", 2.5, "scaling --workload tpcc --nodes 3,9 --runs 3"),
+        single("planes", 2, 'planes --nodes 3,9 --plot "$OUTPUT/planes.png"'),
+        single("many-ranges", 2, *(f"many-ranges --ranges {each}" for each in RANGE_COUNTS)),
+        single("simulated", 2, "simulated-scale --nodes 16,64,256"),
+        single("overload", 1.5, "overload --write --seconds 2", "overload --read --seconds 2"),
+        single("bulk", 1.5, "load --rows 300000", "repair --rows 300000", "scan --rows 300000"),
+        single("large", 4, "large --mib 2048 --value-bytes 16000 --seconds 5"),
+        single("endurance", 4.5, 'endurance --minutes 4 --retention-seconds 15 --output "$OUTPUT"'),
+        Step("plans", 'python -m tests.stress.plans --results "$OUTPUT/results.json"', planned_minutes=2),
+        Step("build", "make compiled", planned_minutes=7),
+        single("compiled", 4, *HEADLINE_BENCHMARKS, bench=COMPILED_BENCH)._replace(omission="^measuring interpreted .*"),
     ]
-    long_runs = [
-        Step("large", f'{bench} large --mib 8192 --value-bytes 16000 --json > "$OUTPUT/results.json"'),
-        Step("plans", 'python -m tests.stress.plans --results "$OUTPUT/results.json"'),
-        Step("endurance", f'{bench} endurance --minutes 20 --output "$OUTPUT" --json > "$OUTPUT/results.json"'),
-    ]
-    steps = [Step("build", "make compiled")]
-    for number, others in zip(ROUNDS, (sections, long_runs, ()), strict=True):
-        steps += [_headline_round(build, number) for build in BUILDS]
-        steps += others
-    return steps
-
-
-def round_name(build: str, number: int) -> str:
-    return f"headlines-{build}-{number}"
-
-
-def _headline_round(build: str, number: int) -> Step:
-    commands = [f'{BUILDS[build]} {each} --runs 2 --json >> "$OUTPUT/results.json"' for each in HEADLINE_BENCHMARKS]
-    return Step(round_name(build, number), " && ".join(commands), omission="^measuring interpreted .*")

@@ -7,7 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 from tests.release import __main__ as runner
-from tests.release.steps import CHECK_MINUTES_MAX, Step, checks
+from tests.release.steps import CHECK_MINUTES_MAX, FIGURES_MINUTES_MAX, Step, checks, measurements
 
 
 def commit():
@@ -84,6 +84,7 @@ def test_step_that_leaves_something_out_does_not_pass(run):
     assert "PATH first: absent-program" in run(steps).stderr
 
 
-def test_the_plan_of_the_checks_fits_its_limit():
-    minutes = [each.planned_minutes for each in checks()]
-    assert all(minutes) and sum(minutes) <= CHECK_MINUTES_MAX
+@pytest.mark.parametrize(("steps", "limit"), [(checks, CHECK_MINUTES_MAX), (measurements, FIGURES_MINUTES_MAX)])
+def test_the_plan_fits_its_limit(steps, limit):
+    minutes = [each.planned_minutes for each in steps()]
+    assert all(minutes) and sum(minutes) <= limit

@@ -1,0 +1,50 @@
+"""Compares the headline rates of this tree with those of the last release, in alternating runs."""
+
+import json
+import subprocess
+import sys
+from collections import defaultdict
+from pathlib import Path
+from statistics import median
+
+import click
+
+from argosy.bench.harness.compiled_build import INTERPRETED_ENV_VAR
+from argosy.bench.harness.release import Release, releases
+from tests.release.steps import HEADLINE_BENCHMARKS, LAST_RELEASE
+from tests.upgrade.releases import install
+
+RATIO_MIN = 0.9
+
+
+def rates(release: Release, benchmark: str) -> dict[str, float]:
+    """Run a release's own benchmark, and return Argosy's rate for each operation."""
+    command = release.command("-m", "argosy.bench", *benchmark.split(), "--runs", "2", "--json")
+    output = subprocess.check_output(command, env=release.environment | {INTERPRETED_ENV_VAR: "1"}, text=True)
+    rows = map(json.loads, output.splitlines())
+    return {row["operation"]: row["per_second"] for row in rows if row.get("peer") == "argosy" and "per_second" in row}
+
+
+@click.command()
+@click.option("--pairs", default=3, type=click.IntRange(1), help="Run each release this many times.")
+@click.argument("benchmarks", nargs=-1)
+def main(pairs: int, benchmarks: tuple[str, ...]) -> None:
+    """Print the ratios of BENCHMARKS, such as "bank --seconds 2". The exit code is 1 if one has fallen by a tenth."""
+    (new,) = releases(baseline=None)
+    old = install(LAST_RELEASE, Path(sys.prefix) / "releases")
+    has_fallen = False
+    for benchmark in benchmarks or HEADLINE_BENCHMARKS:
+        ratios = defaultdict(list)
+        for number in range(pairs):
+            order = (new, old) if number % 2 else (old, new)
+            measured = {release.name: rates(release, benchmark) for release in order}
+            for operation, rate in measured[old.name].items():
+                ratios[operation].append(measured[new.name][operation] / rate)
+        for operation, each in ratios.items():
+            click.echo(f"{benchmark}: {operation}: {median(each):.2f} ({min(each):.2f} to {max(each):.2f})")
+            has_fallen |= median(each) < RATIO_MIN
+    sys.exit(1 if has_fallen else 0)
+
+
+if __name__ == "__main__":
+    main(prog_name="python -m tests.release.compare")

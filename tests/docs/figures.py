@@ -2,27 +2,20 @@
 
 The results and the plots are copied into docs/. In each page, the text between `<!-- figures: NAME -->` and
 `<!-- end -->` is then replaced with the output of `TABLES[NAME]`.
-
-Given a file with the output of `argosy bench scaling --realistic --json`, it replaces only the scaling curve.
 """
 
 import json
 import re
 import shutil
-import sys
 import textwrap
 from pathlib import Path
 from statistics import median
 
 from argosy.bench.results.compare import read_results
-from argosy.bench.scenarios.scaling.measurement import REALISTIC_RANGES
 from argosy.bench.scenarios.scaling.summary import HALF_LOAD_HEADINGS, conclusion, half_load_line
-from argosy.bench.suite.sections.resilience import RANGE_COUNTS
-from argosy.bench.suite.sections.scaling import SIZES
 from argosy.bench.suite.suite import RESULTS_FILE
-from argosy.bench.workloads.spread import SPREAD_WORKLOADS
 from tests.release.journal import REPORTS, Journal
-from tests.release.steps import ROUNDS, measurements, round_name
+from tests.release.steps import RANGE_COUNTS, measurements
 
 ROOT = Path(__file__).resolve().parents[2]
 RESULTS = ROOT / "docs/reference/benchmarks.jsonl"
@@ -137,30 +130,20 @@ def table(headings, lines):
     return "".join([rendered[0], "|---" * len(headings) + "|\n", *rendered[1:]])
 
 
-def runs_of(rows, parts, **fields):
-    """Return the runs of a figure from all these parts of the results."""
-    return [run for part in parts for run in find(rows, part, **fields)["runs"]["per_second"]]
-
-
-def rounds_of(build):
-    return [round_name(build, each) for each in ROUNDS]
-
-
-def ratios_of(rows, parts, peer, **fields):
+def ratios_of(rows, part, peer, **fields):
     """Return the median, the lowest and the highest ratio to a peer."""
-    ratios = runs_of(rows, parts, ratio=ratio_name(rows, peer), **fields)
+    ratios = find(rows, part, ratio=ratio_name(rows, peer), **fields)["runs"]["per_second"]
     return median(ratios), min(ratios), max(ratios)
 
 
 def compared(rows):
-    """Yield the cells of each line of the summary. A headline figure comes from its rounds, not from its section."""
+    """Yield the cells of each line of the summary."""
     for peer, comparisons in COMPARISONS.items():
         for label, part, operation, fields in comparisons:
             selection = {"operation": operation, **fields}
-            parts = rounds_of("plain") if label in HEADLINES else [part]
-            rate = median(runs_of(rows, parts, peer="argosy", **selection))
-            ratios = ratios_of(rows, parts, peer, **selection)
-            compiled = spread(*ratios_of(rows, rounds_of("compiled"), peer, **selection)) if label in HEADLINES else ""
+            rate = find(rows, part, peer="argosy", **selection)["per_second"]
+            ratios = ratios_of(rows, part, peer, **selection)
+            compiled = spread(*ratios_of(rows, "compiled", peer, **selection)) if label in HEADLINES else ""
             yield label, peer, number(rate), spread(*ratios), verdict(*ratios), compiled
     speed = 1 / find(rows, "analytics", operation="tpch-all")["cpu_ratio"]
     yield "22 analytic queries", "SQLite", "", number(speed, 2), verdict(speed, speed, speed), ""
@@ -187,8 +170,6 @@ def machine(rows):
         f"interpreted build, unless a column says otherwise. `make figures` copies the results to "
         f"`docs/reference/{RESULTS.name}`, and the tables and plots to this page."
     )
-    if matching(rows, "curve"):
-        text += " The scaling plot and its table come from a later run of `argosy bench scaling --realistic`."
     return textwrap.fill(text, 120) + "\n"
 
 
@@ -210,28 +191,16 @@ def latency(rows):
 
 
 def curve_caption(rows):
-    measured = matching(rows, "scaling", peer="argosy", realistic=True)
-    text = "Every node of this plot has the same small share of a core, on one machine. "
-    if measured:
-        shape = measured[0]["shape"]
-        about = (matching(rows, "curve") or rows)[0]["about"]
-        text += (
-            f"The key-value workloads have {shape['ranges'] // shape['nodes']} ranges per node, which the cluster "
-            f"places, and random keys. They ran on Argosy {about['versions']['argosy']} and "
-            f"{about['machine']['cores']} cores ({about['machine']['processor']})."
-        )
-    else:
-        text += (
-            "The key-value workloads show the best case: two ranges per node, placed by hand. "
-            "`argosy bench scaling --realistic` measures many ranges that the cluster places, which is slower."
-        )
+    shape = matching(rows, "scaling", peer="argosy")[0]["shape"]
+    text = (
+        f"All nodes share one machine, and each has {shape['share']:.0%} of a core. Each node adds "
+        f"{shape['ranges'] // shape['nodes']} ranges, which the cluster places. Clients choose their keys at random."
+    )
     return textwrap.fill(text, 120) + "\n"
 
 
 def curve(rows):
-    measured = matching(rows, "scaling", peer="argosy", realistic=True)
-    if not measured:
-        return curve_caption(rows)
+    measured = matching(rows, "scaling", peer="argosy")
     lines = []
     for row in measured:
         nodes, *half_load = half_load_line(row)
@@ -240,37 +209,10 @@ def curve(rows):
     return "\n".join((curve_caption(rows), figures, textwrap.fill(conclusion(measured), 120) + "\n"))
 
 
-def etcd_keys(rows):
-    if all("generator_cpu_share" in row for row in matching(rows, "kv", peer="etcd")):
-        return "The figures on this page were measured in that way.\n"
-    return "The figures on this page are older: etcd's puts and gets used one key, which is cheap for etcd.\n"
-
-
-def is_realistic(row):
-    return row.get("shape", {}).get("realistic", False)
-
-
-def scaling(rows):
-    rows = [row for row in rows if not is_realistic(row)]
-    lines = []
-    labels = {
-        "put": "Puts, best case",
-        "get": "Gets, best case",
-        "transfer": "Transfers, best case",
-        "ycsb-A": "YCSB A, best case",
-        "tpcc": "Derived from TPC-C",
-        "tpcc-auto": "Derived from TPC-C, automatic placement",
-        "insert": "Inserts with a serial key, automatic placement",
-    }
-    for operation, label in labels.items():
-        fields = {"operation": f"scaling-{operation}"}
-        rates = {row["shape"]["nodes"]: row["per_second"] for row in matching(rows, "scaling", peer="argosy", **fields)}
-        if not rates and operation in SPREAD_WORKLOADS:
-            continue
-        cells = [number(rates[size]) if size in rates else "" for size in SIZES]
-        growth = find(rows, "scaling", ratio="9/3 nodes", **fields)
-        lines.append((label, *cells, ratio(growth)))
-    return table(("Per second", "1 node", *(f"{size} nodes" for size in SIZES[1:]), "9 against 3"), lines)
+def sql_scaling(rows):
+    measured = matching(rows, "sql-scaling", peer="argosy")
+    lines = [(str(row["shape"]["nodes"]), number(row["per_second"])) for row in measured]
+    return "\n".join((table(("Nodes", "Per second"), lines), textwrap.fill(conclusion(measured), 120) + "\n"))
 
 
 def simulated(rows):
@@ -370,8 +312,8 @@ def plans(rows):
 TABLES = {
     each.__name__: each
     for each in (
-        summary, builds, machine, latency, scaling, simulated, planes, many_ranges, resilience, bulk, large, endurance,
-        plans, curve, curve_caption, etcd_keys,
+        summary, builds, machine, latency, sql_scaling, simulated, planes, many_ranges, resilience, bulk, large, endurance,
+        plans, curve, curve_caption,
     )
 }  # fmt: skip
 
@@ -402,29 +344,10 @@ def collect(directory):
     return [{"about": rows[0]["about"]}, *(row for row in rows if "about" not in row)]
 
 
-def with_curve(rows, measured):
-    """Return the results with their realistic curve replaced by the output of a single benchmark."""
-    about, *added = measured
-    shapes = [row["shape"] for row in added if row.get("peer") == "argosy" and is_realistic(row)]
-    has_ranges = all(shape["ranges"] >= REALISTIC_RANGES * shape["nodes"] for shape in shapes)
-    if not (shapes and has_ranges and all(map(is_realistic, added))):
-        raise SystemExit(f"the curve needs key-value workloads, --realistic and {REALISTIC_RANGES} ranges per node")
-    kept = [row for row in rows if row.get("part") != "curve" and not is_realistic(row)]
-    return [*kept, {"part": "curve", **about}, *({"part": "scaling", **row} for row in added)]
-
-
 def record(rows):
     for page, text in [(page, filled(page.read_text(), rows)) for page in PAGES]:
         page.write_text(text)
     RESULTS.write_text("".join(json.dumps(row) + "\n" for row in rows))
-
-
-def record_curve(path):
-    from argosy.bench.suite.plots.scaling import plot_throughput
-
-    measured = read_results(path)
-    record(with_curve(read_results(RESULTS), measured))
-    plot_throughput(measured).savefig(ROOT / "docs/images/scaling.png")
 
 
 def main(directory):
@@ -434,7 +357,4 @@ def main(directory):
 
 
 if __name__ == "__main__":
-    if sys.argv[1:]:
-        record_curve(Path(sys.argv[1]))
-    else:
-        main(REPORTS / "figures")
+    main(REPORTS / "figures")

@@ -3,7 +3,6 @@
 import pytest
 
 from argosy.bench.results.compare import read_results
-from tests.bench.scenarios.scaling.rows import realistic_row, scaling_rows
 from tests.docs import figures
 from tests.release.journal import PASSED, Journal, Result
 
@@ -38,22 +37,9 @@ def test_incomplete_run_is_refused(tmp_path):
 
 def test_outdated_compiled_build_is_refused(tmp_path):
     journal = Journal(tmp_path)
-    for name in ("headlines-plain-1", "headlines-compiled-1"):
+    for name in ("kv", "compiled"):
         (journal.begin(name) / "results.json").write_text('{"about": {"versions": {"build": "interpreted"}}}')
         journal.record(name, Result(PASSED, commit="", seconds=1.0))
-    with pytest.raises(SystemExit, match="headlines-compiled-1: it measured the wrong build") as raised:
+    with pytest.raises(SystemExit, match="compiled: it measured the wrong build") as raised:
         figures.collect(tmp_path)
-    assert "headlines-plain-1" not in str(raised.value)
-
-
-def test_new_curve_replaces_the_previous_one_and_no_other_figure():
-    def measured(rate):
-        return [recorded[0], realistic_row(3, 1_000.0), realistic_row(9, rate)]
-
-    recorded = read_results(figures.RESULTS)
-    rows = figures.with_curve(figures.with_curve(recorded, measured(2_000.0)), measured(2_500.0))
-    assert "| put | 9 | 2,500 | 500 | 30.0 | 90.0 | 4.0 | 9.0 | 26.0 |" in figures.curve(rows)
-    assert "2,000" not in figures.curve(rows)
-    assert figures.scaling(rows) == figures.scaling(recorded)
-    with pytest.raises(SystemExit, match="--realistic"):
-        figures.with_curve(recorded, [recorded[0], *scaling_rows()])
+    assert "kv:" not in str(raised.value)

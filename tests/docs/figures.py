@@ -15,7 +15,7 @@ from argosy.bench.results.compare import read_results
 from argosy.bench.scenarios.scaling.summary import HALF_LOAD_HEADINGS, conclusion, half_load_line
 from argosy.bench.suite.suite import RESULTS_FILE
 from tests.release.journal import REPORTS, Journal
-from tests.release.steps import RANGE_COUNTS, measurements
+from tests.release.steps import measurements
 
 ROOT = Path(__file__).resolve().parents[2]
 RESULTS = ROOT / "docs/reference/benchmarks.jsonl"
@@ -239,11 +239,12 @@ def many_ranges(rows):
         "restart": "Until the restarted node has its leaders",
         "join": "Until a fourth node has its replicas",
     }
+    counts = [row["shape"]["ranges"] for row in matching(rows, "many-ranges", operation="many-ranges-read")]
     lines = []
     for step, label in steps.items():
-        found = [find(rows, "many-ranges", operation=f"many-ranges-{step}", ranges=each) for each in RANGE_COUNTS]
+        found = [find(rows, "many-ranges", operation=f"many-ranges-{step}", ranges=each) for each in counts]
         lines.append((label, *(number(row["seconds"], 2) for row in found)))
-    return table(("Seconds, in one run", *(f"{each:,} ranges" for each in RANGE_COUNTS)), lines)
+    return table(("Seconds, in one run", *(f"{each:,} ranges" for each in counts)), lines)
 
 
 def resilience(rows):
@@ -273,14 +274,15 @@ def bulk(rows):
             ("Scan of 100-byte rows", "scan"),
         )
     ]
-    return table(("Work", "Rows per second", "MiB per second"), lines)
+    return table((f"Work on {row['shape']['rows']:,} rows", "Rows per second", "MiB per second"), lines)
 
 
 def large(rows):
     if not find(rows, "large", operation="incremental-backup")["finished"]:
         raise SystemExit("the incremental backup of the large store was cut off, so its time is unknown")
     lines = [(label, text.format_map(find(rows, "large", operation=case))) for case, label, text in LARGE_CASES]
-    return table(("Work", "Result"), lines)
+    gib = find(rows, "large", operation="load")["shape"]["mib"] / 1024
+    return table((f"Work on {gib:g} GiB", "Result"), lines)
 
 
 def endurance(rows):
@@ -296,7 +298,8 @@ def endurance(rows):
         "garbage_mib": "Garbage of one replica, MiB",
     }
     lines = [(label, *(number(row[name]) for row in fifths)) for name, label in labels.items() if name in fifths[0]]
-    return table(("Fifth of the run", *"12345"), lines)
+    title = "Fifth of {minutes:g} minutes, with a retention period of {retention_seconds:g} s"
+    return table((title.format_map(fifths[0]["shape"]), *"12345"), lines)
 
 
 def plans(rows):
@@ -312,8 +315,8 @@ def plans(rows):
 TABLES = {
     each.__name__: each
     for each in (
-        summary, builds, machine, latency, sql_scaling, simulated, planes, many_ranges, resilience, bulk, large, endurance,
-        plans, curve, curve_caption,
+        summary, builds, machine, latency, sql_scaling, simulated, planes, many_ranges, resilience, bulk, large,
+        endurance, plans, curve, curve_caption,
     )
 }  # fmt: skip
 

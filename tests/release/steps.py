@@ -125,5 +125,7 @@ def measurements() -> list[Step]:
         single("endurance", 4.5, 'endurance --minutes 4 --retention-seconds 15 --output "$OUTPUT"'),
         Step("plans", 'python -m tests.stress.plans --results "$OUTPUT/results.json"', planned_minutes=2),
         Step("build", "make compiled", planned_minutes=7),
-        single("compiled", 4, *HEADLINE_BENCHMARKS, bench=COMPILED_BENCH)._replace(omission="^measuring interpreted .*"),
+        single("compiled", 4, *HEADLINE_BENCHMARKS, bench=COMPILED_BENCH)._replace(
+            omission="^measuring interpreted .*"
+        ),
     ]

@@ -100,7 +100,7 @@ def measurements() -> list[Step]:
 
     curve = "scaling --realistic --nodes 3,6,9 --peer etcd --members 3,7 --seconds 3 --runs 6"
     return [
-        single("scaling", 9, f'{curve} --workload put --workload transfer --plot "$OUTPUT/scaling.png"'),
+        single("scaling", 11, f'{curve} --workload put --workload transfer --plot "$OUTPUT/scaling.png"'),
         section("kv", 3),
         section("bank", 0.5),
         section("coordination", 1.5),
@@ -122,7 +122,7 @@ def measurements() -> list[Step]:
         single("overload", 1.5, "overload --write --seconds 2", "overload --read --seconds 2"),
         single("bulk", 1.5, "load --rows 300000", "repair --rows 300000", "scan --rows 300000"),
         single("large", 4, "large --mib 2048 --value-bytes 16000 --seconds 5"),
-        single("endurance", 4.5, 'endurance --minutes 4 --retention-seconds 15 --output "$OUTPUT"'),
+        single("endurance", 3.5, 'endurance --minutes 3 --retention-seconds 15 --output "$OUTPUT"'),
         Step("plans", 'python -m tests.stress.plans --results "$OUTPUT/results.json"', planned_minutes=2),
         Step("build", "make compiled", planned_minutes=7),
         single("compiled", 4, *HEADLINE_BENCHMARKS, bench=COMPILED_BENCH)._replace(

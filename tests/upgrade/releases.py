@@ -30,7 +30,7 @@ visit(main)
 """
 
 
-def install(revision: str, cache: Path) -> Release:
+def install(revision: str, cache: Path, extras: str = EXTRAS) -> Release:
     """Return the release of a commit, with the dependencies that it has locked. Only the first call installs it."""
     resolve = ["git", "rev-parse", "--verify", "--quiet", "--short=12", "--end-of-options", f"{revision}^{{commit}}"]
     commit = subprocess.run(resolve, cwd=ROOT, capture_output=True, text=True).stdout.strip()
@@ -49,7 +49,7 @@ def install(revision: str, cache: Path) -> Release:
         archive = subprocess.check_output(["git", "archive", commit], cwd=ROOT)
         subprocess.run(["tar", "-xf", "-"], input=archive, cwd=source, check=True)
         pip = release.command("-m", "pip", "install", "--quiet", "--disable-pip-version-check")
-        pip += ["--constraint=.ci/constraints.txt", f".[{EXTRAS}]"]
+        pip += ["--constraint=.ci/constraints.txt", f".[{extras}]"]
         subprocess.run(pip, cwd=source, env=release.environment, check=True)
     links.mkdir()
     (links / "tests").symlink_to(ROOT / "tests")

@@ -5,7 +5,7 @@ from dataclasses import replace
 from decimal import Decimal, InvalidOperation
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.limits import CHAIN_OPERATORS_MAX, EXPRESSION_DEPTH_MAX, NESTED_OPERATORS_MAX, PARAMETERS_MAX
+from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, NESTED_OPERATORS_MAX, PARAMETERS_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, NUMERIC_DIGITS_MAX
 from argosy.sql.functions.aggregate import AGGREGATES
@@ -22,7 +22,7 @@ from argosy.sql.parser.conversion import (
     schemas_by_alias,
     unsupported,
 )
-from argosy.sql.parser.query.budget import ExpressionBudget, chain_call, expression_too_deep
+from argosy.sql.parser.query.budget import ExpressionBudget, expression_too_deep
 from argosy.sql.parser.query.lowering import filtered
 
 __all__ = [
@@ -125,13 +125,10 @@ class ExpressionParser(ExpressionBudget):
         return method(self, parsed)
 
     def _operator_chain(self, links: list[exp.Expr]) -> ast.Call:
-        first = self.parse(links[0].this)
-        steps = []
-        for link in links[: CHAIN_OPERATORS_MAX + 1]:
+        for link in links:
             check_args(link, CHAINED[type(link)], "this", "expression")
-            right = self.parse(link.expression)
-            steps.append(ast.Call(CHAINED[type(link)], (right,), right.location))
-        return chain_call(first, steps)
+        steps = [(ast.Call(CHAINED[type(link)], (), location_of(link.expression)), link.expression) for link in links]
+        return self.long_chain(links[0].this, steps, self.parse)
 
     def _boolean_chain(self, parsed: exp.Expr) -> ast.Call:
         """Flatten sqlglot's nested tree for `a AND b AND c` into one call."""

@@ -7,6 +7,7 @@ the size could otherwise double with each level of nesting.
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from typing import TypeVar
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import (
@@ -20,13 +21,15 @@ from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.query.recursion import recursive_query
 
+T = TypeVar("T")
+
 
 def expression_too_deep(location: int) -> SqlError:
     """Return the error for an expression that exceeds `EXPRESSION_DEPTH_MAX`."""
     return SqlError("54001", f"expression is nested more than {EXPRESSION_DEPTH_MAX} levels deep", location)
 
 
-def chain_call(first: ast.Expression, steps: Sequence[ast.Call]) -> ast.Call:
+def _chain_call(first: ast.Expression, steps: Sequence[ast.Call]) -> ast.Call:
     """Return an `ast.CHAIN`, given its operators with only their right operands. Raises 54001 if it is too long."""
     if len(steps) > CHAIN_OPERATORS_MAX:
         message = f"expression has a chain of more than {CHAIN_OPERATORS_MAX} operators"
@@ -54,9 +57,33 @@ class ExpressionBudget:
         """Count another use of expressions whose `size` came from `measure`. Raises 54001 if that exceeds a limit."""
         nodes, depth = size
         self._count_nodes(nodes)
-        if self._depth + depth > EXPRESSION_DEPTH_MAX:
+        if not self._can_nest(depth):
             raise expression_too_deep(location)
         self._max_depth = max(self._max_depth, self._depth + depth)
+
+    def long_chain(
+        self, first: T, links: Sequence[tuple[ast.Call, T]], convert: Callable[[T], ast.Expression]
+    ) -> ast.Call:
+        """Convert a chain, given each operator without arguments and its right operand. Raises 54001.
+
+        The operators are nested like those of a short chain if the depth allows it.
+        """
+        operands, depth = list[ast.Expression](), 0
+        for position, operand in enumerate([first, *(right for _, right in links[: CHAIN_OPERATORS_MAX + 1])]):
+            with self.measure() as size:
+                operands.append(convert(operand))
+                depth = max(depth + (position > 1), size()[1])
+        steps = [replace(step, arguments=(right,)) for (step, _), right in zip(links, operands[1:], strict=False)]
+        if not self._can_nest(depth):
+            return _chain_call(operands[0], steps)
+        self.count_reuse((0, depth), operands[0].location)
+        nested = replace(steps[0], arguments=tuple(operands[:2]))
+        for step in steps[1:]:
+            nested = replace(step, arguments=(nested, *step.arguments))
+        return nested
+
+    def _can_nest(self, depth: int) -> bool:
+        return self._depth + depth <= EXPRESSION_DEPTH_MAX
 
     def _count_nodes(self, nodes: int) -> None:
         self._node_count += nodes

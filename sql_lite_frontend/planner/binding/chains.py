@@ -1,17 +1,18 @@
 """A long chain of operators as one operation, because a tree of that depth would exceed Python's recursion limit."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import islice
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
-from argosy.sql.base.limits import NESTED_OPERATORS_MAX
 from argosy.sql.base.pausing import paced
 from argosy.sql.base.rows import Value
-from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, referenced_fields
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, referenced_fields, wide_scale
 from argosy.sql.parser import ast
 from argosy.sql.parser.query.budget import expression_too_deep
+
+_WITH_EXACT = "placeholder with a decimal form"
 
 
 class _Step(NamedTuple):
@@ -25,40 +26,103 @@ def bind_chain(
     first: Expression, calls: Sequence[ast.Call], bind: Callable[[ast.Call, Expression], Expression]
 ) -> Expression:
     """Apply operators to `first`. `bind` binds one of them, given its left operand."""
-    value = first
-    operands = [first]
-    steps: list[_Step] = []
-    for count, call in enumerate(calls):
-        # The type of literals and float parameters depends on what they meet, which a placeholder would hide.
-        is_literal = isinstance(value, Constant) or (isinstance(value, Operation) and value.exact is not None)
-        if is_literal and not steps and count < NESTED_OPERATORS_MAX:
-            operands[0] = value = bind(call, value)
+    value = last = first  # `last` is the latest operator, with a placeholder for its left operand.
+    for call in calls:
+        # The type of a literal depends on what it meets, which a placeholder would hide.
+        if isinstance(value, Constant):
+            value = last = bind(call, value)
             continue
-        so_far = Field("", value.type, value.nullable, declared=value.declared)
-        value = bind(call, so_far)
-        if so_far in referenced_fields(value):
-            _add_steps(value, so_far, steps, operands)
-        else:
-            steps, operands = [], [value]
+        so_far = Field("", value.type, value.nullable, declared=value.declared, wide_scale=wide_scale(last))
+        lefts: dict[Field, Expression] = {so_far: value}
+        left: Expression = so_far
+        if isinstance(value, Operation) and value.exact is not None:
+            exact = Field("", value.exact.type, value.exact.nullable)
+            lefts[exact] = value.exact
+            left = Operation(_WITH_EXACT, (so_far,), value.type, value.nullable, exact=exact)
+        last = bind(call, left)
+        value = _joined(last, lefts)
+        if isinstance(last, Operation) and isinstance(value, Operation) and last.exact is not None:
+            value = replace(value, exact=_joined(last.exact, lefts))
+    return value
+
+
+def with_computed_start(value: Expression, fields: Mapping[Expression, Expression]) -> Expression | None:
+    """Replace the longest start of a chain that `fields` holds, or return None if there is no such start."""
+    steps, operands = _parts(value)
+    if not steps:
+        return None
+    operations = [(key, field) for key, field in fields.items() if isinstance(key, Operation)]
+    end = len(operands)
+    for count in range(len(steps), 0, -1):
+        for key, field in paced(operations):
+            if _computes(key, steps[:count], operands[:end]):
+                return _chain(steps[count:], [field, *operands[end:]], value)
+        end -= len(steps[count - 1].operation.arguments) - 1
+    return None
+
+
+def _computes(value: Expression, steps: list[_Step], operands: list[Expression]) -> bool:
+    """Return whether `value` is the chain of these parts, nested or not. It consumes the lists."""
+    while steps and not _is_chain(value):
+        step = steps.pop()
+        if not isinstance(value, Operation) or _as_step(value, step.position) != step:
+            return False
+        others = _other_arguments(value, step.position)
+        if [operands.pop() for _ in others] != others[::-1]:
+            return False
+        value = value.arguments[step.position]
+    return _parts(value) == (steps, operands)
+
+
+def _is_chain(value: Expression) -> bool:
+    return type(value) is Operation and value.name == "chain"
+
+
+def _parts(value: Expression) -> tuple[list[_Step], list[Expression]]:
+    """Return the steps and the operands of a chain. Any other value is a single operand."""
+    if isinstance(value, Operation) and _is_chain(value):
+        return list(cast(tuple[_Step, ...], value.variant)), list(value.arguments)
+    return [], [value]
+
+
+def _chain(steps: list[_Step], operands: list[Expression], result: Expression) -> Expression:
     if not steps:
         return operands[0]
     return Operation(
-        "chain", tuple(operands), value.type, value.nullable, partial(_evaluate, steps), strict=False,
-        declared=value.declared, variant=tuple(steps),
+        "chain", tuple(operands), result.type, result.nullable, partial(_evaluate, steps), strict=False,
+        declared=result.declared, variant=tuple(steps),
     )  # fmt: skip
+
+
+def _joined(value: Expression, lefts: Mapping[Field, Expression]) -> Expression:
+    """Append `value` to the chain whose placeholder it uses, if there is one."""
+    for so_far, left in lefts.items():
+        if so_far in referenced_fields(value):
+            steps, operands = _parts(left)
+            _add_steps(value, so_far, steps, operands)
+            return _chain(steps, operands, value)
+    return value
 
 
 def _add_steps(value: Expression, so_far: Field, steps: list[_Step], operands: list[Expression]) -> None:
     """Add the operations that lead from `so_far` to `value`, and their other arguments."""
-    if not isinstance(value, Operation):
+    if not isinstance(value, Operation) or value.name == _WITH_EXACT:
         return
     position, *further = [offset for offset, each in enumerate(value.arguments) if so_far in referenced_fields(each)]
     if further or type(value) is not Operation or value.function is None or value.volatile:
         raise expression_too_deep(-1)
     _add_steps(value.arguments[position], so_far, steps, operands)
-    operands += value.arguments[:position] + value.arguments[position + 1 :]
+    operands += _other_arguments(value, position)
+    steps.append(_as_step(value, position))
+
+
+def _other_arguments(value: Operation, position: int) -> list[Expression]:
+    return [*value.arguments[:position], *value.arguments[position + 1 :]]
+
+
+def _as_step(value: Operation, position: int) -> _Step:
     types = tuple(Constant(None, each.type, each.declared) for each in value.arguments)
-    steps.append(_Step(replace(value, arguments=types, exact=None), position))
+    return _Step(replace(value, arguments=types, exact=None), position)
 
 
 def _evaluate(steps: Sequence[_Step], result: Value, *operands: Value) -> Value:

@@ -22,6 +22,7 @@ from argosy.sql.functions import exact
 from argosy.sql.functions.accumulators import with_sort_keys
 from argosy.sql.functions.date_time import to_sqlite_text, truncate_to_date
 from argosy.sql.parser import ast
+from argosy.sql.planner.binding.chains import with_computed_start
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site, UntypedParameter
 
@@ -177,7 +178,14 @@ def replace_with_fields(expression: Expression, fields: Mapping[Expression, Fiel
         if isinstance(each, Operation) and each.exact is not None
     }
     replacements.update(fields)
-    return nodes.substitute(expression, replacements.get)
+
+    def computed(part: Expression) -> Expression | None:
+        if (field := replacements.get(part)) is not None:
+            return field
+        shortened = with_computed_start(part, replacements)
+        return shortened and nodes.substitute(shortened, computed)
+
+    return nodes.substitute(expression, computed)
 
 
 def assignment_cast(expression: Expression, sql_type: Type, context: str, location: int) -> Expression:

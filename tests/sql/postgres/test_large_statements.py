@@ -1,11 +1,16 @@
 """Tests of wide tables, deep parentheses and long chains of operators, in both dialects."""
 
+from decimal import Decimal
+from functools import reduce
+from operator import add
+
 import pytest
 
 from argosy.node.protocol.versions import HOSTS_VERSION
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import expression
 from argosy.sql.parser.pg_query.expression import operators
+from argosy.sql.parser.query.budget import ExpressionBudget
 
 
 @pytest.fixture(params=["argosy", "postgres"])
@@ -65,6 +70,31 @@ def test_long_chain_can_be_stored_and_grouped(sql, pg):
         sql("INSERT INTO t (k, n) VALUES (3, 7)")
 
 
+@pytest.mark.parametrize("count", [100, 110, 119, 150])
+def test_chain_finds_its_start_in_group_by(sql, count):
+    key = "n" + " + k" * count
+    query = f"SELECT {key} + 1, abs({key}), {key} - max(k) + 0.5 FROM t WHERE k = 1 GROUP BY {key}"
+    assert sql(query) == [(count + 8, count + 7, count + 6.5)]
+    for other in (f"{key} + n", f"k{key[1:]} + 1", f"{key[:-3]} - k + 1"):
+        with pytest.raises(SqlError, match="42803"):
+            sql(f"SELECT {other} FROM t GROUP BY {key}")
+
+
+@pytest.mark.parametrize("count", [110, 150])
+def test_chain_of_float_parameters_meets_a_numeric_exactly(run, count):
+    run("CREATE TABLE t (k INTEGER PRIMARY KEY, d NUMERIC, r REAL)")
+    run("INSERT INTO t VALUES (1, 1.25, 0.1)")
+    chain, floats = "? + " * count, [0.1] * count
+    assert repr(run(f"SELECT {chain} d FROM t WHERE k = 1", floats)) == repr([(count // 10 + Decimal("1.25"),)])
+    assert run(f"SELECT {chain} r FROM t WHERE k = 1", floats) == [(reduce(add, floats) + 0.1,)]
+
+
+def test_chain_within_the_depth_limit_needs_no_upgrade(run, at_version):
+    with at_version(HOSTS_VERSION - 1):
+        run(f"CREATE VIEW long AS SELECT 1{' + 1' * 119} AS a")
+    assert run("SELECT a FROM long") == [(120,)]
+
+
 def test_chain_equals_the_nested_operators(sql, monkeypatch):
     outputs = (
         "n * 3 / 2 % 7 - d + r, 0.1 + 0.2 + 0.3 + 0.4 + 0.5 + d, k + 1 + 0.1 + 0.2, s || 'a' || s || 'b', "
@@ -74,6 +104,7 @@ def test_chain_equals_the_nested_operators(sql, monkeypatch):
     nested = sql(f"SELECT {outputs} FROM t ORDER BY k")
     for module in (expression, operators):
         monkeypatch.setattr(module, "NESTED_OPERATORS_MAX", 1)
+    monkeypatch.setattr(ExpressionBudget, "_can_nest", lambda *_: False)
     assert repr(sql(f"SELECT {outputs} FROM t AS chained ORDER BY k")) == repr(nested)
 
 

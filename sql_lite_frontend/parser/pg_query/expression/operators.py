@@ -9,7 +9,6 @@ from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.expression.casts import unqualified
 from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, call, negated, path_as_text, rule
-from argosy.sql.parser.query.budget import chain_call
 from argosy.sql.parser.query.lowering import NEGATED, quantified, scalar_query, subquery_columns
 from argosy.sql.parser.query.row_values import compare_rows, row_in_list
 
@@ -36,9 +35,8 @@ def _chain_links(fields: Node) -> list[tuple[str, Node]]:
 
 def _operator_expression(translator: "Translator", fields: Node) -> ast.Expression:
     if len(links := _chain_links(fields)) > NESTED_OPERATORS_MAX:
-        first = translator.expression(links[0][1]["lexpr"])
-        steps = [call(name, (translator.expression(link["rexpr"]),), translator.location(link)) for name, link in links]
-        return chain_call(first, steps)
+        steps = [(call(name, (), translator.location(link)), link["rexpr"]) for name, link in links]
+        return translator.long_chain(links[0][1]["lexpr"], steps, translator.expression)
     location, names = translator.location(fields), fields["name"]
     name = names[0]["String"]["sval"] if len(names) == 1 else unqualified(names, location)
     return _FORMS[fields["kind"]](translator, name, fields.get("lexpr"), fields["rexpr"], location)

@@ -14,6 +14,7 @@ from functools import partial
 
 from argosy.node.base.decimals import new_context
 from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import (
     DECIMAL_CONTEXT,
@@ -27,6 +28,7 @@ from argosy.sql.expression.nodes import (
     DIVIDING,
     Expression,
     Operation,
+    Parameter,
     StoredCall,
     is_literal,
     is_undivided,
@@ -65,8 +67,8 @@ def for_scale(value: Expression, scale: int, dialect: Dialect, is_cast: bool = F
     if not is_cast:
         value = _without_limit(value, scale, 0 if dialect is Dialect.POSTGRES else scale + NUMERIC_DIGITS_MAX, inputs)
     if doubtful := [each for each in inputs if not is_undivided(each)]:
-        is_from_function = any(isinstance(each, StoredCall) and wide_scale(each) for each in doubtful)
-        check = partial(_require_places, scale, is_from_function)
+        is_from_variable = any(isinstance(each, Parameter) and not each.name for each in doubtful)
+        check = partial(_require_places, scale, NUMERIC_DIGITS_MAX - SPARE_DIGITS * is_from_variable)
         value = Operation(f"places_{scale}", (value,), value.type, value.nullable, check)
     return Operation(f"round_{scale}", (value,), value.type, value.nullable, partial(_round_once, scale))
 
@@ -86,6 +88,8 @@ def _without_limit(value: Expression, scale: int, least_places: int, inputs: lis
             variant = (scale, least_places)
             return replace(value, name=f"unlimited {name}", arguments=arguments, function=function, variant=variant)
     inputs.append(value)
+    if isinstance(value, StoredCall) and value.function and (wide := wide_scale(value)):
+        return replace(value, function=partial(_checked_call, scale, wide, value.function), variant=scale)
     return with_wide_scale(value)
 
 
@@ -93,12 +97,15 @@ def _is_full(value: Decimal) -> bool:
     return len(value.as_tuple().digits) >= NUMERIC_DIGITS_MAX
 
 
+def _is_cut(value: Decimal, scale: int) -> bool:
+    return scale_of(value) < scale and (_is_full(value) or scale_of(value) >= EXACT_PLACES)
+
+
 def _with_padding(scale: int, compute: Compute, *operands: Decimal | int) -> Decimal:
     """Compute with the zeros that the limit of 38 digits may have cut from the operands. Raises 22003 on overflow."""
 
     def padded(value: Decimal) -> Decimal:
-        is_cut = scale_of(value) < scale and (_is_full(value) or scale_of(value) >= EXACT_PLACES)
-        return Decimal(f"{value:.{scale}f}") if is_cut else value
+        return Decimal(f"{value:.{scale}f}") if _is_cut(value, scale) else value
 
     result = compute(*(padded(Decimal(each)) for each in operands))
     normalize_numeric(result)
@@ -115,16 +122,30 @@ def _divide(scale: int, least_places: int, divide: Compute, left: Decimal, right
     return rounded_quotient(left, right, places)
 
 
-def _require_places(scale: int, is_from_function: bool, value: Decimal) -> Decimal:
-    """Refuse a number that lacks places and has nearly 38 digits, because rounding can leave zeros at its end.
+def _require_places(scale: int, least_digits: int, value: Decimal) -> Decimal:
+    """Refuse a number of at least `least_digits` digits that may have been rounded, unless its `scale` places are sure.
 
-    A stored function does not know the places of its arguments' columns, so its quotients can have even fewer digits.
+    They are not if it lacks some, or if it may have been rounded to a value halfway between two results. Rounding can
+    leave a few zeros at the end of a number.
     """
-    if (is_from_function or _is_full(value)) and scale_of(value) < scale:
-        significant_count = len(value.normalize(_WIDE).as_tuple().digits)
-        if significant_count > NUMERIC_DIGITS_MAX - SPARE_DIGITS:
+    digits = value.as_tuple().digits
+    if len(digits) >= least_digits and any(digits[-SPARE_DIGITS:]):
+        shortest = value.normalize(_WIDE)
+        is_halfway = scale_of(shortest) == scale + 1 and shortest.as_tuple().digits[-1] == 5
+        if scale_of(value) < scale or is_halfway:
             raise too_many_digits(value)
     return value
+
+
+def _checked_call(scale: int, wide: int, call: Callable[..., Value], *arguments: Value) -> Value:
+    """Call a stored function, which divides to too few places if an argument has lost some of its `wide` places."""
+    result = call(*arguments)
+    numbers = [each for each in arguments if isinstance(each, Decimal)]
+    cut_scales = [scale_of(each) for each in numbers if _is_cut(each, wide)]
+    if result is None or not cut_scales or scale_of(result) >= wide or result in numbers:
+        return result
+    least_digits = 0 if scale_of(result) >= min(cut_scales) else NUMERIC_DIGITS_MAX - SPARE_DIGITS
+    return _require_places(scale, least_digits, result)
 
 
 def _round_once(scale: int, value: Decimal) -> Decimal:

@@ -9,6 +9,15 @@ import pytest
 from argosy.sql.base.errors import SqlError
 
 THIRD = Decimal("33333333." + "3" * 30)
+HALFWAY = "2418374149927775592.629398585246762858"  # Its 99th part has 4 and 6 after the 18th place.
+BLOCK = "DO 'DECLARE x numeric := (SELECT n FROM account); r account; BEGIN {}; END'"
+
+
+@pytest.fixture
+def routines(account):
+    account("ALTER TABLE account ADD u decimal(78, 18)")
+    account("CREATE OR REPLACE FUNCTION part(x numeric, y int) RETURNS numeric LANGUAGE sql AS 'SELECT x / y'")
+    return account
 
 
 @pytest.fixture
@@ -102,6 +111,41 @@ def test_an_exact_number_of_nearly_38_digits_is_stored(account, value):
 def test_a_function_stores_no_quotient_that_lacks_places(account):
     account("CREATE FUNCTION third(x numeric) RETURNS numeric LANGUAGE sql AS 'SELECT x / 3'")
     assert account.error("UPDATE account SET q = third(n)").state == "22003"
+
+
+@pytest.mark.parametrize(
+    ("dividend", "statement"),
+    [
+        (HALFWAY, "UPDATE account SET u = part(n, 99)"),
+        (HALFWAY, "UPDATE account SET u = (SELECT n * 100 / 99 FROM account)"),
+        (HALFWAY, BLOCK.format("x := x / 99; UPDATE account SET u = x")),
+        (HALFWAY, BLOCK.format("UPDATE account SET u = x / 99")),
+        (10**8, "UPDATE account SET q = part(n, 30000000)"),
+        (10**8, BLOCK.format("x := x / 3; UPDATE account SET q = x")),
+        (10**8, BLOCK.format("x := x / 3; INSERT INTO account (q) VALUES (x)")),
+        (10**8, BLOCK.format("r.q := x / 3")),
+        (10**10, BLOCK.format("SELECT n / 99 INTO x FROM account; INSERT INTO account (q) SELECT x")),
+    ],
+)
+def test_a_rounded_quotient_with_a_doubtful_place_is_refused(routines, dividend, statement):
+    routines("UPDATE account SET n = $1", Decimal(dividend))
+    assert routines.error(statement).state == "22003"
+
+
+@pytest.mark.parametrize(
+    ("dividend", "statement", "stored"),
+    [
+        (10**8, "UPDATE account SET q = part(n, 8)", 12500000),
+        (10**7, "UPDATE account SET q = part(n, 3)", "3333333." + "3" * 30),
+        (10**8, BLOCK.format("x := x / 8; UPDATE account SET q = x"), 12500000),
+        (10**8, BLOCK.format("x := 1.0 / 3; r.q := x; UPDATE account SET q = r.q"), "0." + "3" * 20),
+        (HALFWAY, BLOCK.format("UPDATE account SET q = x"), HALFWAY),
+    ],
+)
+def test_a_routine_stores_a_number_whose_places_are_sure(routines, dividend, statement, stored):
+    routines("UPDATE account SET n = $1", Decimal(dividend))
+    routines(statement)
+    assert routines.value("SELECT q FROM account") == Decimal(stored)
 
 
 def test_a_cast_finds_its_quotient_in_group_by(account):

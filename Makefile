@@ -15,8 +15,8 @@ SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
 help:
 	@echo "make demo           Load three nodes, kill one, replace it and verify the data (under 2 minutes)."
-	@echo "make test           Run the quick tests of every layer (about 3 minutes). TESTS=path runs that path's tests instead."
-	@echo "make test-all       Run the quick and the extended tests (about 12 minutes). make test-extended runs only the latter."
+	@echo "make test           Run the quick tests of every layer (about 4 minutes). TESTS=path runs that path's tests instead."
+	@echo "make test-all       Run the quick and the extended tests (12 to 30 minutes). make test-extended runs only the latter."
 	@echo "make test-store     Run the tests of nodes, ranges and transactions. Likewise: test-sql, test-gateways."
 	@echo "make test-long      Run the long tests that make test-all leaves out: more seeds, slow cluster faults and benchmarks."
 	@echo "make check          Check formatting, lint, types, import layers and tidiness. Changes nothing."

@@ -1,5 +1,6 @@
 """The count of the Python calls that a simulated client and node make in their steps."""
 
+import gc
 import sys
 from collections import Counter
 from collections.abc import Iterator, Mapping
@@ -28,9 +29,14 @@ def count_calls(entry_points: Mapping[str, str] = SIDES) -> Iterator[Counter[str
                 if not module.startswith("argosy.bench.") and frame.f_code.co_name not in COMPREHENSIONS:
                     counts[side] += 1
 
+    # A collection would run its callbacks, and the finalizers of unrelated objects, inside the counted frames.
+    was_collecting = gc.isenabled()
+    gc.disable()
     previous = sys.getprofile()
     sys.setprofile(on_event)
     try:
         yield counts
     finally:
         sys.setprofile(previous)
+        if was_collecting:
+            gc.enable()

@@ -4,9 +4,12 @@ Lower a budget when a count has fallen. Raise one only for work that the operati
 not use must cost nothing. The calls have a few percent of room, because Python's versions differ slightly.
 """
 
+import gc
+
 import pytest
 
 from argosy.bench.results.environment import IS_COMPILED
+from argosy.bench.scenarios.cost.calls import count_calls
 from argosy.bench.scenarios.cost.embedded import EmbeddedCost, StartCost
 from argosy.bench.scenarios.cost.load import LoadCost
 from argosy.bench.scenarios.cost.meter import Cost, CostMeter
@@ -64,6 +67,25 @@ def test_operations_stay_within_their_budgets():
         if not (budget := getattr(budgets[operation], name)) / 3 <= count <= budget
     ]
     assert not misses, "\n".join(misses)
+
+
+def test_the_finalizers_of_other_objects_are_not_counted():
+    class Garbage:
+        def __init__(self):
+            self.cycle = self
+
+        def __del__(self):
+            pass
+
+    def allocate():
+        return [[] for _ in range(100_000)]
+
+    gc.collect(0)
+    Garbage()
+    with count_calls({allocate.__qualname__: "client"}) as calls:
+        allocate()
+    assert calls == {"client": 1}
+    assert gc.isenabled()
 
 
 @pytest.mark.parametrize("leases", [200, pytest.param(100_000, marks=pytest.mark.long)])

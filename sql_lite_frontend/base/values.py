@@ -13,6 +13,15 @@ from math import isfinite, isnan
 from argosy.node.base.decimals import new_context
 from argosy.sql.base import unicode
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.guard_digits import (
+    GUARDED_CONTEXT,
+    Calculation,
+    Guarded,
+    guarded,
+    precise,
+    round_precisely,
+    sure_digits,
+)
 from argosy.sql.base.pausing import compile_pattern, paced, paced_sub
 
 INTEGER_MIN, INTEGER_MAX = -(1 << 63), (1 << 63) - 1
@@ -71,7 +80,10 @@ def normalize_numeric(value: Decimal) -> Decimal:
     """Round to 38 digits and expand a positive exponent if the digits fit. Raises 22003 if out of range."""
     if not value.is_finite() or abs(value.adjusted()) > NUMERIC_PLACES_MAX:
         raise SqlError("22003", "value is out of range for NUMERIC")
-    return DECIMAL_CONTEXT.add(value, ZERO)  # Adding zero turns 1.2E+3 into 1200.
+    result = DECIMAL_CONTEXT.add(value, ZERO)  # Adding zero turns 1.2E+3 into 1200.
+    if type(value) is Decimal and result.same_quantum(value):
+        return result
+    return guarded(result, GUARDED_CONTEXT.add(precise(value), ZERO))
 
 
 def exact_numeric(value: Decimal) -> Decimal:
@@ -125,6 +137,28 @@ def fit_numeric(value: Decimal, digits: int, scale: int, is_exact: bool = False)
     return result
 
 
+def needs_guard_digits(digits: int, scale: int) -> bool:
+    """Return whether the rounding errors of 38-digit arithmetic can reach the places of NUMERIC(digits, scale)."""
+    return digits > NUMERIC_DIGITS_MAX or scale >= EXACT_PLACES
+
+
+def guarded_fit(fit: Calculation, digits: int, scale: int, is_final: bool = True) -> Calculation:
+    """Extend a conversion to NUMERIC(digits, scale) to the guard digits.
+
+    If it `is_final`, they decide the result, and it raises 22003 if that has over 38 significant digits.
+    """
+
+    def convert(value: Decimal) -> Decimal:
+        if type(value) is not Guarded and value.adjusted() + 1 < NUMERIC_DIGITS_MAX - scale:
+            return fit(value)
+        wanted = round_precisely(sure_digits(value), scale)
+        if is_final and (value := DECIMAL_CONTEXT.plus(wanted)) != wanted:
+            raise too_many_digits(wanted)
+        return guarded(fit(value), wanted)
+
+    return convert if needs_guard_digits(digits, scale) else fit
+
+
 @lru_cache(256)
 def _unit(scale: int) -> Decimal:
     return Decimal((0, (1,), -scale))
@@ -137,7 +171,7 @@ def round_to_scale(value: Decimal, scale: int, is_exact: bool) -> Decimal:
     results of `exact_numeric` are. A smaller one is trusted if it has a digit to spare.
     """
     if value and value.same_quantum(_unit(scale)) and 0 <= scale < NUMERIC_DIGITS_MAX - abs(value.adjusted()):
-        return value
+        return Decimal(value)
     room = NUMERIC_DIGITS_MAX - max(value.adjusted() + 1, 0) if value else scale
     if room < scale:
         is_full = len(value.normalize(DECIMAL_CONTEXT).as_tuple().digits) == NUMERIC_DIGITS_MAX

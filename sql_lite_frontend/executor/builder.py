@@ -6,9 +6,12 @@ from functools import partial
 from typing import assert_never
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.builtin.fractions import precision_of
+from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.user_types import nested_types
 from argosy.sql.base.rows import Row
-from argosy.sql.base.types import Type, TypeInfo, TypesWithArrays
+from argosy.sql.base.types import Type, TypeInfo, TypesToConvert
+from argosy.sql.base.values import needs_guard_digits
 from argosy.sql.executor.aggregation import build_aggregation
 from argosy.sql.executor.executable import CompiledInitPlan, Executable
 from argosy.sql.executor.join import build_filtering_join, build_hash_join
@@ -197,7 +200,13 @@ def _type_info(expression: Expression) -> TypeInfo:
 
 def _type_infos(expressions: Sequence[Expression]) -> tuple[TypeInfo, ...]:
     types = tuple(map(_type_info, expressions))
-    return TypesWithArrays(types) if any(each.type.element for each in types) else types
+    return TypesToConvert(types) if any(map(_needs_conversion, types)) else types
+
+
+def _needs_conversion(kind: TypeInfo) -> bool:
+    if kind.type is Type.NUMERIC and (numeric := precision_of(kind)):
+        return needs_guard_digits(numeric.digits, numeric.scale)
+    return kind.type in (Type.NUMERIC, RECORD) or kind.type.element is not None
 
 
 def _point_span(node: plan.Root) -> SpanEvaluator | None:

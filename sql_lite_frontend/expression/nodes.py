@@ -11,8 +11,6 @@ from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 
 REPEATED_NODES_MAX = 1_000  # Copies of a larger operand would multiply with each level of nested NULLIF or IN.
-# The results of these operations have about as many places as their operands, and are rounded.
-DIVIDING = ("/", "^", "exp", "ln", "log", "log10", "pow", "power", "sqrt")
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -28,7 +26,6 @@ class Field:
     declared: DataType | None = None  # the declared type, such as CHAR(2), if it says more than `type`
     precision: DataType | None = None  # the type of a column that is NUMERIC(digits, scale)
     wide_scale: int = 0  # see the function of this name
-    undivided: bool = False  # whether `is_undivided` holds for all of its values
 
     def __str__(self) -> str:
         return f"{self.table}.{self.name}" if self.table else self.name
@@ -85,7 +82,6 @@ class Parameter:
     literal: bool = True
     declared: DataType | None = None
     wide_scale: int = 0
-    undivided: bool = False
 
     def __str__(self) -> str:
         return self.name or f"?{self.position + 1}"
@@ -198,18 +194,6 @@ def wide_scale(expression: Expression) -> int:
     if isinstance(expression, Operation):
         return max(map(wide_scale, paced(expression.arguments)), default=0)
     return 0 if isinstance(expression, Constant) else expression.wide_scale
-
-
-def is_undivided(expression: Expression) -> bool:
-    """Return whether a value is known to come from no division or irrational function of NUMERIC in this statement."""
-    if isinstance(expression, Constant) or expression.type in (Type.INTEGER, Type.BOOLEAN) or is_literal(expression):
-        return True
-    if isinstance(expression, SubqueryRun):
-        return is_undivided(expression.arguments[-1])
-    if not isinstance(expression, Operation):
-        return expression.undivided
-    may_divide = isinstance(expression, StoredCall) or expression.name.removeprefix("wide ") in (*DIVIDING, "chain")
-    return not may_divide and all(map(is_undivided, paced(expression.arguments)))
 
 
 def is_larger(expression: Expression, size: int) -> bool:

@@ -2,16 +2,24 @@
 
 from collections.abc import Callable
 from decimal import Decimal, DecimalException
+from functools import partial
 
 from argosy.node.base.decimals import new_context
 from argosy.sql.base.datatypes.builtin.dynamic import to_any
 from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.guard_digits import (
+    GUARDED_CONTEXT,
+    Calculation,
+    Guarded,
+    keeping_guard_digits,
+    precise,
+    sure_digits,
+)
 from argosy.sql.base.native_operators import native
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import (
-    DECIMAL_CONTEXT,
     INTEGER_MIN,
     NUMERIC_PLACES_MAX,
     check_integer,
@@ -69,19 +77,17 @@ def _real_operator(operation: Callable[[float, float], float]) -> Callable[[Valu
     return calculate
 
 
-def _numeric_operator(operation: Callable[[Value, Value], Decimal]) -> Callable[[Value, Value], Decimal]:
-    def calculate(left: Value, right: Value) -> Decimal:
+def _numeric_operator(operation: Calculation, operand: Calculation = precise) -> Callable[[Value, Value], Decimal]:
+    def calculate(left: Value, right: Value, is_single: bool = False) -> Decimal:
+        if (type(left) is Guarded or type(right) is Guarded) and not is_single:
+            return calculate_twice(left, right)
         try:
             return normalize_numeric(operation(left, right))
         except DecimalException:
             raise SqlError("22012", "division by zero", hint="use x / NULLIF(y, 0) to get NULL instead") from None
 
+    calculate_twice = keeping_guard_digits(partial(calculate, is_single=True), operand)
     return calculate
-
-
-def scale_of(value: Decimal) -> int:
-    """Return the number of digits after the decimal point."""
-    return max(-int(value.as_tuple().exponent), 0)
 
 
 def rounded_quotient(left: Decimal, right: Decimal, places: int) -> Decimal:
@@ -110,27 +116,27 @@ ARITHMETIC: dict[str, dict[Type, Callable[[Value, Value], Value]]] = {
     "+": {
         Type.INTEGER: add,
         Type.REAL: _real_operator(lambda a, b: a + b),
-        Type.NUMERIC: _numeric_operator(DECIMAL_CONTEXT.add),
+        Type.NUMERIC: _numeric_operator(GUARDED_CONTEXT.add),
     },
     "-": {
         Type.INTEGER: subtract,
         Type.REAL: _real_operator(lambda a, b: a - b),
-        Type.NUMERIC: _numeric_operator(DECIMAL_CONTEXT.subtract),
+        Type.NUMERIC: _numeric_operator(GUARDED_CONTEXT.subtract),
     },
     "*": {
         Type.INTEGER: multiply,
         Type.REAL: _real_operator(lambda a, b: a * b),
-        Type.NUMERIC: _numeric_operator(DECIMAL_CONTEXT.multiply),
+        Type.NUMERIC: _numeric_operator(GUARDED_CONTEXT.multiply),
     },
     "/": {
         Type.INTEGER: divide,
         Type.REAL: _real_operator(lambda a, b: a / b),
-        Type.NUMERIC: _numeric_operator(DECIMAL_CONTEXT.divide),
+        Type.NUMERIC: _numeric_operator(GUARDED_CONTEXT.divide),
     },
     "%": {
         Type.INTEGER: remainder,
         Type.REAL: _real_operator(_fmod),
-        Type.NUMERIC: _numeric_operator(decimal_remainder),
+        Type.NUMERIC: _numeric_operator(decimal_remainder, sure_digits),
     },
 }
 

@@ -77,7 +77,6 @@ class Variable(Column):
 
     value: "Expression | None" = None
     conflict: str = "error"
-    may_be_quotient: bool = False  # whether it is a plain NUMERIC in a function that divides
 
 
 @dataclass(frozen=True, slots=True)

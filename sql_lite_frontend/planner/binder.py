@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
-from dataclasses import replace
 from typing import assert_never
 
 from argosy.sql.base.datatypes.builtin.integers import REGCLASS
@@ -220,10 +219,7 @@ class Binder:
         if column is not None and node.conflict == "error":
             message = f'column reference "{node.table}{"." * bool(node.table)}{node.name}" is ambiguous'
             raise SqlError("42702", message, node.location, "it could be a variable or a column; rename the variable")
-        if column is not None:
-            return column
-        value = self.bind(node.value)
-        return replace(value, literal=False) if node.may_be_quotient and isinstance(value, nodes.Parameter) else value
+        return column or self.bind(node.value)
 
     def _bind_with_shared_operands(self, node: ast.Call) -> Expression:
         if node.name == ast.GROUPING:

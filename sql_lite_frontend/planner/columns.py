@@ -13,7 +13,6 @@ from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import spelling_of
 from argosy.sql.planner.binding.coercion import assignment_cast, fit_declared
-from argosy.sql.planner.binding.quotients import for_scale
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.check_constraints import plan_checks
@@ -79,7 +78,6 @@ def coerce_to_column(column: Column, value: Expression, location: int) -> Expres
     expression = assignment_cast(value, column.type, f"column {column.name}", location)
     if numeric := precision_of(column):
         name, fit = f"fit_{numeric.digits}_{numeric.scale}", data_type(column).fit(column.name)
-        expression = for_scale(expression, numeric.scale, Dialect.ARGOSY)
         return enforce_not_null(column, Operation(name, (expression,), column.type, expression.nullable, fit))
     return enforce_not_null(column, fit_declared(expression, column.declared, column.name))
 

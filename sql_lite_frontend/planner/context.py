@@ -172,7 +172,6 @@ class PlanContext:
             field.literal,
             field.declared,
             field.wide_scale,
-            field.undivided,
         )
 
     def next_subquery_number(self) -> int:

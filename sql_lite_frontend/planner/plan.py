@@ -9,12 +9,12 @@ from collections.abc import Callable, Collection, Container, Iterable, Iterator,
 from dataclasses import dataclass, field, is_dataclass, replace
 from typing import Literal
 
-from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
+from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type, wide_scale_of
+from argosy.sql.base.datatypes.user_types import base_type
 from argosy.sql.base.memory import estimate_row_bytes
 from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.base.values import NUMERIC_DIGITS_MAX
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter
 from argosy.sql.functions.accumulators import Count
@@ -181,9 +181,8 @@ def table_fields(table: Table, alias: str = "", nullable: bool = False) -> tuple
             alias,
             position,
             declared=value_type(each).declared,
-            precision=(numeric := precision_of(each)),
-            wide_scale=numeric.scale if numeric and numeric.digits > NUMERIC_DIGITS_MAX else 0,
-            undivided=True,
+            precision=precision_of(each),
+            wide_scale=wide_scale_of(base_type(each)),
         )
         for position, each in enumerate(table.columns)
     )

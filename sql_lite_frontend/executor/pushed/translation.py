@@ -202,6 +202,8 @@ def push_aggregation(node: plan.GroupBy) -> Pushdown | None:
     outputs = (*node.keys, *(each for _, each in partials if each))
     if not all(_is_pushable(each) for each in (scan.condition, *outputs) if each):
         return None
+    if any(isinstance(each, Operation) and nodes.wide_scale(each) for each in outputs):
+        return None  # A node does not know the scale of a column, so it would compute too few guard digits.
     return _translate(scan, scan.condition, node.keys, partials, None)
 
 

@@ -9,11 +9,11 @@ from math import ceil, floor
 from argosy.node.base.decimals import new_context
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.guard_digits import precise, scale_of, sure_digits
 from argosy.sql.base.interval import Interval, add_intervals, scale
 from argosy.sql.base.rows import Value
 from argosy.sql.base.values import NUMERIC_PLACES_MAX
 from argosy.sql.functions.accumulators import Count
-from argosy.sql.functions.arithmetic import scale_of
 from argosy.sql.functions.library.json_values import assemble
 from argosy.sql.functions.limits import check_length, check_text_length
 from argosy.sql.functions.pg_library.arithmetic import divide_numeric
@@ -35,7 +35,7 @@ class ExactAverage(Count):
     def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values."""
         self.total += len(values)
-        self._sum = reduce(_EXACT.add, values, self._sum)
+        self._sum = reduce(_EXACT.add, map(sure_digits, values), self._sum)
 
     def result(self) -> Value:
         """Return the average, or None if there were no values."""
@@ -53,7 +53,7 @@ class ExactVariance(Count):
     def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values."""
         self.total += len(values)
-        for each in values:
+        for each in map(sure_digits, values):
             self._sum, self._squares = _EXACT.add(self._sum, each), _EXACT.fma(each, each, self._squares)
 
     def result(self) -> Value:
@@ -63,7 +63,9 @@ class ExactVariance(Count):
             return None
         spread = _EXACT.subtract(_EXACT.multiply(self._squares, self.total), _EXACT.multiply(self._sum, self._sum))
         variance = divide_numeric(spread, Decimal(divisor)) if spread else Decimal()
-        return round_numeric(_ROOT.sqrt(variance), scale_of(variance)) if self._stddev else variance
+        if not self._stddev:
+            return variance
+        return round_numeric(_ROOT.sqrt(precise(variance)), scale_of(precise(variance)))
 
 
 def interpolate_intervals(pairs: list[tuple[Interval, float]]) -> Interval:

@@ -10,11 +10,12 @@ from math import inf, isfinite
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN, to_single
+from argosy.sql.base.guard_digits import keeping_guard_digits, scale_of
 from argosy.sql.base.native_operators import native
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import NUMERIC_PLACES_MAX, normalize_numeric
-from argosy.sql.functions.arithmetic import ARITHMETIC, divide, remainder, rounded_quotient, scale_of
+from argosy.sql.functions.arithmetic import ARITHMETIC, divide, remainder, rounded_quotient
 
 Operator = Callable[[Value, Value], Value]
 SIGNIFICANT_DIGITS = 16  # the least that a quotient or an irrational result has
@@ -79,6 +80,7 @@ def leading_group(value: Decimal) -> tuple[int, int]:
     return weight, int("".join(map(str, digits[:count])).ljust(count, "0"))
 
 
+@keeping_guard_digits
 def divide_numeric(left: Decimal, right: Decimal) -> Decimal:
     """Divide to at least 16 significant digits, and to no fewer places than either operand has."""
     if not right:

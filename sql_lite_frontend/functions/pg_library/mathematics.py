@@ -12,10 +12,10 @@ from argosy.node.base.decimals import new_context
 from argosy.sql.base.datatypes.builtin.integers import RANGE_CHECKS
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN, canonical_float
+from argosy.sql.base.guard_digits import GUARDED_CONTEXT, Calculation, keeping_guard_digits, precise, scale_of
 from argosy.sql.base.rows import Value
-from argosy.sql.base.values import DECIMAL_CONTEXT, NUMERIC_PLACES_MAX, normalize_numeric
+from argosy.sql.base.values import NUMERIC_PLACES_MAX, normalize_numeric
 from argosy.sql.functions import environment as sources
-from argosy.sql.functions.arithmetic import scale_of
 from argosy.sql.functions.pg_library.arithmetic import (
     OPERATORS,
     SIGNIFICANT_DIGITS,
@@ -78,6 +78,10 @@ def _random_integer(environment: sources.Environment, low: int, high: int) -> in
 
 
 # -- numeric -------------------------------------------------------------------------------------------------------
+
+
+def _numeric_function(names: str, arguments: str, compute: Calculation) -> Function:
+    return in_postgres(names, arguments, "numeric", keeping_guard_digits(compute))
 
 
 def round_numeric(value: Decimal, places: int = 0, rounding: str = ROUND_HALF_UP) -> Decimal:
@@ -156,7 +160,7 @@ def _on_digits(function: Callable[[int, int], int], left: Decimal, right: Decima
 
 
 def _trim_scale(value: Decimal) -> Decimal:
-    return normalize_numeric(value.normalize(DECIMAL_CONTEXT))
+    return normalize_numeric(value.normalize(GUARDED_CONTEXT))
 
 
 def _width_bucket(value: Value, low: Value, high: Value, count: int) -> int:
@@ -225,7 +229,7 @@ def _number_functions() -> Iterator[Function]:
         ("ceil ceiling", ROUND_CEILING, math.ceil),
     ):
         arguments = "numeric int4?" if names in ("round", "trunc") else "numeric"
-        yield in_postgres(names, arguments, "numeric", partial(round_numeric, rounding=rounding))
+        yield _numeric_function(names, arguments, partial(round_numeric, rounding=rounding))
         yield in_postgres(names, "float8", "float8", partial(_to_whole, whole), label=f"d{names.split()[0]}")
     for name in _FLOAT_FUNCTIONS:
         yield in_postgres(name, "float8", "float8", _float_function(getattr(math, name)))
@@ -235,36 +239,36 @@ def _number_functions() -> Iterator[Function]:
 
 FUNCTIONS = (
     *_number_functions(),
-    in_postgres("neg -", "numeric", "numeric", DECIMAL_CONTEXT.minus),
-    in_postgres("abs @", "numeric", "numeric", Decimal.copy_abs),
-    in_postgres("sign", "numeric", "numeric", lambda value: Decimal((value > 0) - (value < 0))),
+    in_postgres("neg -", "numeric", "numeric", keeping_guard_digits(GUARDED_CONTEXT.minus, precise)),
+    in_postgres("abs @", "numeric", "numeric", keeping_guard_digits(Decimal.copy_abs, precise)),
+    _numeric_function("sign", "numeric", lambda value: Decimal((value > 0) - (value < 0))),
     in_postgres("sign", "float8", "float8", lambda value: float((value is not NAN and value > 0) - (value < 0))),
-    in_postgres("sqrt", "numeric", "numeric", _sqrt),
+    _numeric_function("sqrt", "numeric", _sqrt),
     in_postgres("sqrt |/", "float8", "float8", _float_function(math.sqrt, _check_root)),
     in_postgres("||/", "float8", "float8", _float_function(math.cbrt)),
-    in_postgres(
-        "exp", "numeric", "numeric", lambda value: _irrational(_WORKING.exp, float(value) * math.log10(math.e), value)
+    _numeric_function(
+        "exp", "numeric", lambda value: _irrational(_WORKING.exp, float(value) * math.log10(math.e), value)
     ),
     in_postgres("exp", "float8", "float8", _float_function(_never_zero(math.exp))),
-    in_postgres("ln", "numeric", "numeric", lambda value: _irrational(_WORKING.ln, _logarithm_weight(value), value)),
+    _numeric_function("ln", "numeric", lambda value: _irrational(_WORKING.ln, _logarithm_weight(value), value)),
     in_postgres("ln", "float8", "float8", _float_function(math.log, _check_logarithm)),
-    in_postgres("log log10", "numeric", "numeric", partial(_log, Decimal(10))),
+    _numeric_function("log log10", "numeric", partial(_log, Decimal(10))),
     in_postgres("log log10", "float8", "float8", _float_function(math.log10, _check_logarithm)),
-    in_postgres("log", "numeric numeric", "numeric", _log),
-    in_postgres("power pow ^", "numeric numeric", "numeric", _power),
+    _numeric_function("log", "numeric numeric", _log),
+    _numeric_function("power pow ^", "numeric numeric", _power),
     in_postgres("power pow ^", "float8 float8", "float8", _float_function(_never_zero(math.pow), _check_power)),
     in_postgres("atan2", "float8 float8", "float8", _float_function(math.atan2)),
     in_postgres(
         "cot", "float8", "float8", lambda value: _float_function(_cotangent)(value) if value else _cotangent(value)
     ),
     in_postgres("pi", "", "float8", lambda: math.pi),
-    in_postgres("div", "numeric numeric", "numeric", _quotient),
-    in_postgres("gcd", "numeric numeric", "numeric", partial(_on_digits, math.gcd)),
-    in_postgres("lcm", "numeric numeric", "numeric", partial(_on_digits, math.lcm)),
+    _numeric_function("div", "numeric numeric", _quotient),
+    _numeric_function("gcd", "numeric numeric", partial(_on_digits, math.gcd)),
+    _numeric_function("lcm", "numeric numeric", partial(_on_digits, math.lcm)),
     in_postgres("factorial", "int8", "numeric", _factorial),
     in_postgres("scale", "numeric", "int4", scale_of),
     in_postgres("min_scale", "numeric", "int4", lambda value: scale_of(_trim_scale(value))),
-    in_postgres("trim_scale", "numeric", "numeric", _trim_scale),
+    _numeric_function("trim_scale", "numeric", _trim_scale),
     in_postgres("width_bucket", "numeric numeric numeric int4", "int4", _width_bucket),
     in_postgres("width_bucket", "float8 float8 float8 int4", "int4", _width_bucket),
     in_postgres("random", "", "float8", sources.random_fraction, context="environment", volatile=True),

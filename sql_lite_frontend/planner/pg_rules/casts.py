@@ -3,7 +3,6 @@
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import UTC, timedelta
-from decimal import Decimal
 from functools import partial
 from typing import TypeGuard
 
@@ -16,7 +15,6 @@ from argosy.sql.base.datatypes.builtin.times import IntervalType
 from argosy.sql.base.datatypes.definition import Conversion, DataType, Mode
 from argosy.sql.base.datatypes.pg_types import OID_TYPES, PgType, data_type, named_type, pg_type_of
 from argosy.sql.base.datatypes.user_types import Composite, Domain, base_type, composite_of, record_type
-from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.rows import Value
@@ -24,14 +22,13 @@ from argosy.sql.base.system.signatures import REG_TYPES
 from argosy.sql.base.text_formats import dates
 from argosy.sql.base.text_formats.numbers import fit_precision, read_numeric
 from argosy.sql.base.types import TEMPORAL_TYPES, Type, Typed, TypeInfo
-from argosy.sql.base.values import normalize_numeric, too_many_digits
+from argosy.sql.base.values import guarded_fit, needs_guard_digits, normalize_numeric, too_many_digits
 from argosy.sql.expression.nodes import Constant, Expression, Operation, is_literal
 from argosy.sql.functions.environment import Environment
 from argosy.sql.functions.pg_library.conversions import find_conversion, from_string, is_implicit, over_elements
 from argosy.sql.planner.binding.clock import RELATIVE_DAYS, ClockWord, transaction_time
 from argosy.sql.planner.binding.coercion import bind_parameter, may_hide_padding, strict, to_client_type, to_result
 from argosy.sql.planner.binding.composites import field_at, is_row_constructor, make_row
-from argosy.sql.planner.binding.quotients import for_scale
 from argosy.sql.planner.binding.session import call_system_function
 from argosy.sql.planner.binding.site import Site, UntypedParameter
 from argosy.sql.planner.domains import within_domains
@@ -129,7 +126,8 @@ def _numeric_literal(text: str) -> Expression:
     try:
         return Constant(read_numeric(text), Type.NUMERIC)
     except SqlError:
-        return strict(_ROUNDED, (Constant(read_numeric(text, normalize_numeric), Type.NUMERIC),), Type.NUMERIC, Decimal)
+        rounded = Constant(read_numeric(text, normalize_numeric), Type.NUMERIC)
+        return strict(_ROUNDED, (rounded,), Type.NUMERIC, normalize_numeric)
 
 
 def _from_literal(text: str, target: TypeInfo, site: Site) -> Expression:
@@ -278,10 +276,13 @@ def coerce_to_declared(value: Expression, column: Typed, mode: Mode, site: Site)
         raise too_many_digits(number.value)
     if numeric is None:
         return within_domains(value, column)
-    if not is_exact and (mode is Mode.ASSIGNMENT or site.source):  # An index must find the entries that it has.
-        value = for_scale(value, numeric.scale, Dialect.POSTGRES, is_cast=mode is not Mode.ASSIGNMENT)
-    fit = partial(fit_precision, numeric.digits, numeric.scale, is_exact=is_exact)
-    name = f"fit_{numeric.digits}_{numeric.scale}"
+    digits, scale = numeric.digits, numeric.scale
+    is_final = mode is Mode.ASSIGNMENT or site.source is not None  # An index must find the entries that it has.
+    fit = guarded_fit(partial(fit_precision, digits, scale, is_exact=is_exact), digits, scale, is_final)
+    differs_from_index = (
+        is_final and not is_exact and isinstance(value, Operation) and needs_guard_digits(digits, scale)
+    )
+    name = f"{'wide ' * differs_from_index}fit_{digits}_{scale}"
     return _apply(name, over_elements(fit) if column.type.element else fit, (value,), target)
 
 

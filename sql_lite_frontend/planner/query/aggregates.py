@@ -104,7 +104,6 @@ class AggregateBinder:
             name != "count",
             declared=result.declared,
             wide_scale=nodes.wide_scale(argument),
-            undivided=name in ("sum", "min", "max") and nodes.is_undivided(argument),
         )
         return self.field(aggregate, field)
 

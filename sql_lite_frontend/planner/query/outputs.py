@@ -38,7 +38,6 @@ def output_field(expression: Expression, name: str) -> Field:
         declared=expression.declared,
         precision=getattr(expression, "precision", None),
         wide_scale=nodes.wide_scale(expression),
-        undivided=nodes.is_undivided(expression),
     )
 
 

@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from operator import itemgetter
 
-from argosy.sql.base.datatypes.builtin.fractions import precision_of
 from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.user_types import composite_of, domain_of
@@ -31,16 +30,10 @@ def _field(value: ast.Expression, name: ast.Expression) -> ast.Call:
     return ast.Call(FIELD_OF, (value, name), dialect=Dialect.POSTGRES)
 
 
-def is_plain_numeric(kind: TypeInfo) -> bool:
-    """Return whether a type is NUMERIC without a precision."""
-    return kind.type is Type.NUMERIC and precision_of(kind) is None
-
-
 class _Rewriter:
     """The replacement of the names in one statement. `slots` has the slot of each parameter."""
 
-    def __init__(self, sql: Sql, types: Sequence[TypeInfo], conflict: str, divides: bool) -> None:
-        self._divides = divides
+    def __init__(self, sql: Sql, types: Sequence[TypeInfo], conflict: str) -> None:
         self._names, self._types, self._conflict = sql.names, types, conflict
         kinds = ast.TableName, ast.SystemTable, ast.DerivedTable, ast.TableFunction, ast.JoinedTable
         self._aliases = {getattr(each, "alias", "") for kind in kinds for each in find_nodes(sql.statement, kind)}
@@ -68,11 +61,7 @@ class _Rewriter:
                 value = _field(row, ast.Constant(node.name, Type.TEXT))
             elif node.table not in self._aliases:
                 raise SqlError("42703", f'record "{node.table}" has no field "{node.name}"')
-        if value is None:
-            return node
-        slot = self._names.get((node.table, node.name))
-        may_be_quotient = self._divides and slot is not None and is_plain_numeric(self._types[slot])
-        return ast.Variable(node.table, node.name, -1, node.dialect, value, self._conflict, may_be_quotient)
+        return node if value is None else ast.Variable(node.table, node.name, -1, node.dialect, value, self._conflict)
 
     def _expanded(self, cell: ast.Expression) -> list[ast.Expression]:
         """Return the values that a cell of VALUES stands for, which are several for `NEW.*`."""
@@ -118,13 +107,11 @@ class _Rewriter:
         return None
 
 
-def with_parameters(
-    sql: Sql, types: Sequence[TypeInfo], conflict: str, divides: bool = False
-) -> tuple[Statement, tuple[int, ...]]:
+def with_parameters(sql: Sql, types: Sequence[TypeInfo], conflict: str) -> tuple[Statement, tuple[int, ...]]:
     """Return a statement with parameters for its variables, and the slot of each. Raises 42P02, 42703 or 55000."""
     if not isinstance(sql.statement, _TAKES_VARIABLES):
         return sql.statement, ()
-    rewriter = _Rewriter(sql, types, conflict, divides)
+    rewriter = _Rewriter(sql, types, conflict)
     return rewrite(sql.statement, rewriter.replace), tuple(rewriter.slots)
 
 

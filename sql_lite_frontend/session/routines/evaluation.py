@@ -23,7 +23,7 @@ from argosy.sql.executor.system.origins import TypesWithOrigins
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.writes.command import Command
 from argosy.sql.expression.compiler import compile_scalar
-from argosy.sql.expression.nodes import DIVIDING, Constant, Expression, Parameter
+from argosy.sql.expression.nodes import Constant, Expression, Parameter
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, ParameterSpec
 from argosy.sql.parser.pg_query.routines.reader import BODY_CHARS_MAX
@@ -34,7 +34,7 @@ from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner import plan
 from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.routines.functions import find_type
-from argosy.sql.planner.routines.variables import assigned, is_plain_numeric, with_parameters
+from argosy.sql.planner.routines.variables import assigned, with_parameters
 from argosy.sql.planner.select import plan_query
 from argosy.sql.session.planning import prepare_statement
 from argosy.sql.session.resources import EngineResources
@@ -85,12 +85,11 @@ def _declared_type(schema: Schema, transaction: KvTransaction, text: str, path: 
 
 
 @lru_cache(1_024)
-def _conversion(kind: TypeInfo, target: TypeInfo, may_be_quotient: bool) -> Scalar:
+def _conversion(kind: TypeInfo, target: TypeInfo) -> Scalar:
     """Compile the conversion of an assignment."""
     given = info_of(kind)
     context = PlanContext({}, (given,), {}, plan_query)
-    value = Parameter(0, given.type, True, literal=not may_be_quotient, declared=given.declared)
-    result = assigned(value, target, context.site("assignment", -1))
+    result = assigned(Parameter(0, given.type, True, declared=given.declared), target, context.site("assignment", -1))
     prepared = plan.PreparedPlan(plan.NO_ROWS, (), (), context.extra_params, uses_session=context.uses_session)
     return Scalar(compile_scalar(result), target, not context.extra_params, prepared)
 
@@ -139,7 +138,6 @@ class Evaluator:
         self.types = [UNASSIGNED] * program.slots
         self.records, self.required = set[int](), dict[int, str]()
         self.schema = schema
-        self._divides = not program.calls.isdisjoint((*DIVIDING, "avg"))
 
     def find_type(self, text: str) -> Coro[TypeInfo]:
         """Return the type that a declaration names."""
@@ -154,7 +152,7 @@ class Evaluator:
         return self.schema.fill(self.state.transaction, self._compile_site(sql, limit), keep)
 
     def _compile_site(self, sql: Sql, limit: int | None) -> Coro[Site]:
-        statement, slots = with_parameters(sql, self.types, self.program.conflict, self._divides)
+        statement, slots = with_parameters(sql, self.types, self.program.conflict)
         statement = _with_limit(statement, limit)
         types, scalar = [self.types[each] for each in slots], None
         parsed = _parsed(sql.text, statement, types)
@@ -213,7 +211,7 @@ class Evaluator:
         """Convert a value as an assignment does."""
         if kind == target:
             return value
-        scalar = _conversion(kind, target, is_plain_numeric(kind) and self._divides)
+        scalar = _conversion(kind, target)
         return scalar.compute((value,)) if scalar.is_pure else (yield from self._compute(scalar, [value]))
 
     # -- Statements --------------------------------------------------------------------------------------------------

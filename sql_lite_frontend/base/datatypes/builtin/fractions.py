@@ -39,7 +39,14 @@ from argosy.sql.base.text_formats.numbers import (
     write_single,
 )
 from argosy.sql.base.types import NUMBER_LIKE_TYPES, Type, Typed, TypeInfo
-from argosy.sql.base.values import NUMERIC_CHARS_MAX, NUMERIC_DIGITS_MAX, check_real, fit_numeric, normalize_numeric
+from argosy.sql.base.values import (
+    NUMERIC_CHARS_MAX,
+    NUMERIC_DIGITS_MAX,
+    check_real,
+    fit_numeric,
+    guarded_fit,
+    normalize_numeric,
+)
 
 NUMBERS = ("int2", "int4", "int8", "numeric", "float4", "float8")  # A cast to a later one is implicit.
 _FORMAT_HINT = "use the format 1234.50; REPLACE(x, ',', '') removes commas"
@@ -133,6 +140,8 @@ class Numeric(DataType):
         return normalize_numeric(Decimal(text))
 
     def convert(self, value: int | float | Decimal) -> Decimal:
+        if isinstance(value, Decimal):
+            return normalize_numeric(value)
         return normalize_numeric(Decimal(repr(value)) if isinstance(value, float) else Decimal(value))
 
     def with_sizes(self, name: str, sizes: Sequence[int], location: int) -> DataType:
@@ -159,10 +168,11 @@ class Numeric(DataType):
 
     def fit(self, column: str | None) -> Converter | None:
         digits, scale = self.digits, self.scale
-        return (lambda value: fit_numeric(value, digits, scale)) if digits else None
+        return guarded_fit(lambda value: fit_numeric(value, digits, scale), digits, scale) if digits else None
 
     def postgres_fit(self, explicit: bool = False) -> Converter | None:
-        return partial(fit_precision, self.digits, self.scale) if self.digits else None
+        digits, scale = self.digits, self.scale
+        return guarded_fit(partial(fit_precision, digits, scale), digits, scale) if digits else None
 
     def conversions(self) -> Conversions:
         return {
@@ -185,6 +195,12 @@ FRACTION_TYPES = (REAL, _Float4(), _ExactReal(), NUMERIC)
 def precision_of(typed: Typed) -> Numeric | None:
     """Return the type of a column or a cast if that is NUMERIC(digits, scale), or an array of it."""
     return typed.declared if isinstance(typed.declared, Numeric) else None
+
+
+def wide_scale_of(typed: Typed) -> int:
+    """Return the scale of a NUMERIC with over 38 digits, whose stored values can lack zeros at the end, or else 0."""
+    numeric = precision_of(typed)
+    return numeric.scale if numeric and numeric.digits > NUMERIC_DIGITS_MAX else 0
 
 
 def value_type(typed: Typed, nullable: bool = True) -> TypeInfo:

@@ -1,12 +1,18 @@
 """Quotients in columns with more places than the 38 digits of NUMERIC may leave."""
 
+from contextlib import closing
 from decimal import Decimal
 from fractions import Fraction
 from random import Random
 
 import pytest
 
+from argosy import dbapi
+from argosy.sql.base.datatypes.builtin.records import RowValue
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.identity import is_same_value
+from argosy.sql.base.values import normalize_numeric
+from argosy.sql.executor.spill.codec import BlockCodec
 
 THIRD = Decimal("33333333." + "3" * 30)
 HALFWAY = "2418374149927775592.629398585246762858"  # Its 99th part has 4 and 6 after the 18th place.
@@ -108,28 +114,86 @@ def test_an_exact_number_of_nearly_38_digits_is_stored(account, value):
     assert account.value(f"UPDATE account SET q = {value} RETURNING q") == exact
 
 
-def test_a_function_stores_no_quotient_that_lacks_places(account):
-    account("CREATE FUNCTION third(x numeric) RETURNS numeric LANGUAGE sql AS 'SELECT x / 3'")
-    assert account.error("UPDATE account SET q = third(n)").state == "22003"
+@pytest.mark.parametrize(
+    ("statement", "factor"),
+    [
+        ("UPDATE account SET u = part(n, 99)", 1),
+        ("UPDATE account SET u = (SELECT n * 100 / 99 FROM account)", 100),
+        (BLOCK.format("x := x / 99; UPDATE account SET u = x"), 1),
+        (BLOCK.format("UPDATE account SET u = x / 99"), 1),
+    ],
+)
+def test_a_quotient_is_rounded_only_once(routines, statement, factor):
+    routines("UPDATE account SET n = $1", Decimal(HALFWAY))
+    routines(statement)
+    assert Fraction(routines.value("SELECT u FROM account")) == round(Fraction(HALFWAY) * factor / 99, 18)
 
 
 @pytest.mark.parametrize(
-    ("dividend", "statement"),
+    "statement",
     [
-        (HALFWAY, "UPDATE account SET u = part(n, 99)"),
-        (HALFWAY, "UPDATE account SET u = (SELECT n * 100 / 99 FROM account)"),
-        (HALFWAY, BLOCK.format("x := x / 99; UPDATE account SET u = x")),
-        (HALFWAY, BLOCK.format("UPDATE account SET u = x / 99")),
-        (10**8, "UPDATE account SET q = part(n, 30000000)"),
-        (10**8, BLOCK.format("x := x / 3; UPDATE account SET q = x")),
-        (10**8, BLOCK.format("x := x / 3; INSERT INTO account (q) VALUES (x)")),
-        (10**8, BLOCK.format("r.q := x / 3")),
-        (10**10, BLOCK.format("SELECT n / 99 INTO x FROM account; INSERT INTO account (q) SELECT x")),
+        "UPDATE account SET q = (SELECT part(n * 100, 99))",
+        BLOCK.format("SELECT n * 100 / 99 INTO x FROM account; INSERT INTO account (q) SELECT x"),
+        "UPDATE account SET q = 101010101." + "01" * 15,
     ],
 )
-def test_a_rounded_quotient_with_a_doubtful_place_is_refused(routines, dividend, statement):
-    routines("UPDATE account SET n = $1", Decimal(dividend))
+def test_a_number_of_39_digits_is_refused_although_its_38th_is_zero(routines, statement):
     assert routines.error(statement).state == "22003"
+
+
+@pytest.mark.parametrize(
+    ("kind", "value", "read"),
+    [("amount", "1e8", "v"), ("decimal(65, 30)[]", "ARRAY[1e8]", "v[1]"), ("pair", "ROW(1e8, 1)", "(v).n")],
+)
+def test_a_wide_type_inside_another_keeps_its_scale(routines, kind, value, read):
+    routines("BEGIN; CREATE DOMAIN amount AS decimal(65, 30); CREATE TYPE pair AS (n amount, k int)")
+    routines(f"CREATE TABLE nested (v {kind}); INSERT INTO nested VALUES ({value})")
+    assert routines.value(f"UPDATE account SET q = (SELECT part({read}, 3) FROM nested) RETURNING q") == THIRD
+    routines("ROLLBACK")
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        "SELECT part(sum(n), 3) FROM account",
+        "SELECT part(n, 3) FROM account WHERE n > 0",
+        "SELECT part(sum(n * 1), 3) FROM account",
+        "SELECT sum(half) / 3 FROM halves",
+        "SELECT max(half * 2) / 3 FROM halves",
+        "SELECT sum(half / 1.5 * 10) / 20 FROM halves",
+        "SELECT sum(k * (SELECT part(n, 3) FROM account)) FROM halves",
+    ],
+)
+def test_a_scan_at_the_ranges_loses_no_places(routines, query):
+    routines("CREATE TABLE halves (half decimal(38, 30), k numeric); INSERT INTO halves VALUES (5e7, 0), (5e7, 1)")
+    assert routines.value(f"SELECT ({query})::decimal(65, 30)") == THIRD
+
+
+def test_a_temporary_file_keeps_guard_digits():
+    value = normalize_numeric(Decimal("0." + "3" * 50))
+    rows = [(value, RowValue((1, value))), (Decimal(1), None), (None, RowValue())]
+    codec = BlockCodec()
+    assert is_same_value(codec.decode(codec.encode(rows)), rows)
+    assert not is_same_value(value, Decimal(value))
+
+
+def test_a_generated_column_depends_only_on_the_stored_row(account):
+    account("ALTER TABLE account ADD p numeric")
+    account("ALTER TABLE account ADD rest decimal(65, 30) GENERATED ALWAYS AS (p % 1) STORED")
+    first = account.value("UPDATE account SET p = n * 1000 / 3 RETURNING rest")
+    assert first == account.value("UPDATE account SET p = p RETURNING rest")
+
+
+def test_the_error_of_guard_digits_changes_no_whole_number(account, run):
+    run("UPDATE account SET q = floor(n * 2 / 3 * 3) + n * 2 / 3 * 3 % 1")
+    assert account.value("SELECT q FROM account") == 2 * 10**8
+
+
+def test_a_program_gets_plain_decimals():
+    with closing(dbapi.connect(":memory:")) as connection:
+        query = "SELECT CAST(1 AS NUMERIC) / 3, CAST('{1e50}' AS NUMERIC[])"
+        value, (element,) = connection.execute(query).fetchone()
+    assert type(value) is type(element) is Decimal
 
 
 @pytest.mark.parametrize(
@@ -140,9 +204,18 @@ def test_a_rounded_quotient_with_a_doubtful_place_is_refused(routines, dividend,
         (10**8, BLOCK.format("x := x / 8; UPDATE account SET q = x"), 12500000),
         (10**8, BLOCK.format("x := 1.0 / 3; r.q := x; UPDATE account SET q = r.q"), "0." + "3" * 20),
         (HALFWAY, BLOCK.format("UPDATE account SET q = x"), HALFWAY),
+        (HALFWAY, BLOCK.format("x := x + 0 / 3; UPDATE account SET q = x"), HALFWAY),
+        (10**8, "UPDATE account SET q = part(n, 3)", THIRD),
+        (10**8, "UPDATE account SET q = (SELECT part(n, 3))", THIRD),
+        (10**8, "UPDATE account SET q = part(n, 30000000)", "3." + "3" * 30),
+        (10**8, "UPDATE account SET q = (SELECT n * 100 / 99 - trunc(n * 100 / 99))", "0." + "01" * 15),
+        (10**8, "UPDATE account SET q = (SELECT sum(part(n, 3)) OVER (ROWS 1 PRECEDING) FROM account)", THIRD),
+        (10**8, BLOCK.format("x := x / 3; UPDATE account SET q = x"), THIRD),
+        (10**8, BLOCK.format("x := x / 3; DELETE FROM account; INSERT INTO account (q) VALUES (x)"), THIRD),
+        (10**8, BLOCK.format("r.q := x / 3; UPDATE account SET q = r.q"), THIRD),
     ],
 )
-def test_a_routine_stores_a_number_whose_places_are_sure(routines, dividend, statement, stored):
+def test_a_routine_or_a_subquery_stores_all_places(routines, dividend, statement, stored):
     routines("UPDATE account SET n = $1", Decimal(dividend))
     routines(statement)
     assert routines.value("SELECT q FROM account") == Decimal(stored)

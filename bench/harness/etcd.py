@@ -103,8 +103,17 @@ class EtcdCluster:
         return [process.pid for process in self.processes]
 
     def load(self, rows: Iterable[tuple[bytes, bytes]]) -> None:
-        """Write rows with distinct keys. Raises BenchFailed."""
+        """Write rows with distinct keys, and restart the members. Raises BenchFailed.
+
+        A bulk load enlarges a buffer that never shrinks, and that etcd 3.4 copies for each read.
+        """
         asyncio.run(_load(self.leader_address, iter(rows)))
+        leader = self.processes[self.leader]
+        for process in sorted(self.processes, key=lambda each: each is leader):
+            process.terminate()
+            process.wait(START_SECONDS_MAX)
+        self.processes.clear()
+        self._start_cluster()
 
     def _start_cluster(self) -> None:
         """Start the members, wait until they serve, and find the leader."""

@@ -50,7 +50,9 @@ def test_generator_uses_the_keys_of_argosy_and_verifies_their_values():
         gets = LoadSpec("etcd-wire", "get", cluster.leader_address, inflight=1024, ranges=1, routes=routes)
         with pytest.raises(BenchFailed, match="wrong value"):
             rate(gets)
+        loading_pids = cluster.pids
         cluster.load((key, expected_value(key)) for key in KeyLayout(1).keys(gets.keys))
+        assert cluster.pids != loading_pids
         assert rate(replace(gets, workload="put")) > 0
         assert rate(gets) > 0
 

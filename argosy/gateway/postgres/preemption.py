@@ -13,6 +13,7 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import copy_context
+from functools import partial
 from typing import Final, NamedTuple, cast
 
 from greenlet import getcurrent, greenlet
@@ -85,7 +86,7 @@ class Preemption:
         self._workspace = workspace
         self._now = now
         self._idle: list[greenlet] = []
-        self._is_running = False
+        self._running_user: UserShare | None = None
         self._has_timer = False
         self._has_ticked = False  # since the running step began
         self._last_user: UserShare | None = None
@@ -112,12 +113,12 @@ class Preemption:
                 signal.signal(each, handler)
 
     def _on_tick(self, number: int, _: object) -> None:
-        if self._is_running and (self._has_ticked or number == signal.SIGALRM):
+        if self._running_user is not None and (self._has_ticked or number == signal.SIGALRM):
             OVERDUE.append(number)
         self._has_ticked = True
         if is_in_re.get() and OVERDUE.count(signal.SIGVTALRM) >= RE_TICKS:
             is_in_re.set(False)
-            raise SlowMatch(match_in_child)
+            raise SlowMatch(partial(match_in_child, self._running_user))
 
     def _note_user(self, user: UserShare) -> None:
         if self._last_user is not None:
@@ -157,12 +158,12 @@ class Preemption:
                     yield from self.turns.wait(share)
                 carrier = carrier or (self._idle.pop() if self._idle else greenlet(_run_steps))
                 self._has_ticked = False
-                self._is_running = True
+                self._running_user = share.user
                 if is_long or self._shared_until:
                     outcome = self._run_timed(carrier, (coroutine, value, error), share)
                 else:
                     outcome = carrier.switch((coroutine, value, error))
-                self._is_running = False
+                self._running_user = None
                 OVERDUE.clear()
                 value = error = None
                 if type(outcome) is _Suspension:
@@ -184,7 +185,7 @@ class Preemption:
                     error = thrown
         finally:
             if carrier is not None and carrier.dead:  # The step has raised an error.
-                self._is_running = False
+                self._running_user = None
                 OVERDUE.clear()
             elif carrier is not None:
                 with suppress(GeneratorExit):

@@ -16,14 +16,14 @@ from argosy.sql.base.rows import Value
 from argosy.sql.functions.library import patterns
 
 CHILDREN_MAX = 4
-_CHILDREN: set[int] = set()  # process ids
+_CHILDREN: dict[int, object] = {}  # the user of each process id
 
 
-def match_in_child(name: str, arguments: Sequence[Value]) -> Value:
+def match_in_child(user: object, name: str, arguments: Sequence[Value]) -> Value:
     """Return the result of a function of `patterns`, and pause meanwhile. Raises its error, or 53200."""
-    wait_until(lambda _: len(_CHILDREN) < CHILDREN_MAX)
+    wait_until(lambda _: _may_start(user))
     try:
-        result, failure = json.loads(_ask_child(json.dumps((name, arguments)).encode()))
+        result, failure = json.loads(_ask_child(user, json.dumps((name, arguments)).encode()))
     except (EOFError, OSError) as error:
         message = f"the process that matches a slow pattern has failed: {str(error) or 'it ended without a result'}"
         raise SqlError("53200", message, hint="check the server's free memory and its limit on processes") from None
@@ -33,10 +33,16 @@ def match_in_child(name: str, arguments: Sequence[Value]) -> Value:
     return result
 
 
-def _ask_child(request: bytes) -> bytes:
+def _may_start(user: object) -> bool:
+    """Keep the last process for a user who has none, because the matches of another may never end."""
+    reserved = 1 if user in _CHILDREN.values() else 0
+    return len(_CHILDREN) + reserved < CHILDREN_MAX
+
+
+def _ask_child(user: object, request: bytes) -> bytes:
     ours, theirs = Pipe()
     with ours, theirs, start_child(__name__, (str(os.getpid()), str(theirs.fileno())), (theirs.fileno(),)) as child:
-        _CHILDREN.add(child.pid)
+        _CHILDREN[child.pid] = user
         try:
             theirs.close()
             wait_until(ours.poll)  # A long request would block the gateway while the child starts.
@@ -46,7 +52,7 @@ def _ask_child(request: bytes) -> bytes:
             return ours.recv_bytes()
         finally:
             child.kill()
-            _CHILDREN.remove(child.pid)
+            del _CHILDREN[child.pid]
 
 
 def _serve(parent_pid: int, descriptor: int) -> None:

@@ -6,6 +6,7 @@ import subprocess
 import sys
 import threading
 from collections import Counter
+from contextlib import ExitStack, closing
 
 import pytest
 
@@ -137,9 +138,21 @@ def test_an_endless_match_of_argosy_s_dialect_ends_with_its_statement_or_its_pro
         os.kill(child, 0)
 
 
+def test_the_endless_matches_of_one_user_leave_a_process_for_another():
+    core = Core()
+
+    def statement():
+        yield patterns._time_limited(patterns._matches)(*ENDLESS_MATCH)
+
+    with core.preemption.timer(), ExitStack() as workers:
+        for user in ["greedy"] * slow_matches.CHILDREN_MAX + ["other"]:
+            next(workers.enter_context(closing(core.wrap(statement(), user))))
+        assert sorted(Counter(slow_matches._CHILDREN.values()).values()) == [1, slow_matches.CHILDREN_MAX - 1]
+
+
 def test_the_error_of_a_match_in_a_child_reaches_its_statement():
     with pytest.raises(SqlError, match="not a valid"):
-        slow_matches.match_in_child("_matches", ("a" * 1_000_000, "("))
+        slow_matches.match_in_child("app", "_matches", ("a" * 1_000_000, "("))
 
 
 IMPORT_ALL = """

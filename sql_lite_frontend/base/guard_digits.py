@@ -11,6 +11,7 @@ places. That arithmetic cannot change, because indexes hold its results and the 
 
 from collections.abc import Callable
 from decimal import ROUND_05UP, ROUND_HALF_UP, Decimal
+from functools import lru_cache
 
 from argosy.node.base.decimals import new_context
 from argosy.sql.base.arrays import Array
@@ -22,6 +23,7 @@ SURE_PLACES = 80  # beyond those that a number shows
 # In this mode, rounding twice has the same result as rounding once.
 GUARDED_CONTEXT = new_context(prec=GUARDED_DIGITS_MAX, rounding=ROUND_05UP)
 Calculation = Callable[..., Decimal]
+_ZERO = Decimal()
 
 
 class Guarded(Decimal):
@@ -48,13 +50,20 @@ def precise(value: Decimal) -> Decimal:
 
 def scale_of(value: Decimal) -> int:
     """Return the number of digits after the decimal point."""
-    return max(-int(value.as_tuple().exponent), 0)
+    exponent = GUARDED_CONTEXT.multiply(value, _ZERO).adjusted()  # `as_tuple` would take time for each digit.
+    return -exponent if exponent < 0 else 0
+
+
+@lru_cache(256)
+def place_unit(scale: int) -> Decimal:
+    """Return the value of a 1 in the last of `scale` places."""
+    return Decimal((0, (1,), -scale))
 
 
 def round_precisely(value: Decimal, places: int) -> Decimal:
     """Round or pad a number to `places` places, as far as `GUARDED_DIGITS_MAX` allows."""
     places = min(places, GUARDED_DIGITS_MAX - value.adjusted() - 2)
-    return value.quantize(Decimal((0, (1,), -places)), ROUND_HALF_UP, GUARDED_CONTEXT)
+    return value.quantize(place_unit(places), ROUND_HALF_UP, GUARDED_CONTEXT)
 
 
 def sure_digits(value: Decimal) -> Decimal:
@@ -80,9 +89,14 @@ def keeping_guard_digits(calculate: Calculation, operand: Calculation = sure_dig
     return calculate_twice
 
 
+def absolute(value: Decimal) -> Decimal:
+    """Return a number without its sign. Python's `abs` would round to 28 digits."""
+    return guarded(value.copy_abs(), value.precise.copy_abs()) if type(value) is Guarded else value.copy_abs()
+
+
 def scale_restorer(scale: int) -> Calculation:
     """Return the function that gives a stored number the zeros that 38 digits have cut from its `scale` places."""
-    unit = Decimal((0, (1,), -scale))
+    unit = place_unit(scale)
     return lambda value: value if value.same_quantum(unit) else guarded(value, round_precisely(value, scale))
 
 

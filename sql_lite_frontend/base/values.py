@@ -18,6 +18,7 @@ from argosy.sql.base.guard_digits import (
     Calculation,
     Guarded,
     guarded,
+    place_unit,
     precise,
     round_precisely,
     sure_digits,
@@ -81,8 +82,13 @@ def normalize_numeric(value: Decimal) -> Decimal:
     if not value.is_finite() or abs(value.adjusted()) > NUMERIC_PLACES_MAX:
         raise SqlError("22003", "value is out of range for NUMERIC")
     result = DECIMAL_CONTEXT.add(value, ZERO)  # Adding zero turns 1.2E+3 into 1200.
-    if type(value) is Decimal and result.same_quantum(value):
-        return result
+    if type(value) is Decimal:
+        if result.same_quantum(value):
+            return result
+        if result != value:  # This is `guarded` without its tests, because most quotients come here.
+            rounded = Guarded(result)
+            rounded.precise = GUARDED_CONTEXT.add(value, ZERO)
+            return rounded
     return guarded(result, GUARDED_CONTEXT.add(precise(value), ZERO))
 
 
@@ -159,25 +165,20 @@ def guarded_fit(fit: Calculation, digits: int, scale: int, is_final: bool = True
     return convert if needs_guard_digits(digits, scale) else fit
 
 
-@lru_cache(256)
-def _unit(scale: int) -> Decimal:
-    return Decimal((0, (1,), -scale))
-
-
 def round_to_scale(value: Decimal, scale: int, is_exact: bool) -> Decimal:
     """Round to `scale` places, or to as many as 38 digits leave. Raises 22003 if a missing place may have had a digit.
 
     The value has already been rounded to 38 digits. A large one is therefore trusted only if it `is_exact`, as the
     results of `exact_numeric` are. A smaller one is trusted if it has a digit to spare.
     """
-    if value and value.same_quantum(_unit(scale)) and 0 <= scale < NUMERIC_DIGITS_MAX - abs(value.adjusted()):
+    if value and value.same_quantum(place_unit(scale)) and 0 <= scale < NUMERIC_DIGITS_MAX - abs(value.adjusted()):
         return Decimal(value)
     room = NUMERIC_DIGITS_MAX - max(value.adjusted() + 1, 0) if value else scale
     if room < scale:
         is_full = len(value.normalize(DECIMAL_CONTEXT).as_tuple().digits) == NUMERIC_DIGITS_MAX
         if is_full if room >= EXACT_PLACES else not is_exact:
             raise too_many_digits(value)
-    rounded = value.quantize(_unit(min(scale, room)), context=DECIMAL_CONTEXT)
+    rounded = value.quantize(place_unit(min(scale, room)), context=DECIMAL_CONTEXT)
     return DECIMAL_CONTEXT.plus(rounded)  # `plus` turns -0 into 0.
 
 

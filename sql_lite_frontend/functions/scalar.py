@@ -13,7 +13,7 @@ from typing import AnyStr
 from argosy.sql.base import unicode
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN
-from argosy.sql.base.guard_digits import keeping_guard_digits, precise
+from argosy.sql.base.guard_digits import absolute, keeping_guard_digits, place_unit, scale_of
 from argosy.sql.base.rows import Value
 from argosy.sql.base.values import (
     DECIMAL_CONTEXT,
@@ -46,9 +46,9 @@ def round_half_away(value: Value, places: int = 0, rounding: str = ROUND_HALF_UP
     if abs(places) > ROUND_PLACES_MAX:
         raise SqlError("22003", f"ROUND supports at most {ROUND_PLACES_MAX} decimal places")
     exact = value if isinstance(value, Decimal) else Decimal(repr(check_real(value)))
-    if exact.as_tuple().exponent >= -places and places >= 0:  # type: ignore[operator]
+    if scale_of(exact) <= places:
         return value
-    result = exact.quantize(Decimal(1).scaleb(-places), rounding=rounding, context=WIDE_CONTEXT)
+    result = exact.quantize(place_unit(places), rounding, WIDE_CONTEXT)
     return normalize_numeric(result) if isinstance(value, Decimal) else check_real(float(result))
 
 
@@ -150,8 +150,7 @@ _REAL_FUNCTIONS = (
 )  # fmt: skip
 FUNCTIONS = (
     in_argosy("abs", "int8", "int8", lambda value: check_integer(abs(value)), pushdown=True),
-    # Python's `abs` would round to 28 digits.
-    in_argosy("abs", "numeric", "numeric", keeping_guard_digits(Decimal.copy_abs, precise), pushdown=True),
+    in_argosy("abs", "numeric", "numeric", absolute, pushdown=True),
     in_argosy("abs", "float8", "float8", lambda value: value if value is NAN else abs(value), pushdown=True),
     in_argosy("sign", "int8/numeric/float8", "int8", sign, pushdown=True),
     in_argosy("round", "int8", "int8", lambda value: value, pushdown=True),

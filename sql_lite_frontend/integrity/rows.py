@@ -2,14 +2,15 @@
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
+from functools import partial
 from itertools import compress
 from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.datatypes.builtin.fractions import precision_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows
-from argosy.sql.base.types import Type
 from argosy.sql.base.values import round_to_scale
 from argosy.sql.executor.references.links import Link
 from argosy.sql.expression.compiler import compile_projection
@@ -73,13 +74,14 @@ def _generated_rule(column: Column, at: int, fields: tuple[Field, ...]) -> Calla
     """Return the test of a generated value. Releases up to 0.5.0 rounded a NUMERIC without regard to its column."""
     binder = row_binder(fields)
     compute = compile_projection((bind_stored(column, column.generated, binder),), fields)
-    if column.type is not Type.NUMERIC or (numeric := precision_of(column)) is None:
+    if (numeric := precision_of(column)) is None:
         return lambda row: compute([row], ()) == [(row[at],)]
     compute_plain = compile_projection((bind_stored(replace(column, declared=None), column.generated, binder),), fields)
+    as_released = elementwise(partial(round_to_scale, scale=numeric.scale, is_exact=True), column.type)
 
     def holds(row: Row) -> bool:
         ((plain,),) = compute_plain([row], ())
-        is_as_released = plain is not None and round_to_scale(plain, numeric.scale, is_exact=True) == row[at]
+        is_as_released = plain is not None and as_released(plain) == row[at]
         return bool(is_as_released or compute([row], ()) == [(row[at],)])
 
     return holds

@@ -12,7 +12,7 @@ from argosy.node.base.decimals import new_context
 from argosy.sql.base.datatypes.builtin.integers import RANGE_CHECKS
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN, canonical_float
-from argosy.sql.base.guard_digits import GUARDED_CONTEXT, Calculation, keeping_guard_digits, precise, scale_of
+from argosy.sql.base.guard_digits import GUARDED_CONTEXT, Calculation, absolute, keeping_guard_digits, precise, scale_of
 from argosy.sql.base.rows import Value
 from argosy.sql.base.values import NUMERIC_PLACES_MAX, normalize_numeric
 from argosy.sql.functions import environment as sources
@@ -240,7 +240,7 @@ def _number_functions() -> Iterator[Function]:
 FUNCTIONS = (
     *_number_functions(),
     in_postgres("neg -", "numeric", "numeric", keeping_guard_digits(GUARDED_CONTEXT.minus, precise)),
-    in_postgres("abs @", "numeric", "numeric", keeping_guard_digits(Decimal.copy_abs, precise)),
+    in_postgres("abs @", "numeric", "numeric", absolute),
     _numeric_function("sign", "numeric", lambda value: Decimal((value > 0) - (value < 0))),
     in_postgres("sign", "float8", "float8", lambda value: float((value is not NAN and value > 0) - (value < 0))),
     _numeric_function("sqrt", "numeric", _sqrt),

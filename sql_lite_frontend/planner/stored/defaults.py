@@ -4,8 +4,9 @@ import re
 from collections.abc import Callable, Iterable
 
 from argosy.sql.base import unicode
+from argosy.sql.base.datatypes.builtin.fractions import with_wide_scale
 from argosy.sql.base.datatypes.builtin.records import RECORD
-from argosy.sql.base.datatypes.user_types import Domain, TypeDescriptor
+from argosy.sql.base.datatypes.user_types import Domain, TypeDescriptor, base_type
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.guard_digits import without_guard_digits
 from argosy.sql.base.lexical import quote_text, quote_unless_plain
@@ -14,7 +15,7 @@ from argosy.sql.base.system.qualified import written_name
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.base.types import Type
 from argosy.sql.expression.compiler import compile_projection
-from argosy.sql.expression.nodes import Expression, Field, Operation, referenced_fields, substitute
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, referenced_fields, substitute
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import stored_dialect
 from argosy.sql.parser.utility.trees import rewrite
@@ -92,7 +93,8 @@ def bind_default(column: Column, context: PlanContext) -> Expression:
     """Return the value of a column that a row leaves out. It raises 23502 if that is a forbidden NULL."""
     text = nextval_text(column.sequence) if column.identity else column.default_text
     if not text:
-        return enforce_not_null(column, column_default(column))
+        value = with_wide_scale(column_default(column).value, base_type(column))
+        return enforce_not_null(column, Constant(value, column.type))
     return bind_stored(column, text, ClauseBinder(context, Scope()).binder)
 
 

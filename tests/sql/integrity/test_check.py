@@ -54,6 +54,12 @@ def damage(pg):
             ["generated"],
             "UPDATE t SET c = DEFAULT",
         ),
+        (
+            "numeric(65, 30)[] GENERATED ALWAYS AS (ARRAY[(id * 100000000)::numeric(65, 30) / 3]) STORED",
+            [Array([Decimal("33333333." + "3" * 29 + "0")]), Array([Decimal(5)])],
+            ["generated"],
+            "UPDATE t SET c = DEFAULT",
+        ),
     ],
 )
 def test_a_broken_constraint_is_found(pg, column, values, expected, repair):

@@ -11,6 +11,7 @@ from decimal import ROUND_HALF_UP, Decimal
 from functools import partial
 from math import isfinite
 
+from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.datatypes.builtin.integers import RANGE_CHECKS
 from argosy.sql.base.datatypes.definition import (
     LENGTH_HEADER,
@@ -27,6 +28,7 @@ from argosy.sql.base.datatypes.definition import (
 from argosy.sql.base.datatypes.keys import encode_numeric, encode_real
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import canonical_float, to_single
+from argosy.sql.base.guard_digits import scale_restorer
 from argosy.sql.base.rows import Value
 from argosy.sql.base.text_formats.encodings import Encoding
 from argosy.sql.base.text_formats.numbers import (
@@ -201,6 +203,12 @@ def wide_scale_of(typed: Typed) -> int:
     """Return the scale of a NUMERIC with over 38 digits, whose stored values can lack zeros at the end, or else 0."""
     numeric = precision_of(typed)
     return numeric.scale if numeric and numeric.digits > NUMERIC_DIGITS_MAX else 0
+
+
+def with_wide_scale(stored: Value, typed: Typed) -> Value:
+    """Return a stored value of any type with the zeros that it lacks of its `wide_scale_of`, as guard digits."""
+    scale = wide_scale_of(typed)
+    return elementwise(scale_restorer(scale), typed.type)(stored) if scale and stored is not None else stored
 
 
 def value_type(typed: Typed, nullable: bool = True) -> TypeInfo:

@@ -10,9 +10,11 @@ import pytest
 from argosy import dbapi
 from argosy.sql.base.datatypes.builtin.records import RowValue
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.guard_digits import scale_of
 from argosy.sql.base.identity import is_same_value
 from argosy.sql.base.values import normalize_numeric
 from argosy.sql.executor.spill.codec import BlockCodec
+from argosy.sql.session import executemany
 
 THIRD = Decimal("33333333." + "3" * 30)
 HALFWAY = "2418374149927775592.629398585246762858"  # Its 99th part has 4 and 6 after the 18th place.
@@ -167,6 +169,35 @@ def test_a_wide_type_inside_another_keeps_its_scale(routines, kind, value, read)
 def test_a_scan_at_the_ranges_loses_no_places(routines, query):
     routines("CREATE TABLE halves (half decimal(38, 30), k numeric); INSERT INTO halves VALUES (5e7, 0), (5e7, 1)")
     assert routines.value(f"SELECT ({query})::decimal(65, 30)") == THIRD
+
+
+@pytest.mark.parametrize(("kind", "default", "read"), [("", "1e8", "v"), ("[]", "'{1e8}'", "v[1]")])
+def test_a_default_has_the_scale_of_its_column(account, kind, default, read):
+    account(f"ALTER TABLE account ADD v decimal(65, 30){kind} DEFAULT {default}")
+    account(f"ALTER TABLE account ADD third decimal(65, 30) GENERATED ALWAYS AS ({read} / 3) STORED")
+    assert account.value("UPDATE account SET v = DEFAULT RETURNING third") == THIRD
+    assert account.value("INSERT INTO account DEFAULT VALUES RETURNING third") == THIRD
+
+
+def test_foreach_keeps_the_scale_of_stored_fields(account):
+    account("BEGIN; CREATE TYPE pair AS (a decimal(65, 30), b decimal(65, 30))")
+    account("CREATE TABLE nested AS SELECT ARRAY[NULL, ROW(1e8, NULL)::pair] AS v")
+    loop = "FOREACH x, y IN ARRAY (SELECT v FROM nested) LOOP UPDATE account SET q = x / 3; END LOOP"
+    account(f"DO 'DECLARE x numeric; y numeric; BEGIN {loop}; END'")
+    assert account.value("SELECT q FROM account") == THIRD
+    account("ROLLBACK")
+
+
+def test_guard_digits_split_no_batch_of_parameters():
+    rows = [(normalize_numeric(Decimal(each)),) for each in (0.1, 0.5, 0.3)]
+    assert len(executemany._batches(rows)) == 1
+
+
+@pytest.mark.parametrize(
+    ("text", "scale"), [("1e5", 0), ("10", 0), ("-1.50", 2), ("0e-30", 30), ("." + "1" * 200, 200)]
+)
+def test_the_scale_counts_all_places(text, scale):
+    assert scale_of(Decimal(text)) == scale
 
 
 def test_a_temporary_file_keeps_guard_digits():

@@ -40,6 +40,7 @@ WINDOWS_VERSION: Final = 15  # the one whose leaders hand out the values of sequ
 LEASED_WRITES_VERSION: Final = 15  # the one in which a single command puts an etcd key with a lease
 RULES_VERSION: Final = 15  # the one that has placement rules
 DAY_FIRST_VERSION: Final = 15  # the one that has DateStyle DMY and `parse_ident`
+GUARD_DIGITS_VERSION: Final = 15  # the one whose partial aggregates keep the guard digits of NUMERIC
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
 FRAGMENTS_WIRE_VERSION: Final = 2  # the wire version that sends large messages in fragments

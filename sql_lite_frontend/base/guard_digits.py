@@ -6,7 +6,7 @@ places. That arithmetic cannot change, because indexes hold its results and the 
 1. A number that has lost digits, even zeros, is a `Guarded`. It compares, prints and is stored as its 38 digits.
 2. A function of such numbers is computed twice, without and with the guard digits. They thus pass through subqueries,
    stored functions and variables, and change no result.
-3. A conversion to a type with many places rounds the guard digits, unless it is part of an index or a CHECK.
+3. A conversion to a type with many places rounds the guard digits, unless it is a cast that an index could hold.
 """
 
 from collections.abc import Callable

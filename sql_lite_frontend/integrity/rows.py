@@ -18,6 +18,7 @@ from argosy.sql.expression.nodes import Field
 from argosy.sql.integrity.reader import lookup_batches
 from argosy.sql.integrity.report import Damage
 from argosy.sql.integrity.values import stored_form
+from argosy.sql.planner.binding.quotients import in_either_precision
 from argosy.sql.planner.domains import within_domains
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.defaults import bind_stored
@@ -53,7 +54,7 @@ def row_rules(table: Table, nullable_table: Table) -> list[RowRule]:
 
 def _check_rule(check: Check, fields: tuple[Field, ...]) -> RowRule:
     condition = row_binder(fields).bind_condition(parse_stored_expression(check.text))
-    evaluate = compile_projection((condition,), fields)
+    evaluate = compile_projection((in_either_precision(condition),), fields)
     return RowRule(check.name, lambda row: evaluate([row], ()) != [(False,)], Damage.CHECK)
 
 

@@ -15,6 +15,7 @@ from argosy.sql.pushdown.program import (
     COLUMN,
     COUNT_ROWS,
     DEPTH_MAX,
+    GUARDED_PROGRAM_VERSION,
     LIST_VALUES_MAX,
     NODES_MAX,
     NULLABLE_COLUMN,
@@ -63,7 +64,7 @@ class CheckedProgram:
 
 def check_program(program: Program) -> CheckedProgram:
     """Validate a program. Raises Declined."""
-    _require(program.version == PROGRAM_VERSION, "the program has an unknown version")
+    _require(program.version in (PROGRAM_VERSION, GUARDED_PROGRAM_VERSION), "the program has an unknown version")
     size = len(program.nodes) + len(program.aggregates or ())
     _require(size * max(2, 1 + len(program.older)) <= 2 * NODES_MAX, "the program is too large")
     _check_layout(program)

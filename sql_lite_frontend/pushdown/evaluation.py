@@ -9,22 +9,28 @@ evaluates the same rows itself, so a statement's errors are those that it has wi
 import math
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
-from decimal import Decimal
 from functools import lru_cache
 from itertools import compress
 from operator import itemgetter
 
 from argosy.ranges.state.blocks import ColumnDecoder
-from argosy.sql.base.guard_digits import Guarded, scale_of
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import INTEGER_MAX, NUMERIC_PLACES_MAX
+from argosy.sql.base.values import INTEGER_MAX
 from argosy.sql.expression import nodes
 from argosy.sql.functions.accumulators import Count
 from argosy.sql.functions.aggregate import AGGREGATES, Sum
 from argosy.sql.pushdown.checker import check_program
 from argosy.sql.pushdown.columns import Batch, BoundSource, ColumnExpression, Source, Values, as_pairs
-from argosy.sql.pushdown.program import GROUPS_MAX, PATTERN_CHARS_MAX, SINGLE, TOP_ROWS_MAX, Program, decode_program
+from argosy.sql.pushdown.program import (
+    GROUPS_MAX,
+    GUARDED_PROGRAM_VERSION,
+    PATTERN_CHARS_MAX,
+    SINGLE,
+    TOP_ROWS_MAX,
+    Program,
+    decode_program,
+)
 from argosy.sql.pushdown.ranking import contenders, first_positions
 from argosy.sql.pushdown.values import STRING_TYPES, decode_arguments, encode_rows
 from argosy.sql.storage.row_decoder import compile_decoder
@@ -271,26 +277,13 @@ class _Aggregation(_Run):
         rows: Rows = []
         for key, states in self._groups.items():
             rows.append((*key, *[each.total for each in states]))
-            if Guarded in map(type, key):
-                raise Declined("a group key has guard digits")
-            residuals = list(map(_residual, states))
-            if residuals.count(None) < len(residuals):
+            residuals = [each.residual or None if type(each) is _RealSum else None for each in states]
+            if any(residuals):
                 rows.append((*key, *residuals))
         if any(type(each) is int and not -INTEGER_MAX - 1 <= each <= INTEGER_MAX for row in rows for each in row):
             raise Declined("a partial sum exceeds 64 bits")
-        return encode_rows(self._compiled.checked.result_types, rows)
-
-
-def _residual(state: Count) -> float | Decimal | None:
-    """Return the term that completes a partial sum. A zero restores the scale of a NUMERIC. Raises Declined."""
-    if type(state) is _RealSum:
-        return state.residual or None
-    total = state.total
-    if type(total) is not Guarded:
-        return None
-    if type(state) is not Sum or total != total.precise:
-        raise Declined("a partial aggregate has guard digits")
-    return Decimal((0, (0,), -min(scale_of(total.precise), NUMERIC_PLACES_MAX)))
+        is_guarded = self._compiled.program.version == GUARDED_PROGRAM_VERSION
+        return encode_rows(self._compiled.checked.result_types, rows, is_guarded)
 
 
 def _pick(columns: list[Values], positions: Sequence[int]) -> list[Values]:

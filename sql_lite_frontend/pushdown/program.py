@@ -12,7 +12,9 @@ import msgspec
 from argosy.sql.base.types import STORAGE_TYPES, Type
 from argosy.sql.storage.row_encoding import OlderRows
 
-PROGRAM_VERSION: Final = 1  # A node declines any other. Raise it when the meaning of an existing operation changes.
+# A node declines other versions. Add one when the meaning of an existing operation changes.
+PROGRAM_VERSION: Final = 1
+GUARDED_PROGRAM_VERSION: Final = 2  # The NUMERIC results of an aggregation have their guard digits.
 NODES_MAX: Final = 512  # divided by half the number of row layouts, if the table has more than two
 DEPTH_MAX: Final = 32
 LIST_VALUES_MAX: Final = 1_000  # of one IN list

@@ -10,6 +10,7 @@ from itertools import islice
 from argosy.node.base.codec import encode, typed_decoder
 from argosy.sql.base.datatypes.definition import Converter
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES
+from argosy.sql.base.guard_digits import Guarded, guarded
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import JSON_TYPES, Type
 from argosy.sql.base.values import NUMERIC_DIGITS_MAX, NUMERIC_PLACES_MAX, check_integer, check_real
@@ -29,6 +30,14 @@ def read_decimal(text: str) -> Decimal:
     return value
 
 
+def _write_guarded(value: Decimal) -> str | tuple[str, str]:
+    return (str(value), str(value.precise)) if type(value) is Guarded else str(value)
+
+
+def _read_guarded(encoded: str | list[str]) -> Decimal:
+    return Decimal(encoded) if isinstance(encoded, str) else guarded(*map(Decimal, encoded))
+
+
 _ENCODERS: dict[Type, Converter] = {
     **{kind: each for kind, each in VALUE_ENCODERS.items() if kind not in STRING_TYPES},
     **dict.fromkeys(DECIMAL_TYPES, str),
@@ -37,6 +46,8 @@ _DECODERS: dict[Type, Converter] = {
     **{kind: each for kind, each in VALUE_DECODERS.items() if kind not in STRING_TYPES},
     **dict.fromkeys(DECIMAL_TYPES, read_decimal),
 }
+_GUARDED_ENCODERS = _ENCODERS | {Type.NUMERIC: _write_guarded}
+_RESULT_DECODERS = _DECODERS | {Type.NUMERIC: _read_guarded}
 _CHECKS: dict[Type, Converter] = {Type.INTEGER: check_integer, Type.REAL: check_real}
 _ENCODED_CLASSES: dict[Type, type] = {
     **{
@@ -82,14 +93,15 @@ def _decode_argument(slot: Slot, encoded: Value) -> Value:
     return encoded if convert is None else convert(encoded)
 
 
-def encode_rows(types: Sequence[Type], rows: Rows) -> bytes:
+def encode_rows(types: Sequence[Type], rows: Rows, is_guarded: bool = False) -> bytes:
     """Encode result rows whose columns have these types."""
-    return encode(_convert_rows(rows, [_ENCODERS.get(each) for each in types]))
+    encoders = _GUARDED_ENCODERS if is_guarded else _ENCODERS
+    return encode(_convert_rows(rows, [encoders.get(each) for each in types]))
 
 
 def decode_rows(types: Sequence[Type], body: bytes) -> Rows:
     """Decode the result of `encode_rows`."""
-    return _convert_rows(_decode_rows(body), [_DECODERS.get(each) for each in types])
+    return _convert_rows(_decode_rows(body), [_RESULT_DECODERS.get(each) for each in types])
 
 
 def _convert_rows(rows: Rows, converters: Sequence[Converter | None]) -> Rows:

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from itertools import takewhile
 from math import prod
 
-from argosy.node.protocol.versions import FIRST_VERSION, PLANES_VERSION
+from argosy.node.protocol.versions import FIRST_VERSION, GUARD_DIGITS_VERSION, PLANES_VERSION
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.uuid import Uuid
 from argosy.sql.base.errors import SqlError
@@ -21,6 +21,7 @@ from argosy.sql.pushdown.program import (
     ARGUMENT,
     COLUMN,
     COUNT_ROWS,
+    GUARDED_PROGRAM_VERSION,
     LIST_VALUES_MAX,
     NULLABLE_COLUMN,
     PATTERN_CHARS_MAX,
@@ -292,10 +293,13 @@ def _translate(
         types = check_program(program).result_types
     except Declined:
         return None
+    since = PLANES_VERSION if order or any(each.name == TRUNCATION for each in writer.nodes) else FIRST_VERSION
+    if partials is not None and Type.NUMERIC in types:
+        program = program._replace(version=GUARDED_PROGRAM_VERSION)
+        since = GUARD_DIGITS_VERSION
     body, fields = encode_program(program), tuple(each for each in outputs if isinstance(each, Field))
     if len(body) > PROGRAM_BYTES_MAX:
         return None
-    since = PLANES_VERSION if order or any(each.name == TRUNCATION for each in writer.nodes) else FIRST_VERSION
     return Pushdown(body, slots, tuple(writer.arguments), types, condition, fields, residual, since)
 
 

@@ -1,7 +1,6 @@
 """Binding of PostgreSQL's functions and operators."""
 
 from collections.abc import Sequence
-from dataclasses import replace
 from functools import lru_cache
 
 from argosy.sql.base.absent import absent_feature, unsupported
@@ -9,24 +8,20 @@ from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import TYPES_BY_NAME
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError, shown
-from argosy.sql.base.guard_digits import precise
 from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.base.values import normalize_numeric
-from argosy.sql.expression.nodes import Expression, Operation, wide_scale
+from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.functions.pg_library.conversions import find_conversion
 from argosy.sql.functions.pg_library.overloads import ANY, Candidate, Types, best_overloads
 from argosy.sql.functions.registry import Overload, by_name
 from argosy.sql.functions.session import SESSION_FUNCTIONS
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.coercion import to_client_type
+from argosy.sql.planner.binding.quotients import with_all_places
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.session import bind_session_function
 from argosy.sql.planner.binding.site import Site, UnboundCallError
 from argosy.sql.planner.pg_rules.casts import coerce, implicit, is_untyped, resolve_unknown, type_of
-
-# The results of these operations have about as many places as their operands, and are rounded.
-_DIVIDING = ("/", "^", "exp", "ln", "log", "log10", "pow", "power", "sqrt")
 
 
 def bind_postgres_call(name: str, args: Arguments, site: Site) -> Expression:
@@ -40,16 +35,7 @@ def bind_postgres_call(name: str, args: Arguments, site: Site) -> Expression:
     )
     if bound is None:
         raise undefined_call(args, site)
-    return bound if site.source is None else _with_all_places(bound)  # An index must find the entries that it has.
-
-
-def _with_all_places(call: Expression) -> Expression:
-    """Let a quotient or an irrational result from wide columns show the places that an assignment would store."""
-    if type(call) is Operation and call.name in _DIVIDING and (compute := call.function) and wide_scale(call):
-        return replace(
-            call, name=f"wide {call.name}", function=lambda *values: normalize_numeric(precise(compute(*values)))
-        )
-    return call
+    return bound if site.source is None else with_all_places(bound)  # An index must find the entries that it has.
 
 
 @lru_cache(4096)

@@ -5,21 +5,19 @@ from collections.abc import Callable, Iterable
 
 from argosy.sql.base import unicode
 from argosy.sql.base.datatypes.builtin.fractions import with_wide_scale
-from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.user_types import Domain, TypeDescriptor, base_type
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.guard_digits import without_guard_digits
 from argosy.sql.base.lexical import quote_text, quote_unless_plain
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.system.qualified import written_name
 from argosy.sql.base.system.relations import PUBLIC
-from argosy.sql.base.types import Type
 from argosy.sql.expression.compiler import compile_projection
-from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, referenced_fields, substitute
+from argosy.sql.expression.nodes import Constant, Expression, referenced_fields
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import stored_dialect
 from argosy.sql.parser.utility.trees import rewrite
 from argosy.sql.planner.binder import Binder, Scope
+from argosy.sql.planner.binding.quotients import over_stored_row
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.columns import column_default, enforce_not_null
 from argosy.sql.planner.context import PlanContext
@@ -123,7 +121,7 @@ def compile_generated_columns(table: Table) -> Callable[[Rows], Rows] | None:
     fields, steps = table_fields(table, table.name), []
     for position, column in enumerate(table.columns):
         if column.generated:
-            value = substitute(bind_stored(column, column.generated, row_binder(fields)), _as_stored)
+            value = over_stored_row(bind_stored(column, column.generated, row_binder(fields)))
             steps.append(compile_projection((*fields[:position], value, *fields[position + 1 :]), fields))
 
     def compute(rows: Rows) -> Rows:
@@ -132,13 +130,6 @@ def compile_generated_columns(table: Table) -> Callable[[Rows], Rows] | None:
         return rows
 
     return compute
-
-
-def _as_stored(part: Expression) -> Expression | None:
-    """Drop the guard digits of a column that has just been assigned, so that the stored row decides the result."""
-    if isinstance(part, Field) and (part.type.element or part.type) in (Type.NUMERIC, RECORD) and not part.wide_scale:
-        return Operation("stored", (part,), part.type, part.nullable, without_guard_digits, declared=part.declared)
-    return None
 
 
 def named_by_view(view: View) -> Iterable[str]:

@@ -38,7 +38,7 @@ def test_valid_program_runs():
     ("program", "reason"),
     [
         ("not a program", "ValidationError"),
-        (VALID._replace(version=2), "unknown version"),
+        (VALID._replace(version=3), "unknown version"),
         (VALID._replace(aggregates=("string_agg",)), "aggregate is invalid"),
         (VALID._replace(nodes=(NUMBER, NUMBER)), "not BOOLEAN"),
         (VALID._replace(older=(OlderRows((INT,), (0, 5), (b"", b"")),)), "older row layout"),

@@ -14,6 +14,7 @@ from argosy.sql.base.guard_digits import scale_of
 from argosy.sql.base.identity import is_same_value
 from argosy.sql.base.values import normalize_numeric
 from argosy.sql.executor.spill.codec import BlockCodec
+from argosy.sql.pushdown import evaluation
 from argosy.sql.session import executemany
 
 THIRD = Decimal("33333333." + "3" * 30)
@@ -198,6 +199,32 @@ def test_guard_digits_split_no_batch_of_parameters():
 )
 def test_the_scale_counts_all_places(text, scale):
     assert scale_of(Decimal(text)) == scale
+
+
+def test_ranges_sum_guard_digits_once_all_nodes_can(account, at_version, monkeypatch):
+    account("CREATE TABLE parts (p decimal(38, 30)); INSERT INTO parts VALUES (5e7), (5e7)")
+    replies, encode = [], evaluation.encode_rows
+    monkeypatch.setattr(evaluation, "encode_rows", lambda *reply: replies.append(reply) or encode(*reply))
+    query = "SELECT (sum(p / 1.5 * 10) / 20)::decimal(65, 30) FROM parts"
+    with at_version(14):
+        assert account.value(query) == THIRD
+    assert not replies
+    assert account.value(query) == THIRD
+    assert replies
+
+
+def test_a_check_accepts_the_quotient_of_this_and_of_earlier_releases(account):
+    account("ALTER TABLE account ADD CHECK (q = n / 3)")
+    assert account.value("UPDATE account SET q = n / 3 RETURNING q") == THIRD
+    account(f"UPDATE account SET q = {str(THIRD)[:-1]}")
+    assert account.error(f"UPDATE account SET q = {str(THIRD)[:-1]}4").state == "23514"
+
+
+def test_a_quotient_of_decimal_literals_is_right_or_refused(account, run):
+    run("UPDATE account SET q = 100000000 / 3.0")
+    assert account.value("SELECT q FROM account") == THIRD
+    with pytest.raises(SqlError, match="38 significant digits"):
+        run("UPDATE account SET q = 10000000000 / 99.0")
 
 
 def test_a_temporary_file_keeps_guard_digits():

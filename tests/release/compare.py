@@ -1,6 +1,7 @@
 """Compares the headline rates of this tree with those of the last release, in alternating runs."""
 
 import json
+import re
 import subprocess
 import sys
 from collections import defaultdict
@@ -19,7 +20,8 @@ RATIO_MIN = 0.9
 
 def rates(release: Release, benchmark: str) -> dict[str, float]:
     """Run a release's own benchmark, and return Argosy's rate for each operation."""
-    command = release.command("-m", "argosy.bench", *benchmark.split(), "--runs", "2", "--json")
+    without_peer = re.sub(r"--peer \w+", "", benchmark)
+    command = release.command("-m", "argosy.bench", *without_peer.split(), "--runs", "2", "--json")
     output = subprocess.check_output(command, env=release.environment | {INTERPRETED_ENV_VAR: "1"}, text=True)
     rows = map(json.loads, output.splitlines())
     return {row["operation"]: row["per_second"] for row in rows if row.get("peer") == "argosy" and "per_second" in row}

@@ -12,6 +12,7 @@ from argosy.sql.expression.nodes import Expression, Field, Operation, referenced
 
 # The results of these operations have about as many places as their operands, and are rounded.
 _DIVIDING = ("/", "^", "exp", "ln", "log", "log10", "pow", "power", "sqrt")
+_PADDING_ZEROS = 9  # A number that ends in so many zeros is taken as exact. A cut quotient often ends in one or two.
 
 
 def _show_all_places(value: Decimal) -> Decimal:
@@ -62,7 +63,8 @@ def requiring_places(value: Expression, scale: int) -> Expression:
     """Raise 22003 if a calculation in EXACT_REAL, which has no guard digits, has been cut before `scale` places."""
 
     def check(number: Decimal) -> Decimal:
-        if scale_of(number) < scale and len(number.as_tuple().digits) == NUMERIC_DIGITS_MAX:
+        digits = number.as_tuple().digits
+        if scale_of(number) < scale and len(digits) == NUMERIC_DIGITS_MAX and any(digits[-_PADDING_ZEROS:]):
             raise too_many_digits(number)
         return number
 

@@ -227,6 +227,12 @@ def test_a_quotient_of_decimal_literals_is_right_or_refused(account, run):
         run("UPDATE account SET q = 10000000000 / 99.0")
 
 
+@pytest.mark.parametrize("source", ["SELECT 100000000.5{}", "VALUES (100000000 + 0.5{})"])
+def test_a_decimal_literal_may_be_padded_with_zeros(account, run, source):
+    run(f"INSERT INTO account (q) {source.format('0' * 29)}")
+    assert account.value("SELECT max(q) FROM account") == Decimal("100000000.5")
+
+
 def test_a_temporary_file_keeps_guard_digits():
     value = normalize_numeric(Decimal("0." + "3" * 50))
     rows = [(value, RowValue((1, value))), (Decimal(1), None), (None, RowValue())]

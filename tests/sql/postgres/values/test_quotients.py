@@ -220,11 +220,20 @@ def test_a_check_accepts_the_quotient_of_this_and_of_earlier_releases(account):
     assert account.error(f"UPDATE account SET q = {str(THIRD)[:-1]}4").state == "23514"
 
 
+def test_a_check_sees_a_difference_in_the_guard_digits(account):
+    account("UPDATE account SET n = 2e8")
+    assert account.error("ALTER TABLE account ADD CHECK (n / 3 * 3 = n)").state == "23514"
+
+
 def test_a_quotient_of_decimal_literals_is_right_or_refused(account, run):
     run("UPDATE account SET q = 100000000 / 3.0")
     assert account.value("SELECT q FROM account") == THIRD
     with pytest.raises(SqlError, match="38 significant digits"):
         run("UPDATE account SET q = 10000000000 / 99.0")
+    with pytest.raises(SqlError, match="38 significant digits"):
+        run("INSERT INTO account (q) SELECT 10000000000 / 99.0")
+    run("UPDATE account SET q = 10000000000 / 3.0 - 3300000000")
+    assert account.value("SELECT q FROM account") == THIRD
 
 
 @pytest.mark.parametrize("source", ["SELECT 100000000.5{}", "VALUES (100000000 + 0.5{})"])

@@ -33,7 +33,7 @@ def rates(release: Release, benchmark: str) -> dict[str, float]:
 def main(pairs: int, benchmarks: tuple[str, ...]) -> None:
     """Print the ratios of BENCHMARKS, such as "bank --seconds 2". The exit code is 1 if one has fallen by a tenth."""
     (new,) = releases(baseline=None)
-    old = install(LAST_RELEASE, Path(sys.prefix) / "benchmarked-releases", extras="bench")
+    old = install(LAST_RELEASE, Path(sys.prefix) / "benchmarked-releases", extras="bench,etcd")
     has_fallen = False
     for benchmark in benchmarks or HEADLINE_BENCHMARKS:
         ratios = defaultdict(list)

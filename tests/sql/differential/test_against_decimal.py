@@ -15,6 +15,7 @@ import pytest
 from hypothesis import given, note
 from hypothesis import strategies as st
 
+from argosy.dbapi.values import python_values
 from tests.sql.support.distortion import distort_plans
 
 EXAMPLES = 60
@@ -90,7 +91,7 @@ def random_term(rng: Random, depth: int) -> Term:
 
 def check_term(run, term: Term) -> None:
     text, expected = term.text, list(term.values)
-    actual = [value for (value,) in run(f"SELECT {text} FROM t ORDER BY id")]
+    actual = [value for (value,) in python_values(run(f"SELECT {text} FROM t ORDER BY id"))]
     assert actual == (expected if term.numeric else list(map(float, expected)))
     assert {type(each) for each in actual} == {Decimal if term.numeric else float}
 

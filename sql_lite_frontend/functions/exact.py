@@ -3,6 +3,7 @@
 A value is a `Decimal` of at most 38 digits, like a NUMERIC. It differs from a NUMERIC in two ways, because it stands in
 for a REAL: a result that is too small becomes zero instead of an error, and it is converted to text as a REAL is.
 Values are normalized only when they are cast, which keeps each operator to one call into the `decimal` module.
+Guard digits would multiply that cost, so only statements that can store them use the functions of `WITH_GUARD_DIGITS`.
 """
 
 from collections.abc import Callable
@@ -21,6 +22,14 @@ from math import isinf
 from argosy.node.base.decimals import new_context
 from argosy.sql.base.datatypes import registry
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.guard_digits import (
+    GUARDED_CONTEXT,
+    Calculation,
+    guarded,
+    keeping_guard_digits,
+    precise,
+    sure_digits,
+)
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import NUMERIC_DIGITS_MAX, NUMERIC_PLACES_MAX, check_real, normalize_numeric
@@ -31,6 +40,7 @@ from argosy.sql.functions.registry import in_argosy
 # The exponent limits keep every value, including a subnormal one, within the range of NUMERIC.
 EXACT_CONTEXT = new_context(NUMERIC_DIGITS_MAX, ROUND_HALF_UP, exponent_max=NUMERIC_PLACES_MAX)
 EXACT_CONTEXT.Emin = NUMERIC_DIGITS_MAX - 1 - NUMERIC_PLACES_MAX
+_WIDE_CONTEXT = new_context(GUARDED_CONTEXT.prec, GUARDED_CONTEXT.rounding, exponent_max=NUMERIC_PLACES_MAX)
 
 
 def from_literal(text: str) -> Decimal:
@@ -38,7 +48,12 @@ def from_literal(text: str) -> Decimal:
     if isinf(float(text)):
         hint = "REAL has no infinity, which SQLite writes as 1e999; use NULL or a finite number"
         raise SqlError("22003", f"value is out of range for REAL: {text[:40]}", hint=hint)
-    return normalize_numeric(EXACT_CONTEXT.plus(Decimal(text)))
+    value = Decimal(text)
+    shown = EXACT_CONTEXT.plus(value)
+    return normalize_numeric(shown if shown == value else guarded(shown, _WIDE_CONTEXT.plus(value)))
+
+
+negate = keeping_guard_digits(Decimal.copy_negate, precise)  # Unary minus would round to 28 digits.
 
 
 def from_number(value: int | float) -> Decimal:
@@ -85,14 +100,14 @@ def _real_function(compute: Callable[..., float], *arguments: Decimal) -> Decima
     return from_number(compute(*map(to_real, arguments)))
 
 
-def _power(base: Decimal, exponent: Decimal) -> Decimal:
+_decimal_power = _checked_operator(EXACT_CONTEXT.power)
+
+
+def _power(base: Decimal, exponent: Decimal, decimal_power: Calculation = _decimal_power) -> Decimal:
     """Raise to a power: in decimal for a whole exponent, and with the precision of REAL for any other."""
     if base and exponent == exponent.to_integral_value():
-        return _decimal_power(base, exponent)
+        return decimal_power(base, exponent)
     return _real_function(scalar.power, base, exponent)
-
-
-_decimal_power = _checked_operator(EXACT_CONTEXT.power)
 
 
 def _sqrt(value: Decimal) -> Decimal:
@@ -111,3 +126,30 @@ FUNCTIONS = (
         for names, rounding in _ROUNDINGS.items()
     ),
 )
+
+
+def _with_guard_digits(plain: Calculation, wide: Calculation) -> Calculation:
+    """Return a function whose result shows that of `plain`, and has that of `wide` as its guard digits."""
+    operand = sure_digits if wide is plain else precise  # Such a function, as `floor`, may magnify a rounding error.
+
+    def calculate(*values: Decimal) -> Decimal:
+        shown = plain(*values)
+        try:
+            return guarded(shown, precise(wide(*map(operand, values))))
+        except (DecimalException, SqlError):  # Guard digits must not make a calculation fail.
+            return shown
+
+    return calculate
+
+
+_WIDE_FUNCTIONS: dict[Calculation, Calculation] = {
+    **{each.compute: each.compute for each in FUNCTIONS},
+    ARITHMETIC["+"]: _WIDE_CONTEXT.add,
+    ARITHMETIC["-"]: _WIDE_CONTEXT.subtract,
+    ARITHMETIC["*"]: _WIDE_CONTEXT.multiply,
+    ARITHMETIC["/"]: _WIDE_CONTEXT.divide,
+    ARITHMETIC["%"]: ARITHMETIC["%"],
+    _power: partial(_power, decimal_power=_WIDE_CONTEXT.power),
+    _sqrt: _WIDE_CONTEXT.sqrt,
+}
+WITH_GUARD_DIGITS = {plain: _with_guard_digits(plain, wide) for plain, wide in _WIDE_FUNCTIONS.items()}

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from argosy.sql.base.datatypes.builtin.fractions import precision_of, wide_scale_of
+from argosy.sql.base.datatypes.builtin.fractions import precision_of
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
@@ -13,7 +13,6 @@ from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import spelling_of
 from argosy.sql.planner.binding.coercion import assignment_cast, fit_declared
-from argosy.sql.planner.binding.quotients import with_guard_digits
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.check_constraints import plan_checks
@@ -76,8 +75,6 @@ def coerce_to_column(column: Column, value: Expression, location: int) -> Expres
     """Convert `value` to the column's type and precision, and enforce NOT NULL, as Argosy's dialect does."""
     if value.type is Type.UNKNOWN:
         return rules_of(Dialect.POSTGRES).to_column(column, value, Site(column.name, location))
-    if scale := wide_scale_of(column):
-        value = with_guard_digits(value, scale)
     expression = assignment_cast(value, column.type, f"column {column.name}", location)
     if numeric := precision_of(column):
         name, fit = f"fit_{numeric.digits}_{numeric.scale}", data_type(column).fit(column.name)

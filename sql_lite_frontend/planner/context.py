@@ -84,6 +84,7 @@ class PlanContext:
     outer_scopes: list["OuterScope"] = field(default_factory=list)
     extra_params: int = 0
     environment_parameter: Parameter | None = None
+    keeps_guard_digits: bool = True  # in the arithmetic of decimal literals
     uses_session: bool = False
     may_wait: bool = False
     takes_locks: bool = False

@@ -46,8 +46,8 @@ _DECODERS: dict[Type, Converter] = {
     **{kind: each for kind, each in VALUE_DECODERS.items() if kind not in STRING_TYPES},
     **dict.fromkeys(DECIMAL_TYPES, read_decimal),
 }
-_GUARDED_ENCODERS = _ENCODERS | {Type.NUMERIC: _write_guarded}
-_RESULT_DECODERS = _DECODERS | {Type.NUMERIC: _read_guarded}
+_GUARDED_ENCODERS = _ENCODERS | dict.fromkeys(DECIMAL_TYPES, _write_guarded)
+_RESULT_DECODERS = _DECODERS | dict.fromkeys(DECIMAL_TYPES, _read_guarded)
 _CHECKS: dict[Type, Converter] = {Type.INTEGER: check_integer, Type.REAL: check_real}
 _ENCODED_CLASSES: dict[Type, type] = {
     **{

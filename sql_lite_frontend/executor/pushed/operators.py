@@ -35,7 +35,7 @@ from argosy.sql.functions.accumulators import Count
 from argosy.sql.functions.aggregate import Average
 from argosy.sql.planner import plan
 from argosy.sql.pushdown.program import LIST_VALUES_MAX, TOP_ROWS_MAX
-from argosy.sql.pushdown.values import decode_rows, encode_arguments
+from argosy.sql.pushdown.values import DECIMAL_TYPES, decode_rows, encode_arguments
 from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, with_scale
 from argosy.txn.client.cluster_version import has_cluster_version
@@ -302,7 +302,7 @@ def build_partial_scan(node: plan.GroupBy, pushdown: Pushdown) -> OperatorFactor
         return decode_partials
 
     finish = _restore_scales(pushdown, (*node.keys, *totals))
-    caller = _Caller(pushdown, computes_numerics=Type.NUMERIC in pushdown.result_types)
+    caller = _Caller(pushdown, computes_numerics=any(each in DECIMAL_TYPES for each in pushdown.result_types))
     return PushedPlan(scan, pushdown, [caller], finish, make_decoder, True)
 
 

@@ -32,7 +32,7 @@ from argosy.sql.pushdown.program import (
     Slot,
     encode_program,
 )
-from argosy.sql.pushdown.values import STRING_TYPES
+from argosy.sql.pushdown.values import DECIMAL_TYPES, STRING_TYPES
 from argosy.sql.storage.index_entries import entry_layout
 from argosy.sql.storage.padding import can_have_padding
 from argosy.txn.protocol.config import PROGRAM_BYTES_MAX
@@ -294,7 +294,7 @@ def _translate(
     except Declined:
         return None
     since = PLANES_VERSION if order or any(each.name == TRUNCATION for each in writer.nodes) else FIRST_VERSION
-    if partials is not None and Type.NUMERIC in types:
+    if partials is not None and any(each in DECIMAL_TYPES for each in types):
         program = program._replace(version=GUARDED_PROGRAM_VERSION)
         since = GUARD_DIGITS_VERSION
     body, fields = encode_program(program), tuple(each for each in outputs if isinstance(each, Field))

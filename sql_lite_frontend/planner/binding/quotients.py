@@ -1,15 +1,14 @@
 """The expressions that show or drop the guard digits of NUMERIC (sql_lite_frontend/base/guard_digits.py)."""
 
 from dataclasses import replace
-from decimal import Decimal
 
-from argosy.sql.base.datatypes.builtin.fractions import Numeric
+from argosy.sql.base.datatypes.builtin.fractions import Numeric, precision_of
 from argosy.sql.base.datatypes.builtin.records import RECORD
-from argosy.sql.base.guard_digits import scale_of, sure_digits, without_guard_digits
+from argosy.sql.base.datatypes.user_types import base_type
+from argosy.sql.base.guard_digits import sure_digits, without_guard_digits
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import NUMERIC_DIGITS_MAX, needs_guard_digits, normalize_numeric, too_many_digits
+from argosy.sql.base.values import needs_guard_digits, normalize_numeric
 from argosy.sql.expression.nodes import (
-    Constant,
     Expression,
     Field,
     Operation,
@@ -17,11 +16,11 @@ from argosy.sql.expression.nodes import (
     substitute,
     wide_scale,
 )
-from argosy.sql.functions.arithmetic import ARITHMETIC
+from argosy.sql.functions.exact import WITH_GUARD_DIGITS
+from argosy.sql.storage.catalog import Table
 
 # The results of these operations have about as many places as their operands, and are rounded.
 _DIVIDING = ("/", "^", "exp", "ln", "log", "log10", "pow", "power", "sqrt")
-_PADDING_ZEROS = 9  # A number that ends in so many zeros is taken as exact. A cut quotient often ends in one or two.
 
 
 def with_all_places(call: Expression) -> Expression:
@@ -66,23 +65,19 @@ def _has_many_places(column: Field) -> bool:
     return needs_guard_digits(kind.digits, kind.scale) if isinstance(kind, Numeric) else column.wide_scale > 0
 
 
-def with_guard_digits(value: Expression, scale: int) -> Expression:
-    """Compute the arithmetic of decimal literals like that of NUMERIC, for a wide column with `scale` places."""
-    if value.type is not Type.EXACT_REAL or isinstance(value, Constant):
-        return value
-    if type(value) is not Operation or value.name not in ARITHMETIC:
-        return _requiring_places(value, scale)
-    arguments = tuple([with_guard_digits(each, scale) for each in value.arguments])
-    return replace(value, name=f"wide {value.name}", arguments=arguments, function=ARITHMETIC[value.name][Type.NUMERIC])
+def can_store_guard_digits(table: Table) -> bool:
+    """Return whether a table has a column whose last places depend on guard digits."""
+    numbers = [each for each in table.columns if (each.type.element or each.type) is Type.NUMERIC]
+    kinds = [precision_of(base_type(each)) for each in numbers]
+    return any(needs_guard_digits(kind.digits, kind.scale) for kind in kinds if kind)
 
 
-def _requiring_places(value: Expression, scale: int) -> Expression:
-    """Raise 22003 if a calculation in EXACT_REAL, which has no guard digits, has been cut before `scale` places."""
-
-    def check(number: Decimal) -> Decimal:
-        digits = number.as_tuple().digits
-        if scale_of(number) < scale and len(digits) == NUMERIC_DIGITS_MAX and any(digits[-_PADDING_ZEROS:]):
-            raise too_many_digits(number)
-        return number
-
-    return Operation(f"places_{scale}", (value,), value.type, value.nullable, check)
+def with_guard_digits(call: Expression) -> Expression:
+    """Let an operation on decimal literals compute guard digits. It shows the same value, but is not pushed down."""
+    if type(call) is not Operation:
+        return call
+    if call.exact is not None:
+        return replace(call, exact=with_guard_digits(call.exact))
+    if call.type is Type.EXACT_REAL and call.function in WITH_GUARD_DIGITS:
+        return replace(call, function=WITH_GUARD_DIGITS[call.function])
+    return call

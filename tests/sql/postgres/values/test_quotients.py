@@ -236,6 +236,30 @@ def test_a_quotient_of_decimal_literals_is_right_or_refused(account, run):
     assert account.value("SELECT q FROM account") == THIRD
 
 
+@pytest.mark.parametrize(
+    ("value", "expected"),
+    [
+        ("k / 3.0 - 3333333333", Fraction(1, 3)),
+        ("abs(-(k / 3.0)) - floor(k / 3.0)", Fraction(1, 3)),
+        ("round(k / 3.0, 30) % 1", Fraction(1, 3)),
+        ("sum(k / 3.0) - 3333333333", Fraction(1, 3)),
+        ("CAST(-3333333333 AS NUMERIC) + k / 3.0", Fraction(1, 3)),
+        ("(SELECT k / 3.0) - 3333333333", Fraction(1, 3)),
+        ("max(k / 3.0) - 3333333333", Fraction(1, 3)),
+        ("sum(k * (1 / 3.0)) - 3333333333", Fraction(1, 3)),
+        ("sum(k / 3.0) OVER () - 3333333333", Fraction(1, 3)),
+        ("power(k / 3.0, 2) - 11111111111111111111", Fraction(1, 9)),
+        ("sqrt(k / 9.0 * k) - 3333333333", Fraction(1, 3)),
+        ("k + -9999999999." + "6" * 40, Fraction(1, 3)),
+        ("k * 0 + 232436498.17123550381370711577930275", Fraction("232436498.17123550381370711577930275")),
+    ],
+)
+def test_a_query_over_decimal_literals_stores_all_places(account, run, value, expected):
+    account("CREATE TABLE whole (k bigint); INSERT INTO whole VALUES (10000000000)")
+    run(f"INSERT INTO account (q) SELECT {value} FROM whole")
+    assert Fraction(account.value("SELECT max(q) FROM account")) == round(expected, 30)
+
+
 @pytest.mark.parametrize("source", ["SELECT 100000000.5{}", "VALUES (100000000 + 0.5{})"])
 def test_a_decimal_literal_may_be_padded_with_zeros(account, run, source):
     run(f"INSERT INTO account (q) {source.format('0' * 29)}")

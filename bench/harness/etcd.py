@@ -111,7 +111,10 @@ class EtcdCluster:
         leader = self.processes[self.leader]
         for process in sorted(self.processes, key=lambda each: each is leader):
             process.terminate()
-            process.wait(START_SECONDS_MAX)
+            try:
+                process.wait(START_SECONDS_MAX)
+            except subprocess.TimeoutExpired:
+                raise BenchFailed(f"an etcd member did not stop within {START_SECONDS_MAX:g} s") from None
         self.processes.clear()
         self._start_cluster()
 

@@ -6,11 +6,12 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import QUORUM_HINT, Unavailable
 
 RECHECK_SECONDS = 10.0
+OPTIONAL_WAIT_SECONDS = 1.0
 
 
-def fetch_cluster_version(database: KvDatabase) -> Coro[int]:
+def fetch_cluster_version(database: KvDatabase, timeout: float | None = None) -> Coro[int]:
     """Ask the placement driver for the cluster version, which never decreases. Raises Unavailable."""
-    reply = yield from database.router.call_pd(GetClusterVersion(), database.timeout)
+    reply = yield from database.router.call_pd(GetClusterVersion(), timeout or database.timeout)
     if not isinstance(reply, UpgradeStatus):
         raise Unavailable(f"timed out waiting for the cluster version from the placement driver; {QUORUM_HINT}")
     return reply.version
@@ -23,3 +24,15 @@ def has_cluster_version(database: KvDatabase, needed: int, recheck_seconds: floa
         context.cluster_version = yield from fetch_cluster_version(database)
         context.version_known_at = context.clock()
     return context.cluster_version >= needed
+
+
+def try_refresh_cluster_version(database: KvDatabase) -> Coro[None]:
+    """Update the known version for a read that works with any, and so must not depend on the placement driver."""
+    context = database.context
+    if context.clock() < max(context.version_known_at, context.version_missed_at) + RECHECK_SECONDS:
+        return
+    try:
+        context.cluster_version = yield from fetch_cluster_version(database, OPTIONAL_WAIT_SECONDS)
+        context.version_known_at = context.clock()
+    except Unavailable:
+        context.version_missed_at = context.clock()

@@ -38,7 +38,7 @@ from argosy.sql.pushdown.program import LIST_VALUES_MAX, TOP_ROWS_MAX
 from argosy.sql.pushdown.values import DECIMAL_TYPES, decode_rows, encode_arguments
 from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, with_scale
-from argosy.txn.client.cluster_version import has_cluster_version
+from argosy.txn.client.cluster_version import try_refresh_cluster_version
 from argosy.txn.client.reads.compute import SpanComputation
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.config import PROGRAM_BYTES_MAX
@@ -196,7 +196,7 @@ class PushedScan:
         """Return whether all nodes know the first program. A client that never reached the driver does not wait."""
         database, since = self._transaction.database, self._calls[0].since
         if 0 < database.context.cluster_version < since:
-            yield from self._read(has_cluster_version(database, since))
+            yield from self._read(try_refresh_cluster_version(database))
         return database.context.cluster_version >= since
 
     def _add_join_keys(self, returned_rows: int) -> None:

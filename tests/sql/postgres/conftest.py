@@ -28,7 +28,7 @@ def at_version(pg, run):
 
     @contextmanager
     def pretend(version):
-        def fetch(_):
+        def fetch(*_):
             yield from ()
             return version
 

@@ -99,7 +99,7 @@ def test_the_other_dialect_has_text_with_the_labels_enforced(run):
 
 
 def test_the_other_dialect_waits_for_the_cluster_version(run, monkeypatch):
-    def first_version(_):
+    def first_version(*_):
         yield from ()
         return 1
 

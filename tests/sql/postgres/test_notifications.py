@@ -122,7 +122,7 @@ def test_listeners_are_dropped_if_their_history_is_gone(pg, monkeypatch):
 
 
 def test_notifications_need_cluster_version_8(pg, postgres_engine, monkeypatch):
-    def version_7(_):
+    def version_7(*_):
         yield from ()
         return 7
 

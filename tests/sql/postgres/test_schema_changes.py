@@ -87,7 +87,7 @@ def test_a_stored_expression_names_the_extra_that_it_needs(pg, run, monkeypatch)
     [("n BIGINT", 4), ("n PG_INT4", 5), ("n TEXT[]", 5), ("n BIGINT CHECK (postgres('n > 0'))", 5)],
 )
 def test_new_descriptors_have_a_new_format_and_wait_for_the_cluster_version(run, monkeypatch, column, version):
-    def first_version(_):
+    def first_version(*_):
         yield from ()
         return 1
 
@@ -111,7 +111,7 @@ def test_an_index_of_another_method_is_only_recorded(pg, run):
 
 
 def test_nan_cannot_be_stored_before_the_cluster_version(pg, run, monkeypatch):
-    def first_version(_):
+    def first_version(*_):
         yield from ()
         return 1
 

@@ -52,7 +52,7 @@ def test_a_composite_parameter_passes_through_the_binary_format(pg):
 
 @pytest.mark.parametrize("statement", ["CREATE DOMAIN d AS int", "CREATE TYPE c AS (n int)", "CREATE TABLE u (r t)"])
 def test_the_types_need_cluster_version_8(pg, monkeypatch, statement):
-    def version_7(_):
+    def version_7(*_):
         yield from ()
         return 7
 

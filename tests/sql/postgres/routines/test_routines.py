@@ -113,7 +113,7 @@ def test_what_is_missing_is_refused_by_name(pg, statement, words):
 
 
 def test_functions_need_cluster_version_9(pg, monkeypatch):
-    def version_8(_):
+    def version_8(*_):
         yield from ()
         return 8
 

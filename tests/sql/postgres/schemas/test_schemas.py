@@ -146,7 +146,7 @@ def test_a_session_that_does_not_know_of_its_loss_reaches_no_permanent_table(pg,
 
 @pytest.mark.parametrize("statement", ["CREATE SCHEMA a", "CREATE TEMP TABLE t (id int)", "CREATE TEMP SEQUENCE s"])
 def test_schemas_need_cluster_version_9(pg, monkeypatch, statement):
-    def version_8(_):
+    def version_8(*_):
         yield from ()
         return 8
 

@@ -33,7 +33,7 @@ def test_the_other_dialect_reads_and_writes_them(pg, run):
     ],
 )
 def test_storing_one_needs_cluster_version_9(pg, monkeypatch, text):
-    def version_8(_):
+    def version_8(*_):
         yield from ()
         return 8
 

@@ -16,7 +16,7 @@ def test_statements_give_the_results_of_postgres(pg, section):
 
 @pytest.mark.parametrize("target", ["INDEX t_pkey", "TABLE t"])
 def test_keys_of_cluster_version_9_keep_their_form_until_they_are_rebuilt(pg, monkeypatch, target):
-    def version_9(_):
+    def version_9(*_):
         yield from ()
         return 9
 

@@ -14,6 +14,7 @@ from decimal import (
     ROUND_HALF_UP,
     Decimal,
     DecimalException,
+    Inexact,
     Overflow,
 )
 from functools import partial
@@ -103,10 +104,10 @@ def _real_function(compute: Callable[..., float], *arguments: Decimal) -> Decima
 _decimal_power = _checked_operator(EXACT_CONTEXT.power)
 
 
-def _power(base: Decimal, exponent: Decimal, decimal_power: Calculation = _decimal_power) -> Decimal:
+def _power(base: Decimal, exponent: Decimal) -> Decimal:
     """Raise to a power: in decimal for a whole exponent, and with the precision of REAL for any other."""
     if base and exponent == exponent.to_integral_value():
-        return decimal_power(base, exponent)
+        return _decimal_power(base, exponent)
     return _real_function(scalar.power, base, exponent)
 
 
@@ -128,9 +129,15 @@ FUNCTIONS = (
 )
 
 
+def _wide_power(base: Decimal, exponent: Decimal) -> Decimal:
+    if exponent != exponent.to_integral_value():
+        raise Inexact  # Such a power has the precision of REAL, and no guard digits.
+    return _WIDE_CONTEXT.power(base, exponent)
+
+
 def _with_guard_digits(plain: Calculation, wide: Calculation) -> Calculation:
     """Return a function whose result shows that of `plain`, and has that of `wide` as its guard digits."""
-    operand = sure_digits if wide is plain else precise  # Such a function, as `floor`, may magnify a rounding error.
+    operand = sure_digits if wide in (plain, _wide_power) else precise  # These may magnify a rounding error.
 
     def calculate(*values: Decimal) -> Decimal:
         shown = plain(*values)
@@ -149,7 +156,7 @@ _WIDE_FUNCTIONS: dict[Calculation, Calculation] = {
     ARITHMETIC["*"]: _WIDE_CONTEXT.multiply,
     ARITHMETIC["/"]: _WIDE_CONTEXT.divide,
     ARITHMETIC["%"]: ARITHMETIC["%"],
-    _power: partial(_power, decimal_power=_WIDE_CONTEXT.power),
+    _power: _wide_power,
     _sqrt: _WIDE_CONTEXT.sqrt,
 }
 WITH_GUARD_DIGITS = {plain: _with_guard_digits(plain, wide) for plain, wide in _WIDE_FUNCTIONS.items()}

@@ -14,6 +14,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.aggregate import PLANNED_AGGREGATES
+from argosy.sql.functions.exact import WITH_GUARD_DIGITS
 from argosy.sql.planner import effects, plan
 from argosy.sql.pushdown.checker import check_program
 from argosy.sql.pushdown.operations import LIKE_FUNCTIONS, MEMBER, TRUNCATION, build_operation, program_name
@@ -38,6 +39,7 @@ from argosy.sql.storage.padding import can_have_padding
 from argosy.txn.protocol.config import PROGRAM_BYTES_MAX
 from argosy.txn.protocol.programs import Declined
 
+_PLAIN_FUNCTIONS: dict[object, object] = {guarding: plain for plain, guarding in WITH_GUARD_DIGITS.items()}
 # The partial aggregates from which each aggregate is computed.
 PARTIAL_AGGREGATES = {name: each.pushdown for name, each in PLANNED_AGGREGATES.items() if each.pushdown}
 ARRAY_VALUES_MAX = 256  # A program fixes the length of a list, so a shorter array is padded.
@@ -205,6 +207,9 @@ def push_aggregation(node: plan.GroupBy) -> Pushdown | None:
         return None
     if any(isinstance(each, Operation) and nodes.wide_scale(each) for each in outputs):
         return None  # A node does not know the scale of a column, so it would compute too few guard digits.
+    calls = [part for each in outputs for part in nodes.walk(each) if isinstance(part, Operation)]
+    if any(each.function in _PLAIN_FUNCTIONS for each in calls):
+        return None
     return _translate(scan, scan.condition, node.keys, partials, None)
 
 
@@ -232,9 +237,10 @@ def _is_pushable(expression: Expression) -> bool:
         return operands[1].type.element is operands[0].type and _is_argument(operands[1]) and _is_pushable(operands[0])
     if name in LIKE_FUNCTIONS and not all(map(_is_short_pattern, operands[1:])):
         return False
-    # The node must choose the very function that the client would call.
+    # The node must choose the very function that the client would call, apart from its guard digits.
     allowed = None if expression.volatile else build_operation(program_name(expression), operands, expression.type)
-    return allowed is not None and allowed.function is expression.function and all(map(_is_pushable, operands))
+    function = _PLAIN_FUNCTIONS.get(expression.function, expression.function)
+    return allowed is not None and allowed.function is function and all(map(_is_pushable, operands))
 
 
 def _as_list(array: Array | None) -> Row:

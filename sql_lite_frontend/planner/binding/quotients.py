@@ -73,7 +73,7 @@ def can_store_guard_digits(table: Table) -> bool:
 
 
 def with_guard_digits(call: Expression) -> Expression:
-    """Let an operation on decimal literals compute guard digits. It shows the same value, but is not pushed down."""
+    """Let an operation on decimal literals compute guard digits. It shows the same value."""
     if type(call) is not Operation:
         return call
     if call.exact is not None:

@@ -82,7 +82,8 @@ def plan_series(context: PlanContext, item: ast.TableFunction, outer_scope: Oute
     start, stop, step = _series_arguments([clause.bind(each) for each in item.call.arguments], location)
     clause.reject_correlated(name, location)
     value, increment = Field(item.alias, start.type, False), Field("step", step.type, False)
-    successor = cast(with_guard_digits(bind_call("+", (value, increment), location)), value.type, location)
+    total = bind_call("+", (value, increment), location)
+    successor = cast(with_guard_digits(total) if context.keeps_guard_digits else total, value.type, location)
     return QueryPlan(plan.Series((value,), start, stop, step, successor, (value, increment)), (item.alias,))
 
 

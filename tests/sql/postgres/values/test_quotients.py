@@ -245,6 +245,9 @@ def test_a_quotient_of_decimal_literals_is_right_or_refused(account, run):
         ("sum(k / 3.0) - 3333333333", Fraction(1, 3)),
         ("CAST(-3333333333 AS NUMERIC) + k / 3.0", Fraction(1, 3)),
         ("(SELECT k / 3.0) - 3333333333", Fraction(1, 3)),
+        ("power(1.1, 20 / 3.0 * 3)", Fraction(11, 10) ** 20),
+        ("k % (k / 7.0) + k % (k / 6.0)", 0),
+        ("k % (CAST(k AS NUMERIC) / 6)", 0),
         ("max(k / 3.0) - 3333333333", Fraction(1, 3)),
         ("sum(k * (1 / 3.0)) - 3333333333", Fraction(1, 3)),
         ("sum(k / 3.0) OVER () - 3333333333", Fraction(1, 3)),
@@ -258,6 +261,21 @@ def test_a_query_over_decimal_literals_stores_all_places(account, run, value, ex
     account("CREATE TABLE whole (k bigint); INSERT INTO whole VALUES (10000000000)")
     run(f"INSERT INTO account (q) SELECT {value} FROM whole")
     assert Fraction(account.value("SELECT max(q) FROM account")) == round(expected, 30)
+
+
+def test_stored_code_gets_the_guard_digits_of_decimal_literals(account, run):
+    run("CREATE VIEW third AS SELECT CAST(10000000000 / 3.0 - 3300000000 AS NUMERIC) AS v")
+    account(BLOCK.format("SELECT v INTO x FROM third; UPDATE account SET q = x"))
+    run("DROP VIEW third")
+    assert account.value("SELECT q FROM account") == THIRD
+
+
+def test_ranges_filter_by_decimal_literals_for_a_write_to_a_wide_column(account, run, monkeypatch):
+    account("ALTER TABLE account ADD k bigint; UPDATE account SET k = 1")
+    replies, encode = [], evaluation.encode_rows
+    monkeypatch.setattr(evaluation, "encode_rows", lambda *reply: replies.append(reply) or encode(*reply))
+    assert run("UPDATE account SET q = 0 WHERE k * 1.5 > 0") == 1
+    assert replies
 
 
 @pytest.mark.parametrize("source", ["SELECT 100000000.5{}", "VALUES (100000000 + 0.5{})"])

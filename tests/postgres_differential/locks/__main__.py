@@ -25,6 +25,7 @@ SCRIPTS = Path(__file__).parents[2] / "sql/postgres/locks/read_committed.txt"
 SEEDS = 250
 STORED_CODE_EVERY = 3
 FAILED_SEEDS_MAX = 5
+PROGRESS_EVERY = 20
 SETTINGS = {"fsync": "off", "jit": "off", "autovacuum": "off", "log_min_messages": "fatal"}
 # PostgreSQL visits rows in the order of their keys, as Argosy does, and soon reorders a queue that has a cycle.
 OPTIONS = "-c enable_seqscan=off -c enable_bitmapscan=off -c deadlock_timeout=200"
@@ -94,6 +95,8 @@ def check_seeds(theirs, seeds, deadline, chosen):
             click.echo("\n".join((f"Seed {seed}, with PostgreSQL's answers", *run.script, run.difference + run.damage)))
         elif run.difference:
             counts[f"ended at a documented difference ({documented_difference(run)})"] += 1
+        if counts["interleavings"] % PROGRESS_EVERY == 0:
+            click.echo(f"-- Up to seed {seed}: {counts['statements']} statements")
         if time.monotonic() > deadline or len(failed) >= FAILED_SEEDS_MAX:
             break
     click.echo("\n".join(f"{number:8} {name}" for name, number in counts.most_common()))

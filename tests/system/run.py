@@ -9,6 +9,7 @@ from itertools import count
 from random import Random
 
 from tests.live.postgres.server import running_server
+from tests.production.checklist import ADMIN, APPLICATION
 from tests.system import accounts
 from tests.system.cases import CASES, Owner
 from tests.system.cluster import SystemCluster, commit
@@ -100,9 +101,12 @@ class SystemRun:
 
     def _compare_backup(self):
         self._cluster.execute("restore", self._backups, "--data", self._directory / "data")
-        with running_server(self._directory) as restored, restored.connect() as sql:
-            self._compare(sql)
-            self._cluster.execute("check", "--sql", f"--connect={restored.address}")
+        checklist = self._cluster.checklist  # The backup has its users, and enables access control.
+        with running_server(self._directory, f"--tls-dir={checklist.tls_dir('node1')}") as restored:
+            with restored.connect(user=APPLICATION, password=checklist.password) as sql:
+                self._compare(sql)
+            target = (f"--connect={restored.address}", f"--tls-dir={checklist.tls_dir(ADMIN)}")
+            self._cluster.execute("check", "--sql", *target)
 
     def _drop_most_tables(self):
         self._tables.sort()

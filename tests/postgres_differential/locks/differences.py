@@ -160,7 +160,10 @@ def order_of_waiters(run, statement):
     woken = {each.name for each in run.active if each.was_woken}
     rivals = {each.name for each in run.active if each.has_waited and (each.theirs == WAITS or each.differs)}
     overtakes = statement.has_waited and statement.ours != WAITS and statement.blockers and statement.blockers <= rivals
-    return (len(woken) > 1 and statement.has_waited) or overtakes
+    # The statement that closes a cycle waits and is woken within one step, if another member is the victim.
+    survives = statement.name in run.deadlocked and DEADLOCK not in (statement.ours, statement.theirs)
+    races = survives and any(each.was_woken and each.name not in run.deadlocked for each in run.active)
+    return (len(woken) > 1 and statement.has_waited) or overtakes or races
 
 
 def victim_of_a_deadlock(run, statement):

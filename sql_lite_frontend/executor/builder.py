@@ -92,9 +92,7 @@ def prepare(
         _plan_statement(statement, PlanContext(tables, inferred, param_positions, plan_query, routines), for_client)
         param_types = [TypeInfo(Type.TEXT, True) if each.type is Type.UNKNOWN else each for each in inferred]
     context = PlanContext(tables, param_types, param_positions, plan_query, routines)
-    if for_client:  # Stored code may write its results anywhere.
-        is_write = not isinstance(statement, ast.Query)
-        context.keeps_guard_digits = is_write and any(map(can_store_guard_digits, filter(None, tables.values())))
+    context.keeps_guard_digits = not for_client or _stores_guard_digits(statement, tables)  # Stored code always may.
     query_plan = _plan_statement(statement, context, for_client)
     # An expression that reaches the session can have effects, so then none that uses the environment is evaluated.
     parameter = context.environment_parameter
@@ -125,6 +123,10 @@ def prepare(
         calls_stable_reader=context.calls_stable_reader,
         measures=tuple(knowledge.measures.values()) if search.has_chosen else (),
     )
+
+
+def _stores_guard_digits(statement: Planned, tables: Tables) -> bool:
+    return not isinstance(statement, ast.Query) and any(map(can_store_guard_digits, filter(None, tables.values())))
 
 
 def _optimized(

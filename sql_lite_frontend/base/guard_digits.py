@@ -7,10 +7,14 @@ places. That arithmetic cannot change, because indexes hold its results and the 
 2. A function of such numbers is computed twice, without and with the guard digits. They thus pass through subqueries,
    stored functions and variables, and change no result.
 3. A conversion to a type with many places rounds the guard digits, unless it is a cast that an index could hold.
+4. Guard digits are rounded too, so they carry an estimate of their error. That conversion fails if the error comes near
+   its places. The estimate takes the largest effect of any one operand: a strict bound would add the effects, and so
+   grow exponentially in a stable iteration such as a moving average.
 """
 
-from collections.abc import Callable
-from decimal import ROUND_05UP, ROUND_HALF_UP, Decimal
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from decimal import ROUND_05UP, ROUND_HALF_UP, Decimal, DecimalException, Inexact
 from functools import lru_cache
 
 from argosy.node.base.decimals import new_context
@@ -19,28 +23,53 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 
 GUARDED_DIGITS_MAX = 160
-SURE_PLACES = 80  # beyond those that a number shows
+MARGIN_DIGITS = 12  # by which an error may exceed its estimate
 # In this mode, rounding twice has the same result as rounding once.
 GUARDED_CONTEXT = new_context(prec=GUARDED_DIGITS_MAX, rounding=ROUND_05UP)
+_EXACT_CONTEXT = new_context(prec=GUARDED_DIGITS_MAX - 1)  # Only a number that fills all digits may have been rounded.
+_ERROR_CONTEXT = new_context(prec=6)
+_ERROR_MAX = Decimal("1e10000")
 Calculation = Callable[..., Decimal]
 _ZERO = Decimal()
 
 
 class Guarded(Decimal):
-    """A NUMERIC whose `precise` value has further digits."""
+    """A NUMERIC whose `precise` value has further digits, and has inherited an `error` from its operands."""
 
-    __slots__ = ("precise",)
+    __slots__ = ("error", "precise")
     precise: Decimal
+    error: Decimal
 
 
-def guarded(shown: Decimal, exact: Decimal) -> Decimal:
-    """Return `shown`, with guard digits if `exact` has another value or scale."""
+def guarded(shown: Decimal, exact: Decimal, error: Decimal = _ZERO) -> Decimal:
+    """Return `shown`, with guard digits if `exact` has an error, or another value or scale."""
     exact = GUARDED_CONTEXT.plus(exact)
-    if shown.same_quantum(exact) and shown == exact:
+    if not error and shown.same_quantum(exact) and shown == exact:
         return Decimal(shown)
     result = Guarded(shown)
     result.precise = exact
+    result.error = min(error, _ERROR_MAX)
     return result
+
+
+def error_of(value: Decimal) -> Decimal:
+    """Estimate the absolute error of a number with its guard digits."""
+    return max(value.error, rounding_error(value.precise)) if type(value) is Guarded else _ZERO
+
+
+def rounding_error(result: Decimal) -> Decimal:
+    """Return the most by which `GUARDED_CONTEXT` can have changed a result."""
+    return _ZERO if _EXACT_CONTEXT.plus(result) == result else place_unit(GUARDED_DIGITS_MAX - 1 - result.adjusted())
+
+
+def with_error(value: Decimal, error: Decimal) -> Decimal:
+    """Return a number whose error is at least `error`."""
+    return guarded(value, precise(value), max(error, error_of(value))) if error else value
+
+
+def as_texts(value: Guarded) -> tuple[str, str, str]:
+    """Return the arguments of `guarded` that restore a number."""
+    return str(value), str(value.precise), str(value.error)
 
 
 def precise(value: Decimal) -> Decimal:
@@ -66,32 +95,101 @@ def round_precisely(value: Decimal, places: int) -> Decimal:
     return value.quantize(place_unit(places), ROUND_HALF_UP, GUARDED_CONTEXT)
 
 
+def sure_places(error: Decimal) -> int:
+    """Return the number of places that an error other than zero leaves beyond doubt."""
+    return -error.adjusted() - 2 * MARGIN_DIGITS
+
+
 def sure_digits(value: Decimal) -> Decimal:
-    """Return a number with its guard digits, but without their own rounding error, which `floor` would magnify."""
-    if type(value) is not Guarded:
-        return value
-    places = scale_of(value) + SURE_PLACES
-    return round_precisely(value.precise, places) if scale_of(value.precise) > places else value.precise
+    """Return a number with its guard digits, or a shorter one within their error, which `floor` would magnify."""
+    number, error = precise(value), error_of(value)
+    if not error or not 0 <= (places := sure_places(error)) < scale_of(number):
+        return number
+    shorter = round_precisely(number, places)
+    distance = GUARDED_CONTEXT.subtract(shorter, number).copy_abs()
+    return round_precisely(shorter, scale_of(number)) if distance < place_unit(places + MARGIN_DIGITS) else number
 
 
-def keeping_guard_digits(calculate: Calculation, operand: Calculation = sure_digits) -> Calculation:
-    """Apply rule 2 to a function. `operand` returns the digits of an argument for the second calculation."""
+def error_of_sum(*terms: Decimal) -> Decimal:
+    """Estimate the error that a sum or a difference inherits."""
+    return max(map(error_of, terms)) if Guarded in map(type, terms) else _ZERO
 
-    def calculate_twice(*values: Decimal | int) -> Decimal:
+
+def _size(value: Decimal) -> Decimal:
+    return _ERROR_CONTEXT.abs(precise(value)) or error_of(value)
+
+
+def _error_of_product(left: Decimal, right: Decimal) -> Decimal:
+    multiply = _ERROR_CONTEXT.multiply
+    return max(multiply(error_of(left), _size(right)), multiply(error_of(right), _size(left)))
+
+
+def _error_of_remainder(left: Decimal, right: Decimal) -> Decimal:
+    return _ERROR_CONTEXT.divide(_error_of_product(left, right), _size(right))
+
+
+def _error_of_quotient(left: Decimal, right: Decimal) -> Decimal:
+    if error_of(right) >= _size(right):  # The divisor may be zero.
+        return _ERROR_MAX
+    return _ERROR_CONTEXT.divide(_error_of_remainder(left, right), _size(right))
+
+
+OPERATOR_ERRORS: dict[str, Calculation] = {
+    "+": error_of_sum,
+    "-": error_of_sum,
+    "*": _error_of_product,
+    "/": _error_of_quotient,
+    "%": _error_of_remainder,
+}
+
+
+def _tried_error(calculate: Calculation, operands: list[Decimal], errors: list[Decimal], result: Decimal) -> Decimal:
+    """Move each operand by its error. The smaller effect counts, because an operand of `floor` can be at a step."""
+    largest = _ZERO
+    for position, error in enumerate(errors):
+        effects = []
+        for shift in (error, error.copy_negate()) if error else ():
+            moved = operands.copy()
+            moved[position] = GUARDED_CONTEXT.add(operands[position], shift)
+            with suppress(DecimalException, SqlError):
+                effects.append(_ERROR_CONTEXT.subtract(precise(calculate(*moved)), result).copy_abs())
+        largest = max(largest, min(effects, default=error))
+    return largest
+
+
+def recalculated(shown: Decimal, calculate: Calculation, values: Sequence[Decimal], operator: str = "") -> Decimal:
+    """Give `shown` the guard digits that a function, or one of `OPERATOR_ERRORS`, computes from those of `values`."""
+    operands = list(map(sure_digits if operator in ("", "%") else precise, values))
+    try:
+        result = calculate(*operands)
+    except Inexact:  # The function has used floating point, which has no guard digits.
+        return shown
+    except (DecimalException, SqlError):  # Guard digits must not make an index expression fail on a stored row.
+        return with_error(shown, _ERROR_MAX)
+    errors = list(map(error_of, values))
+    if not any(errors):
+        error = _ZERO
+    elif operator:
+        error = OPERATOR_ERRORS[operator](*values)
+    else:
+        error = _tried_error(calculate, operands, errors, precise(result))
+    return guarded(shown, precise(result), max(error, error_of(result)))
+
+
+def keeping_guard_digits(calculate: Calculation, operator: str = "") -> Calculation:
+    """Apply rule 2 to a function, or to one of `OPERATOR_ERRORS`."""
+
+    def calculate_twice(*values: Decimal) -> Decimal:
         result = calculate(*values)
-        if Guarded not in map(type, values):
-            return result
-        try:
-            return guarded(result, precise(calculate(*map(operand, values))))
-        except SqlError:  # Guard digits must not make an index expression fail on a row that it has accepted.
-            return Decimal(result)
+        return recalculated(result, calculate, values, operator) if Guarded in map(type, values) else result
 
     return calculate_twice
 
 
 def absolute(value: Decimal) -> Decimal:
     """Return a number without its sign. Python's `abs` would round to 28 digits."""
-    return guarded(value.copy_abs(), value.precise.copy_abs()) if type(value) is Guarded else value.copy_abs()
+    shown = value.copy_abs()
+    return guarded(shown, value.precise.copy_abs(), value.error) if type(value) is Guarded else shown
 
 
 def scale_restorer(scale: int) -> Calculation:

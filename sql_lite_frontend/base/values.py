@@ -17,11 +17,13 @@ from argosy.sql.base.guard_digits import (
     GUARDED_CONTEXT,
     Calculation,
     Guarded,
+    error_of,
     guarded,
     place_unit,
     precise,
     round_precisely,
     sure_digits,
+    sure_places,
 )
 from argosy.sql.base.pausing import compile_pattern, paced, paced_sub
 
@@ -88,8 +90,9 @@ def normalize_numeric(value: Decimal) -> Decimal:
         if result != value:  # This is `guarded` without its tests, because most quotients come here.
             rounded = Guarded(result)
             rounded.precise = GUARDED_CONTEXT.add(value, ZERO)
+            rounded.error = ZERO
             return rounded
-    return guarded(result, GUARDED_CONTEXT.add(precise(value), ZERO))
+    return guarded(result, GUARDED_CONTEXT.add(precise(value), ZERO), error_of(value))
 
 
 def exact_numeric(value: Decimal) -> Decimal:
@@ -151,13 +154,19 @@ def needs_guard_digits(digits: int, scale: int) -> bool:
 def guarded_fit(fit: Calculation, digits: int, scale: int, is_final: bool = True) -> Calculation:
     """Extend a conversion to NUMERIC(digits, scale) to the guard digits.
 
-    If it `is_final`, they decide the result, and it raises 22003 if that has over 38 significant digits.
+    If it `is_final`, they decide the result, and it raises 22003 if that has over 38 significant digits or is in doubt.
     """
 
     def convert(value: Decimal) -> Decimal:
         if type(value) is not Guarded and value.adjusted() + 1 < NUMERIC_DIGITS_MAX - scale:
             return fit(value)
         wanted = round_precisely(sure_digits(value), scale)
+        error = error_of(value)
+        if error and sure_places(error) < scale:
+            if is_final:
+                message = f"the calculation loses too many digits for the places of NUMERIC({digits}, {scale})"
+                raise SqlError("22003", message, hint="avoid large terms that cancel, or round intermediate results")
+            return guarded(fit(value), wanted, error)
         if is_final and (value := DECIMAL_CONTEXT.plus(wanted)) != wanted:
             raise too_many_digits(wanted)
         return guarded(fit(value), wanted)

@@ -10,12 +10,13 @@ from collections.abc import Callable, Sequence
 from decimal import Decimal, Rounded
 from fractions import Fraction
 from functools import partial, reduce
+from itertools import accumulate
 
 from argosy.sql.base import json_text
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN, canonical_float
-from argosy.sql.base.guard_digits import GUARDED_CONTEXT, Guarded, guarded, precise
+from argosy.sql.base.guard_digits import GUARDED_CONTEXT, Guarded, error_of_sum, guarded, precise, rounding_error
 from argosy.sql.base.interval import Interval, add_intervals, scale
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
@@ -38,7 +39,9 @@ def _add_decimals(terms: list[Decimal]) -> Decimal:
             return reduce(_UNROUNDED.add, terms)
         except Rounded:
             pass
-    return guarded(reduce(DECIMAL_CONTEXT.add, terms), reduce(GUARDED_CONTEXT.add, map(precise, terms)))
+    totals = list(accumulate(map(precise, terms), GUARDED_CONTEXT.add))
+    error = max(error_of_sum(*terms), *map(rounding_error, totals))
+    return guarded(reduce(DECIMAL_CONTEXT.add, terms), totals[-1], error)
 
 
 class Sum(Count):

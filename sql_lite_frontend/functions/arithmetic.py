@@ -10,12 +10,10 @@ from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.guard_digits import (
     GUARDED_CONTEXT,
-    SURE_PLACES,
+    GUARDED_DIGITS_MAX,
     Calculation,
     Guarded,
     keeping_guard_digits,
-    precise,
-    sure_digits,
 )
 from argosy.sql.base.native_operators import native
 from argosy.sql.base.rows import Value
@@ -30,7 +28,7 @@ from argosy.sql.base.values import (
 
 # `Context.remainder` fails unless the whole quotient fits its precision. This one fits the quotient of any NUMERICs.
 REMAINDER_CONTEXT = new_context(prec=2 * NUMERIC_PLACES_MAX + 1)
-_SURE_CONTEXT = new_context(prec=SURE_PLACES)
+_SURE_CONTEXT = new_context(prec=GUARDED_DIGITS_MAX // 2)
 
 
 @native("+", -INTEGER_MIN)
@@ -79,7 +77,7 @@ def _real_operator(operation: Callable[[float, float], float]) -> Callable[[Valu
     return calculate
 
 
-def _numeric_operator(operation: Calculation, operand: Calculation = precise) -> Callable[[Value, Value], Decimal]:
+def _numeric_operator(operation: Calculation, operator: str) -> Callable[[Value, Value], Decimal]:
     def calculate(left: Value, right: Value, is_single: bool = False) -> Decimal:
         if (type(left) is Guarded or type(right) is Guarded) and not is_single:
             return calculate_twice(left, right)
@@ -88,7 +86,7 @@ def _numeric_operator(operation: Calculation, operand: Calculation = precise) ->
         except DecimalException:
             raise SqlError("22012", "division by zero", hint="use x / NULLIF(y, 0) to get NULL instead") from None
 
-    calculate_twice = keeping_guard_digits(partial(calculate, is_single=True), operand)
+    calculate_twice = keeping_guard_digits(partial(calculate, is_single=True), operator)
     return calculate
 
 
@@ -120,27 +118,27 @@ ARITHMETIC: dict[str, dict[Type, Callable[[Value, Value], Value]]] = {
     "+": {
         Type.INTEGER: add,
         Type.REAL: _real_operator(lambda a, b: a + b),
-        Type.NUMERIC: _numeric_operator(GUARDED_CONTEXT.add),
+        Type.NUMERIC: _numeric_operator(GUARDED_CONTEXT.add, "+"),
     },
     "-": {
         Type.INTEGER: subtract,
         Type.REAL: _real_operator(lambda a, b: a - b),
-        Type.NUMERIC: _numeric_operator(GUARDED_CONTEXT.subtract),
+        Type.NUMERIC: _numeric_operator(GUARDED_CONTEXT.subtract, "-"),
     },
     "*": {
         Type.INTEGER: multiply,
         Type.REAL: _real_operator(lambda a, b: a * b),
-        Type.NUMERIC: _numeric_operator(GUARDED_CONTEXT.multiply),
+        Type.NUMERIC: _numeric_operator(GUARDED_CONTEXT.multiply, "*"),
     },
     "/": {
         Type.INTEGER: divide,
         Type.REAL: _real_operator(lambda a, b: a / b),
-        Type.NUMERIC: _numeric_operator(GUARDED_CONTEXT.divide),
+        Type.NUMERIC: _numeric_operator(GUARDED_CONTEXT.divide, "/"),
     },
     "%": {
         Type.INTEGER: remainder,
         Type.REAL: _real_operator(_fmod),
-        Type.NUMERIC: _numeric_operator(decimal_remainder, sure_digits),
+        Type.NUMERIC: _numeric_operator(decimal_remainder, "%"),
     },
 }
 

@@ -28,8 +28,7 @@ from argosy.sql.base.guard_digits import (
     Calculation,
     guarded,
     keeping_guard_digits,
-    precise,
-    sure_digits,
+    recalculated,
 )
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
@@ -54,7 +53,7 @@ def from_literal(text: str) -> Decimal:
     return normalize_numeric(shown if shown == value else guarded(shown, _WIDE_CONTEXT.plus(value)))
 
 
-negate = keeping_guard_digits(Decimal.copy_negate, precise)  # Unary minus would round to 28 digits.
+negate = keeping_guard_digits(Decimal.copy_negate, "-")  # Unary minus would round to 28 digits.
 
 
 def from_number(value: int | float) -> Decimal:
@@ -130,6 +129,8 @@ FUNCTIONS = (
 
 
 def _wide_power(base: Decimal, exponent: Decimal) -> Decimal:
+    if not exponent:
+        return Decimal(1)
     if exponent != exponent.to_integral_value():
         raise Inexact  # Such a power has the precision of REAL, and no guard digits.
     return _WIDE_CONTEXT.power(base, exponent)
@@ -137,16 +138,8 @@ def _wide_power(base: Decimal, exponent: Decimal) -> Decimal:
 
 def _with_guard_digits(plain: Calculation, wide: Calculation) -> Calculation:
     """Return a function whose result shows that of `plain`, and has that of `wide` as its guard digits."""
-    operand = sure_digits if wide in (plain, _wide_power) else precise  # These may magnify a rounding error.
-
-    def calculate(*values: Decimal) -> Decimal:
-        shown = plain(*values)
-        try:
-            return guarded(shown, precise(wide(*map(operand, values))))
-        except (DecimalException, SqlError):  # Guard digits must not make a calculation fail.
-            return shown
-
-    return calculate
+    operator = next((name for name, each in ARITHMETIC.items() if each is plain), "")
+    return lambda *values: recalculated(plain(*values), wide, values, operator)
 
 
 _WIDE_FUNCTIONS: dict[Calculation, Calculation] = {

@@ -10,7 +10,7 @@ from itertools import islice
 from argosy.node.base.codec import encode, typed_decoder
 from argosy.sql.base.datatypes.definition import Converter
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES
-from argosy.sql.base.guard_digits import Guarded, guarded
+from argosy.sql.base.guard_digits import Guarded, as_texts, guarded
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import JSON_TYPES, Type
 from argosy.sql.base.values import NUMERIC_DIGITS_MAX, NUMERIC_PLACES_MAX, check_integer, check_real
@@ -30,8 +30,8 @@ def read_decimal(text: str) -> Decimal:
     return value
 
 
-def _write_guarded(value: Decimal) -> str | tuple[str, str]:
-    return (str(value), str(value.precise)) if type(value) is Guarded else str(value)
+def _write_guarded(value: Decimal) -> str | tuple[str, ...]:
+    return as_texts(value) if type(value) is Guarded else str(value)
 
 
 def _read_guarded(encoded: str | list[str]) -> Decimal:

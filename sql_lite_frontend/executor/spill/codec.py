@@ -16,7 +16,7 @@ from argosy.sql.base.datatypes.builtin.records import RowValue
 from argosy.sql.base.datatypes.builtin.text import PaddedText, hide_spaces, with_padding
 from argosy.sql.base.datatypes.definition import Converter, DataType
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES, SQL_TYPES
-from argosy.sql.base.guard_digits import Guarded, guarded
+from argosy.sql.base.guard_digits import Guarded, as_texts, guarded
 from argosy.sql.base.rows import Rows, Value
 
 
@@ -33,7 +33,7 @@ CONVERTERS: dict[type, tuple[Converter, Converter]] = {
     **{each: _as_text(PLAIN_TYPES[kind]) for each, kind in SQL_TYPES.items() if each not in NATIVE_TYPES},
     PaddedText: (with_padding, hide_spaces),
     Decimal: (str, Decimal),
-    Guarded: (lambda value: (str(value), str(value.precise)), lambda texts: guarded(*map(Decimal, texts))),
+    Guarded: (as_texts, lambda texts: guarded(*map(Decimal, texts))),
     date: (date.toordinal, date.fromordinal),
     datetime: (datetime.isoformat, datetime.fromisoformat),
     time: (time.isoformat, time.fromisoformat),

@@ -14,7 +14,7 @@ from operator import gt, lt
 
 from argosy.node.base.decimals import new_context
 from argosy.sql.base.floats import canonical_float
-from argosy.sql.base.guard_digits import GUARDED_CONTEXT, Guarded, guarded, precise
+from argosy.sql.base.guard_digits import GUARDED_CONTEXT, Guarded, error_of, guarded, precise
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import NUMBER_TYPES, Type
@@ -59,6 +59,7 @@ class SlidingSum(SlidingCount):
         self._special: Counter[float] = Counter()  # the infinities and NaN, which cannot be subtracted again
         self._exponents: Counter[int] = Counter()  # The NUMERIC values in the frame decide the scale of the total.
         self._precise: SlidingSum | None = None  # the same sum with guard digits, once a value has had some
+        self._error = Decimal()  # the largest of any value so far
 
     def add(self, value: Value) -> None:
         """Add a value to the total."""
@@ -67,6 +68,7 @@ class SlidingSum(SlidingCount):
             self._precise._exponents = self._exponents.copy()
         if self._precise is not None:
             self._precise.add(precise(value))
+            self._error = max(self._error, error_of(value))
         self._count += 1
         if isinstance(value, Decimal):
             self._exponents[int(value.as_tuple().exponent)] += 1
@@ -104,7 +106,7 @@ class SlidingSum(SlidingCount):
         if self._type is Type.REAL:
             return check_real(float(total))
         total = normalize_numeric(total)
-        return total if self._precise is None else guarded(total, precise(self._precise.result()))
+        return total if self._precise is None else guarded(total, precise(self._precise.result()), self._error)
 
 
 class SlidingExtreme(SlidingCount):

@@ -9,7 +9,7 @@ from math import ceil, floor
 from argosy.node.base.decimals import new_context
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.guard_digits import precise, scale_of, sure_digits
+from argosy.sql.base.guard_digits import error_of_sum, precise, scale_of, with_error
 from argosy.sql.base.interval import Interval, add_intervals, scale
 from argosy.sql.base.rows import Value
 from argosy.sql.base.values import NUMERIC_PLACES_MAX
@@ -17,7 +17,7 @@ from argosy.sql.functions.accumulators import Count
 from argosy.sql.functions.library.json_values import assemble
 from argosy.sql.functions.limits import check_length, check_text_length
 from argosy.sql.functions.pg_library.arithmetic import divide_numeric
-from argosy.sql.functions.pg_library.mathematics import round_numeric
+from argosy.sql.functions.pg_library.mathematics import round_irrational
 from argosy.sql.functions.statistics import PERCENTILES
 
 FRACTIONS_MAX = 101  # Each one takes a pass over the group.
@@ -30,16 +30,17 @@ class ExactAverage(Count):
 
     def __init__(self) -> None:
         super().__init__()
-        self._sum = Decimal()
+        self._sum = self._error = Decimal()
 
     def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values."""
         self.total += len(values)
-        self._sum = reduce(_EXACT.add, map(sure_digits, values), self._sum)
+        self._sum = reduce(_EXACT.add, map(precise, values), self._sum)
+        self._error = max(self._error, error_of_sum(*values))
 
     def result(self) -> Value:
         """Return the average, or None if there were no values."""
-        return divide_numeric(self._sum, Decimal(self.total)) if self.total else None
+        return with_error(divide_numeric(self._sum, Decimal(self.total)), self._error) if self.total else None
 
 
 class ExactVariance(Count):
@@ -48,12 +49,13 @@ class ExactVariance(Count):
     def __init__(self, population: bool, stddev: bool) -> None:
         super().__init__()
         self._population, self._stddev = population, stddev
-        self._sum = self._squares = Decimal()
+        self._sum = self._squares = self._error = Decimal()
 
     def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values."""
         self.total += len(values)
-        for each in map(sure_digits, values):
+        self._error = max(self._error, error_of_sum(*values))
+        for each in map(precise, values):
             self._sum, self._squares = _EXACT.add(self._sum, each), _EXACT.fma(each, each, self._squares)
 
     def result(self) -> Value:
@@ -64,8 +66,8 @@ class ExactVariance(Count):
         spread = _EXACT.subtract(_EXACT.multiply(self._squares, self.total), _EXACT.multiply(self._sum, self._sum))
         variance = divide_numeric(spread, Decimal(divisor)) if spread else Decimal()
         if not self._stddev:
-            return variance
-        return round_numeric(_ROOT.sqrt(precise(variance)), scale_of(precise(variance)))
+            return with_error(variance, _ROOT.multiply(self._error, max(variance, Decimal(1))))
+        return with_error(round_irrational(_ROOT.sqrt(precise(variance)), scale_of(precise(variance))), self._error)
 
 
 def interpolate_intervals(pairs: list[tuple[Interval, float]]) -> Interval:

@@ -6,6 +6,7 @@ The rest of bigint and NUMERIC is in sql_lite_frontend/functions/arithmetic.py. 
 import operator
 from collections.abc import Callable, Iterator
 from decimal import Decimal
+from functools import partial
 from math import inf, isfinite
 
 from argosy.sql.base.errors import SqlError
@@ -80,7 +81,7 @@ def leading_group(value: Decimal) -> tuple[int, int]:
     return weight, int("".join(map(str, digits[:count])).ljust(count, "0"))
 
 
-@keeping_guard_digits
+@partial(keeping_guard_digits, operator="/")
 def divide_numeric(left: Decimal, right: Decimal) -> Decimal:
     """Divide to at least 16 significant digits, and to no fewer places than either operand has."""
     if not right:

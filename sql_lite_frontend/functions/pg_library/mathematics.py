@@ -12,7 +12,15 @@ from argosy.node.base.decimals import new_context
 from argosy.sql.base.datatypes.builtin.integers import RANGE_CHECKS
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN, canonical_float
-from argosy.sql.base.guard_digits import GUARDED_CONTEXT, Calculation, absolute, keeping_guard_digits, precise, scale_of
+from argosy.sql.base.guard_digits import (
+    GUARDED_CONTEXT,
+    Calculation,
+    absolute,
+    keeping_guard_digits,
+    place_unit,
+    scale_of,
+    with_error,
+)
 from argosy.sql.base.rows import Value
 from argosy.sql.base.values import NUMERIC_PLACES_MAX, normalize_numeric
 from argosy.sql.functions import environment as sources
@@ -90,13 +98,20 @@ def round_numeric(value: Decimal, places: int = 0, rounding: str = ROUND_HALF_UP
     return normalize_numeric(value.quantize(Decimal(f"1e{-places}"), rounding, _EXACT))
 
 
+def round_irrational(result: Decimal, places: int) -> Decimal:
+    """Round a result of 80 digits. It has an error if it lacks some of the places."""
+    known_places = _WORKING.prec - 1 - result.adjusted()
+    rounded = round_numeric(result, places)
+    return with_error(rounded, place_unit(known_places)) if result and known_places < places else rounded
+
+
 def _irrational(compute: Callable[..., Decimal], weight: float, *values: Decimal) -> Decimal:
     """Compute a result with about `weight` digits before the point, to 16 significant digits or the inputs' scale."""
     if abs(weight) > NUMERIC_PLACES_MAX:
         if weight > 0:
             raise SqlError("22003", "value overflows numeric format")
         return round_numeric(Decimal(), NUMERIC_PLACES_MAX)
-    return round_numeric(compute(*values), max(SIGNIFICANT_DIGITS - int(weight), *map(scale_of, values)))
+    return round_irrational(compute(*values), max(SIGNIFICANT_DIGITS - int(weight), *map(scale_of, values)))
 
 
 def _check_root(value: Value) -> None:
@@ -239,7 +254,7 @@ def _number_functions() -> Iterator[Function]:
 
 FUNCTIONS = (
     *_number_functions(),
-    in_postgres("neg -", "numeric", "numeric", keeping_guard_digits(GUARDED_CONTEXT.minus, precise)),
+    in_postgres("neg -", "numeric", "numeric", keeping_guard_digits(GUARDED_CONTEXT.minus, "-")),
     in_postgres("abs @", "numeric", "numeric", absolute),
     _numeric_function("sign", "numeric", lambda value: Decimal((value > 0) - (value < 0))),
     in_postgres("sign", "float8", "float8", lambda value: float((value is not NAN and value > 0) - (value < 0))),

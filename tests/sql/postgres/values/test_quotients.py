@@ -339,3 +339,60 @@ def test_a_routine_or_a_subquery_stores_all_places(routines, dividend, statement
 def test_a_cast_finds_its_quotient_in_group_by(account):
     query = "SELECT (n / 3)::numeric(65, 30) FROM account GROUP BY n / 3"
     assert account.value(query) == THIRD
+
+
+CANCELLING = [
+    "{big} + {third} - {big}",
+    "({big} + {third} * 2) - ({big} + {third})",
+    "({big} + {third}) % 1",
+    "({big} + {third}) - floor({big} + {third})",
+    "abs(-({big} + {third})) - {big}",
+    "round({big} + {third}, 35) - {big}",
+    "(1 + {third} * {small} - 1) * {big}",
+    "(1 + {third} * {small} - 1) / {small}",
+    "(SELECT sum(x) FROM (SELECT {big} AS x UNION ALL SELECT {third} UNION ALL SELECT -{big}) terms)",
+    "(SELECT avg({big} + {third}) FROM account) - {big}",
+    "(SELECT sum({big} + {third}) OVER (ROWS 1 PRECEDING) FROM account) - {big}",
+    "(SELECT max(k * {big} + {third}) FROM account) - {big}",
+]
+
+
+@pytest.mark.parametrize("value", CANCELLING)
+@pytest.mark.parametrize(
+    ("dialect", "third"), [("run", "1 / 3.0"), ("run", "CAST(1 AS NUMERIC) / 3"), ("pg", "0." + "3" * 36)]
+)
+def test_a_calculation_that_exhausts_its_guard_digits_is_refused(account, request, dialect, third, value):
+    account("ALTER TABLE account ADD k bigint; UPDATE account SET k = 1")
+    execute = request.getfixturevalue(dialect)
+    execute("UPDATE account SET q = " + value.format(big="1e60", small="1e-60", third=third))
+    assert account.value("SELECT q FROM account") == Decimal("0." + "3" * 30)
+    for digits in (140, 160, 250):
+        with pytest.raises(SqlError, match="loses too many digits"):
+            execute("UPDATE account SET q = " + value.format(big=f"1e{digits}", small=f"1e-{digits}", third=third))
+
+
+def test_a_root_that_lacks_places_is_refused(account):
+    assert account.error("UPDATE account SET q = sqrt(n * 2e112) % 1").state == "22003"
+
+
+def test_a_stable_iteration_keeps_its_guard_digits(account, run):
+    steps = "SELECT 0, CAST(0 AS NUMERIC) UNION ALL SELECT i + 1, x + (1 / 3.0 - x) * 0.9 FROM steps WHERE i < 600"
+    run(f"UPDATE account SET q = (WITH RECURSIVE steps (i, x) AS ({steps}) SELECT x FROM steps WHERE i = 600)")
+    assert account.value("SELECT q FROM account") == Decimal("0." + "3" * 30)
+
+
+def test_a_check_accepts_the_endless_fraction_that_it_names(run):
+    run("CREATE TABLE checked (k INTEGER, q NUMERIC(38, 30), CHECK (q = k / 3.0 - 3333333333))")
+    assert run("INSERT INTO checked VALUES (10000000000, 10000000000 / 3.0 - 3333333333)") == 1
+    with pytest.raises(SqlError) as raised:
+        run("UPDATE checked SET q = q + 1e-30")
+    assert raised.value.state == "23514"
+
+
+def test_a_wide_field_gets_the_guard_digits_of_decimal_literals(account, run):
+    run("CREATE VIEW third AS SELECT CAST(10000000000 / 3.0 - 3300000000 AS NUMERIC) AS v")
+    account("BEGIN; CREATE TYPE pair AS (n decimal(65, 30), k int); CREATE TABLE nested (p pair)")
+    stored = account.value("INSERT INTO nested SELECT ROW(v, 1)::pair FROM third RETURNING (p).n")
+    account("ROLLBACK")
+    run("DROP VIEW third")
+    assert stored == THIRD

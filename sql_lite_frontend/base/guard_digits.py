@@ -8,14 +8,14 @@ places. That arithmetic cannot change, because indexes hold its results and the 
    stored functions and variables, and change no result.
 3. A conversion to a type with many places rounds the guard digits, unless it is a cast that an index could hold.
 4. Guard digits are rounded too, so they carry an estimate of their error. That conversion fails if the error comes near
-   its places. The estimate takes the largest effect of any one operand: a strict bound would add the effects, and so
-   grow exponentially in a stable iteration such as a moving average.
+   its places. The estimate has a sign, so errors cancel as the real ones do. A strict bound would grow exponentially
+   in a stable iteration such as a moving average.
 """
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from decimal import ROUND_05UP, ROUND_HALF_UP, Decimal, DecimalException, Inexact
-from functools import lru_cache
+from functools import lru_cache, reduce
 
 from argosy.node.base.decimals import new_context
 from argosy.sql.base.arrays import Array
@@ -27,7 +27,8 @@ MARGIN_DIGITS = 12  # by which an error may exceed its estimate
 # In this mode, rounding twice has the same result as rounding once.
 GUARDED_CONTEXT = new_context(prec=GUARDED_DIGITS_MAX, rounding=ROUND_05UP)
 _EXACT_CONTEXT = new_context(prec=GUARDED_DIGITS_MAX - 1)  # Only a number that fills all digits may have been rounded.
-_ERROR_CONTEXT = new_context(prec=6)
+_ERROR_CONTEXT = new_context(prec=9)
+_EXPONENT_MAX = 1_000  # as in NUMERIC
 _ERROR_MAX = Decimal("1e10000")
 Calculation = Callable[..., Decimal]
 _ZERO = Decimal()
@@ -48,13 +49,21 @@ def guarded(shown: Decimal, exact: Decimal, error: Decimal = _ZERO) -> Decimal:
         return Decimal(shown)
     result = Guarded(shown)
     result.precise = exact
-    result.error = min(error, _ERROR_MAX)
+    result.error = error if error.copy_abs() < _ERROR_MAX else _ERROR_MAX
     return result
 
 
 def error_of(value: Decimal) -> Decimal:
-    """Estimate the absolute error of a number with its guard digits."""
-    return max(value.error, rounding_error(value.precise)) if type(value) is Guarded else _ZERO
+    """Estimate the error of a number with its guard digits."""
+    if type(value) is not Guarded:
+        return _ZERO
+    own = rounding_error(value.precise)
+    return value.error if value.error.copy_abs() > own else own
+
+
+def largest(*errors: Decimal) -> Decimal:
+    """Return the error that is furthest from zero."""
+    return max(errors, key=Decimal.copy_abs)
 
 
 def rounding_error(result: Decimal) -> Decimal:
@@ -64,7 +73,7 @@ def rounding_error(result: Decimal) -> Decimal:
 
 def with_error(value: Decimal, error: Decimal) -> Decimal:
     """Return a number whose error is at least `error`."""
-    return guarded(value, precise(value), max(error, error_of(value))) if error else value
+    return guarded(value, precise(value), largest(error, error_of(value))) if error else value
 
 
 def as_texts(value: Guarded) -> tuple[str, str, str]:
@@ -110,86 +119,99 @@ def sure_digits(value: Decimal) -> Decimal:
     return round_precisely(shorter, scale_of(number)) if distance < place_unit(places + MARGIN_DIGITS) else number
 
 
-def error_of_sum(*terms: Decimal) -> Decimal:
-    """Estimate the error that a sum or a difference inherits."""
-    return max(map(error_of, terms)) if Guarded in map(type, terms) else _ZERO
+def _add_errors(left: Decimal, right: Decimal) -> Decimal:
+    return _ERROR_CONTEXT.add(left, right) or left  # Equal estimates do not prove that the errors are equal.
 
 
-def _size(value: Decimal) -> Decimal:
-    return _ERROR_CONTEXT.abs(precise(value)) or error_of(value)
+def error_of_sum(terms: Sequence[Decimal]) -> Decimal:
+    """Estimate the error that a sum inherits."""
+    return reduce(_add_errors, map(error_of, terms)) if Guarded in map(type, terms) else _ZERO
 
 
-def _error_of_product(left: Decimal, right: Decimal) -> Decimal:
-    multiply = _ERROR_CONTEXT.multiply
-    return max(multiply(error_of(left), _size(right)), multiply(error_of(right), _size(left)))
-
-
-def _error_of_remainder(left: Decimal, right: Decimal) -> Decimal:
-    return _ERROR_CONTEXT.divide(_error_of_product(left, right), _size(right))
-
-
-def _error_of_quotient(left: Decimal, right: Decimal) -> Decimal:
-    if error_of(right) >= _size(right):  # The divisor may be zero.
+def _operator_error(operator: str, operands: list[Decimal], errors: list[Decimal]) -> Decimal:
+    """Estimate the error that an arithmetic operator inherits, from its derivatives."""
+    multiply, divide = _ERROR_CONTEXT.multiply, _ERROR_CONTEXT.divide
+    if len(operands) == 1:
+        return errors[0].copy_negate()
+    left, right = operands
+    left_error, right_error = errors
+    if operator == "+":
+        return _add_errors(left_error, right_error)
+    if operator == "-":
+        return _add_errors(left_error, right_error.copy_negate())
+    if operator == "*":
+        return _add_errors(multiply(left_error, right or right_error), multiply(right_error, left))
+    if right_error.copy_abs() >= _ERROR_CONTEXT.abs(right):  # The divisor may be zero.
         return _ERROR_MAX
-    return _ERROR_CONTEXT.divide(_error_of_remainder(left, right), _size(right))
+    error = _add_errors(left_error, multiply(right_error.copy_negate(), divide(left, right)))
+    return error if operator == "%" else divide(error, right)
 
 
-OPERATOR_ERRORS: dict[str, Calculation] = {
-    "+": error_of_sum,
-    "-": error_of_sum,
-    "*": _error_of_product,
-    "/": _error_of_quotient,
-    "%": _error_of_remainder,
-}
-
-
-def _tried_error(calculate: Calculation, operands: list[Decimal], errors: list[Decimal], result: Decimal) -> Decimal:
+def _function_error(calculate: Calculation, operands: list[Decimal], errors: list[Decimal], result: Decimal) -> Decimal:
     """Move each operand by its error. The smaller effect counts, because an operand of `floor` can be at a step."""
-    largest = _ZERO
-    for position, error in enumerate(errors):
-        effects = []
-        for shift in (error, error.copy_negate()) if error else ():
+    total = _ZERO
+    for position, (operand, error) in enumerate(zip(operands, errors, strict=True)):
+        if not error:
+            continue
+        if sure_places(error) < min(0, -operand.adjusted()):  # No digit of the operand is sure.
+            return _ERROR_MAX
+        effects: list[Decimal] = []
+        for direction in (1, -1):
             moved = operands.copy()
-            moved[position] = GUARDED_CONTEXT.add(operands[position], shift)
+            moved[position] = GUARDED_CONTEXT.fma(error, direction, operand)
             with suppress(DecimalException, SqlError):
-                effects.append(_ERROR_CONTEXT.subtract(precise(calculate(*moved)), result).copy_abs())
-        largest = max(largest, min(effects, default=error))
-    return largest
+                change = _ERROR_CONTEXT.subtract(precise(calculate(*moved)), result)
+                effects.append(_ERROR_CONTEXT.multiply(change, direction))
+            if _ZERO in effects:
+                break
+        total = _add_errors(total, min(effects, key=Decimal.copy_abs, default=error))
+    return total
 
 
-def recalculated(shown: Decimal, calculate: Calculation, values: Sequence[Decimal], operator: str = "") -> Decimal:
-    """Give `shown` the guard digits that a function, or one of `OPERATOR_ERRORS`, computes from those of `values`."""
-    operands = list(map(sure_digits if operator in ("", "%") else precise, values))
+def recalculated(
+    shown: Decimal, calculate: Calculation, values: Sequence[Decimal], operator: str, operand: Calculation = sure_digits
+) -> Decimal:
+    """Give `shown` the guard digits that `calculate` computes from those of `values`.
+
+    `operator` is the symbol of an arithmetic operator, or empty. `operand` prepares the arguments of `%` and functions.
+    """
+    operands = list(map(operand if operator in ("", "%") else precise, values))
     try:
         result = calculate(*operands)
     except Inexact:  # The function has used floating point, which has no guard digits.
         return shown
     except (DecimalException, SqlError):  # Guard digits must not make an index expression fail on a stored row.
         return with_error(shown, _ERROR_MAX)
+    exact = GUARDED_CONTEXT.add(precise(result), _ZERO)
+    error = error_of(result)
     errors = list(map(error_of, values))
-    if not any(errors):
-        error = _ZERO
-    elif operator:
-        error = OPERATOR_ERRORS[operator](*values)
-    else:
-        error = _tried_error(calculate, operands, errors, precise(result))
-    return guarded(shown, precise(result), max(error, error_of(result)))
+    if any(errors) and operator:
+        error = _add_errors(error, _operator_error(operator, operands, errors))
+    elif any(errors):
+        error = _add_errors(error, _function_error(calculate, operands, errors, exact))
+    if exact.adjusted() > _EXPONENT_MAX:
+        return with_error(shown, _ERROR_MAX)
+    if exact.adjusted() < -_EXPONENT_MAX:
+        return guarded(shown, _ZERO.scaleb(-_EXPONENT_MAX, GUARDED_CONTEXT), _add_errors(error, exact))
+    return guarded(shown, exact, error)
 
 
-def keeping_guard_digits(calculate: Calculation, operator: str = "") -> Calculation:
-    """Apply rule 2 to a function, or to one of `OPERATOR_ERRORS`."""
+def keeping_guard_digits(calculate: Calculation, operator: str = "", operand: Calculation = sure_digits) -> Calculation:
+    """Apply rule 2 to a function. See `recalculated`."""
 
     def calculate_twice(*values: Decimal) -> Decimal:
         result = calculate(*values)
-        return recalculated(result, calculate, values, operator) if Guarded in map(type, values) else result
+        return recalculated(result, calculate, values, operator, operand) if Guarded in map(type, values) else result
 
     return calculate_twice
 
 
 def absolute(value: Decimal) -> Decimal:
     """Return a number without its sign. Python's `abs` would round to 28 digits."""
-    shown = value.copy_abs()
-    return guarded(shown, value.precise.copy_abs(), value.error) if type(value) is Guarded else shown
+    if type(value) is not Guarded:
+        return value.copy_abs()
+    error = value.error.copy_negate() if value.precise < 0 else value.error
+    return guarded(value.copy_abs(), value.precise.copy_abs(), error)
 
 
 def scale_restorer(scale: int) -> Calculation:

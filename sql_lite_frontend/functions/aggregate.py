@@ -16,7 +16,15 @@ from argosy.sql.base import json_text
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN, canonical_float
-from argosy.sql.base.guard_digits import GUARDED_CONTEXT, Guarded, error_of_sum, guarded, precise, rounding_error
+from argosy.sql.base.guard_digits import (
+    GUARDED_CONTEXT,
+    Guarded,
+    error_of_sum,
+    guarded,
+    largest,
+    precise,
+    rounding_error,
+)
 from argosy.sql.base.interval import Interval, add_intervals, scale
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
@@ -40,7 +48,7 @@ def _add_decimals(terms: list[Decimal]) -> Decimal:
         except Rounded:
             pass
     totals = list(accumulate(map(precise, terms), GUARDED_CONTEXT.add))
-    error = max(error_of_sum(*terms), *map(rounding_error, totals))
+    error = largest(error_of_sum(terms), *map(rounding_error, totals))
     return guarded(reduce(DECIMAL_CONTEXT.add, terms), totals[-1], error)
 
 

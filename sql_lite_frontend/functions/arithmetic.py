@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from decimal import Decimal, DecimalException
-from functools import partial
 
 from argosy.node.base.decimals import new_context
 from argosy.sql.base.datatypes.builtin.dynamic import to_any
@@ -13,7 +12,7 @@ from argosy.sql.base.guard_digits import (
     GUARDED_DIGITS_MAX,
     Calculation,
     Guarded,
-    keeping_guard_digits,
+    recalculated,
 )
 from argosy.sql.base.native_operators import native
 from argosy.sql.base.rows import Value
@@ -78,15 +77,15 @@ def _real_operator(operation: Callable[[float, float], float]) -> Callable[[Valu
 
 
 def _numeric_operator(operation: Calculation, operator: str) -> Callable[[Value, Value], Decimal]:
-    def calculate(left: Value, right: Value, is_single: bool = False) -> Decimal:
-        if (type(left) is Guarded or type(right) is Guarded) and not is_single:
-            return calculate_twice(left, right)
+    def calculate(left: Value, right: Value) -> Decimal:
         try:
-            return normalize_numeric(operation(left, right))
+            result = normalize_numeric(operation(left, right))
         except DecimalException:
             raise SqlError("22012", "division by zero", hint="use x / NULLIF(y, 0) to get NULL instead") from None
+        if type(left) is Guarded or type(right) is Guarded:
+            return recalculated(result, operation, (left, right), operator)
+        return result
 
-    calculate_twice = keeping_guard_digits(partial(calculate, is_single=True), operator)
     return calculate
 
 

@@ -14,7 +14,7 @@ from operator import gt, lt
 
 from argosy.node.base.decimals import new_context
 from argosy.sql.base.floats import canonical_float
-from argosy.sql.base.guard_digits import GUARDED_CONTEXT, Guarded, error_of, guarded, precise
+from argosy.sql.base.guard_digits import GUARDED_CONTEXT, Guarded, error_of, guarded, largest, precise
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import NUMBER_TYPES, Type
@@ -68,7 +68,7 @@ class SlidingSum(SlidingCount):
             self._precise._exponents = self._exponents.copy()
         if self._precise is not None:
             self._precise.add(precise(value))
-            self._error = max(self._error, error_of(value))
+            self._error = largest(self._error, error_of(value))
         self._count += 1
         if isinstance(value, Decimal):
             self._exponents[int(value.as_tuple().exponent)] += 1

@@ -9,7 +9,7 @@ from math import ceil, floor
 from argosy.node.base.decimals import new_context
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.guard_digits import error_of_sum, precise, scale_of, with_error
+from argosy.sql.base.guard_digits import error_of_sum, largest, precise, scale_of, with_error
 from argosy.sql.base.interval import Interval, add_intervals, scale
 from argosy.sql.base.rows import Value
 from argosy.sql.base.values import NUMERIC_PLACES_MAX
@@ -36,11 +36,13 @@ class ExactAverage(Count):
         """Add a batch of non-NULL values."""
         self.total += len(values)
         self._sum = reduce(_EXACT.add, map(precise, values), self._sum)
-        self._error = max(self._error, error_of_sum(*values))
+        self._error = largest(self._error, error_of_sum(values))
 
     def result(self) -> Value:
         """Return the average, or None if there were no values."""
-        return with_error(divide_numeric(self._sum, Decimal(self.total)), self._error) if self.total else None
+        if not self.total:
+            return None
+        return with_error(divide_numeric(self._sum, Decimal(self.total)), _ROOT.divide(self._error, self.total))
 
 
 class ExactVariance(Count):
@@ -54,7 +56,7 @@ class ExactVariance(Count):
     def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values."""
         self.total += len(values)
-        self._error = max(self._error, error_of_sum(*values))
+        self._error = largest(self._error, error_of_sum(values))
         for each in map(precise, values):
             self._sum, self._squares = _EXACT.add(self._sum, each), _EXACT.fma(each, each, self._squares)
 

@@ -18,6 +18,7 @@ from argosy.sql.base.guard_digits import (
     absolute,
     keeping_guard_digits,
     place_unit,
+    precise,
     scale_of,
     with_error,
 )
@@ -89,7 +90,7 @@ def _random_integer(environment: sources.Environment, low: int, high: int) -> in
 
 
 def _numeric_function(names: str, arguments: str, compute: Calculation) -> Function:
-    return in_postgres(names, arguments, "numeric", keeping_guard_digits(compute))
+    return in_postgres(names, arguments, "numeric", keeping_guard_digits(compute, operand=precise))
 
 
 def round_numeric(value: Decimal, places: int = 0, rounding: str = ROUND_HALF_UP) -> Decimal:

@@ -371,14 +371,41 @@ def test_a_calculation_that_exhausts_its_guard_digits_is_refused(account, reques
             execute("UPDATE account SET q = " + value.format(big=f"1e{digits}", small=f"1e-{digits}", third=third))
 
 
-def test_a_root_that_lacks_places_is_refused(account):
-    assert account.error("UPDATE account SET q = sqrt(n * 2e112) % 1").state == "22003"
+@pytest.mark.parametrize(
+    "value", ["sqrt(n * 2e112) % 1", "sign(1e200 + 0.3 - 1e200 - 1)", "exp(1e200 - (1e200 + 0.3))"]
+)
+def test_a_function_that_lacks_digits_is_refused(account, value):
+    assert account.error(f"UPDATE account SET q = {value}").state == "22003"
 
 
-def test_a_stable_iteration_keeps_its_guard_digits(account, run):
-    steps = "SELECT 0, CAST(0 AS NUMERIC) UNION ALL SELECT i + 1, x + (1 / 3.0 - x) * 0.9 FROM steps WHERE i < 600"
-    run(f"UPDATE account SET q = (WITH RECURSIVE steps (i, x) AS ({steps}) SELECT x FROM steps WHERE i = 600)")
-    assert account.value("SELECT q FROM account") == Decimal("0." + "3" * 30)
+def test_floor_sees_a_difference_beyond_the_guard_digits(account):
+    assert account.value("UPDATE account SET q = floor(1 - 1e-170) RETURNING q") == 0
+
+
+def iteration(start, step, count):
+    first = f"SELECT 0, CAST({start} AS NUMERIC), CAST(0 AS NUMERIC)"
+    steps = f"steps (i, x, earlier) AS ({first} UNION ALL SELECT i + 1, {step}, x FROM steps WHERE i < {count})"
+    return f"UPDATE account SET q = (WITH RECURSIVE {steps} SELECT x FROM steps WHERE i = {count})"
+
+
+@pytest.mark.parametrize(
+    ("start", "step", "count", "expected"),
+    [
+        (0, "x + (1 / 3.0 - x) * 0.9", 600, Fraction(1, 3)),
+        (0, "x * (1 + 0.05 / 12)", 12, 0),
+        ("1 / 3.0", "2 * x - earlier", 600, Fraction(601, 3)),
+        (1, "1.8 * x - 0.81 * earlier + 0.01 / 3", 900, Fraction(1, 3)),
+        (0.1, "2.8 * x * (1 - x)", 600, Fraction(9, 14)),
+    ],
+)
+def test_a_stable_iteration_keeps_its_guard_digits(account, run, start, step, count, expected):
+    run(iteration(start, step, count))
+    assert Fraction(account.value("SELECT q FROM account")) == round(expected, 30)
+
+
+def test_an_iteration_that_magnifies_its_error_is_refused(account, run):
+    with pytest.raises(SqlError, match="loses too many digits"):
+        run(iteration("1 / 3.0", "x + x + x + x - 1", 230))
 
 
 def test_a_check_accepts_the_endless_fraction_that_it_names(run):

@@ -23,7 +23,7 @@ from functools import partial
 from typing import Any, cast
 
 from argosy.node.base.pauses import MARGIN_SECONDS_MAX
-from argosy.node.liveness.support import ECHO_AGE_FACTOR, SupportGrant
+from argosy.node.liveness.support import ECHO_AGE_FACTOR, LOAD_MARGIN_SECONDS_MAX, SupportGrant
 from argosy.node.protocol.events import RAFT, SUPPORT, Frame
 from argosy.node.protocol.messages import Done, NotLeader
 from argosy.node.protocol.raft_codec import decode_raft_messages
@@ -231,10 +231,12 @@ def check_blocked_frame(source: Any, frame: Frame, seconds: float) -> None:
     """Check that a frame on a path that has been blocked for too many `seconds` grants no support (rule P7).
 
     A node that has paused lately may add its margin (rule Z8). That may have fallen later in the same step.
+    A saturated node may add the margin of rule Z9.
     """
     if frame.kind != SUPPORT:
         return
-    margin = MARGIN_SECONDS_MAX if source.store.liveness.support._pauses._pauses else 0.0
+    support = source.store.liveness.support
+    margin = MARGIN_SECONDS_MAX if support._pauses._pauses else min(support._load_margin, LOAD_MARGIN_SECONDS_MAX)
     echo_age = ECHO_AGE_FACTOR * source.store.settings.support_seconds + margin
     max_silence = echo_age / (1 - source.world.clock_rate_error)
     if seconds > max_silence and SupportGrant in map(type, decode_support_messages(frame.payload)):

@@ -16,6 +16,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from decimal import ROUND_05UP, ROUND_HALF_UP, Decimal, DecimalException, Inexact
 from functools import lru_cache, reduce
+from typing import cast
 
 from argosy.node.base.decimals import new_context
 from argosy.sql.base.arrays import Array
@@ -199,9 +200,12 @@ def recalculated(
 def keeping_guard_digits(calculate: Calculation, operator: str = "", operand: Calculation = sure_digits) -> Calculation:
     """Apply rule 2 to a function. See `recalculated`."""
 
-    def calculate_twice(*values: Decimal) -> Decimal:
+    def calculate_twice(*values: Decimal | int) -> Decimal:
         result = calculate(*values)
-        return recalculated(result, calculate, values, operator, operand) if Guarded in map(type, values) else result
+        if Guarded not in map(type, values):
+            return result
+        numbers = cast("Sequence[Decimal]", values)  # An int passes through like a number without guard digits.
+        return recalculated(result, calculate, numbers, operator, operand)
 
     return calculate_twice
 

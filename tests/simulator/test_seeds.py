@@ -48,7 +48,8 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
 SLOWEST = ("queues", *sorted(each for each in WORKLOADS if each.startswith("sql")))
 QUICK = ("bank", "lists", "registers")
 SHORT_SECONDS = 10.0
-SECONDS_OF = {"sql-triggers": 2 * DEFAULT_SECONDS}  # Its long transactions commit rarely under heavy faults.
+# Their long transactions commit rarely under heavy faults, above all on slow disks.
+SECONDS_OF = dict.fromkeys(("sql-code", "sql-mixed", "sql-triggers"), 3 * DEFAULT_SECONDS)
 # The soak also runs the other workloads without leases.
 WITHOUT_LEASES = ("bank", "counters", "crowd", "cycle", "followers", "lists", "registers", "sets", "sql")
 

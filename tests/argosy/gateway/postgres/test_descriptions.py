@@ -1,5 +1,7 @@
 """Statements that send no request for the catalog, while another gateway changes it."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from argosy.sql.postgres.engine import PostgresEngine
@@ -38,7 +40,7 @@ def peer(database):
 )
 def test_requests_of_a_repeated_statement(peer, messages, requests):
     answer, instructions = peer(messages), []
-    peer.tracker.observe = lambda instruction: instructions.append(instruction) or instruction
+    peer.tracker = SimpleNamespace(observe=lambda instruction: instructions.append(instruction) or instruction)
     assert peer(messages) == answer
     assert [type(each.message).__name__ for each in instructions if hasattr(each, "message")] == requests
 

@@ -190,6 +190,10 @@ def recalculated(
         error = _add_errors(error, _operator_error(operator, operands, errors))
     elif any(errors):
         error = _add_errors(error, _function_error(calculate, operands, errors, exact))
+    if operator == "%" and error:  # A rounding error leaves nearly the whole divisor in `1000 % (1000 / 7.0)`.
+        gap = GUARDED_CONTEXT.subtract(GUARDED_CONTEXT.abs(operands[1]), exact.copy_abs())
+        if gap < place_unit(sure_places(error) + MARGIN_DIGITS):
+            exact = _ZERO
     if exact.adjusted() > _EXPONENT_MAX:
         return with_error(shown, _ERROR_MAX)
     if exact.adjusted() < -_EXPONENT_MAX:

@@ -9,7 +9,6 @@ from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.guard_digits import (
     GUARDED_CONTEXT,
-    GUARDED_DIGITS_MAX,
     Calculation,
     Guarded,
     recalculated,
@@ -27,7 +26,6 @@ from argosy.sql.base.values import (
 
 # `Context.remainder` fails unless the whole quotient fits its precision. This one fits the quotient of any NUMERICs.
 REMAINDER_CONTEXT = new_context(prec=2 * NUMERIC_PLACES_MAX + 1)
-_SURE_CONTEXT = new_context(prec=GUARDED_DIGITS_MAX // 2)
 
 
 @native("+", -INTEGER_MIN)
@@ -108,9 +106,7 @@ def _fmod(left: float, right: float) -> float:
 
 def decimal_remainder(left: Decimal | int, right: Decimal | int) -> Decimal:
     """Return the exact remainder, with the sign of `left`. Raises InvalidOperation if `right` is zero."""
-    rest = REMAINDER_CONTEXT.remainder(left, right)
-    # Only the rounding error of guard digits leaves so nearly the whole divisor, as in `1000 % (1000 / 7.0)`.
-    return Decimal() if _SURE_CONTEXT.abs(rest) == _SURE_CONTEXT.abs(right) else rest
+    return REMAINDER_CONTEXT.remainder(left, right)
 
 
 ARITHMETIC: dict[str, dict[Type, Callable[[Value, Value], Value]]] = {

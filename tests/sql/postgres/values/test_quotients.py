@@ -382,6 +382,12 @@ def test_floor_sees_a_difference_beyond_the_guard_digits(account):
     assert account.value("UPDATE account SET q = floor(1 - 1e-170) RETURNING q") == 0
 
 
+@pytest.mark.parametrize("dialect", ["pg", "run"])
+def test_an_exact_remainder_may_be_nearly_the_divisor(account, request, dialect):
+    request.getfixturevalue(dialect)("UPDATE account SET q = (1 - 1e-100) % 1")
+    assert account.value("SELECT q FROM account") == 1
+
+
 def iteration(start, step, count):
     first = f"SELECT 0, CAST({start} AS NUMERIC), CAST(0 AS NUMERIC)"
     steps = f"steps (i, x, earlier) AS ({first} UNION ALL SELECT i + 1, {step}, x FROM steps WHERE i < {count})"

@@ -7,7 +7,7 @@ DEBIAN_PYTHON = "/usr/bin/python3"
 # conda-forge's build is portable, and so lacks some system calls.
 CREATE_CONDA = 'micromamba create --yes --prefix "$OUTPUT/conda" --channel conda-forge python=3.14'
 CONDA_PYTHON = '"$OUTPUT/conda/bin/python"'
-LAST_RELEASE = "a899dc0d"
+LAST_RELEASE = "0ec271d7"
 CHECK_MINUTES_MAX = 165
 FIGURES_MINUTES_MAX = 60
 COMPILED_BENCH = "python -m argosy.bench"

@@ -86,9 +86,15 @@ class EndedView:
         return None if ts == NEVER else (version_suffix(ts), bytes((TOMBSTONE,)) + ending_txn_id(ts))
 
     def rows(self, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
-        """Yield the rows of a key from the suffix `start`."""
+        """Return the rows of a key from the suffix `start`."""
+        return self.with_tombstones(prefix, self.stored.rows(prefix, start), start)
+
+    def with_tombstones(
+        self, prefix: bytes, rows: Iterator[tuple[bytes, bytes]], start: bytes
+    ) -> Iterator[tuple[bytes, bytes]]:
+        """Yield `rows`, which are all those of a key from the suffix `start`, and the tombstones among them."""
         newer = VERSION_SUFFIX
-        for suffix, row in self.stored.rows(prefix, start):
+        for suffix, row in rows:
             tombstone = self._tombstone(prefix, suffix, row)
             if tombstone is not None and start <= tombstone[0] and newer < tombstone[0]:
                 yield tombstone

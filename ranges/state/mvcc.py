@@ -150,6 +150,15 @@ def intent_lease(row: bytes) -> int:
     return int.from_bytes(row[end - LEASE_ID_BYTES : end], "big")
 
 
+def _intent_as_version(row: bytes) -> bytes:
+    """Return the version that an intent row becomes when it is committed."""
+    value = _intent_value(row)
+    if value is None:
+        return _TOMBSTONE + row[:TXN_ID_BYTES]
+    version = _LIVE + row[:TXN_ID_BYTES] + value
+    return with_lease(version, ATTACHED, intent_lease(row)) if row[_INTENT_FLAGS] & _FLAG_NAMED else version
+
+
 def _is_expired_record(suffix: bytes, row: bytes, safe_point: int) -> bool:
     return suffix[0] == RECORD_KIND and record_start_ts(row) <= safe_point
 
@@ -336,9 +345,9 @@ class MvccStorage:
         suffix, row = first
         if suffix[0] == VERSION_KIND and suffix >= seek:  # the common case needs no second lookup
             return None, (None if row[0] == TOMBSTONE else row[VALUE_BY_KIND[row[0]]])
-        if suffix[0] == INTENT_KIND and (visible_ts := self.visible_ts(row, read_ts)):
-            return (row, None) if visible_ts == BLOCKED else (None, self.committed_intent(prefix, read_ts)[0])
-        for _, row in self.view.rows(prefix, seek):
+        if suffix[0] == INTENT_KIND and self.visible_ts(row, read_ts) == BLOCKED:
+            return row, None
+        for _, row in self.history(prefix, read_ts):
             return None, (None if row[0] == TOMBSTONE else row[VALUE_BY_KIND[row[0]]])
         return None, None
 
@@ -358,30 +367,38 @@ class MvccStorage:
             return 0
         return self.visible_ts(row, read_ts) if is_query else BLOCKED
 
-    def committed_intent(self, prefix: bytes, read_ts: int) -> tuple[bytes | None, int]:
-        """Return the value and the timestamp of an intent that a query at `read_ts` sees (rule B4), or (None, 0)."""
-        row = None if self.commit_bounds is None else self.view.get(prefix, INTENT_SUFFIX)
-        if row is None or (commit_ts := self.visible_ts(row, read_ts)) <= 0:
-            return None, 0
+    def history(
+        self, prefix: bytes, read_ts: int, after: int = 0, is_query: bool = True
+    ) -> Iterator[tuple[int, bytes]]:
+        """Yield the timestamp and the row of each of a key's versions in (after, read_ts], newest first.
+
+        They include the tombstones of endings (rule E14), and for a query an intent that is known to be committed
+        (rule B4). The caller must have ruled out an intent that blocks it.
+        """
+        start = version_suffix(read_ts)
+        versions = self.stored.rows(prefix, start)
+        intent = self.view.get(prefix, INTENT_SUFFIX) if is_query and self.commit_bounds else None
+        if intent is not None and (intent_ts := self.visible_ts(intent, read_ts)) > 0:
+            versions = chain([(version_suffix(intent_ts), _intent_as_version(intent))], versions)
         if self.ended is not None:
-            ended_at = self.ended.ended_at(prefix, commit_ts, intent_lease(row))
-            if ended_at != NEVER and ended_at <= read_ts:
-                return None, ended_at
-        return _intent_value(row), commit_ts
+            versions = self.ended.with_tombstones(prefix, versions, start)
+        for suffix, row in versions:
+            commit_ts = version_commit_ts(suffix)
+            if commit_ts <= after:
+                return
+            yield commit_ts, row
 
     def visible_version(self, prefix: bytes, read_ts: int) -> int:
         """Return the version of the value that a query at `read_ts` sees, which may be that of an intent, or 0."""
-        value, intent_ts = self.committed_intent(prefix, read_ts)
-        if intent_ts:
-            return 0 if value is None else intent_ts
-        return self.get_versioned(prefix, read_ts)[1]
+        for commit_ts, row in self.history(prefix, read_ts):
+            return 0 if row[0] == TOMBSTONE else commit_ts
+        return 0
 
     def visible_lease(self, prefix: bytes, read_ts: int) -> tuple[int, int]:
         """Return the result of `visible_version`, and the lease that this version names or else 0."""
-        value, intent_ts = self.committed_intent(prefix, read_ts)
-        if intent_ts:
-            return (0, 0) if value is None else (intent_ts, intent_lease(self.view.get(prefix, INTENT_SUFFIX) or b""))
-        return self.get_lease(prefix, read_ts)
+        for commit_ts, row in self.history(prefix, read_ts):
+            return (0, 0) if row[0] == TOMBSTONE else (commit_ts, version_lease(row))
+        return 0, 0
 
     def get_lease(self, prefix: bytes, read_ts: int) -> tuple[int, int]:
         """Return the committed version at `read_ts` and the lease that it names. Each is 0 if there is none."""
@@ -893,7 +910,7 @@ class MvccStorage:
                 else:
                     more = True
                     break
-            if latest and not more and self.deleted_at(prefix, latest[0][0], latest[0][1]) <= safe_point:
+            if latest and not more and self._is_deleted(prefix, latest[0][1], safe_point):
                 garbage += latest
         size = 0
         for suffix, row in garbage:
@@ -901,6 +918,12 @@ class MvccStorage:
             size += len(prefix) + len(suffix) + len(row)
         self.statistics.remove_garbage(size)
         return len(garbage), not more
+
+    def _is_deleted(self, prefix: bytes, row: bytes, ts: int) -> bool:
+        """Return whether a key has no value at `ts`, where `row` is its newest stored version."""
+        if row[0] >= ATTACHED:
+            _, row = next(self.history(prefix, ts, is_query=False))
+        return row[0] == TOMBSTONE
 
     def deleted_at(self, prefix: bytes, suffix: bytes, row: bytes) -> int:
         """Return the timestamp of a stored tombstone, or that of the ending which covers a version, or NEVER."""

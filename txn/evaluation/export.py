@@ -13,7 +13,6 @@ from argosy.ranges.base.keys import (
     decode_key,
     encode_key,
     key_weight,
-    version_commit_ts,
     version_suffix,
 )
 from argosy.ranges.base.messages import Intent
@@ -104,17 +103,7 @@ class ExportPage:
 
     def _read_history(self, key: bytes, prefix: bytes, newest_ts: int) -> None:
         """Add the key's visible value, or for an incremental backup as many of its new versions as fit."""
-        value, intent_ts = self._mvcc.committed_intent(prefix, newest_ts)
-        if intent_ts > self._after:
-            if self._after or value is not None:
-                self.versions.append((key, intent_ts, value))
-                self.size += len(prefix) + len(value or b"")
-            if not self._after:
-                return
-        for suffix, row in self._mvcc.view.rows(prefix, version_suffix(newest_ts)):
-            commit_ts = version_commit_ts(suffix)
-            if commit_ts <= self._after:
-                return
+        for commit_ts, row in self._mvcc.history(prefix, newest_ts, self._after):
             if len(self.versions) >= SCAN_ROWS_MAX or self.size >= SCAN_BYTES_MAX:
                 self.resume_ts = commit_ts
                 return

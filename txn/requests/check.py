@@ -67,8 +67,6 @@ class CheckKeys(PointRead, Message, frozen=True, tag=Tag.CHECK_KEYS):
             row, value = machine.mvcc.get(encode_key(key), read_ts)
             if row is not None:
                 return machine.wait_to_read(decode_intent(key, row), read_ts)
-            has_changed = since_ts < read_ts and machine.mvcc.has_changed(key, since_ts, read_ts)
-            if machine.mvcc.commit_bounds and machine.mvcc.committed_intent(encode_key(key), read_ts)[1] > since_ts:
-                has_changed = True
+            has_changed = since_ts < read_ts and any(machine.mvcc.history(encode_key(key), read_ts, since_ts))
             states.append((0 if value is None else PRESENT) | (CHANGED if has_changed else 0))
         return Answer(KeysChecked(read_ts, bytes(states)))

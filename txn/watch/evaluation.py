@@ -2,7 +2,7 @@
 
 from bisect import bisect_left
 
-from argosy.ranges.base.keys import VERSION_KIND, decode_key, encode_key, key_weight, version_commit_ts, version_suffix
+from argosy.ranges.base.keys import VERSION_KIND, decode_key, encode_key, key_weight, version_suffix
 from argosy.ranges.base.timestamp import LOGICAL_MAX
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.ranges.state.version_rows import (
@@ -114,10 +114,7 @@ def _key_history(
     """Return a key's versions in (after, resolved], newest first, and whether all of them fit. One always does."""
     key, size = decode_key(prefix), 0
     rows: list[ChangeRow] = []
-    for suffix, row in mvcc.view.rows(prefix, version_suffix(resolved)):
-        commit_ts = version_commit_ts(suffix)
-        if commit_ts <= request.after:
-            break
+    for commit_ts, row in mvcc.history(prefix, resolved, request.after):
         if size >= bytes_max:
             return rows, False
         value = version_value(row)
@@ -129,6 +126,6 @@ def _key_history(
 
 def _value_before(mvcc: MvccStorage, prefix: bytes, commit_ts: int) -> bytes | None:
     """Return the value that a version replaced. It is not collected while the version is above the safe point."""
-    for _, row in mvcc.view.rows(prefix, version_suffix(commit_ts - 1)):
+    for _, row in mvcc.history(prefix, commit_ts - 1):
         return version_value(row)
     return None

@@ -8,6 +8,7 @@ ordinary bulk load. `argosy/api/backup_methods.py` and `argosy/runtime/offline/`
 - `copies/`: the job that restores one table, database or key prefix into a running cluster.
 - `selection`: the choice of the chain and the timestamp to restore.
 - `verify`: the check of backups, and their listing.
+- `row_checks`: the conditions on rows, which both a backup and a restore check.
 - `jobs`: the drivers of jobs, which alternate between the cluster and files.
 - `export`: the cluster's side of a backup: its hold, its pages, its pace and its timeline.
 - `leases`: the restore of keys with a TTL or a lease.

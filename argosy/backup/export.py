@@ -3,14 +3,17 @@
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import pairwise
 from math import inf
 from typing import Any, Final
 
 from argosy.backup.dropped import CATALOGS, DroppedSpans
 from argosy.backup.manifest import UNKNOWN_END, BackupError, Period
+from argosy.backup.row_checks import RowChecker, check_lease_rows
 from argosy.backup.scope import LEASE_RECORDS, NOT_BACKED_UP, spans_without
 from argosy.node.base.coroutine import Coro, Gather, Sleep
+from argosy.node.base.errors import Malformed
 from argosy.node.base.spans import Span
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.versions import LEASE_NAMES_VERSION
@@ -191,6 +194,10 @@ class Exporter:
         records = SpanReader(database, [LEASE_RECORDS] if after else [], 0, after)
         records.extend([LEASE_RECORDS], after, read_ts)
         self._readers.append(records)
+        self._checks: list[Callable[[Sequence[Version]], None]] = [
+            *(RowChecker(each, after, read_ts).check for each in streams),
+            partial(check_lease_rows, newest=read_ts),
+        ]
         # An incremental backup keeps dropped rows, because it can be restored to a time before the drop.
         self._catalogs = SpanReader(database, [] if after else [CATALOGS], 0, read_ts)
         self._dropped = DroppedSpans(read_ts)
@@ -205,7 +212,10 @@ class Exporter:
         return all(each.done for each in self._readers)
 
     def next_pages(self) -> Coro[list[tuple[int, tuple[Version, ...]]]]:
-        """Read some pages, and return each with the index of its stream. Raises HistoryCollected or Unavailable."""
+        """Read and check some pages, and return each with the index of its stream.
+
+        Raises BackupError, HistoryCollected or Unavailable.
+        """
         yield from self._hold.renew_if_due()
         if self._throttle:
             yield from self._pause()
@@ -219,7 +229,16 @@ class Exporter:
         pages = yield from Gather(tuple([self._readers[index].next_page(self._dropped) for index in indexes]))
         self.bytes_read += sum(page.size for page in pages)
         streams = [(index, page.versions) for index, page in zip(indexes, pages, strict=True)]
-        return streams + [(len(self._readers) - 1, _attachment_rows(page)) for page in pages if page.kept]
+        streams += [(len(self._readers) - 1, _attachment_rows(page)) for page in pages if page.kept]
+        try:
+            for index, versions in streams:
+                self._checks[index](versions)
+        except Malformed as error:
+            raise BackupError(
+                f"the backup was abandoned, because a restore would refuse it: {error}; upgrade all nodes to this "
+                "release, or take a full backup"
+            ) from None
+        return streams
 
     def _pause(self) -> Coro[None]:
         """Sleep in proportion to the work since the last pause, and to the activity of other clients."""

@@ -5,10 +5,10 @@ from collections.abc import Iterator, Sequence
 from argosy.backup.jobs import Progress, ignore_progress
 from argosy.backup.manifest import BackupInfo, Manifest, damaged
 from argosy.backup.repository import Repository, Secret
-from argosy.backup.scope import LEASE_RECORDS
+from argosy.backup.row_checks import RowChecker, check_lease_rows
 from argosy.backup.storage.base import StrPath
-from argosy.ranges.base.config import VALUE_BYTES_MAX
-from argosy.ranges.base.keys import ATTACHMENT_PREFIX, MAX_KEY, MIN_KEY, is_valid_key
+from argosy.node.base.errors import Malformed
+from argosy.ranges.base.keys import MAX_KEY, MIN_KEY
 from argosy.txn.evaluation.export import Version
 from argosy.txn.protocol.errors import BadType
 
@@ -54,25 +54,19 @@ def checked_blocks(repository: Repository, manifests: Sequence[Manifest]) -> Ite
     for manifest in manifests:
         yield from checked_row_blocks(repository, manifest)
         for versions, size in repository.lease_blocks(manifest):
-            for key, commit_ts, _ in versions:
-                is_lease_row = LEASE_RECORDS[0] <= key < LEASE_RECORDS[1] or key.startswith(ATTACHMENT_PREFIX)
-                if not (is_lease_row and 0 < commit_ts <= manifest.timestamp):
-                    raise damaged(repository.directory(manifest.number), f"the lease record {key[:60]!r} is invalid")
+            try:
+                check_lease_rows(versions, manifest.timestamp)
+            except Malformed as error:
+                raise damaged(repository.directory(manifest.number), error) from None
             yield versions, size
 
 
 def checked_row_blocks(repository: Repository, manifest: Manifest) -> Iterator[tuple[list[Version], int]]:
     """Yield the `checked_blocks` of the data files of one backup."""
-    after, newest, is_full = manifest.after, manifest.timestamp, manifest.base_id is None
-    previous_key, previous_ts = MIN_KEY, newest + 1
+    checker = RowChecker((MIN_KEY, MAX_KEY), manifest.after, manifest.timestamp)
     for versions, size in repository.blocks(manifest):
-        for key, commit_ts, value in versions:
-            if (
-                not (previous_key < key < MAX_KEY or (key == previous_key and commit_ts < previous_ts))
-                or not after < commit_ts <= newest
-                or (is_full if value is None else len(value) > VALUE_BYTES_MAX)
-                or not is_valid_key(key)
-            ):
-                raise damaged(repository.directory(manifest.number), f"the row {key[:60]!r} is invalid or misplaced")
-            previous_key, previous_ts = key, commit_ts
+        try:
+            checker.check(versions)
+        except Malformed as error:
+            raise damaged(repository.directory(manifest.number), error) from None
         yield versions, size

@@ -99,3 +99,12 @@ def test_etcd_keys_postgres_objects_and_long_keys_survive_a_restore(tmp_path):
         dataset13.verify(db)
         dataset14.verify(db)
         dataset16.verify(db)
+
+
+def test_a_chain_with_the_false_expiries_of_0_6_0_restores(tmp_path):
+    """A large transaction replaced eight expiring keys. The odd ones got a TTL again, and pages had four rows."""
+    source = FIXTURE.with_name("backup4_false_expiries")
+    assert len(argosy.verify_backup(source)) == 2
+    argosy.restore(source, tmp_path)
+    with argosy.open(tmp_path) as db:
+        assert dict(db.scan()) == {b"k%d" % number: b"new" for number in range(0, 8, 2)}

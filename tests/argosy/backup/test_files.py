@@ -11,6 +11,7 @@ import msgspec
 import pytest
 
 import argosy
+from argosy.backup import create
 from argosy.backup.blocks import BLOCK_BYTES_MAX, zstd
 from argosy.backup.manifest import DataFile
 from argosy.backup.repository import Repository
@@ -18,6 +19,7 @@ from argosy.backup.selection import select_target
 from argosy.node.base.codec import encode
 from argosy.ranges.base.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
 from argosy.ranges.placement.catalog.timestamp_oracle import TimestampSamples
+from argosy.txn.evaluation.export import ExportPage
 
 FIXTURE = Path(__file__).parents[2] / "compat" / "backup1"
 
@@ -89,6 +91,29 @@ def test_invalid_content_with_correct_checksums_is_refused(backups, body):
     (backups / "000002" / "data-1").write_bytes(content)
     rewrite_manifest(backups, 2, files=(DataFile(len(content), 2, sha256(content).hexdigest()),))
     refused(backups, "invalid")
+
+
+@pytest.mark.parametrize("fault", ["order", "timestamp", "manifest"])
+def test_a_backup_that_a_restore_would_refuse_is_abandoned(tmp_path, monkeypatch, fault):
+    read = ExportPage.read
+
+    def read_wrongly(page, *arguments):
+        read(page, *arguments)
+        if fault == "order":
+            page.versions.reverse()
+        elif fault == "timestamp":
+            page.versions[:] = [(key, 2 * commit_ts, value) for key, commit_ts, value in page.versions]
+
+    with argosy.open(":memory:") as db:
+        db.backup(tmp_path)
+        db.batch([("a", "1"), ("b", "2")])
+        with monkeypatch.context() as patch, pytest.raises(argosy.BackupError, match=r"misplaced|new backup"):
+            patch.setattr(ExportPage, "read", read_wrongly)
+            if fault == "manifest":
+                patch.setattr(create, "wall_time", lambda: 1e300)
+            db.backup(tmp_path)
+        assert db.backup(tmp_path).number == 2
+    assert len(argosy.verify_backup(tmp_path)) == 2
 
 
 @pytest.mark.parametrize("changes", [{"settings": {"replicas": 2}}, {"id": "../x"}, {"time": 1e300}, {"number": 9}])

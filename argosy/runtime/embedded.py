@@ -61,7 +61,13 @@ def make_core(node: LocalNode, nearest: bool, timeout: float = OPERATION_TIMEOUT
 @contextmanager
 def open_blocking(options: NodeOptions, nearest: bool, timeout: float) -> Iterator[Database]:
     """Start an embedded node and yield its `Database`. The node stops at the end of the block."""
-    node = LocalNode(options, EMBEDDED_SETTINGS)
+    with run_blocking(LocalNode(options, EMBEDDED_SETTINGS), nearest, timeout) as database:
+        yield database
+
+
+@contextmanager
+def run_blocking(node: LocalNode, nearest: bool, timeout: float) -> Iterator[Database]:
+    """Run a new node and yield its `Database`. The node stops at the end of the block."""
     driver = BlockingDriver(node.event_loop)
     try:
         driver.start()

@@ -70,6 +70,11 @@ class Housekeeping:
             removal_seconds = ENDED_CATCH_UP_SECONDS if self._newest_ending() else 0.0
             yield from Wait(self._has_finished, COLLECTION_SECONDS_MAX + removal_seconds + SPLIT_SECONDS_MAX)
 
+    def remove_ended_keys(self) -> Coro[bool]:
+        """Remove the rows of the keys that have expired in bulk below the safe point. Returns whether all are gone."""
+        yield from self.finish()
+        return (yield from self.collector.remove_ended_keys())
+
     def _maintain_ranges(self) -> Coro[None]:
         """Collect and split, on which no answer depends."""
         if self.is_postponed:

@@ -229,6 +229,9 @@ class HousekeepingPort(Protocol):
     def finish(self) -> Coro[None]:
         """Do the postponed work now."""
 
+    def remove_ended_keys(self) -> Coro[bool]:
+        """Remove the rows of the keys that have expired in bulk below the safe point. Returns whether all are gone."""
+
 
 @dataclass(slots=True)
 class StoreHooks:

@@ -39,6 +39,7 @@ ENDED_CATCH_UP_SECONDS: Final = 4.0
 # levels off even if no run does more than open it.
 ENDED_ROWS_AT_OPEN: Final = 400
 ENDED_ROWS_GROWTH: Final = 4
+ENDED_SURVEY_ATTEMPTS: Final = 64  # A split interrupts a survey.
 ENDED_PAGE_SHARE: Final = 0.25  # A whole page of a survey has several times ENDED_ROWS_AT_OPEN.
 
 
@@ -147,6 +148,24 @@ class NodeCollector:
             should_stop = has_done_ended_share if is_brief else has_done_share
             if store.now < deadline and not should_stop():
                 yield from self._collect(machine, should_stop=should_stop, page_share=page_share)
+
+    def remove_ended_keys(self) -> Coro[bool]:
+        """Survey each range until it has no ending at or below its own safe point. Returns whether none has one."""
+        store = self._store()
+        for _ in range(ENDED_SURVEY_ATTEMPTS):
+            ranges = [each.machine for each in store.replicas.by_group.values()]
+            pending = [
+                machine
+                for machine in ranges
+                if isinstance(machine, RangeStateMachine)
+                and any(ending.ts <= machine.safe_point for ending in machine.mvcc.endings)
+            ]
+            if not pending:
+                return True
+            for machine in pending:
+                yield from self._collect(machine)
+            yield Sleep(BUSY_PAUSES * PAUSE_SECONDS)
+        return False
 
     def _is_worth_waiting_for(self, machine: RangeStateMachine) -> bool:
         """Return whether a range has much garbage, or a bound on its intents for which every pass must scan it."""

@@ -14,14 +14,15 @@ from typing import Final
 from argosy.node.base.clock import wall_time
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.pinned_path import PinnedPath, pinned
+from argosy.node.protocol.ports import HousekeepingPort
 from argosy.node.storage.compaction import Progress, compact_files, directory_bytes
 from argosy.node.storage.disk.data_dir import store_directories
 from argosy.node.storage.recovery import open_stopped_node
 from argosy.ranges.base.keys import SQL_SPACE, SYSTEM_SPACE
 from argosy.ranges.placement.metadata.format import CatalogStorage
 from argosy.ranges.placement.recovery.quarantine import affected_groups
-from argosy.runtime.embedded import open_blocking
-from argosy.runtime.local_node import NodeOptions
+from argosy.runtime.embedded import run_blocking
+from argosy.runtime.local_node import EMBEDDED_SETTINGS, LocalNode, NodeOptions
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.coordinator.intent_resolver import IntentResolver
@@ -80,14 +81,17 @@ def _compact(root: PinnedPath, retention_seconds: float, report: Progress) -> Co
     if is_alone:
         report("collecting garbage", 0, 0)
         options = NodeOptions(root, retention=Retention(KEEP_EVERYTHING_SECONDS), attachable=False)
-        with open_blocking(options, False, TIMEOUT_SECONDS) as db:
-            held = db.runner.run(_collect(db._core.with_keyspace(SYSTEM_SPACE), retention_seconds))
+        running = LocalNode(options, EMBEDDED_SETTINGS)
+        with run_blocking(running, False, TIMEOUT_SECONDS) as db:
+            held = db.runner.run(
+                _collect(db._core.with_keyspace(SYSTEM_SPACE), running.housekeeping, retention_seconds)
+            )
     for store in stores:
         compact_files(store, report)
     return CompactInfo(size_before, sum(map(directory_bytes, stores)), is_alone, held)
 
 
-def _collect(database: KvDatabase, retention_seconds: float) -> Coro[bool]:
+def _collect(database: KvDatabase, housekeeping: HousekeepingPort, retention_seconds: float) -> Coro[bool]:
     """Run one pass of garbage collection without pauses (rules F5 and F6). Returns whether a hold limited it."""
     router = database.router
     if retention_seconds:
@@ -97,7 +101,9 @@ def _collect(database: KvDatabase, retention_seconds: float) -> Coro[bool]:
         safe_point = yield from fresh_timestamp(router, database.timeout)
     limit = yield from HoldMonitor(database, wall_time, is_offline=True).limit()
     worker = GcWorker(router, IntentResolver(router), pause_seconds=0.0)
-    if safe_point and not (yield from worker.collect(min(safe_point, limit))):
+    is_complete = not safe_point or (yield from worker.collect(min(safe_point, limit)))
+    # The worker's command passes over a key with a single value, even if an ending has deleted that (rule E14).
+    if not (is_complete and (yield from housekeeping.remove_ended_keys())):
         raise Unavailable("garbage collection did not finish, so the files were left as they are; run it again")
     yield from DroppedTableCleaner(database.with_keyspace(SQL_SPACE), pause_seconds=0.0).resume(min(safe_point, limit))
     return limit < safe_point

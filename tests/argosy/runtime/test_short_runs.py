@@ -248,6 +248,21 @@ def test_later_runs_remove_the_rows_and_then_the_ending(next_run, deletion, monk
         assert (stored, machine.mvcc.endings) == ([USER_SPACE + b"cache/0001", CONVERSION_KEY], ())
 
 
+@pytest.mark.parametrize("retention_seconds", [0, 100 * HOUR])
+def test_compaction_removes_expired_values_after_their_retention(tmp_path, next_run, deletion, retention_seconds):
+    with next_run() as db:
+        db.runner.run(db.router.call_pd(AdminSplit(USER_SPACE + b"cache/5"), 10.0))
+        db.run(lambda tx: [tx.put(f"cache/{number}", "expired secret", ttl=600) for number in range(10)])
+        db.put("cache/1", "live")
+    with next_run(700) as db:
+        assert db.count() == 1
+    argosy.compact(tmp_path, retention_seconds=retention_seconds)
+    content = b"".join(each.read_bytes() for each in tmp_path.rglob("*") if each.is_file())
+    assert (b"expired secret" in content) == bool(retention_seconds)
+    with next_run(0) as db:
+        assert list(db.scan()) == [(b"cache/1", b"live")]
+
+
 def test_a_run_that_is_out_of_time_removes_some_ended_keys(next_run, monkeypatch):
     monkeypatch.setattr(ending, "DELETED_AT_OPEN_MAX", 0)
     monkeypatch.setattr(collector, "ENDED_CATCH_UP_SECONDS", 0.0)

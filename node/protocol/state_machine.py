@@ -16,6 +16,7 @@ from argosy.node.base.footprint import Footprint
 from argosy.node.raft.messages import Configuration
 
 BLOCK_ROWS: Final = 128
+CUT_BYTES: Final = 4_400  # of a value that is cut. They hold a header with the longest key.
 HEAD_END: Final = Struct(">1sI")
 HEAD_SUFFIX: Final = slice(None, -HEAD_END.size)
 HEAD_FIRST_BYTE: Final = -HEAD_END.size
@@ -28,21 +29,29 @@ def row_head(row: tuple[bytes, bytes] | None) -> bytes:
 
 
 class StateView(Protocol):
-    """The applied rows of one node, ordered by (prefix, suffix)."""
+    """The applied rows of one node, ordered by (prefix, suffix).
 
-    def get(self, prefix: bytes, suffix: bytes) -> bytes | None:
+    With `cut`, a read may return only the first CUT_BYTES of a longer value, so that its cost does not grow with the
+    values. Replicas cut different rows. A caller that gets exactly that length asks `value_size` or `get` for the rest.
+    """
+
+    def get(self, prefix: bytes, suffix: bytes, cut: bool = False) -> bytes | None:
         """Return the value of one row, or None."""
+        ...
+
+    def value_size(self, prefix: bytes, suffix: bytes) -> int:
+        """Return the size of a row's whole value, or 0 if there is no such row, at the cost of a read with `cut`."""
         ...
 
     def get_many(self, prefixes: list[bytes], suffix: bytes) -> list[bytes | None]:
         """Return the result of `get` for each prefix, at a lower cost if they are sorted."""
         ...
 
-    def rows(self, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
+    def rows(self, prefix: bytes, start: bytes = b"", cut: bool = False) -> Iterator[tuple[bytes, bytes]]:
         """Yield the (suffix, value) of each row with this prefix, in ascending order from the suffix `start`."""
         ...
 
-    def first_row(self, prefix: bytes) -> tuple[bytes, bytes] | None:
+    def first_row(self, prefix: bytes, cut: bool = False) -> tuple[bytes, bytes] | None:
         """Return the first (suffix, value) with this prefix, or None. Most lookups need no more than that."""
         ...
 
@@ -50,11 +59,13 @@ class StateView(Protocol):
         """Return the `row_head` of each prefix's first row, at a lower cost than as many calls of `first_row`."""
         ...
 
-    def first_rows(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
+    def first_rows(
+        self, start: bytes, end: bytes, reverse: bool = False, cut: bool = False
+    ) -> Iterator[tuple[bytes, bytes, bytes]]:
         """Yield the first row of each prefix of `scan`, descending if `reverse`. Seeks pass over the other rows."""
         ...
 
-    def scan(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
+    def scan(self, start: bytes, end: bytes, cut: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
         """Yield (prefix, suffix, value) for `start <= prefix < end`, in ascending order."""
         ...
 
@@ -80,6 +91,19 @@ class StateView(Protocol):
     def note_empty(self, start: bytes, end: bytes) -> None:
         """Note that all rows with `start <= prefix < end` have just been deleted. This changes no result of a read."""
         ...
+
+
+def whole_size(view: StateView, prefix: bytes, suffix: bytes, value: bytes) -> int:
+    """Return the size of a value that may be cut."""
+    size = len(value)
+    return view.value_size(prefix, suffix) if size == CUT_BYTES else size
+
+
+def whole_value(view: StateView, prefix: bytes, suffix: bytes, value: bytes) -> bytes:
+    """Return all of a value that may be cut."""
+    whole = view.get(prefix, suffix) if len(value) == CUT_BYTES else value
+    assert whole is not None, "a row cannot vanish while it is read"
+    return whole
 
 
 class Caller(Protocol):

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from struct import Struct, pack, unpack_from
 from typing import Final, NamedTuple
 
-from argosy.node.protocol.state_machine import HEAD_FIRST_BYTE, StateView, row_head
+from argosy.node.protocol.state_machine import HEAD_FIRST_BYTE, StateView, row_head, whole_value
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.keys import ATTACHMENT_PREFIX, VERSION_KIND, VERSION_SUFFIX, version_commit_ts, version_suffix
 from argosy.ranges.state.statistics import NEVER
@@ -57,6 +57,7 @@ class EndedView:
         self.stored = stored
         self.endings = endings
         self.get = stored.get
+        self.value_size = stored.value_size
         self.get_many = stored.get_many
         self.scan = stored.scan
         self.block_bounds = stored.block_bounds
@@ -85,9 +86,9 @@ class EndedView:
         ts = self.ended_at(prefix, version_commit_ts(suffix), version_lease(row))
         return None if ts == NEVER else (version_suffix(ts), bytes((TOMBSTONE,)) + ending_txn_id(ts))
 
-    def rows(self, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
+    def rows(self, prefix: bytes, start: bytes = b"", cut: bool = False) -> Iterator[tuple[bytes, bytes]]:
         """Return the rows of a key from the suffix `start`."""
-        return self.with_tombstones(prefix, self.stored.rows(prefix, start), start)
+        return self.with_tombstones(prefix, self.stored.rows(prefix, start, cut), start)
 
     def with_tombstones(
         self, prefix: bytes, rows: Iterator[tuple[bytes, bytes]], start: bytes
@@ -101,20 +102,26 @@ class EndedView:
             yield suffix, row
             newer = suffix
 
-    def first_row(self, prefix: bytes) -> tuple[bytes, bytes] | None:
+    def first_row(self, prefix: bytes, cut: bool = False) -> tuple[bytes, bytes] | None:
         """Return the first row of a key."""
-        first = self.stored.first_row(prefix)
+        first = self.stored.first_row(prefix, cut)
         return None if first is None else self._tombstone(prefix, *first) or first
 
     def first_heads(self, prefixes: list[bytes]) -> list[bytes]:
         """Return the `row_head` of each key's first row."""
-        return [
-            row_head(self.first_row(prefix)) if head and head[HEAD_FIRST_BYTE] >= ATTACHED else head
-            for prefix, head in zip(prefixes, self.stored.first_heads(prefixes), strict=True)
-        ]
+        heads = self.stored.first_heads(prefixes)
+        for position, (prefix, head) in enumerate(zip(prefixes, heads, strict=True)):
+            first = self.stored.first_row(prefix, cut=True) if head and head[HEAD_FIRST_BYTE] >= ATTACHED else None
+            if first is not None:
+                heads[position] = row_head(self._tombstone(prefix, *first)) or head
+        return heads
 
-    def first_rows(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
-        """Yield the first row of each key in a span."""
-        for first in self.stored.first_rows(start, end, reverse):
-            tombstone = self._tombstone(*first)
-            yield first if tombstone is None else (first[0], *tombstone)
+    def first_rows(
+        self, start: bytes, end: bytes, reverse: bool = False, cut: bool = False
+    ) -> Iterator[tuple[bytes, bytes, bytes]]:
+        """Yield the first row of each key in a span. The value of an ended key is never read whole."""
+        for prefix, suffix, row in self.stored.first_rows(start, end, reverse, cut=True):
+            if (tombstone := self._tombstone(prefix, suffix, row)) is not None:
+                yield prefix, *tombstone
+            else:
+                yield prefix, suffix, row if cut else whole_value(self.stored, prefix, suffix, row)

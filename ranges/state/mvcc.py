@@ -4,6 +4,8 @@ The rows of a key sort in this order: the intent, transaction records, rollback 
 versions, newest first. A key can have thousands of records, because they are retained as long as old versions are.
 Lookups for anything else therefore seek past them.
 
+Rows are read cut (see `StateView`), and whole only for their values. `decode_intent` takes a row of `intent_header`.
+
 In this module, `prefix`, `first` and `last` are encoded keys (see `ranges/base/keys.py`).
 """
 
@@ -14,8 +16,15 @@ from struct import Struct
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from argosy.node.base.codec import decode_plain, encode_plain
-from argosy.node.protocol.state_machine import HEAD_FIRST_BYTE, HEAD_VALUE_SIZE, StateView
-from argosy.ranges.base.config import TXN_ID_BYTES
+from argosy.node.protocol.state_machine import (
+    CUT_BYTES,
+    HEAD_FIRST_BYTE,
+    HEAD_VALUE_SIZE,
+    StateView,
+    whole_size,
+    whole_value,
+)
+from argosy.ranges.base.config import KEY_BYTES_MAX, TXN_ID_BYTES
 from argosy.ranges.base.keys import (
     DEADLINE_SUFFIX,
     HEAVY_KEY_BYTES,
@@ -66,6 +75,7 @@ _ROLLBACK_RECORD: Final = Struct(">Q")  # start_ts
 _INTENT_COMMIT_TS: Final = slice(32, 40)
 _INTENT_START_TS: Final = slice(16, 24)
 _INTENT_FLAGS: Final = 40
+_INTENT_KEY_COUNT: Final = slice(43, 47)
 _FLAG_DELETED: Final = 1
 _FLAG_READS_IN_WRITE_SET: Final = 2
 _FLAG_LARGE: Final = 4
@@ -75,10 +85,12 @@ _TOMBSTONE: Final = bytes((TOMBSTONE,))
 _NEVER_EXPIRES: Final = TIMESTAMP_MAX.to_bytes(8, "big")  # in the place of a record's start timestamp
 _VERSION_SUFFIX_BYTES: Final = len(version_suffix(0))
 ROWS_BEFORE_SEEK: Final = 8  # rows of one key that the search for garbage steps over before it starts a new scan
-CLEARED_BYTES_MAX: Final = 4 << 20  # the rows that one call of `clear_span` reads
+CLEARED_BYTES_MAX: Final = 4 << 20  # the rows that one command clears or collects
 BLOCKED: Final = -1  # a result of `MvccStorage.visible_ts`
 REFRESHING_TXNS_MAX: Final = 4  # large transactions whose refreshes a replica remembers
 REFRESHED_SPANS_FEW: Final = 64  # Beyond this number, only spans with at least as many keys are remembered.
+
+assert _INTENT_HEADER.size + KEY_BYTES_MAX + LEASE_ID_BYTES < CUT_BYTES, "a cut intent must have its primary key"
 
 WriteCheck = tuple[int, bool, bytes | None, int, int | None]  # the result of `MvccStorage.check_write`
 
@@ -210,6 +222,7 @@ class MvccStorage:
         "_unchanged",
         "commit_bounds",
         "ended",
+        "largest_intent",
         "observer",
         "packed_endings",
         "statistics",
@@ -220,6 +233,7 @@ class MvccStorage:
         self.view = view
         self.ended: EndedView | None = None
         self.packed_endings = b""
+        self.largest_intent = 0  # among the values that this object has written
         self.statistics = RangeStatistics()
         self.observer: WriteObserver | None = None
         self._deleted: SpanCache | None = None
@@ -231,15 +245,21 @@ class MvccStorage:
 
     # -- point lookups -----------------------------------------------------------------------------------------------
 
+    def intent_header(self, prefix: bytes, row: bytes) -> bytes:
+        """Return enough of a cut intent row to decode it. Only a primary's list of keys can reach beyond the cut."""
+        if len(row) == CUT_BYTES and any(row[_INTENT_KEY_COUNT]):
+            return whole_value(self.view, prefix, INTENT_SUFFIX, row)
+        return row
+
     def intent_and_latest(self, prefix: bytes) -> tuple[bytes | None, int]:
         """Return the key's intent row (or None) and the timestamp of its newest version (or 0)."""
-        first = self.view.first_row(prefix)
+        first = self.view.first_row(prefix, cut=True)
         if first is None:
             return None, 0
         if first[0][0] == VERSION_KIND:
             return None, version_commit_ts(first[0])
-        intent = first[1] if first[0][0] == INTENT_KIND else None
-        for suffix, _ in self.view.rows(prefix, VERSION_SUFFIX):
+        intent = self.intent_header(prefix, first[1]) if first[0][0] == INTENT_KIND else None
+        for suffix, _ in self.view.rows(prefix, VERSION_SUFFIX, cut=True):
             return intent, version_commit_ts(suffix)
         return intent, 0
 
@@ -254,21 +274,26 @@ class MvccStorage:
         - the timestamp of the newest version, or 0;
         - the `replaced_bytes` for `put_version`. It is None if the key may have an intent or a record.
         """
-        first = self.view.first_row(prefix)
+        first = self.view.first_row(prefix, cut=True)
         if first is None:
             return 0, False, None, 0, 0
         if first[0][0] == VERSION_KIND:
             # inlined, because every write passes here
             commit_ts = TIMESTAMP_MAX - int.from_bytes(first[0][1:], "big")
             if commit_ts < min_ts:
-                size = 0 if first[1][0] == TOMBSTONE else len(prefix) + len(first[0]) + len(first[1])
-                return 0, False, None, commit_ts, size
+                if first[1][0] == TOMBSTONE:
+                    return 0, False, None, commit_ts, 0
+                size = len(first[1])
+                if size == CUT_BYTES:
+                    size = self.view.value_size(prefix, first[0])
+                return 0, False, None, commit_ts, len(prefix) + _VERSION_SUFFIX_BYTES + size
             start, intent, rolled_back = b"", None, False
         else:
-            start, intent = VERSION_SUFFIX, first[1] if first[0][0] == INTENT_KIND else None
+            start = VERSION_SUFFIX
+            intent = self.intent_header(prefix, first[1]) if first[0][0] == INTENT_KIND else None
             rolled_back = self.view.get(prefix, ROLLBACK_SUFFIX + txn_id) is not None
         latest = 0
-        for suffix, row in self.view.rows(prefix, start):
+        for suffix, row in self.view.rows(prefix, start, cut=True):
             commit_ts = version_commit_ts(suffix)
             if not latest:
                 latest = commit_ts
@@ -297,7 +322,7 @@ class MvccStorage:
     def writers_since(self, prefix: bytes, min_ts: int) -> dict[bytes, int]:
         """Map the id of each transaction that wrote the key at or above `min_ts` to its commit timestamp."""
         writers: dict[bytes, int] = {}
-        for suffix, row in self.view.rows(prefix, VERSION_SUFFIX):
+        for suffix, row in self.view.rows(prefix, VERSION_SUFFIX, cut=True):
             commit_ts = version_commit_ts(suffix)
             if commit_ts < min_ts:
                 break
@@ -306,12 +331,13 @@ class MvccStorage:
 
     def get_intent(self, key: bytes) -> Intent | None:
         """Return the key's intent, if it has one."""
-        row = self.view.get(encode_key(key), INTENT_SUFFIX)
-        return None if row is None else decode_intent(key, row)
+        prefix = encode_key(key)
+        row = self.view.get(prefix, INTENT_SUFFIX, cut=True)
+        return None if row is None else decode_intent(key, self.intent_header(prefix, row))
 
     def find_commit_ts(self, key: bytes, txn_id: bytes, min_ts: int) -> int:
         """Return the timestamp of the transaction's version of the key at or above `min_ts`, or 0."""
-        for suffix, row in self.view.rows(encode_key(key), VERSION_SUFFIX):
+        for suffix, row in self.view.rows(encode_key(key), VERSION_SUFFIX, cut=True):
             commit_ts = version_commit_ts(suffix)
             if commit_ts < min_ts:
                 break
@@ -322,32 +348,34 @@ class MvccStorage:
     def has_changed(self, key: bytes, start_ts: int, read_ts: int, txn_id: bytes = b"") -> bool:
         """Return whether a transaction other than `txn_id` committed a version in (start_ts, read_ts]."""
         prefix = encode_key(key)
-        first = self.view.first_row(prefix)
+        first = self.view.first_row(prefix, cut=True)
         if first is None or (first[0][0] == VERSION_KIND and version_commit_ts(first[0]) <= start_ts):
             return False  # The newest version usually decides, without a merge of the key's rows.
-        for suffix, row in self.view.rows(prefix, version_suffix(read_ts)):
+        for suffix, row in self.view.rows(prefix, version_suffix(read_ts), cut=True):
             if version_commit_ts(suffix) <= start_ts:
                 break
             if row[VERSION_TXN_ID] != txn_id:
                 return True
         return False
 
-    def get(self, prefix: bytes, read_ts: int) -> tuple[bytes | None, bytes | None]:
+    def get(self, prefix: bytes, read_ts: int, cut: bool = False) -> tuple[bytes | None, bytes | None]:
         """Read a key at `read_ts` (rules R3 and R4).
 
         Returns (intent row, None) if an intent at or below `read_ts` blocks the read. Otherwise returns (None, value),
-        where the value is None if the key is absent or deleted.
+        where the value is None if the key is absent or deleted. With `cut`, it may lack its end.
         """
-        first = self.view.first_row(prefix)
+        first = self.view.first_row(prefix, cut=True)
         if first is None:
             return None, None
         seek = VERSION_SUFFIX if read_ts == TIMESTAMP_MAX else version_suffix(read_ts)
         suffix, row = first
         if suffix[0] == VERSION_KIND and suffix >= seek:  # the common case needs no second lookup
+            if not cut and len(row) == CUT_BYTES:
+                row = whole_value(self.view, prefix, suffix, row)
             return None, (None if row[0] == TOMBSTONE else row[VALUE_BY_KIND[row[0]]])
         if suffix[0] == INTENT_KIND and self.visible_ts(row, read_ts) == BLOCKED:
-            return row, None
-        for _, row in self.history(prefix, read_ts):
+            return self.intent_header(prefix, row), None
+        for _, row in self.history(prefix, read_ts, cut=cut):
             return None, (None if row[0] == TOMBSTONE else row[VALUE_BY_KIND[row[0]]])
         return None, None
 
@@ -368,7 +396,7 @@ class MvccStorage:
         return self.visible_ts(row, read_ts) if is_query else BLOCKED
 
     def history(
-        self, prefix: bytes, read_ts: int, after: int = 0, is_query: bool = True
+        self, prefix: bytes, read_ts: int, after: int = 0, cut: bool = False, is_query: bool = True
     ) -> Iterator[tuple[int, bytes]]:
         """Yield the timestamp and the row of each of a key's versions in (after, read_ts], newest first.
 
@@ -376,9 +404,11 @@ class MvccStorage:
         (rule B4). The caller must have ruled out an intent that blocks it.
         """
         start = version_suffix(read_ts)
-        versions = self.stored.rows(prefix, start)
-        intent = self.view.get(prefix, INTENT_SUFFIX) if is_query and self.commit_bounds else None
-        if intent is not None and (intent_ts := self.visible_ts(intent, read_ts)) > 0:
+        versions = self.stored.rows(prefix, start, cut=True)
+        intent = self.view.get(prefix, INTENT_SUFFIX, cut=True) if is_query and self.commit_bounds else None
+        intent_ts = 0 if intent is None else self.visible_ts(intent, read_ts)
+        if intent is not None and intent_ts > 0:
+            intent = self.intent_header(prefix, intent)
             versions = chain([(version_suffix(intent_ts), _intent_as_version(intent))], versions)
         if self.ended is not None:
             versions = self.ended.with_tombstones(prefix, versions, start)
@@ -386,26 +416,31 @@ class MvccStorage:
             commit_ts = version_commit_ts(suffix)
             if commit_ts <= after:
                 return
-            yield commit_ts, row
+            if cut:
+                yield commit_ts, row
+            elif intent is not None and commit_ts == intent_ts:
+                yield commit_ts, _intent_as_version(whole_value(self.view, prefix, INTENT_SUFFIX, intent))
+            else:
+                yield commit_ts, whole_value(self.view, prefix, suffix, row)
 
     def visible_version(self, prefix: bytes, read_ts: int) -> int:
         """Return the version of the value that a query at `read_ts` sees, which may be that of an intent, or 0."""
-        for commit_ts, row in self.history(prefix, read_ts):
+        for commit_ts, row in self.history(prefix, read_ts, cut=True):
             return 0 if row[0] == TOMBSTONE else commit_ts
         return 0
 
     def visible_lease(self, prefix: bytes, read_ts: int) -> tuple[int, int]:
         """Return the result of `visible_version`, and the lease that this version names or else 0."""
-        for commit_ts, row in self.history(prefix, read_ts):
+        for commit_ts, row in self.history(prefix, read_ts, cut=True):
             return (0, 0) if row[0] == TOMBSTONE else (commit_ts, version_lease(row))
         return 0, 0
 
     def get_lease(self, prefix: bytes, read_ts: int) -> tuple[int, int]:
         """Return the committed version at `read_ts` and the lease that it names. Each is 0 if there is none."""
         seek = version_suffix(read_ts)
-        found = self.view.first_row(prefix)
+        found = self.view.first_row(prefix, cut=True)
         if found is not None and found[0] < seek:
-            found = next(self.view.rows(prefix, seek), None)
+            found = next(self.view.rows(prefix, seek, cut=True), None)
         if found is None or found[1][0] == TOMBSTONE:
             return 0, 0
         return version_commit_ts(found[0]), version_lease(found[1])
@@ -417,17 +452,19 @@ class MvccStorage:
         if len(bounds) > REMEMBERED_TXNS_MAX:
             del bounds[next(iter(bounds))]
 
-    def get_versioned(self, prefix: bytes, read_ts: int) -> tuple[bytes | None, int]:
+    def get_versioned(self, prefix: bytes, read_ts: int, cut: bool = False) -> tuple[bytes | None, int]:
         """Return the committed value at `read_ts` and its timestamp, or (None, 0) if the key is absent (rule K1)."""
-        for suffix, row in self.view.rows(prefix, version_suffix(read_ts)):
+        for suffix, row in self.view.rows(prefix, version_suffix(read_ts), cut=True):
+            if not cut and len(row) == CUT_BYTES:
+                row = whole_value(self.view, prefix, suffix, row)
             return (None, 0) if row[0] == TOMBSTONE else (row[VALUE_BY_KIND[row[0]]], version_commit_ts(suffix))
         return None, 0
 
     # -- span scans --------------------------------------------------------------------------------------------------
 
     def scan_keys(self, first: bytes, last: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
-        """Return (prefix, suffix, row) for the first row of each key in [first, last), descending if `reverse`."""
-        return self.view.first_rows(first, last, reverse)
+        """Return (prefix, suffix, cut row) for the first row of each key in [first, last), descending if `reverse`."""
+        return self.view.first_rows(first, last, reverse, cut=True)
 
     def _scan_for_garbage(
         self, first: bytes, last: bytes, multi_row: set[bytes]
@@ -435,7 +472,7 @@ class MvccStorage:
         """Scan like `scan_keys`, and add each prefix with several rows to `multi_row` before the next is yielded."""
         while first < last:
             last_prefix, skipped = b"", 0
-            for prefix, suffix, row in self.view.scan(first, last):
+            for prefix, suffix, row in self.view.scan(first, last, cut=True):
                 if prefix != last_prefix:
                     last_prefix, skipped = prefix, 0
                     yield prefix, suffix, row
@@ -462,7 +499,9 @@ class MvccStorage:
         for first, last in gaps:
             if last != encoded_key_end(first):
                 yield self.scan_keys(first, last, reverse)
-            elif (row := self.view.first_row(first)) is not None:  # A lookup of one key is cheaper than a scan.
+            elif (
+                row := self.view.first_row(first, cut=True)
+            ) is not None:  # A lookup of one key is cheaper than a scan.
                 yield iter([(first, row[0], row[1])])
 
     def scan_changed(self, first: bytes, last: bytes, ts: int) -> Iterator[tuple[bytes, bytes, bytes]]:
@@ -546,7 +585,7 @@ class MvccStorage:
             key = decode_key(prefix)
             intent_ts = self.refreshed_ts(row, read_ts, txn_id, is_query) if suffix[0] == INTENT_KIND else 0
             if intent_ts == BLOCKED:
-                return RefreshResult(decode_intent(key, row), changed_key, None, keys_scanned)
+                return RefreshResult(self.get_intent(key), changed_key, None, keys_scanned)
             if changed_key is None and (intent_ts > start_ts or self.has_changed(key, start_ts, read_ts, txn_id)):
                 changed_key = key
         return RefreshResult(None, changed_key, None, keys_scanned)
@@ -593,7 +632,7 @@ class MvccStorage:
             if limit <= 0:
                 resume_prefix = first_row[0]
                 break
-            first_rows.append(first_row)
+            first_rows.append((first_row[0], first_row[1], first_row[2][:1]))
             limit -= key_weight(first_row[0])
         candidates = [
             prefix
@@ -605,7 +644,7 @@ class MvccStorage:
     def max_timestamp(self, first: bytes, last: bytes) -> int:
         """Return the largest timestamp in any row of [first, last). This reads all of the rows."""
         max_ts = 0
-        for _, suffix, row in self.view.scan(first, last):
+        for _, suffix, row in self.view.scan(first, last, cut=True):
             kind = suffix[0]
             if kind == VERSION_KIND:
                 max_ts = max(max_ts, version_commit_ts(suffix))
@@ -694,13 +733,19 @@ class MvccStorage:
             for prefix, value in zip(prefixes, values, strict=True):
                 observer.on_version(prefix, commit_ts, txn_id, value)
 
+    def value_bytes(self, prefix: bytes) -> int:
+        """Return the size of the row with the key's newest value, or 0 if it has none."""
+        latest = self.view.first_row(prefix, cut=True)
+        if latest is not None and latest[0][0] != VERSION_KIND:
+            latest = next(self.view.rows(prefix, VERSION_SUFFIX, cut=True), None)
+        if latest is None or latest[1][0] == TOMBSTONE:
+            return 0
+        return len(prefix) + _VERSION_SUFFIX_BYTES + whole_size(self.view, prefix, latest[0], latest[1])
+
     def _count_replaced(self, prefix: bytes, commit_ts: int) -> None:
         """Count the key's value as garbage, if it has one."""
-        latest = self.view.first_row(prefix)
-        if latest is not None and latest[0][0] != VERSION_KIND:
-            latest = next(self.view.rows(prefix, VERSION_SUFFIX), None)
-        if latest is not None and latest[1][0] != TOMBSTONE:
-            self.statistics.add_garbage(len(prefix) + _VERSION_SUFFIX_BYTES + len(latest[1]), commit_ts)
+        if size := self.value_bytes(prefix):
+            self.statistics.add_garbage(size, commit_ts)
 
     def _count_all_replaced(self, prefixes: list[bytes], heads: list[bytes], commit_ts: int) -> None:
         size = 0
@@ -720,6 +765,8 @@ class MvccStorage:
         elif replaced_bytes:
             self.statistics.add_garbage(replaced_bytes, intent.commit_ts)
         self.statistics.add_intents(intent.txn_id, intent.start_ts, 1)
+        if value is not None and len(value) > self.largest_intent:
+            self.largest_intent = len(value)
         self._put(prefix, INTENT_SUFFIX, _encode_intent(intent, value))
         if self._caches:
             self._exclude(prefix)
@@ -732,6 +779,7 @@ class MvccStorage:
         prefixes = encode_keys(keys)
         self._count_all_replaced(prefixes, self.view.first_heads(prefixes), first.commit_ts)
         self.statistics.add_intents(first.txn_id, first.start_ts, len(keys))
+        self.largest_intent = max(self.largest_intent, max(map(len, filter(None, values)), default=0))
         self._put_many(prefixes, INTENT_SUFFIX, [deletion if each is None else live + each for each in values])
         if self.observer is not None:
             for key in keys:
@@ -740,7 +788,7 @@ class MvccStorage:
     def resolve_intent(self, key: bytes, txn_id: bytes, commit_ts: int) -> bool:
         """Commit the transaction's intent at `commit_ts`, or remove it if that is 0. Returns whether it existed."""
         prefix = encode_key(key)
-        row = self.view.get(prefix, INTENT_SUFFIX)
+        row = self.view.get(prefix, INTENT_SUFFIX, cut=not commit_ts)
         if row is None or row[:TXN_ID_BYTES] != txn_id:
             return False
         self._delete(prefix, INTENT_SUFFIX, row)
@@ -902,11 +950,11 @@ class MvccStorage:
         latest: list[tuple[bytes, bytes]] = []
         more = len(garbage) == limit
         if not more:
-            for suffix, row in self.stored.rows(prefix, version_suffix(safe_point)):
+            for suffix, row in self.stored.rows(prefix, version_suffix(safe_point), cut=True):
                 if not latest:
                     latest.append((suffix, row))
                 elif len(garbage) < limit:
-                    garbage.append((suffix, row))
+                    garbage.append((suffix, row[:CUT_BYTES]))
                 else:
                     more = True
                     break
@@ -914,15 +962,25 @@ class MvccStorage:
                 garbage += latest
         size = 0
         for suffix, row in garbage:
+            size += len(prefix) + len(suffix) + whole_size(self.view, prefix, suffix, row)
             self.view.delete(prefix, suffix)
-            size += len(prefix) + len(suffix) + len(row)
         self.statistics.remove_garbage(size)
         return len(garbage), not more
+
+    def garbage_limit(self, prefix: bytes, safe_point: int, limit: int) -> int:
+        """Lower the `limit` of `collect_garbage`, so that it deletes about CLEARED_BYTES_MAX at most."""
+        size = 0
+        versions = self.stored.rows(prefix, version_suffix(safe_point), cut=True)
+        for count, (suffix, row) in enumerate(islice(versions, 1, limit), 1):
+            size += whole_size(self.view, prefix, suffix, row)
+            if size >= CLEARED_BYTES_MAX:
+                return count
+        return limit
 
     def _is_deleted(self, prefix: bytes, row: bytes, ts: int) -> bool:
         """Return whether a key has no value at `ts`, where `row` is its newest stored version."""
         if row[0] >= ATTACHED:
-            _, row = next(self.history(prefix, ts, is_query=False))
+            _, row = next(self.history(prefix, ts, cut=True, is_query=False))
         return row[0] == TOMBSTONE
 
     def deleted_at(self, prefix: bytes, suffix: bytes, row: bytes) -> int:
@@ -935,7 +993,7 @@ class MvccStorage:
 
     def _expired_records(self, prefix: bytes, safe_point: int) -> Iterator[tuple[bytes, bytes]]:
         """Yield the key's records of all three kinds whose `start_ts` is at or below `safe_point`."""
-        for suffix, row in self.view.rows(prefix, TXN_RECORD_SUFFIX):
+        for suffix, row in self.view.rows(prefix, TXN_RECORD_SUFFIX, cut=True):
             if suffix[0] == VERSION_KIND:
                 return
             if record_start_ts(row) <= safe_point:
@@ -951,7 +1009,7 @@ class MvccStorage:
         cleared: list[tuple[bytes, bytes, bytes]] = []
         resume_prefix = None
         size = 0
-        for found in self.view.scan(first, last):
+        for found in self.view.scan(first, last, cut=True):
             prefix, suffix, row = found
             if suffix < expired_suffix and not _is_expired_record(suffix, row, safe_point):
                 resume_prefix = prefix
@@ -960,7 +1018,7 @@ class MvccStorage:
                 resume_prefix = prefix
                 break
             cleared.append(found)
-            size += len(row)
+            size += whole_size(self.view, prefix, suffix, row)
             limit -= 1 if len(prefix) < HEAVY_KEY_BYTES else key_weight(prefix)
         if resume_prefix is not None:
             newest = bisect_left(cleared, (resume_prefix, VERSION_SUFFIX, b""))
@@ -990,5 +1048,5 @@ class MvccStorage:
             cache.exclude_all(prefixes)
 
     def _delete(self, prefix: bytes, suffix: bytes, row: bytes) -> None:
+        self.statistics.added_bytes -= len(prefix) + len(suffix) + whole_size(self.view, prefix, suffix, row)
         self.view.delete(prefix, suffix)
-        self.statistics.added_bytes -= len(prefix) + len(suffix) + len(row)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import NamedTuple
 
-from argosy.node.protocol.state_machine import StateView
+from argosy.node.protocol.state_machine import StateView, whole_size
 from argosy.ranges.base.config import (
     LOAD_SAMPLES_MAX,
     LOAD_SAMPLES_MIN,
@@ -25,9 +25,9 @@ SIDE_SAMPLES_MIN = 32  # one side of a split key is divided further only if it h
 
 
 def rows_from(view: StateView, prefix: bytes, first_suffix: bytes, last: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
-    """Return the rows from a position, which may lie among those of one key, up to the prefix `last`."""
-    rest_of_key = ((prefix, suffix, row) for suffix, row in view.rows(prefix, first_suffix))
-    return chain(rest_of_key, view.scan(encoded_key_end(prefix), last))
+    """Return the cut rows from a position, which may lie among those of one key, up to the prefix `last`."""
+    rest_of_key = ((prefix, suffix, row) for suffix, row in view.rows(prefix, first_suffix, cut=True))
+    return chain(rest_of_key, view.scan(encoded_key_end(prefix), last, cut=True))
 
 
 class SplitKeyFinder:
@@ -72,7 +72,7 @@ class SplitKeyFinder:
                 self._cursor = prefix, suffix
                 return False, None
             visits += key_weight(prefix)
-            self._bytes += len(prefix) + len(suffix) + len(row)
+            self._bytes += len(prefix) + len(suffix) + whole_size(self._view, prefix, suffix, row)
         return True, self._finish()
 
     def _step_in_bulk(self, stride: int) -> bool:

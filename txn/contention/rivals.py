@@ -60,7 +60,7 @@ class Rivals:
         """Name the client of a key's newest version. Under access control, only its own user sees where."""
         self.watch()
         txn_id = b""
-        newest = next(iter(mvcc.view.rows(encode_key(query.key), VERSION_SUFFIX)), None)
+        newest = next(iter(mvcc.view.rows(encode_key(query.key), VERSION_SUFFIX, cut=True)), None)
         if newest is not None and version_commit_ts(newest[0]) > query.start_ts:
             txn_id = newest[1][VERSION_TXN_ID]
         peer, user = self._clients.get(txn_id[:CLIENT_ID_BYTES], _Client("", ""))

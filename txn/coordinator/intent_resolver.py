@@ -25,6 +25,7 @@ from argosy.ranges.base.messages import Intent
 from argosy.ranges.routing.batching import KEY_COST_BYTES, batch_timeout, run_in_batches
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router
 from argosy.txn.coordinator.large_resolver import LargeTxnResolver
+from argosy.txn.evaluation.entry_bytes import TOO_MANY_BYTES
 from argosy.txn.protocol.config import (
     INTENT_SCAN_KEYS_MAX,
     TXN_LIVENESS_SECONDS,
@@ -216,8 +217,8 @@ class IntentResolver:
     def _resolve_batch(self, items: Sequence[ResolveItem], rpc_timeout: float) -> Coro[list[bytes]]:
         """Resolve the items with one request, and return the ids of the transactions for which that failed.
 
-        The batch is halved recursively after a split, on a full disk, or if the safe point rejects one of its
-        transactions. `rpc_timeout` also covers the sibling batches, which may be ahead of this one in the same range.
+        The batch is halved recursively after a split, on a full disk, for large values, or if the safe point rejects
+        one of its transactions. `rpc_timeout` also covers the sibling batches, which may be ahead of it in the range.
         """
         keys, commit_timestamps = tuple([key for key, _ in items]), tuple([each.commit_ts for _, each in items])
         start_timestamps = [each.start_ts for _, each in items]
@@ -230,7 +231,7 @@ class IntentResolver:
         )
         if type(result.reply) is Done:
             return []
-        if type(result.reply) is DiskFull and not is_single:
+        if (type(result.reply) is DiskFull or result.reply == TOO_MANY_BYTES) and not is_single:
             first = yield from self._resolve_batch(items[: len(items) // 2], rpc_timeout)
             return first + (yield from self._resolve_batch(items[len(items) // 2 :], rpc_timeout))
         if result.reply is MOVED or (

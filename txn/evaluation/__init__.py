@@ -4,6 +4,7 @@ This code is separate from the request classes in `txn/requests/` so that mypyc 
 modules that define msgspec structs.
 
 - `read`: point reads and scans.
+- `entry_bytes`: the bounds on the stored values that applying one entry reads.
 - `export`: one page of a backup.
 - `stored`: the part of a long scan that reads the rows on disk in bulk.
 - `values`: scans that return only values.

@@ -11,6 +11,7 @@ from typing import Any, Final
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.txn.evaluation.entry_bytes import SHARED_VALUE_BYTES_MAX, note_compared, wait_to_compare
 from argosy.txn.evaluation.put import admit_put, evaluate_put
 from argosy.txn.protocol.replies import Added, Committed, ConditionFailed, StartTsTooOld
 
@@ -40,9 +41,14 @@ def admit_conditional(
     build_batch: Callable[[Sequence[Any]], tuple[bytes, Any]],
 ) -> Proposal | Answer | Wait:
     """Admit the command as a put, and record a read at its commit_ts, because a refusal leaves no version there."""
+    size = machine.mvcc.value_bytes(encode_key(key))
+    if size > SHARED_VALUE_BYTES_MAX and (wait := wait_to_compare(machine, size)):
+        return wait
     outcome = admit_put(machine, request, created_ts, key, build_batch)
     if isinstance(outcome, Proposal):
         machine.active_leader_state.record_read(key, proposed_commit_ts(outcome))
+        if size > SHARED_VALUE_BYTES_MAX:
+            note_compared(machine, key, proposed_commit_ts(outcome), size)
     return outcome
 
 
@@ -56,8 +62,11 @@ def apply_conditional_put(
 ) -> ApplyResult:
     """Write the value if the key has the expected version."""
     key = command.key
-    current, version = machine.mvcc.get_versioned(encode_key(key), commit_ts)
-    refusal = None if version == command.version else ConditionFailed(commit_ts, current, version)
+    prefix = encode_key(key)
+    refusal = None
+    if machine.mvcc.get_versioned(prefix, commit_ts, cut=True)[1] != command.version:
+        is_unheard = machine.leader_state is None  # Only the leader sends its reply.
+        refusal = ConditionFailed(commit_ts, *machine.mvcc.get_versioned(prefix, commit_ts, cut=is_unheard))
     outcome = evaluate_put(machine, command.txn_id, command.created_ts, key, command.value, commit_ts, writers, refusal)
     if isinstance(outcome, int):
         return ApplyResult(Committed(outcome) if outcome else StartTsTooOld(request_ts))
@@ -69,7 +78,7 @@ def apply_add(
 ) -> ApplyResult:
     """Write the sum if the key holds a counter and the sum is one too. `refusal` is as in `evaluate_put`."""
     key, prefix = command.key, encode_key(command.key)
-    current, version = machine.mvcc.get_versioned(prefix, commit_ts)
+    current, version = machine.mvcc.get_versioned(prefix, commit_ts, cut=True)
     number = parse_counter(current)
     total = (number or 0) + command.amount
     if refusal is None and (number is None or not COUNTER_MIN <= total <= COUNTER_MAX):
@@ -81,5 +90,5 @@ def apply_add(
         return ApplyResult(StartTsTooOld(request_ts))
     # The stored value is the result, because this attempt may be a repetition. It is not a counter only if a client
     # has reused the id of another write, and applying a command must never raise.
-    total = parse_counter(machine.mvcc.get_versioned(prefix, outcome)[0]) or 0
+    total = parse_counter(machine.mvcc.get_versioned(prefix, outcome, cut=True)[0]) or 0
     return ApplyResult(Added(outcome, total))

@@ -5,6 +5,7 @@ from itertools import accumulate
 from operator import add
 from typing import Final
 
+from argosy.node.protocol.state_machine import CUT_BYTES, whole_value
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SCAN_ROWS_MAX
 from argosy.ranges.base.keys import (
     ESCAPED_ZERO,
@@ -16,7 +17,7 @@ from argosy.ranges.base.keys import (
     version_suffix,
 )
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.state.mvcc import BLOCKED, MvccStorage, decode_intent
+from argosy.ranges.state.mvcc import BLOCKED, MvccStorage
 from argosy.ranges.state.version_rows import (
     KEPT,
     TOMBSTONE,
@@ -84,6 +85,8 @@ class ExportPage:
                 if is_full_backup and row[0] != TOMBSTONE:  # The decoding is inlined because every row passes here.
                     commit_ts = _OLDEST_SUFFIX - from_bytes(suffix, "big")
                     key = prefix[:-2].replace(ESCAPED_ZERO, b"\x00")
+                    if len(row) == CUT_BYTES:
+                        row = whole_value(self._mvcc.view, prefix, suffix, row)
                     versions.append((key, commit_ts, row[VALUE_BY_KIND[row[0]]]))
                     if row[0] == KEPT:
                         self.kept.append((key, commit_ts, version_lease(row)))
@@ -91,7 +94,7 @@ class ExportPage:
                 continue
             key = decode_key(prefix)
             if suffix[0] == INTENT_KIND and self._mvcc.visible_ts(row, self._read_ts) == BLOCKED:
-                self.intent = decode_intent(key, row)
+                self.intent = self._mvcc.get_intent(key)
             else:
                 self.size = size
                 self._read_history(key, prefix, first_ts if first_ts and key == first else self._read_ts)

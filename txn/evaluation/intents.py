@@ -4,7 +4,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Hashable, Sequence
 from typing import Any
 
-from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
+from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait, whole_size
 from argosy.ranges.base.config import INTENT_WAIT_SECONDS, SCAN_BYTES_MAX, TXN_ID_BYTES
 from argosy.ranges.base.keys import INTENT_SUFFIX, encode_key
 from argosy.ranges.base.messages import Intent
@@ -64,10 +64,11 @@ def blocking_intent(machine: RangeStateMachine, key: bytes, row: bytes, keys: li
         return intent
     blocked, size, first = list[bytes](), 0, bisect_left(keys, key)
     for each in keys[first : first + RESOLVED_KEYS_MAX]:
-        other = machine.mvcc.view.get(encode_key(each), INTENT_SUFFIX)
+        prefix = encode_key(each)
+        other = machine.mvcc.view.get(prefix, INTENT_SUFFIX, cut=True)
         if other is not None and other.startswith(intent.txn_id):
             blocked.append(each)
-            size += len(other)
+            size += whole_size(machine.mvcc.view, prefix, INTENT_SUFFIX, other)
             if size >= SCAN_BYTES_MAX:
                 break
     return intent.replace(write_keys=tuple(blocked))

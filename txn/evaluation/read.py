@@ -6,7 +6,7 @@ from itertools import accumulate
 from operator import add
 from typing import Final
 
-from argosy.node.protocol.state_machine import WAIT_FOR_TIMESTAMP, Answer, Request, Wait
+from argosy.node.protocol.state_machine import CUT_BYTES, WAIT_FOR_TIMESTAMP, Answer, Request, Wait, whole_value
 from argosy.ranges.base.config import READ_BYTES_MAX, SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SCAN_ROWS_MAX
 from argosy.ranges.base.keys import (
     ESCAPED_ZERO,
@@ -103,7 +103,7 @@ class ScanResult:
     """The rows that a scan found, the intent that stopped it if any, and the key at which to resume.
 
     `is_unchanged` means that the covered keys are known to have no later write. `versions`, unless it is None, has the
-    commit timestamp of each row.
+    commit timestamp of each row. With `is_cut`, large values may lack their ends.
     """
 
     rows: list[tuple[bytes, bytes]]
@@ -112,11 +112,12 @@ class ScanResult:
     keys_scanned: int = 0
     is_unchanged: bool = False
     versions: list[int] | None = None
+    is_cut: bool = False
 
 
 def scan_span(
     machine: RangeStateMachine, first: bytes, last: bytes, read_ts: int, limit: int, bytes_max: int, reverse: bool,
-    versions: list[int] | None = None,
+    versions: list[int] | None = None, cut: bool = False,
 ) -> ScanResult:  # fmt: skip
     """Scan a span at `read_ts` until it ends, a reply limit is reached, or an intent blocks it (rules R3, R4).
 
@@ -126,7 +127,7 @@ def scan_span(
     """
     rows_max = min(limit or SCAN_ROWS_MAX, SCAN_ROWS_MAX)
     bytes_left = bytes_max or SCAN_BYTES_MAX
-    result, mvcc = ScanResult([], None, None, 0, rows_max >= UNCHANGED_KEYS_MIN, versions), machine.mvcc
+    result, mvcc = ScanResult([], None, None, 0, rows_max >= UNCHANGED_KEYS_MIN, versions, cut), machine.mvcc
     head_rows = rows_max if reverse or rows_max < 4 * HEAD_ROWS else HEAD_ROWS
     bytes_left = _scan_each(result, mvcc, first, last, read_ts, head_rows, bytes_left, reverse)
     position = result.resume_key
@@ -185,9 +186,11 @@ def _scan_each(
         key = prefix[:-2].replace(ESCAPED_ZERO, b"\x00")  # `decode_key`, inlined for every row
         # Versions sort after all other rows, so this holds if the key's first row is the visible version.
         if suffix >= read_suffix:
+            if len(row) == CUT_BYTES and not result.is_cut:
+                row = whole_value(mvcc.view, prefix, suffix, row)
             value, is_latest = None if row[0] == TOMBSTONE else row[VALUE_BY_KIND[row[0]]], True
         else:
-            intent, value = mvcc.get(prefix, read_ts)
+            intent, value = mvcc.get(prefix, read_ts, result.is_cut)
             if intent is not None:
                 # The timestamp cache must cover the intent's key, so that no newer intent takes its place (R2, R3).
                 result.intent, result.resume_key = decode_intent(key, intent), key if reverse else key + b"\x00"

@@ -41,7 +41,7 @@ def scan_values(
     """
     stored = scan_stored(machine.mvcc, first, last, read_ts, limit, bytes_max) if limit >= BULK_ROWS_MIN else None
     if stored is None:
-        page = scan_span(machine, first, last, read_ts, limit, bytes_max, False)
+        page = scan_span(machine, first, last, read_ts, limit, bytes_max, False, cut=not extract)
         values = [value for _, value in page.rows]
         if prefixes is not None:
             prefixes += encode_keys([key for key, _ in page.rows])

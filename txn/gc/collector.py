@@ -10,6 +10,7 @@ from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Busy, Done
 from argosy.node.protocol.versions import SUMMARIES_VERSION
 from argosy.node.raftstore.store import Store
+from argosy.ranges.base.keys import encode_key
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.statistics import RangeSummary
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
@@ -261,19 +262,27 @@ class NodeCollector:
             self._backlog.pop(machine.group_id, None)
 
     def _remove(self, machine: RangeStateMachine, keys: list[bytes], waiting: _Backlog) -> Coro[bool]:
-        """Remove all expired rows of these keys, and return whether that has succeeded."""
+        """Remove all expired rows of the keys of one page, and return whether that has succeeded."""
         from argosy.txn.requests.gc import RemoveGarbage
 
         limit = REMOVED_ROWS_MAX
         while keys:
-            reply = yield from _propose(machine, RemoveGarbage(tuple(keys[:limit]), limit))
+            count = min(len(keys), limit)
+            rows_max = limit
+            if count == len(keys):  # Only the last key can have rows beyond the page, which is bounded in bytes.
+                fitting = machine.mvcc.garbage_limit(encode_key(keys[-1]), machine.safe_point, limit)
+                if count == 1:
+                    rows_max = fitting
+                elif fitting < limit:
+                    count -= 1
+            reply = yield from _propose(machine, RemoveGarbage(tuple(keys[:count]), rows_max))
             if isinstance(reply, DiskFull) and limit > 1:
                 limit //= 2
                 continue
             if not isinstance(reply, GcResponse):
                 return False
             self.removed_rows += reply.removed
-            del keys[: limit if reply.resume_key is None else keys.index(reply.resume_key)]
+            del keys[: count if reply.resume_key is None else keys.index(reply.resume_key)]
             yield from self._pause(waiting)
         return True
 

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Final
 
 from argosy.node.base.footprint import Footprint, ScanWindow
+from argosy.node.protocol.state_machine import whole_size
 from argosy.ranges.base.keys import INTENT_KIND, VERSION_KIND, decode_key, encode_key, version_commit_ts
 from argosy.ranges.state.mvcc import intent_commit_ts, intent_start_ts, record_start_ts
 from argosy.ranges.state.split_finder import rows_from
@@ -60,7 +61,7 @@ class Survey:
             if bytes_left <= 0:
                 self._suffix = suffix
                 break
-            row_bytes = len(prefix) + len(suffix) + len(row)
+            row_bytes = len(prefix) + len(suffix) + whole_size(self._view, prefix, suffix, row)
             bytes_left -= row_bytes + ROW_COST_BYTES
             if suffix[0] == VERSION_KIND:
                 commit_ts = version_commit_ts(suffix)

@@ -64,9 +64,10 @@ class CheckKeys(PointRead, Message, frozen=True, tag=Tag.CHECK_KEYS):
             if is_present is not None:
                 states.append(PRESENT if is_present else 0)
                 continue
-            row, value = machine.mvcc.get(encode_key(key), read_ts)
+            prefix = encode_key(key)
+            row, value = machine.mvcc.get(prefix, read_ts, cut=True)
             if row is not None:
                 return machine.wait_to_read(decode_intent(key, row), read_ts)
-            has_changed = since_ts < read_ts and any(machine.mvcc.history(encode_key(key), read_ts, since_ts))
+            has_changed = since_ts < read_ts and any(machine.mvcc.history(prefix, read_ts, since_ts, cut=True))
             states.append((0 if value is None else PRESENT) | (CHANGED if has_changed else 0))
         return Answer(KeysChecked(read_ts, bytes(states)))

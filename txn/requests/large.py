@@ -8,7 +8,7 @@ from argosy.node.base.codec import Message, UInt
 from argosy.node.base.footprint import Footprint, ScanWindow
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done
-from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
+from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait, whole_size
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SIZES_VERSION
@@ -413,7 +413,8 @@ class FindIntents(AtSpanStart, RangeQuery, Message, frozen=True, tag=Tag.FIND_IN
             if visited >= SCAN_KEYS_VISITED_MAX or len(prefixes) >= RESOLVED_KEYS_MAX or size >= SCAN_BYTES_MAX:
                 resume_key = decode_key(prefix)
                 break
-            visited, size = visited + 1, size + len(prefix) + len(row)
+            visited += 1
+            size += len(prefix) + whole_size(machine.mvcc.view, prefix, suffix, row)
             if suffix[0] == INTENT_KIND and row.startswith(self.txn_id):
                 prefixes.append(prefix)
         request.keys_scanned = visited

@@ -11,7 +11,7 @@ from argosy.node.base.codec import Message
 from argosy.node.base.footprint import NO_FOOTPRINT, Footprint, ScanWindow
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done
-from argosy.node.protocol.state_machine import Answer, Request, Wait
+from argosy.node.protocol.state_machine import Answer, Request, Wait, whole_size
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.config import READ_KEYS_MAX, SCAN_BYTES_MAX
 from argosy.ranges.base.keys import INTENT_KIND, decode_key, encode_key, is_valid_bound, is_valid_key, key_weight
@@ -343,11 +343,11 @@ class ScanIntents(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.SCAN_INTE
         intents: list[Intent] = []
         first, last, size = encode_key(max(self.start, machine.start)), encode_key(machine.end), 0
         visits = 0
-        for prefix, suffix, row in machine.mvcc.stored.first_rows(first, last):
+        for prefix, suffix, row in machine.mvcc.stored.first_rows(first, last, cut=True):
             if visits >= INTENT_SCAN_KEYS_MAX or len(intents) >= self.limit or size >= SCAN_BYTES_MAX:
                 return Answer(ScanIntentsResponse(tuple(intents), decode_key(prefix)))
             visits += key_weight(prefix)
             if suffix[0] == INTENT_KIND and intent_start_ts(row) <= self.max_start_ts:
-                intents.append(decode_intent(decode_key(prefix), row))
-                size += len(row)  # A primary intent can be large, because it lists the whole write set.
+                intents.append(decode_intent(decode_key(prefix), machine.mvcc.intent_header(prefix, row)))
+                size += whole_size(machine.mvcc.view, prefix, suffix, row)  # Its resolution copies the value.
         return Answer(ScanIntentsResponse(tuple(intents), None))

@@ -14,10 +14,16 @@ from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Re
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.ranges.base.config import TXN_ID_BYTES
-from argosy.ranges.base.keys import encode_key, is_valid_key
+from argosy.ranges.base.keys import INTENT_SUFFIX, encode_key, is_valid_key
 from argosy.ranges.state.requests import RangeCommand
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.evaluation import intents
+from argosy.txn.evaluation.entry_bytes import (
+    REWRITTEN_BYTES_MAX,
+    SHARED_VALUE_BYTES_MAX,
+    TOO_MANY_BYTES,
+    rewritten_bytes,
+)
 from argosy.txn.protocol.replies import IntentMissing, RollbackRefused, RolledBack, StartTsTooOld, TxnRecordResponse
 from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, is_valid_txn_id, require
 from argosy.txn.requests.shapes import AtKey
@@ -150,7 +156,7 @@ class ResolveIntents(ResolutionCommand, Message, frozen=True, tag=Tag.RESOLVE_IN
     The fields are parallel columns. `txn_ids` holds 16 bytes per key, and a commit timestamp of 0 removes the intent.
     `start_ts` is the lowest among the transactions.
 
-    Replies: Done or StartTsTooOld.
+    Replies: Done, StartTsTooOld or TOO_MANY_BYTES.
     """
 
     keys: tuple[bytes, ...]
@@ -187,10 +193,17 @@ class ResolveIntents(ResolutionCommand, Message, frozen=True, tag=Tag.RESOLVE_IN
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Propose the command. A small one shares an entry, and waits for one unless it is watched (rule X6)."""
+        count = len(self.keys)
+        # Intents from before a restart or a split are not counted. Their transactions' limits bound them.
+        size = count * machine.mvcc.largest_intent
+        if size > (SHARED_VALUE_BYTES_MAX if count <= WAITING_KEYS_MAX else REWRITTEN_BYTES_MAX):
+            size = rewritten_bytes(machine.mvcc, [(key, INTENT_SUFFIX) for key in self.keys])
+        if count > 1 and size > REWRITTEN_BYTES_MAX:
+            return Answer(TOO_MANY_BYTES)
         outcome = ResolutionCommand.admit(self, machine, request, now)
-        if type(outcome) is Proposal and len(self.keys) <= WAITING_KEYS_MAX:
+        if type(outcome) is Proposal and count <= WAITING_KEYS_MAX:
             outcome.can_wait = machine.mvcc.observer is None
-            if machine.cluster_version >= PLANES_VERSION:
+            if size <= SHARED_VALUE_BYTES_MAX and machine.cluster_version >= PLANES_VERSION:
                 outcome.combine = batch_intents
         return outcome
 

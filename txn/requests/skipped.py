@@ -57,7 +57,7 @@ class CountSkipped(ReadsSpan, RangeQuery, Message, frozen=True, tag=Tag.COUNT_SK
         end = min(self.end, machine.end)
         old_versions = deleted_keys = work = 0
         current = counted = b""  # the prefixes of the latest row and of the latest version
-        for prefix, suffix, row in machine.mvcc.view.scan(encode_key(self.start), encode_key(end)):
+        for prefix, suffix, row in machine.mvcc.view.scan(encode_key(self.start), encode_key(end), cut=True):
             if work >= (WORK_MAX if prefix == current else SCAN_ROWS_MAX):
                 end = decode_key(current) + b"\x00"
                 break

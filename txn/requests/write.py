@@ -285,9 +285,9 @@ def refresh_read_set(
     """
     mvcc, changed_key, keys_scanned = machine.mvcc, None, 0
     for key in keys_to_check(mvcc, reads, start_ts + 1):
-        row, intent_ts = mvcc.view.get(encode_key(key), INTENT_SUFFIX), 0
+        row, intent_ts = mvcc.view.get(encode_key(key), INTENT_SUFFIX, cut=True), 0
         if row is not None and (intent_ts := mvcc.refreshed_ts(row, read_ts, txn_id, is_query)) == BLOCKED:
-            return RefreshResult(decode_intent(key, row), changed_key)
+            return RefreshResult(mvcc.get_intent(key), changed_key)
         if changed_key is None and (intent_ts > start_ts or mvcc.has_changed(key, start_ts, read_ts, txn_id)):
             changed_key = key
     for first, last in spans:

@@ -2,16 +2,21 @@
 
 from bisect import bisect_left
 
+from argosy.node.protocol.state_machine import CUT_BYTES
 from argosy.ranges.base.keys import VERSION_KIND, decode_key, encode_key, key_weight, version_suffix
 from argosy.ranges.base.timestamp import LOGICAL_MAX
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.ranges.state.version_rows import (
+    VERSION_LEASE,
     VERSION_TXN_ID,
     version_value,
 )
 from argosy.txn.watch.limits import WatchLimits, change_size
 from argosy.txn.watch.messages import ChangeRow, ChangesRequest, ChangesResponse
 from argosy.txn.watch.tracker import RangeTrackers, Tracker
+
+# The span's intents are all above the resolved timestamp, so only a stored version can be cut.
+_CUT_VALUE_BYTES_MIN = CUT_BYTES - VERSION_LEASE.stop
 
 
 def resolve_timestamp(trackers: RangeTrackers, tracker: Tracker, request: ChangesRequest) -> int:
@@ -102,8 +107,15 @@ def changes_from_rows(
             resolved = (request.after + found[-1][0] + 1) // 2
             found, complete = _key_history(mvcc, prefix, request, resolved, limits.reply_bytes)
             visited = limits.page_keys
-        rows += found
-        size += sum([change_size(row[1], row[2], row[3]) for row in found])
+        whole = _with_whole_values(mvcc, prefix, found, limits.reply_bytes - size)
+        if len(whole) < len(found):
+            if rows:
+                end = decode_key(prefix)
+                break
+            resolved = whole[-1][0]
+            visited = limits.page_keys
+        rows += whole
+        size += sum([change_size(row[1], row[2], row[3]) for row in whole])
     rows.sort()
     return ChangesResponse(request.first, end, request.after, resolved, tuple(rows))
 
@@ -111,21 +123,37 @@ def changes_from_rows(
 def _key_history(
     mvcc: MvccStorage, prefix: bytes, request: ChangesRequest, resolved: int, bytes_max: int
 ) -> tuple[list[ChangeRow], bool]:
-    """Return a key's versions in (after, resolved], newest first, and whether all of them fit. One always does."""
+    """Return a key's cut versions in (after, resolved], newest first, and whether all of them fit. One always does."""
     key, size = decode_key(prefix), 0
     rows: list[ChangeRow] = []
-    for commit_ts, row in mvcc.history(prefix, resolved, request.after):
+    for commit_ts, row in mvcc.history(prefix, resolved, request.after, cut=True):
         if size >= bytes_max:
             return rows, False
         value = version_value(row)
-        previous = _value_before(mvcc, prefix, commit_ts) if request.previous else None
+        previous = _value_before(mvcc, prefix, commit_ts, cut=True) if request.previous else None
         rows.append((commit_ts, key, value, previous, row[VERSION_TXN_ID]))
         size += change_size(key, value, previous)
     return rows, True
 
 
-def _value_before(mvcc: MvccStorage, prefix: bytes, commit_ts: int) -> bytes | None:
+def _with_whole_values(mvcc: MvccStorage, prefix: bytes, found: list[ChangeRow], bytes_max: int) -> list[ChangeRow]:
+    """Return the oldest versions of `_key_history`, in ascending order, until their large values fill `bytes_max`."""
+    rows: list[ChangeRow] = []
+    for commit_ts, key, value, previous, txn_id in reversed(found):
+        if value is not None and len(value) >= _CUT_VALUE_BYTES_MIN:
+            value = _value_before(mvcc, prefix, commit_ts + 1)
+            bytes_max -= len(value or b"")
+        if previous is not None and len(previous) >= _CUT_VALUE_BYTES_MIN:
+            previous = _value_before(mvcc, prefix, commit_ts)
+            bytes_max -= len(previous or b"")
+        rows.append((commit_ts, key, value, previous, txn_id))
+        if bytes_max <= 0:
+            break
+    return rows
+
+
+def _value_before(mvcc: MvccStorage, prefix: bytes, commit_ts: int, cut: bool = False) -> bytes | None:
     """Return the value that a version replaced. It is not collected while the version is above the safe point."""
-    for _, row in mvcc.history(prefix, commit_ts - 1):
+    for _, row in mvcc.history(prefix, commit_ts - 1, cut=cut):
         return version_value(row)
     return None

@@ -3,6 +3,7 @@
     durability_leases.py   votes and acknowledgements are durable before they are sent, and leases never overlap
     preconditions.py       a replica acts only when the protocol's preconditions hold
     queue_bounds.py        every container in a node is bounded, and empties when the node is idle
+    step_bytes.py          a step reads a bounded number of bytes of stored values
     watch_replies.py       no version appears at or below a resolved timestamp, and closed watches are freed
     turns.py               queues on contended keys serve the oldest first, make progress and are bounded
     relays.py              relayed timestamps are fresh and unique

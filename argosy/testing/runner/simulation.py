@@ -54,6 +54,7 @@ from argosy.testing.invariants.relays import RelayChecker
 from argosy.testing.invariants.rest import check_rest
 from argosy.testing.invariants.rules import check_rules_met, watch_new_replicas
 from argosy.testing.invariants.spread import check_spread
+from argosy.testing.invariants.step_bytes import check_step_bytes
 from argosy.testing.invariants.turns import TurnChecker, check_turns_freed
 from argosy.testing.invariants.watch_replies import WatchReplyChecker, check_watches_freed, random_watch_limits
 from argosy.testing.invariants.waves import check_waves
@@ -463,6 +464,7 @@ class Simulation:
         if self._watch_checker is not None:
             self._watch_checker.attach(store)
             TurnChecker(store).attach()
+            store.step = check_step_bytes(node, store.step)  # type: ignore[method-assign]
         self._lower_lock_limits(store.hooks.services[LockKeys])
         self.durability_checker.attach(node, store)
         if self.world.network.layout is not None:

@@ -45,7 +45,7 @@ class GetPositions:
         machine = store.replicas.by_group[request.group_id].machine
         assert isinstance(machine, RangeStateMachine), "only a range answers a get"
         for prefix in map(encode_key, request.message.keys):
-            latest_ts = next(machine.mvcc.history(prefix, TIMESTAMP_MAX), (0, b""))[0]
+            latest_ts = next(machine.mvcc.history(prefix, TIMESTAMP_MAX, cut=True), (0, b""))[0]
             read_ts = max(read_ts, latest_ts)
         read_ts = max(read_ts, machine.safe_point) | LOGICAL_MAX  # A collected tombstone lies below the safe point.
         if isinstance(response, VersionedResponse):

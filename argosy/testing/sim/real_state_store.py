@@ -17,6 +17,7 @@ from typing import Any
 
 from argosy.node.base.codec import encode
 from argosy.node.protocol.events import DigestComputed, SnapshotExported, StateFlushed
+from argosy.node.protocol.state_machine import CUT_BYTES
 from argosy.node.raftstore.scrub import DIGESTS_KEPT_MAX
 from argosy.node.storage.state.store import StateStore
 from argosy.node.storage.state.writer_client import WriterClient
@@ -171,28 +172,39 @@ class RealStateStore(CheckedStateStore):
 
     # -- Rows --------------------------------------------------------------------------------------------------------
 
-    def get(self, prefix: bytes, suffix: bytes) -> bytes | None:
+    def get(self, prefix: bytes, suffix: bytes, cut: bool = False) -> bytes | None:
         """Return the value of one row, or None."""
-        actual, expected = self._real.get(prefix, suffix), super().get(prefix, suffix)
+        actual, expected = self._real.get(prefix, suffix, cut), super().get(prefix, suffix, cut)
+        if cut and actual is not None:
+            actual = actual[:CUT_BYTES]
         if actual != expected:
             raise Violation(
                 f"the state store of node {self._node} read {actual!r} at {prefix!r} {suffix!r}, expected {expected!r}"
             )
         return actual
 
-    def rows(self, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
+    def rows(self, prefix: bytes, start: bytes = b"", cut: bool = False) -> Iterator[tuple[bytes, bytes]]:
         """Return the rows of one prefix, from the suffix `start` on."""
-        return self._compare_iterators(self._real.rows(prefix, start), super().rows(prefix, start))
+        return self._compare_iterators(self._real.rows(prefix, start, cut), super().rows(prefix, start, cut), cut)
 
-    def first_row(self, prefix: bytes) -> tuple[bytes, bytes] | None:
+    def first_row(self, prefix: bytes, cut: bool = False) -> tuple[bytes, bytes] | None:
         """Return the first row of one prefix, or None."""
-        actual, expected = self._real.first_row(prefix), next(super().rows(prefix), None)
+        actual, expected = self._real.first_row(prefix, cut), super().first_row(prefix, cut)
+        if cut and actual is not None:
+            actual = actual[0], actual[1][:CUT_BYTES]
         if actual != expected:
             raise Violation(
                 f"the state store of node {self._node} read {actual!r} as the first row of {prefix!r}, expected "
                 f"{expected!r}"
             )
         return actual
+
+    def value_size(self, prefix: bytes, suffix: bytes) -> int:
+        """Return the size of a row's value, or 0."""
+        size = self._real.value_size(prefix, suffix)
+        if size != super().value_size(prefix, suffix):
+            raise Violation(f"the state store of node {self._node} has another size at {prefix!r} {suffix!r}")
+        return size
 
     def get_many(self, prefixes: list[bytes], suffix: bytes) -> list[bytes | None]:
         """Return the value of the row with this suffix for each prefix."""
@@ -208,22 +220,23 @@ class RealStateStore(CheckedStateStore):
             raise Violation(f"the state store of node {self._node} read the heads {actual}, expected {expected}")
         return actual
 
-    def first_rows(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[DurableRow]:
+    def first_rows(self, start: bytes, end: bytes, reverse: bool = False, cut: bool = False) -> Iterator[DurableRow]:
         """Return the first row of each prefix in [start, end), descending if `reverse`."""
-        expected = super().first_rows(start, end, reverse)
-        return self._compare_iterators(self._real.first_rows(start, end, reverse), expected)
+        expected = super().first_rows(start, end, reverse, cut)
+        return self._compare_iterators(self._real.first_rows(start, end, reverse, cut), expected, cut)
 
-    def scan(self, start: bytes, end: bytes) -> Iterator[DurableRow]:
+    def scan(self, start: bytes, end: bytes, cut: bool = False) -> Iterator[DurableRow]:
         """Return the rows with start <= prefix < end."""
-        return self._compare_iterators(self._real.scan(start, end), super().scan(start, end))
+        return self._compare_iterators(self._real.scan(start, end, cut), super().scan(start, end, cut), cut)
 
     def span_contents(self, first: bytes, last: bytes) -> Any:
         """Return all rows of a span, read from both stores."""
         return list(self.scan(first, last))
 
-    def _compare_iterators(self, real: Iterator[Any], simulated: Iterator[Any]) -> Iterator[Any]:
+    def _compare_iterators(self, real: Iterator[Any], simulated: Iterator[Any], cut: bool) -> Iterator[Any]:
         """Yield the real rows, checking each against the simulated one."""
-        for actual in real:
+        for row in real:
+            actual = (*row[:-1], row[-1][:CUT_BYTES]) if cut else row
             expected = next(simulated, None)
             if actual != expected:
                 raise Violation(f"the state store of node {self._node} read the row {actual}, expected {expected}")

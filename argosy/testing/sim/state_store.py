@@ -26,7 +26,7 @@ from argosy.node.protocol.events import (
     SnapshotRestored,
     StateFlushed,
 )
-from argosy.node.protocol.state_machine import row_head
+from argosy.node.protocol.state_machine import CUT_BYTES, row_head
 from argosy.node.storage.disk.space import DiskSpaceMonitor
 from argosy.node.storage.state.digests import compute_digest
 from argosy.node.storage.state.format import encode_row
@@ -39,7 +39,7 @@ ROWS_PER_BLOCK = 32  # small, so that samples have several blocks
 PREFIXES_END = b"\xff" * 8  # sorts after every prefix
 
 RowMutation = tuple[bytes, bytes, bytes | None]  # prefix, suffix, value; None deletes the row
-_row_prefix, _row_suffix_and_value = itemgetter(0), itemgetter(1, 2)
+_row_prefix = itemgetter(0)
 _read_chunk = typed_decoder(tuple[DurableRow, ...])
 
 
@@ -63,6 +63,7 @@ class MemoryStateStore:
     3. `space`, if set, monitors the free space (node/storage/disk/space.py).
     4. Each memtable becomes one commit. It is flushed by `flush`, or when it is `memtable_flush_seconds` old and no
        commit is running. The first item of `_pending_commits` is the running commit.
+    5. A read with `cut` cuts every value that it may. `bytes_read` totals the values that reads have returned.
     """
 
     def __init__(
@@ -83,6 +84,8 @@ class MemoryStateStore:
         self._pending_commits: deque[list[SimWriteBatch]] = deque()
         self._unflushed_rows = 0
         self._mutation_count = 0
+        self.bytes_read = 0
+        self.largest_read = 0
         self.failed = False
         self.page_cache = SimPageCache(schedule)
         self.is_cold = False
@@ -132,27 +135,43 @@ class MemoryStateStore:
 
     # -- Rows --------------------------------------------------------------------------------------------------------
 
-    def get(self, prefix: bytes, suffix: bytes) -> bytes | None:
+    def get(self, prefix: bytes, suffix: bytes, cut: bool = False) -> bytes | None:
         """Return the value of one row, or None."""
         if self.is_cold:
             self.page_cache.touch(prefix)
         rows = self._rows.get(prefix, ())
         first, end = find_row_slice(rows, prefix, suffix)
-        return rows[first][2] if first < end else None
+        return self._read(rows[first], cut)[2] if first < end else None
 
-    def rows(self, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
+    def _read(self, row: DurableRow, cut: bool) -> DurableRow:
+        size = len(row[2])
+        if cut and size > CUT_BYTES:
+            row = row[0], row[1], row[2][:CUT_BYTES]
+            size = CUT_BYTES
+        self.bytes_read += size
+        if size > self.largest_read:
+            self.largest_read = size
+        return row
+
+    def value_size(self, prefix: bytes, suffix: bytes) -> int:
+        """Return the size of a row's value, or 0."""
+        rows = self._rows.get(prefix, ())
+        first, end = find_row_slice(rows, prefix, suffix)
+        return len(rows[first][2]) if first < end else 0
+
+    def rows(self, prefix: bytes, start: bytes = b"", cut: bool = False) -> Iterator[tuple[bytes, bytes]]:
         """Return the current rows of one prefix, from the suffix `start` on."""
         if self.is_cold:
             self.page_cache.touch(prefix)
         rows = self._rows.get(prefix, ())
-        return map(_row_suffix_and_value, rows[bisect_left(rows, (prefix, start)) :] if start else rows)
+        return (self._read(row, cut)[1:] for row in rows[bisect_left(rows, (prefix, start)) :])
 
-    def first_row(self, prefix: bytes) -> tuple[bytes, bytes] | None:
+    def first_row(self, prefix: bytes, cut: bool = False) -> tuple[bytes, bytes] | None:
         """Return the first row of one prefix, or None."""
         if self.is_cold:
             self.page_cache.touch(prefix)
         rows = self._rows.get(prefix)
-        return None if rows is None else rows[0][1:]
+        return None if rows is None else self._read(rows[0], cut)[1:]
 
     def get_many(self, prefixes: list[bytes], suffix: bytes) -> list[bytes | None]:
         """Return the value of the row with this suffix for each prefix."""
@@ -160,25 +179,27 @@ class MemoryStateStore:
 
     def first_heads(self, prefixes: list[bytes]) -> list[bytes]:
         """Return the head of each prefix's first row."""
-        return [row_head(MemoryStateStore.first_row(self, each)) for each in prefixes]
+        for prefix in prefixes if self.is_cold else ():
+            self.page_cache.touch(prefix)
+        return [b"" if rows is None else row_head(rows[0][1:]) for rows in map(self._rows.get, prefixes)]
 
-    def first_rows(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[DurableRow]:
+    def first_rows(self, start: bytes, end: bytes, reverse: bool = False, cut: bool = False) -> Iterator[DurableRow]:
         """Yield the first row of each prefix in [start, end), descending if `reverse`."""
         mutation_count = self._mutation_count
         for prefix in self._prefixes.irange(start, end, (True, False), reverse):
             if self.is_cold:
                 self.page_cache.touch(prefix)
-            yield self._rows[prefix][0]
+            yield self._read(self._rows[prefix][0], cut)
             assert mutation_count == self._mutation_count, "rows changed during a scan"
 
-    def scan(self, start: bytes, end: bytes) -> Iterator[DurableRow]:
+    def scan(self, start: bytes, end: bytes, cut: bool = False) -> Iterator[DurableRow]:
         """Yield the rows with start <= prefix < end."""
         mutation_count = self._mutation_count
         for prefix in self._prefixes.irange(start, end, (True, False)):
             if self.is_cold:
                 self.page_cache.touch(prefix)
             for row in self._rows[prefix]:
-                yield row
+                yield self._read(row, cut)
                 assert mutation_count == self._mutation_count, "rows changed during a scan"
 
     def span_contents(self, first: bytes, last: bytes) -> Any:

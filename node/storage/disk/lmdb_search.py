@@ -163,6 +163,14 @@ class TreeSearch(TreeReader):
             return None
         return self._extent(page_number_at(data, offset + NODE_BYTES + key_bytes)[0], HEADER_BYTES + size)
 
+    def read_value_start(self, data: bytes, offset: int, length: int) -> bytes:
+        """Return the first `length` bytes of a longer value in overflow pages, whose node is in the leaf `data`."""
+        size, _, key_bytes = node_header(data, offset)
+        number = page_number_at(data, offset + NODE_BYTES + key_bytes)[0]
+        stored = self._read(number, HEADER_BYTES + length)
+        self._check_overflow_header(number, size, stored)
+        return stored[HEADER_BYTES:]
+
     def read_large_values(self, places: list[tuple[int, int]]) -> Iterator[memoryview]:
         """Yield the value at each (first overflow page, size). All are read together."""
         extents = [self._extent(number, HEADER_BYTES + size) for number, size in places]

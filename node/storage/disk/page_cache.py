@@ -41,6 +41,7 @@ class CachedFile:
         self.fd = fd
         self.may_wait = True
         self.waits = 0
+        self.bytes_asked = 0
         self._can_probe = True
         self._buffer = memoryview(bytearray(REQUEST_BYTES_MAX))
 
@@ -66,6 +67,7 @@ class CachedFile:
 
     def _read_cached(self, offset: int, size: int) -> bytes:
         """Return an extent, or empty bytes if a part of it is not in memory."""
+        self.bytes_asked += size
         if self._can_probe:
             buffer = self._buffer[:size] if size <= REQUEST_BYTES_MAX else memoryview(bytearray(size))
             try:

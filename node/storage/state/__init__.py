@@ -16,6 +16,7 @@ kind and version).
 - `chunk_file`: the chunks of a snapshot in a temporary file.
 - `format`: the LMDB trees and the encoding of a row.
 - `long_keys`: stores the keys that are too long for LMDB, and presents them in order.
+- `cut_rows`: the start and the size of a large row, without the rest of it.
 - `digests`: the per-segment digests that reveal missing rows.
 - `verify`: checks stored rows against their checksums and digests.
 """

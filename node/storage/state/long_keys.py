@@ -49,7 +49,7 @@ def _marker_value(marker: bytes) -> bytes:
     return crc32(marker).to_bytes(CHECKSUM_BYTES, "big")
 
 
-def _entry_keys(key: bytes) -> list[bytes]:
+def entry_keys(key: bytes) -> list[bytes]:
     """Return the markers that lead to a key, followed by the key of its own entry."""
     entries, offset = [key[:MARKER_BYTES]], MARKER_BYTES
     while len(entries[-1]) == MARKER_BYTES:
@@ -211,7 +211,7 @@ class LongKeyCursor:
 
     def replace(self, key: bytes, value: bytes) -> bytes | None:
         """Store a value, and return the one that the key had before, or None."""
-        *markers, entry = _entry_keys(key)
+        *markers, entry = entry_keys(key)
         old: bytes | None = self._cursor.replace(entry, value)
         for marker in reversed(markers) if old is None else ():
             if not self._cursor.put(marker, _marker_value(marker), overwrite=False):
@@ -227,7 +227,7 @@ class LongKeyCursor:
 
     def pop(self, key: bytes) -> bytes | None:
         """Delete a key, and return the value that it had, or None."""
-        *markers, entry = _entry_keys(key)
+        *markers, entry = entry_keys(key)
         cursor = self._cursor
         old: bytes | None = cursor.pop(entry)
         for marker in reversed(markers) if old is not None else ():

@@ -5,6 +5,7 @@ An iterator must be consumed within the step that created it, because the read t
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from itertools import chain, islice
 from pathlib import Path
 from typing import Any, Final
@@ -15,13 +16,15 @@ from mypy_extensions import mypyc_attr
 from argosy.node.base.errors import CorruptionError, DiskError
 from argosy.node.base.pinned_path import DataPath
 from argosy.node.base.spans import Span, SpanSet, after_prefix
-from argosy.node.protocol.state_machine import BLOCK_ROWS, HEAD_END, HEAD_SUFFIX, row_head
+from argosy.node.protocol.state_machine import BLOCK_ROWS, CUT_BYTES, HEAD_END, HEAD_SUFFIX
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
 from argosy.node.storage.disk.lmdb_search import SEARCH_ERRORS
 from argosy.node.storage.disk.page_cache import CachedFile
 from argosy.node.storage.disk.suspect_marker import mark_suspect
 from argosy.node.storage.state.cold.quick_verify import IntactSpan, QuickVerifier
 from argosy.node.storage.state.cold.read_ahead import CHECK_BYTES, HUGE_ROW_BYTES, NOT_STARTED, ReadAhead
+from argosy.node.storage.state.cut_rows import BYTES_PER_PROBE, CUT_ROW_BYTES_MIN, is_key_intact, read_cut_row
+from argosy.node.storage.state.digests import SEGMENT_BYTES_MAX
 from argosy.node.storage.state.format import (
     CHECKSUM_BYTES,
     CRC_RESIDUE,
@@ -52,6 +55,7 @@ ROWS_PER_MARKER: Final = 4  # In a bulk read, each marker of a long key counts a
 CHUNK_ROWS_MAX: Final = 64  # rows that a bulk read takes before it checks its limit on bytes
 JUDGED_ROWS_MIN: Final = 32  # A bulk read is judged once it has this many rows, and again whenever they have doubled.
 # In a store with this many bytes in large rows, a bulk read checks that limit after each row, which is slower.
+# Only such a store cuts rows.
 OVERFLOW_BYTES_MIN: Final = 16 << 20
 CORRUPTION_ERRORS: Final = (CorruptionError, *LMDB_READ_ERRORS)
 FULL_SPAN: Final = (b"", KEYS_END)
@@ -79,6 +83,9 @@ class StateReader(MemtableStack):
     4. Every read checks the rows that it returns, and the two rows on either side of where it landed. If these are
        intact and in order, no altered key can have hidden a row between them.
     5. After the first damage, every read of the disk raises.
+    6. Rows come from the disk cut, and are read whole only when they are returned to a caller that wants them so.
+       Cutting needs a probe for the row's size. Each large row therefore turns on as many probes as cost what reading
+       it does: small rows alone pay for none, and a row that is not needed costs BYTES_PER_PROBE on average.
     """
 
     def __init__(self) -> None:
@@ -98,6 +105,7 @@ class StateReader(MemtableStack):
         self._all_verified = False
         # It caches branch pages for as long as the read transaction lasts.
         self._verifier: StateVerifier | None = None
+        self._probes_left = 0
         self._large_rows: set[bytes] = set()
         self._seek_cache: dict[bytes, bytes] = {}  # The key at which each checked seek of this transaction landed.
         self._head_cache: dict[bytes, bytes] = {}  # The results of `_disk_heads` in this transaction.
@@ -114,6 +122,10 @@ class StateReader(MemtableStack):
         stat = self._transaction.stat(self._trees.rows)
         self._has_large_rows = stat["overflow_pages"] * stat["psize"] >= OVERFLOW_BYTES_MIN
         self._cursor = self._new_cursor()
+        self._probes_left = self._probes_left if self._has_large_rows else 0
+        if self._has_large_rows:  # A later commit may lack rows that this transaction has to pass over.
+            with suppress(*SEARCH_ERRORS):
+                self._search = QuickVerifier(self._file)
         return self._cursor
 
     def _new_cursor(self) -> Any:
@@ -153,10 +165,11 @@ class StateReader(MemtableStack):
         return corruption
 
     def _verify_segments(self, first: bytes, last: bytes, count: int) -> tuple[bytes, int]:
-        """Verify up to `count` segments of a span. Returns the end of the last one, and their rows within the span."""
+        """Verify up to `count` full segments' worth of a span. Returns where it stopped, and the rows passed."""
         if self._transaction is None:
             self._begin_read()
         end, rows = first, 0
+        bytes_left = count * SEGMENT_BYTES_MAX
         self._verifier = self._verifier or StateVerifier(self._path, self._data_fd)
         with self._verifier as verifier:
             for segment in islice(verifier.segments(first), count):
@@ -166,7 +179,8 @@ class StateReader(MemtableStack):
                         self._read_ahead.note_huge_row(key)
                 self._verified.add(segment.start, segment.end)
                 end = segment.end
-                if end >= last:
+                bytes_left -= segment.digest.size
+                if end >= last or bytes_left <= 0:
                     break
         self._all_verified = self._verified.containing(b"") == FULL_SPAN
         if self._all_verified:
@@ -227,15 +241,67 @@ class StateReader(MemtableStack):
                 self._seek_cache[target] = key
         return key
 
-    def _stored_value(self, cursor: Any, key: bytes) -> bytes:
+    def _stored_value(self, cursor: Any, key: bytes, cut: bool = True) -> bytes:
         """Return the unchecked row under a cursor. The pages of a huge one are requested together."""
+        if cut and self._probes_left and (start := self._probe(key)) is not None:
+            return start
         is_known = key in self._read_ahead.huge_rows
         if is_known:
             self._read_ahead.fetch_huge_row(key)
         stored: bytes = cursor.value()
-        if len(stored) >= HUGE_ROW_BYTES and not is_known:
+        size = len(stored)
+        if size >= HUGE_ROW_BYTES and not is_known:
             self._read_ahead.note_huge_row(key)
+        if size >= CUT_ROW_BYTES_MIN and self._has_large_rows:
+            self._expect_large_rows(size)
         return stored
+
+    def _expect_large_rows(self, size: int) -> None:
+        self._probes_left = max(self._probes_left, size // BYTES_PER_PROBE)
+
+    def _probe(self, key: bytes) -> bytes | None:
+        """Return a stored row cut, or None if it must be read whole."""
+        self._probes_left -= 1
+        row = None if self._search is None else read_cut_row(self._search, key)
+        if row is None:
+            return None
+        assert self._trees is not None, "the state store must be open"
+        digests = self._transaction.cursor(db=self._trees.digests)
+        if self._has_long_keys:
+            digests = LongKeyCursor(digests, self._path)
+        if not is_key_intact(self._new_cursor(), digests, key, self._path):
+            return None
+        self._expect_large_rows(row.value_size)
+        return row.stored
+
+    def _cut_items(self, cursor: Any, reverse: bool) -> Iterator[tuple[bytes, bytes]]:
+        """Yield the keys and the unchecked rows from a cursor on. Large ones may be cut."""
+        has_row = True
+        while has_row:
+            if self._probes_left:
+                key = cursor.key()
+                yield key, self._stored_value(cursor, key)
+            else:
+                for item in cursor.iterprev() if reverse else cursor.iternext():
+                    if len(item[1]) >= CUT_ROW_BYTES_MIN:
+                        self._expect_large_rows(len(item[1]))
+                    yield item
+                    if self._probes_left:
+                        break
+                else:
+                    return
+            has_row = cursor.prev() if reverse else cursor.next()
+
+    def _whole(self, prefix: bytes, suffix: bytes, value: bytes) -> bytes:
+        return (self.get(prefix, suffix) or value) if len(value) == CUT_BYTES else value
+
+    def _whole_rows(self, rows: Iterator[Row]) -> Iterator[Row]:
+        for row in rows:
+            yield (row[0], row[1], self._whole(*row)) if len(row[2]) == CUT_BYTES else row
+
+    def _whole_rows_of(self, prefix: bytes, start: bytes) -> Iterator[tuple[bytes, bytes]]:
+        for suffix, value in self.rows(prefix, start, cut=True):
+            yield suffix, self._whole(prefix, suffix, value)
 
     def _check_row(self, cursor: Any, key: bytes) -> None:
         """Check the row under a cursor, whose value is not needed."""
@@ -248,7 +314,7 @@ class StateReader(MemtableStack):
 
     # -- reads ----------------------------------------------------------------------------------------------------
 
-    def get(self, prefix: bytes, suffix: bytes) -> bytes | None:
+    def get(self, prefix: bytes, suffix: bytes, cut: bool = False) -> bytes | None:
         """Return the value of one row, or None."""
         key = prefix + suffix
         for memtable in self._memtables:
@@ -260,12 +326,19 @@ class StateReader(MemtableStack):
             cursor = self._cursor or self._begin_read()
             found_key = self._seek(cursor, key)
             if found_key == key:
-                return decode_row(key, self._stored_value(cursor, key), self._path)
+                return decode_row(key, self._stored_value(cursor, key, cut), self._path)
             if found_key is not None:
                 self._check_row(cursor, found_key)
             return None
         except CORRUPTION_ERRORS as error:
             raise self._on_corruption(error) from None
+
+    def value_size(self, prefix: bytes, suffix: bytes) -> int:
+        """Return the size of a row's whole value, or 0 if there is no such row."""
+        key = prefix + suffix
+        is_buffered = any(key in memtable.rows for memtable in self._memtables)
+        row = None if is_buffered or self._search is None else read_cut_row(self._search, key)
+        return len(self.get(prefix, suffix) or b"") if row is None else row.value_size
 
     def get_many(self, prefixes: list[bytes], suffix: bytes) -> list[bytes | None]:
         """Return the result of `get` for each prefix. Sorted prefixes cost least."""
@@ -282,8 +355,10 @@ class StateReader(MemtableStack):
         pairs = zip(prefixes, keys, strict=True)
         return [found[key] if key in found else self.get(prefix, suffix) for prefix, key in pairs]
 
-    def rows(self, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
+    def rows(self, prefix: bytes, start: bytes = b"", cut: bool = False) -> Iterator[tuple[bytes, bytes]]:
         """Return the (suffix, value) of a prefix's rows from the suffix `start` on, in ascending order."""
+        if not cut and (self._has_large_rows or self._transaction is None):
+            return self._whole_rows_of(prefix, start)
         active = self._active
         if prefix in active.suffixes:
             bound = active.first_suffix_below.get(prefix)
@@ -300,7 +375,7 @@ class StateReader(MemtableStack):
             self._last_lookup = (prefix, SUFFIX_END if first is None else first[0])
         return iter(()) if first is None else chain((first,), remaining)
 
-    def first_row(self, prefix: bytes) -> tuple[bytes, bytes] | None:
+    def first_row(self, prefix: bytes, cut: bool = False) -> tuple[bytes, bytes] | None:
         """Return the first (suffix, value) of a prefix, or None."""
         for memtable in self._memtables:
             suffixes = memtable.suffixes.get(prefix)
@@ -309,17 +384,17 @@ class StateReader(MemtableStack):
             suffix = suffixes if isinstance(suffixes, bytes) else suffixes[-1]
             value = memtable.rows[prefix + suffix]
             if value is None or suffix >= memtable.first_suffix_below.get(prefix, b""):
-                return next(self.rows(prefix), None)
+                return next(self.rows(prefix, b"", cut), None)
             row: tuple[bytes, bytes] | None = (suffix, value)
             break
         else:
-            row = self._row_cache[prefix] if prefix in self._row_cache else self._load_first_row(prefix)
+            row = self._row_cache[prefix] if prefix in self._row_cache else self._load_first_row(prefix, cut)
         self._last_lookup = (prefix, SUFFIX_END if row is None else row[0])
         return row
 
-    def _load_first_row(self, prefix: bytes) -> tuple[bytes, bytes] | None:
+    def _load_first_row(self, prefix: bytes, cut: bool) -> tuple[bytes, bytes] | None:
         """Read a prefix's first row from the disk, and cache the result if it is small. A put looks it up twice."""
-        row = self._first_disk_row(prefix, b"")
+        row = self._first_disk_row(prefix, b"", cut)
         if len(prefix) + (0 if row is None else len(row[1])) <= CACHED_ROW_BYTES_MAX:
             if len(self._row_cache) >= ROW_CACHE_MAX:
                 self._row_cache.clear()
@@ -349,8 +424,15 @@ class StateReader(MemtableStack):
                     heads[position] = suffix + HEAD_END.pack(value, len(value))
                     break
                 if suffix == below:  # The row is deleted, and any layer may have the next one.
-                    heads[position] = row_head(self.first_row(prefix))
+                    heads[position] = self._head(prefix, self.first_row(prefix, cut=True))
                     break
+
+    def _head(self, prefix: bytes, row: tuple[bytes, bytes] | None) -> bytes:
+        """Return the `row_head` of a row that may be cut."""
+        if row is None:
+            return b""
+        size = len(row[1])
+        return row[0] + HEAD_END.pack(row[1], self.value_size(prefix, row[0]) if size == CUT_BYTES else size)
 
     def _dense_groups(self, prefixes: list[bytes]) -> Iterator[tuple[list[bytes], list[bytes], list[bytes]]]:
         """Yield groups of the first prefixes with the stored keys and rows of their span, until seeks are cheaper."""
@@ -376,7 +458,7 @@ class StateReader(MemtableStack):
             heads += _heads_among(group, keys, rows)
             is_empty = is_empty and not keys
         if sparse := prefixes[len(heads) :]:
-            heads += [row_head(self._first_disk_row(each, b"")) for each in sparse]
+            heads += [self._head(each, self._first_disk_row(each, b"")) for each in sparse]
             is_empty = False
         if len(cache) > HEAD_CACHE_MAX:
             cache.clear()
@@ -394,7 +476,7 @@ class StateReader(MemtableStack):
         if bound is not SUFFIX_END:
             yield from self.merge_rows(prefix, bound, self._disk_rows(prefix, bound))
 
-    def _first_disk_row(self, prefix: bytes, start: bytes) -> tuple[bytes, bytes] | None:
+    def _first_disk_row(self, prefix: bytes, start: bytes, cut: bool = True) -> tuple[bytes, bytes] | None:
         """Return a prefix's first row on disk at or after the suffix `start`. Most callers need only that row."""
         row: tuple[bytes, bytes] | None = None
         try:
@@ -403,7 +485,7 @@ class StateReader(MemtableStack):
             if not self._all_verified:
                 self._ensure_verified(prefix + start, min(key or KEYS_END, prefix + SUFFIX_END))
             if key is not None and key.startswith(prefix):
-                row = key[len(prefix) :], decode_row(key, self._stored_value(cursor, key), self._path)
+                row = key[len(prefix) :], decode_row(key, self._stored_value(cursor, key, cut), self._path)
             elif key is not None:
                 self._check_row(cursor, key)
         except CORRUPTION_ERRORS as error:
@@ -421,16 +503,20 @@ class StateReader(MemtableStack):
             yield first
             yield from self._disk_rows_after(prefix, first[0])
 
-    def scan(self, start: bytes, end: bytes) -> Iterator[Row]:
+    def scan(self, start: bytes, end: bytes, cut: bool = False) -> Iterator[Row]:
         """Return the rows with `start <= prefix < end`, in ascending order."""
+        if not cut and (self._has_large_rows or self._transaction is None):
+            return self._whole_rows(self.scan(start, end, cut=True))
         if self._empty_spans is not None and start < end and self._empty_spans.intersection(start, end):
             return self._scan_gaps(self._empty_spans.gaps(start, end))
         disk, prefixes = self._scan_disk_forward(start, end), self.prefixes(start, end)
         first = next(prefixes, None)
         return disk if first is None else self._merge_forward(disk, chain((first,), prefixes))
 
-    def first_rows(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[Row]:
+    def first_rows(self, start: bytes, end: bytes, reverse: bool = False, cut: bool = False) -> Iterator[Row]:
         """Return the first row of each prefix in [start, end). The cost does not grow with the other rows."""
+        if not cut and (self._has_large_rows or self._transaction is None):
+            return self._whole_rows(self.first_rows(start, end, reverse, cut=True))
         if self._empty_spans is not None and start < end and self._empty_spans.intersection(start, end):
             return self._first_rows_of_gaps(self._empty_spans.gaps(start, end), reverse)
         disk = self._first_disk_rows_reverse(start, end) if reverse else self._first_disk_rows(start, end)
@@ -453,11 +539,11 @@ class StateReader(MemtableStack):
 
     def _scan_gaps(self, gaps: list[Span]) -> Iterator[Row]:
         for start, end in gaps:
-            yield from self.scan(start, end)
+            yield from self.scan(start, end, cut=True)
 
     def _first_rows_of_gaps(self, gaps: list[Span], reverse: bool) -> Iterator[Row]:
         for start, end in gaps[::-1] if reverse else gaps:
-            yield from self.first_rows(start, end, reverse)
+            yield from self.first_rows(start, end, reverse, cut=True)
 
     def stored_rows(
         self, first: bytes, last: bytes, limit: int, bytes_max: int, judge: BulkJudge | None = None
@@ -575,7 +661,7 @@ class StateReader(MemtableStack):
                 bound = min(last, self._ensure_verified(first, first)[1])
                 bytes_left = CHECK_BYTES
                 faults = NOT_STARTED
-                for key, stored in cursor.iternext():
+                for key, stored in self._cut_items(cursor, False) if self._has_large_rows else cursor.iternext():
                     if crc32(stored, crc32(key)) != CRC_RESIDUE:  # `decode_row`, inlined because every row passes here
                         raise checksum_error(self._path, key)
                     if key >= bound:
@@ -624,7 +710,7 @@ class StateReader(MemtableStack):
                     row = (prefix, suffix, value)
                     break
                 if row is not None and suffix == row[1]:  # The row is deleted, and any layer may have the next one.
-                    found = self.first_row(prefix)
+                    found = self.first_row(prefix, cut=True)
                     return None if found is None else (prefix, found[0], found[1])
         return row
 
@@ -643,7 +729,7 @@ class StateReader(MemtableStack):
                 seek_origin = previous
                 bytes_left = CHECK_BYTES
                 faults = NOT_STARTED
-                for key, stored in cursor.iternext():
+                for key, stored in self._cut_items(cursor, False) if self._has_large_rows else cursor.iternext():
                     if crc32(stored, crc32(key)) != CRC_RESIDUE:  # `decode_row`, inlined because every row passes here
                         raise checksum_error(self._path, key)
                     if key >= bound:
@@ -691,7 +777,10 @@ class StateReader(MemtableStack):
             bytes_left = CHECK_BYTES
             faults = NOT_STARTED
             covered = self._ensure_verified(last, last)[0]
-            for key, stored in cursor.iterprev() if (cursor.last() if following is None else cursor.prev()) else ():
+            items: Iterator[tuple[bytes, bytes]] = iter(())
+            if cursor.last() if following is None else cursor.prev():
+                items = self._cut_items(cursor, True) if self._has_large_rows else cursor.iterprev()
+            for key, stored in items:
                 value = decode_row(key, stored, self._path)
                 if key < covered:
                     covered = self._ensure_verified(max(key, first), last)[0]
@@ -716,7 +805,7 @@ class StateReader(MemtableStack):
                     bytes_left = CHECK_BYTES
                     faults = NOT_STARTED
                     covered = self._ensure_verified(prefix, last)[0]
-                    value = decode_row(key, cursor.value(), self._path)
+                    value = decode_row(key, self._stored_value(cursor, key), self._path)
                 lowest = (prefix, key[size:], value)
             self._ensure_verified(first, last)
             if lowest is not None:

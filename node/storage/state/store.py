@@ -71,6 +71,7 @@ CONTAINERS_PER_ROW = 4  # A row has an entry in at most this many containers of 
 FIRST_PASS_BYTES_MIN = 32 << 20  # Reads verify a smaller file in less time than a process needs to start.
 FIRST_PASS_STARTS_MAX = 3
 PROBED_KEYS_MAX = 4096  # per footprint
+PROBED_BYTES_MAX = 32 << 20  # per footprint
 COUNTED_KEYS_MAX = 64  # A footprint counts as at most this many probes, because the keys of a batch share pages.
 CORRUPT_FILE_PATTERN = "corrupt-*.mdb"  # The files that node/storage/integrity/repair.py has replaced.
 
@@ -549,6 +550,7 @@ class StateStore(StateReader):
         if not (keys or footprint.windows):
             return []
         missing: list[Extent] = []
+        bytes_limit = self._file.bytes_asked + PROBED_BYTES_MAX
         self._file.may_wait = False
         try:
             search = self._tree_search()
@@ -561,6 +563,8 @@ class StateStore(StateReader):
             covered = b""
             keys.sort()
             for key in keys:
+                if self._file.bytes_asked > bytes_limit:
+                    break
                 try:
                     is_unverified = not self._all_verified and self._verified.containing(key) is None
                     if is_unverified and self._confirm_intact(key) and not self._has_large_rows:
@@ -687,7 +691,7 @@ class StateStore(StateReader):
         parent may still be using.
         """
         self._failure = f"this process is a fork of the node that owns {self._path}, and must not access it"
-        self._transaction = self._cursor = self._trees = None
+        self._transaction = self._cursor = self._trees = self._search = None
         self._memtables = ()
         self._row_cache.clear()
         self._first_pass = None

@@ -4,7 +4,7 @@ from bisect import bisect_left, insort
 from collections.abc import Iterator, Sequence
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.state_machine import row_head
+from argosy.node.protocol.state_machine import CUT_BYTES, row_head
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
 
@@ -23,18 +23,22 @@ class FakeView:
         self.rows_iterated = 0
         self.rows_scanned = 0
 
-    def get(self, prefix: bytes, suffix: bytes) -> bytes | None:
-        return self.values.get((prefix, suffix))
+    def get(self, prefix: bytes, suffix: bytes, cut: bool = False) -> bytes | None:
+        value = self.values.get((prefix, suffix))
+        return value[:CUT_BYTES] if cut and value else value
 
-    def rows(self, prefix: bytes, start: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
+    def value_size(self, prefix: bytes, suffix: bytes) -> int:
+        return len(self.values.get((prefix, suffix), b""))
+
+    def rows(self, prefix: bytes, start: bytes = b"", cut: bool = False) -> Iterator[tuple[bytes, bytes]]:
         self.row_iterations += 1
         suffixes = self.suffixes.get(prefix, ())
         for index in range(bisect_left(suffixes, start), len(suffixes)):
             self.rows_iterated += 1
-            yield suffixes[index], self.values[prefix, suffixes[index]]
+            yield suffixes[index], self.get(prefix, suffixes[index], cut)
 
-    def first_row(self, prefix: bytes) -> tuple[bytes, bytes] | None:
-        return next(self.rows(prefix), None)
+    def first_row(self, prefix: bytes, cut: bool = False) -> tuple[bytes, bytes] | None:
+        return next(self.rows(prefix, cut=cut), None)
 
     def get_many(self, prefixes: list[bytes], suffix: bytes) -> list[bytes | None]:
         return [self.get(each, suffix) for each in prefixes]
@@ -42,17 +46,19 @@ class FakeView:
     def first_heads(self, prefixes: list[bytes]) -> list[bytes]:
         return [row_head(self.first_row(each)) for each in prefixes]
 
-    def first_rows(self, start: bytes, end: bytes, reverse: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
+    def first_rows(
+        self, start: bytes, end: bytes, reverse: bool = False, cut: bool = False
+    ) -> Iterator[tuple[bytes, bytes, bytes]]:
         for prefix in sorted((each for each in self.suffixes if start <= each < end), reverse=reverse):
             self.rows_scanned += 1
             suffix = self.suffixes[prefix][0]
-            yield prefix, suffix, self.values[prefix, suffix]
+            yield prefix, suffix, self.get(prefix, suffix, cut)
 
-    def scan(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
+    def scan(self, start: bytes, end: bytes, cut: bool = False) -> Iterator[tuple[bytes, bytes, bytes]]:
         for prefix in sorted(each for each in self.suffixes if start <= each < end):
             for suffix in list(self.suffixes[prefix]):
                 self.rows_scanned += 1
-                yield prefix, suffix, self.values[prefix, suffix]
+                yield prefix, suffix, self.get(prefix, suffix, cut)
 
     def put(self, prefix: bytes, suffix: bytes, value: bytes) -> None:
         if (prefix, suffix) not in self.values:

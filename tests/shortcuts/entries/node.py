@@ -5,7 +5,6 @@ from tests.shortcuts.hooks import (
     Shortcut,
     always,
     around,
-    checked,
     declining,
     dict_cache,
     never,
@@ -17,17 +16,20 @@ READER = "node.storage.state.reader:StateReader"
 SEARCH = "node.storage.disk.lmdb_search"
 
 
-def _first_row(reader, prefix):
-    return next(reader.merge_rows(prefix, b"", reader._disk_rows(prefix, b"")), None)
+def _audit_first_row(hook, original, reader, prefix, cut=False):
+    row = original(reader, prefix, cut)
+    plain = next(reader.merge_rows(prefix, b"", reader._disk_rows(prefix, b"")), None)
+    hook.compare(*[each and (each[0], reader._whole(prefix, *each)) for each in (row, plain)], prefix)
+    return row
 
 
-def _audit_first_suffix(hook, original, reader, prefix, *arguments):
+def _audit_first_suffix(hook, original, reader, prefix, *arguments, **named):
     bound = reader._active.first_suffix_below.get(prefix)
     if bound is not None:
         rows = reader.merge_rows(prefix, b"", reader._disk_rows(prefix, b""))
         below = next((suffix for suffix, _ in rows if prefix + suffix not in reader._active.rows), SUFFIX_END)
         hook.compare(bound, min(bound, below), prefix)
-    return original(reader, prefix, *arguments)
+    return original(reader, prefix, *arguments, **named)
 
 
 def _audit_empty_spans(hook, original, reader, start, end, *arguments, **named):
@@ -95,7 +97,7 @@ SHORTCUTS = (
         "The disk does not change during a read transaction.",
         "gets",
         f"{READER}.first_row",
-        lambda reader, prefix: (reader._row_cache, prefix),
+        lambda reader, prefix, cut=False: (reader._row_cache, prefix),
         f"{READER}._row_cache",
     ),
     dict_cache(
@@ -127,7 +129,7 @@ SHORTCUTS = (
             never(f"{READER}.first_row", 'memtable.first_suffix_below.get(prefix, b"")', instead=b""),
             never(f"{READER}.rows", "active.first_suffix_below.get(prefix)"),
         ),
-        together(checked(f"{READER}.first_row", _first_row), around(f"{READER}.rows", _audit_first_suffix)),
+        together(around(f"{READER}.first_row", _audit_first_row), around(f"{READER}.rows", _audit_first_suffix)),
     ),
     Shortcut(
         "empty-spans",

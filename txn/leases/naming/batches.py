@@ -41,6 +41,7 @@ from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.ranges.state.version_rows import TOMBSTONE
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.evaluation.entry_bytes import REWRITTEN_BYTES_MAX, TOO_MANY_BYTES, rewritten_bytes
 from argosy.txn.evaluation.intents import locked_result, refuse_timestamp
 from argosy.txn.leases.records import LEASE_ID_MAX
 from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS
@@ -172,6 +173,15 @@ class DeleteAttached(_AttachedCommand, Message, frozen=True, tag=Tag.DELETE_ATTA
         return leader_state.release_writes(self.keys, commit_ts)
 
 
+def _propose_rewrite(
+    machine: RangeStateMachine, request: Request, rows: list[tuple[bytes, bytes]]
+) -> Proposal | Answer:
+    """Propose a command that copies the rows with these keys and suffixes, or answer TOO_MANY_BYTES."""
+    if len(rows) > 1 and rewritten_bytes(machine.mvcc, rows) > REWRITTEN_BYTES_MAX:
+        return Answer(TOO_MANY_BYTES)
+    return machine.propose(request)
+
+
 class NameAttached(_AttachedCommand, Message, frozen=True, tag=Tag.NAME_ATTACHED):
     """A command that adds the lease to the version of each attached key, in place (rule E13).
 
@@ -181,9 +191,10 @@ class NameAttached(_AttachedCommand, Message, frozen=True, tag=Tag.NAME_ATTACHED
     attachments: tuple[Attachment, ...]
     since: ClassVar[int] = LEASE_NAMES_VERSION
 
-    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal:
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer:
         """Propose the command. It changes no value and no version, so it needs no timestamp."""
-        return machine.propose(request)
+        rows = [(key, version_suffix(version)) for key, version, _ in self.attachments]
+        return _propose_rewrite(machine, request, rows)
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
@@ -212,7 +223,7 @@ class NameIntents(_AttachedCommand, Message, frozen=True, tag=Tag.NAME_INTENTS):
         """Propose the command if all intents exist. Only an abort can remove one before the reply."""
         intents = map(machine.mvcc.get_intent, self.keys)
         if all(each is not None and each.txn_id == self.txn_id for each in intents):
-            return machine.propose(request)
+            return _propose_rewrite(machine, request, [(key, INTENT_SUFFIX) for key in self.keys])
         return Answer(Refused("the transaction has not prewritten all of these keys"))
 
     def apply(
@@ -247,7 +258,7 @@ def send_batches(
         if type(result.reply) is Done:
             del pending[:count]
             deadline = router.now() + database.timeout
-        elif type(result.reply) is DiskFull and count > 1:
+        elif (type(result.reply) is DiskFull or result.reply == TOO_MANY_BYTES) and count > 1:
             keys_max = count // 2
         elif result.reply is None or isinstance(result.reply, DiskFull | Refused) or router.now() >= deadline:
             raise Unavailable("a range did not accept a batch of a lease's keys in time; the cluster will try again")

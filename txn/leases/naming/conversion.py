@@ -119,8 +119,8 @@ class FindUnnamed(AtSpanStart, RangeQuery, Message, frozen=True, tag=Tag.FIND_UN
                 end = key
                 break
             request.keys_scanned += key_weight(row)
-            if suffix == INTENT_SUFFIX and not intent_lease(row):
-                return machine.wait_for_intent(decode_intent(key, row))
+            if suffix == INTENT_SUFFIX and not intent_lease(header := mvcc.intent_header(prefix, row)):
+                return machine.wait_for_intent(decode_intent(key, header))
             version, lease_id = mvcc.get_lease(prefix, TIMESTAMP_MAX)
             if version and not lease_id:
                 rows.append((key, mvcc.get_versioned(prefix, version)[0] or b"", version))

@@ -43,7 +43,7 @@ class RowRecorder:
     def __init__(self):
         self.written = []
 
-    def first_row(self, prefix):
+    def first_row(self, prefix, cut=False):
         return None
 
     def put(self, prefix, suffix, value):

@@ -20,7 +20,7 @@ from argosy.node.storage.integrity.repair import repair_or_upgrade
 from argosy.node.storage.state import digests
 from argosy.node.storage.state.digests import compute_digest
 from argosy.node.storage.state.format import ROWS_TREE, encode_row
-from argosy.node.storage.state.long_keys import LongKeyCursor, _entry_keys
+from argosy.node.storage.state.long_keys import LongKeyCursor, entry_keys
 from argosy.node.storage.state.store import StateStore
 from tests.node.storage.state.digests_support import Store
 from tests.node.support import corruption
@@ -65,7 +65,7 @@ def test_the_cursor_behaves_like_a_sorted_dictionary(changes, targets):
             assert_reads(LongKeyCursor(transaction.cursor(), path), model, targets)
             reader = TreeReader(file.fileno())
             assert_reads(LongKeyCursor(TreeCursor(reader, reader.tree(ROWS_TREE)), path), model, targets)
-            assert {key for key, _ in transaction.cursor()} == {each for key in model for each in _entry_keys(key)}
+            assert {key for key, _ in transaction.cursor()} == {each for key in model for each in entry_keys(key)}
 
 
 @given(st.binary(max_size=4), st.binary(max_size=4))
@@ -160,7 +160,7 @@ DAMAGE = {
 @pytest.mark.extended
 @pytest.mark.parametrize("kind", DAMAGE)
 def test_damage_is_never_served_and_is_located_and_repaired(path, kind):
-    DAMAGE[kind](path, _entry_keys(prefix(100) + b"\3"))
+    DAMAGE[kind](path, entry_keys(prefix(100) + b"\3"))
     with pytest.raises(CorruptionError):
         read_all(path)
     lost = inspect_state(path).lost
@@ -182,7 +182,7 @@ def test_damage_after_the_verification_does_not_hide_a_row(path, kind, read):
         store.commit_batch(1, 1, None)
         store.wait_flushed()
         store.verify(b"", KEYS_END, 1000)
-        DAMAGE[kind](path, _entry_keys(prefix(100) + b"\3"))
+        DAMAGE[kind](path, entry_keys(prefix(100) + b"\3"))
         with pytest.raises(CorruptionError):
             store.get(prefix(100), b"\3") if read == "get" else list(store.first_rows(b"", b"\xff", read == "reverse"))
     finally:

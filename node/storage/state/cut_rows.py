@@ -1,0 +1,51 @@
+"""Reads the start and the size of a large row without the rest of it.
+
+LMDB's binding touches all pages of a value before it reveals the size, so both come from the file itself. The row's
+checksum cannot be tested without the whole value. Its segment's digest vouches for the key instead.
+"""
+
+from typing import Final, NamedTuple
+from zlib import crc32
+
+from argosy.node.base.pinned_path import DataPath
+from argosy.node.protocol.state_machine import CUT_BYTES
+from argosy.node.storage.disk.lmdb_search import SEARCH_ERRORS, TreeSearch, node_header
+from argosy.node.storage.state.digests import find_segment
+from argosy.node.storage.state.format import CHECKSUM_BYTES, ROWS_TREE, encode_row
+from argosy.node.storage.state.long_keys import LongKeyCursor, entry_keys
+
+CUT_ROW_BYTES_MIN: Final = 32 << 10  # A smaller row is read whole in about the time that cutting it takes.
+BYTES_PER_PROBE: Final = 16 << 10  # Reading this much takes about as long as finding a row's size.
+
+
+class CutRow(NamedTuple):
+    """A valid stored row with the first CUT_BYTES of a value, and the size of the whole value."""
+
+    stored: bytes
+    value_size: int
+
+
+def read_cut_row(search: TreeSearch, key: bytes) -> CutRow | None:
+    """Return the start of a large row. Returns None for a smaller one, and in any doubt."""
+    entry = entry_keys(key)[-1]
+    try:
+        page = search.raw_page(next(search.leaves_from(search.tree(ROWS_TREE), entry))[0])
+        offset = page.offsets[page.slot_from(entry)]
+        size = node_header(page.data, offset)[0]
+        if size < CUT_ROW_BYTES_MIN or page.key(offset) != entry:
+            return None
+        start = search.read_value_start(page.data, offset, 1 + CUT_BYTES)
+    except SEARCH_ERRORS:
+        return None
+    return CutRow(encode_row(key, start[0], start[1:]), size - 1 - CHECKSUM_BYTES)
+
+
+def is_key_intact(rows: LongKeyCursor, digests: LongKeyCursor, key: bytes, path: DataPath) -> bool:
+    """Return whether a key is one of a segment whose keys match their digest. Raises `CorruptionError`."""
+    segment = find_segment(digests, key, path)
+    keys: list[bytes] = []
+    has_row = rows.set_range(segment.start)
+    while has_row and len(keys) < segment.digest.rows:
+        keys.append(rows.key())
+        has_row = rows.next()
+    return key in keys and sum(map(crc32, keys)) == segment.digest.keys

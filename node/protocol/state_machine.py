@@ -76,6 +76,13 @@ class StateView(Protocol):
         """
         ...
 
+    def segment_sizes(self, start: bytes, end: bytes, limit: int) -> list[tuple[bytes, int]]:
+        """Return the position and the bytes of the first `limit` segments of durable rows that begin in a span.
+
+        This reads no rows. The positions are like those of `block_bounds`.
+        """
+        ...
+
     def put(self, prefix: bytes, suffix: bytes, value: bytes) -> None:
         """Write one row. Only `StateMachine.apply` may call this."""
         ...

@@ -61,6 +61,7 @@ class EndedView:
         self.get_many = stored.get_many
         self.scan = stored.scan
         self.block_bounds = stored.block_bounds
+        self.segment_sizes = stored.segment_sizes
         self.put = stored.put
         self.put_many = stored.put_many
         self.delete = stored.delete

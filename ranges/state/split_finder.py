@@ -3,7 +3,7 @@
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterator
-from itertools import chain
+from itertools import chain, islice
 from typing import NamedTuple
 
 from argosy.node.protocol.state_machine import StateView, whole_size
@@ -20,7 +20,10 @@ from argosy.ranges.base.keys import bucket_start, decode_key, encode_key, encode
 from argosy.ranges.base.messages import HOT_KEY, SEQUENTIAL_KEYS
 
 LCG_MULTIPLIER, LCG_INCREMENT = 1_664_525, 1_013_904_223  # a linear congruential generator modulo 2**32
-SPLIT_BULK_BYTES_MIN = 64 << 10  # A range whose candidates are closer together is scanned row by row.
+DIGEST_SPLIT_BYTES_MIN = 4 << 20  # A smaller range has too few digests, and is scanned row by row.
+DIGEST_ERROR_MAX = 0.25  # the share of a range's size by which its digests may differ, since they lack the memtables
+SPLIT_SEGMENTS_MAX = 1_024  # digests that one step reads
+BYTES_PER_VISIT = 512
 SIDE_SAMPLES_MIN = 32  # one side of a split key is divided further only if it has this many samples
 
 
@@ -33,11 +36,12 @@ def rows_from(view: StateView, prefix: bytes, first_suffix: bytes, last: bytes) 
 class SplitKeyFinder:
     """An incremental scan for a key with about half of the range's bytes on each side.
 
-    Each `step` visits at most `SPLIT_SCAN_ROWS_MAX` rows, and the next one resumes there, even among the rows of one
-    key. The resulting key lies strictly inside the range. The finder uses almost no memory before its first step.
+    It adds up the sizes in the store's digests, or else scans the rows. Each `step` is bounded in rows and in bytes,
+    and the next one resumes there, even among the rows of one key. The resulting key lies strictly inside the range.
+    The finder uses almost no memory before its first step.
     """
 
-    __slots__ = ("_bytes", "_candidates", "_cursor", "_end", "_split_key", "_start", "_view")
+    __slots__ = ("_bytes", "_candidates", "_cursor", "_digest_position", "_end", "_split_key", "_start", "_view")
 
     def __init__(self, view: StateView, start: bytes, end: bytes) -> None:
         self._view = view
@@ -47,6 +51,7 @@ class SplitKeyFinder:
 
     def _reset(self) -> None:
         self._cursor = (encode_key(self._start), b"")
+        self._digest_position: bytes | None = self._cursor[0]  # None while the rows are scanned
         self._bytes = 0
         self._candidates: list[tuple[int, bytes]] = []
         self._split_key: bytes | None = None
@@ -60,9 +65,10 @@ class SplitKeyFinder:
         """Continue the scan of a range of about `size` bytes. Returns (whether it is done, the split key or None)."""
         if self._split_key is not None:
             return True, self._split_key
+        if self._digest_position is not None and (self._bytes or size >= DIGEST_SPLIT_BYTES_MIN):
+            return self._sum_digests(self._digest_position, size)
+        self._digest_position = None
         stride, candidates = size // SPLIT_CANDIDATES, self._candidates
-        if self._step_in_bulk(stride):
-            return False, None
         last_prefix, visits = self._cursor[0], 0
         for prefix, suffix, row in rows_from(self._view, *self._cursor, encode_key(self._end)):
             if prefix != last_prefix and self._bytes >= (candidates[-1][0] if candidates else 0) + stride:
@@ -71,39 +77,53 @@ class SplitKeyFinder:
             if visits >= SPLIT_SCAN_ROWS_MAX:
                 self._cursor = prefix, suffix
                 return False, None
-            visits += key_weight(prefix)
+            visits += key_weight(prefix) + len(row) // BYTES_PER_VISIT
             self._bytes += len(prefix) + len(suffix) + whole_size(self._view, prefix, suffix, row)
         return True, self._finish()
 
-    def _step_in_bulk(self, stride: int) -> bool:
-        """Pass over about `stride` bytes at most and return True, if a full step of rows is only on disk."""
-        # These modules load LMDB, which a client does not need.
-        from argosy.node.storage.state.format import CHECKSUM_BYTES
-        from argosy.node.storage.state.reader import StateReader
+    def _sum_digests(self, position: bytes, size: int) -> tuple[bool, bytes | None]:
+        """Take a step through the digests. The rows are scanned after all if their total is far from `size`."""
+        stride, candidates = size // SPLIT_CANDIDATES, self._candidates
+        segments = self._view.segment_sizes(position, encode_key(self._end), SPLIT_SEGMENTS_MAX)
+        for start, segment_bytes in segments:
+            if self._bytes >= (candidates[-1][0] if candidates else 0) + stride:
+                candidates.append((self._bytes, start))
+            self._bytes += segment_bytes
+        if len(segments) == SPLIT_SEGMENTS_MAX:
+            self._digest_position = segments[-1][0] + b"\x00"
+            return False, None
+        if candidates and abs(self._bytes - size) <= DIGEST_ERROR_MAX * size:
+            self._candidates = self._keys_around(self._middle_candidate())
+            return True, self._finish()
+        self._reset()
+        self._digest_position = None
+        return False, None
 
-        view, (prefix, suffix), candidates = self._view, self._cursor, self._candidates
-        if not isinstance(view, StateReader) or stride < SPLIT_BULK_BYTES_MIN:
-            return False
-        keys, rows, resume, is_full = view.stored_rows(prefix, encode_key(self._end), SPLIT_SCAN_ROWS_MAX, stride)
-        skipped, overhead = bisect_left(keys, prefix + suffix), 1 + CHECKSUM_BYTES
-        if not is_full or resume is None or skipped == len(keys):
-            return False
-        self._bytes += sum(map(len, keys[skipped:])) + sum(map(len, rows[skipped:])) - overhead * (len(keys) - skipped)
-        self._cursor = resume, b""
-        if self._bytes >= (candidates[-1][0] if candidates else 0) + stride:
-            candidates.append((self._bytes, resume))
-        return True
+    def _keys_around(self, position: bytes) -> list[tuple[int, bytes]]:
+        """Return the keys on both sides of a segment's start, which may lie in a long history, as candidates."""
+        first, last = encode_key(self._start), encode_key(self._end)
+        lower = list(islice(self._view.first_rows(first, position, reverse=True, cut=True), 2))
+        if not lower:
+            return []
+        rows = list(islice(self._view.first_rows(encoded_key_end(lower[0][0]), last, cut=True), 1))
+        if len(lower) > 1:  # The range's first key divides nothing.
+            rows.append(lower[0])
+        candidates = []
+        for prefix, suffix, _ in rows:
+            if offsets := [offset for offset, start in self._candidates if start <= prefix + suffix]:
+                candidates.append((offsets[-1], prefix))
+        return candidates
+
+    def _middle_candidate(self) -> bytes:
+        half = self._bytes // 2
+        return min(self._candidates, key=lambda candidate: (abs(candidate[0] - half), candidate[1]))[1]
 
     def _finish(self) -> bytes | None:
         """Return the candidate closest to the middle. If there is none, the next step restarts the scan."""
-        half = self._bytes // 2
-        candidates = self._candidates
+        split_key = decode_key(self._middle_candidate()) if self._candidates else None
         self._reset()
-        if candidates:
-            self._split_key = decode_key(
-                min(candidates, key=lambda candidate: (abs(candidate[0] - half), candidate[1]))[1]
-            )
-        return self._split_key
+        self._split_key = split_key
+        return split_key
 
 
 class KeyedRequest:

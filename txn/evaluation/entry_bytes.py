@@ -13,18 +13,18 @@ from argosy.ranges.state.mvcc import MvccStorage
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import ComparedValues
 
-REWRITTEN_BYTES_MAX: Final = 4 << 20  # of the stored values that an entry reads, unless it reads only one
+APPLIED_BYTES_MAX: Final = 4 << 20  # of the stored values that an entry reads, unless it reads only one
 SHARED_VALUE_BYTES_MAX: Final = 32 << 10  # Any number of commands that read no more than this may share an entry.
 # The sender of a command with this reply sends each half of its keys in turn.
 TOO_MANY_BYTES: Final = Refused("the values of these keys are too large for one command")
 
 
 def rewritten_bytes(mvcc: MvccStorage, rows: Iterable[tuple[bytes, bytes]]) -> int:
-    """Return the size of the rows with these keys and suffixes. The count stops beyond REWRITTEN_BYTES_MAX."""
+    """Return the size of the rows with these keys and suffixes. The count stops beyond APPLIED_BYTES_MAX."""
     size = 0
     for key, suffix in rows:
         size += mvcc.view.value_size(encode_key(key), suffix)
-        if size > REWRITTEN_BYTES_MAX:
+        if size > APPLIED_BYTES_MAX:
             break
     return size
 
@@ -39,7 +39,7 @@ def wait_to_compare(machine: RangeStateMachine, size: int) -> Wait | None:
     if latest is None or latest.commit_ts not in leader_state.in_flight.get(latest.key, ()):
         leader_state.compared_values = None
         return None
-    return machine.wait_for_write(latest.key) if latest.size + size > REWRITTEN_BYTES_MAX else None
+    return machine.wait_for_write(latest.key) if latest.size + size > APPLIED_BYTES_MAX else None
 
 
 def note_compared(machine: RangeStateMachine, key: bytes, commit_ts: int, size: int) -> None:

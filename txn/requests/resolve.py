@@ -19,7 +19,7 @@ from argosy.ranges.state.requests import RangeCommand
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.evaluation import intents
 from argosy.txn.evaluation.entry_bytes import (
-    REWRITTEN_BYTES_MAX,
+    APPLIED_BYTES_MAX,
     SHARED_VALUE_BYTES_MAX,
     TOO_MANY_BYTES,
     rewritten_bytes,
@@ -196,9 +196,9 @@ class ResolveIntents(ResolutionCommand, Message, frozen=True, tag=Tag.RESOLVE_IN
         count = len(self.keys)
         # Intents from before a restart or a split are not counted. Their transactions' limits bound them.
         size = count * machine.mvcc.largest_intent
-        if size > (SHARED_VALUE_BYTES_MAX if count <= WAITING_KEYS_MAX else REWRITTEN_BYTES_MAX):
+        if size > (SHARED_VALUE_BYTES_MAX if count <= WAITING_KEYS_MAX else APPLIED_BYTES_MAX):
             size = rewritten_bytes(machine.mvcc, [(key, INTENT_SUFFIX) for key in self.keys])
-        if count > 1 and size > REWRITTEN_BYTES_MAX:
+        if count > 1 and size > APPLIED_BYTES_MAX:
             return Answer(TOO_MANY_BYTES)
         outcome = ResolutionCommand.admit(self, machine, request, now)
         if type(outcome) is Proposal and count <= WAITING_KEYS_MAX:

@@ -211,6 +211,13 @@ class MemoryStateStore:
         rows = (row for prefix in self._prefixes.irange(start, end, (True, False)) for row in self._rows[prefix])
         return [prefix + suffix for prefix, suffix, _ in islice(rows, 0, limit * ROWS_PER_BLOCK, ROWS_PER_BLOCK)]
 
+    def segment_sizes(self, start: bytes, end: bytes, limit: int) -> list[tuple[bytes, int]]:
+        """Return the full key and the size of each row of a span, as if it were a segment."""
+        first = max(self._prefixes.bisect_left(start) - 1, 0)  # The start may lie among the rows of a key.
+        prefixes = self._prefixes.islice(first, self._prefixes.bisect_left(end))
+        rows = ((prefix + suffix, value) for each in prefixes for prefix, suffix, value in self._rows[each])
+        return list(islice(((key, len(key) + len(value)) for key, value in rows if key >= start), limit))
+
     def put(self, prefix: bytes, suffix: bytes, value: bytes) -> None:
         """Write one row, as part of the batch that the next `commit_batch` ends."""
         self._mutation_count += 1

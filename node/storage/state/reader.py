@@ -537,6 +537,17 @@ class StateReader(MemtableStack):
             bounds += run[bisect_left(run, start) + BLOCK_ROWS : bisect_left(run, end) : BLOCK_ROWS]
         return sorted(bounds)[:limit]
 
+    def segment_sizes(self, start: bytes, end: bytes, limit: int) -> list[tuple[bytes, int]]:
+        """Return the start and the bytes of keys and values of the first `limit` segments that begin in a span."""
+        try:
+            if self._transaction is None:
+                self._begin_read()
+            with self._verifier or StateVerifier(self._path, self._data_fd) as verifier:
+                digests = list(islice(verifier.digests(start, end), limit))
+        except CORRUPTION_ERRORS as error:
+            raise self._on_corruption(error) from None
+        return [(first, digest.size - digest.rows * (1 + CHECKSUM_BYTES)) for first, digest in digests]
+
     def _scan_gaps(self, gaps: list[Span]) -> Iterator[Row]:
         for start, end in gaps:
             yield from self.scan(start, end, cut=True)
@@ -798,8 +809,8 @@ class StateReader(MemtableStack):
                 elif steps_left and len(stored) <= LARGE_ROW_BYTES:
                     steps_left -= 1
                 else:  # The iteration continues from where this seek lands.
-                    key = self._seek(cursor, prefix)
-                    if key is None or not key.startswith(prefix):
+                    key = self._seek(cursor, prefix) or b""
+                    if not key.startswith(prefix):
                         raise corruption_error(self._path, f"the rows of the key {prefix!r} are out of order")
                     last = key
                     bytes_left = CHECK_BYTES

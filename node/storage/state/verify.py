@@ -11,9 +11,11 @@ from argosy.node.storage.disk.lmdb_btree import KEYS_END, TreeCursor, TreeReader
 from argosy.node.storage.disk.lmdb_pages import CorruptPageError
 from argosy.node.storage.state.digests import (
     KEY_PREFIX,
+    Digest,
     DigestSegment,
     check_digest,
     compute_digest,
+    decode_digest,
     find_segment,
 )
 from argosy.node.storage.state.format import (
@@ -82,6 +84,14 @@ class StateVerifier:
             segment = find_segment(cursor, key, self._path)
             yield segment
             key = segment.end
+
+    def digests(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, Digest]]:
+        """Yield the start and the digest of each segment that begins in a span."""
+        cursor = self._cursor(DIGESTS_TREE)
+        for key, stored in cursor.iternext() if cursor.set_range(KEY_PREFIX + first) else ():
+            if key >= KEY_PREFIX + last:
+                return
+            yield decode_digest(key, stored, self._path)
 
     def segment_starts(self, first: bytes, last: bytes) -> Iterator[bytes]:
         """Yield the starts of the segments that begin in a span. Of a long key, only the first chunk is given."""

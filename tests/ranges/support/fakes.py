@@ -60,6 +60,9 @@ class FakeView:
                 self.rows_scanned += 1
                 yield prefix, suffix, self.get(prefix, suffix, cut)
 
+    def segment_sizes(self, start: bytes, end: bytes, limit: int) -> list[tuple[bytes, int]]:
+        return []
+
     def put(self, prefix: bytes, suffix: bytes, value: bytes) -> None:
         if (prefix, suffix) not in self.values:
             insort(self.suffixes.setdefault(prefix, []), suffix)

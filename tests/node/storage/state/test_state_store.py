@@ -89,7 +89,6 @@ def test_heads_are_those_of_the_first_rows(state: StateStore, step: int) -> None
 
 
 def test_split_key_of_rows_on_disk_is_in_the_middle(state: StateStore, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(split_finder, "SPLIT_BULK_BYTES_MIN", 0)
     monkeypatch.setattr(split_finder, "SPLIT_SCAN_ROWS_MAX", 7)
     keys = [b"\x10%04d" % number for number in range(1_000)]
     state.bootstrap([(encode_key(key), suffix, b"v") for key in keys for suffix in (b"a", b"b")], {1: (1, b"state")})

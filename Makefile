@@ -114,8 +114,9 @@ test-postgres: $(WITH)-test
 
 # This needs them too. ONLY= names the start of the cases to run, or `memory`, and ROWS= replaces the million.
 stress: $(WITH)-test
-	$(if $(filter memory plans loaders,$(ONLY)),,$(BIN)/python -m tests.stress $(if $(ROWS),--rows $(ROWS)) $(if $(ONLY),--only '$(ONLY)'))
+	$(if $(filter memory history plans loaders,$(ONLY)),,$(BIN)/python -m tests.stress $(if $(ROWS),--rows $(ROWS)) $(if $(ONLY),--only '$(ONLY)'))
 	$(if $(filter-out memory,$(ONLY)),,$(BIN)/python -m tests.stress.memory $(if $(ROWS),--rows $(ROWS)))
+	$(if $(filter-out history,$(ONLY)),,$(BIN)/python -m tests.stress.history)
 	$(if $(filter-out plans,$(ONLY)),,$(BIN)/python -m tests.stress.plans)
 	$(if $(filter-out loaders,$(ONLY)),,$(BIN)/python -m tests.stress.loaders $(if $(ROWS),--rows $(ROWS)))
 	$(if $(ONLY),,$(BIN)/python -m tests.stress.large $(if $(ROWS),--rows $(ROWS)))

@@ -17,7 +17,7 @@ def test_only_its_own_user_sees_the_address_of_a_recent_writer():
 
     access = SimpleNamespace(user_by_connection={7: SimpleNamespace(user="ann")}, peer_by_connection={7: "process 12"})
     store = SimpleNamespace(now=0.0, access=access)
-    mvcc = SimpleNamespace(view=SimpleNamespace(rows=lambda *_: [(version_suffix(20), b"\x00" + TXN_ID)]))
+    mvcc = SimpleNamespace(view=SimpleNamespace(rows=lambda *_, cut: [(version_suffix(20), b"\x00" + TXN_ID)]))
     rivals = Rivals(store)
     assert find("ann", 10) == ""
     access.on_client_requests([Request(7, 1, 1, 1, b"", OnePhaseCommit(TXN_ID, 1, 1, 1, (), (), ((KEY, b""),)), 0.0)])

@@ -66,7 +66,14 @@ def count(machine, first, last, read_ts, limit):
     return total, visited
 
 
-def test_count_of_large_values_is_bounded_by_their_bytes_and_remembered():
+def test_count_of_large_values_reads_only_their_starts():
+    machine = standalone_range(FIRST, LAST)
+    machine.mvcc.put_versions([(key(number), bytes(1 << 20)) for number in range(24)], 1, TXN)
+    assert count_whole_spans(machine, FIRST, LAST, 2) == (24, 1)
+
+
+def test_count_of_large_values_is_bounded_by_their_bytes_and_remembered(monkeypatch):
+    monkeypatch.setattr("tests.ranges.support.fakes.CUT_BYTES", None)  # A store need not cut any row.
     machine = standalone_range(FIRST, LAST)
     machine.mvcc.put_versions([(key(number), bytes(1 << 20)) for number in range(24)], 1, TXN)
     assert [count_whole_spans(machine, FIRST, LAST, ts) for ts in (2, 3)] == [(24, 3), (24, 1)]

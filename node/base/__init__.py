@@ -16,6 +16,7 @@ optional_calls.py  system calls that a build of Python may lack, and the warning
 scratch.py        temporary files for data that outgrows memory
 child_process.py  starting and stopping a node's child processes
 fork.py           release of inherited resources in a forked child
+threads.py        background threads, in which a finalizer must not wait for a database
 interrupts.py     deferral of exceptions from signal handlers
 green.py          support for gevent
 decimals.py       decimal contexts that do not depend on the program's

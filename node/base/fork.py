@@ -16,6 +16,7 @@ from weakref import WeakSet
 
 from argosy.node.base import green
 from argosy.node.base.interrupts import CODEC_FUNCTIONS, find_frame
+from argosy.node.base.threads import own_threads
 
 POLL_SECONDS = 0.001
 POLLS_MAX = 1_000
@@ -90,6 +91,7 @@ def _release_all() -> None:
     resources = list(fork_registry)
     fork_registry.clear()
     pause_registry.clear()
+    own_threads.clear()
     for each in resources:
         each.release_after_fork()
 

@@ -8,6 +8,7 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 
+from argosy.node.base.threads import join_thread, new_thread
 from argosy.node.transport.sockets import Endpoint, resolve_address
 
 PENDING_LOOKUPS_MAX = 1_000
@@ -25,7 +26,7 @@ class DnsResolver:
     def __call__(self, address: str, done: Callable[[list[Endpoint] | str], None]) -> None:
         """Queue a lookup. The thread calls `done` with the endpoints or an error message."""
         if self._thread is None:
-            self._thread = threading.Thread(target=self._run, name="argosy names", daemon=True)
+            self._thread = new_thread("argosy names", self._run)
             self._thread.start()
         try:
             self._requests.put_nowait((address, done))
@@ -40,7 +41,7 @@ class DnsResolver:
                 while True:
                     self._requests.get_nowait()
             self._requests.put(None)
-            thread.join()
+            join_thread(thread)
 
     def _run(self) -> None:
         while (request := self._requests.get()) is not None:

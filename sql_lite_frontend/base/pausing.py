@@ -10,12 +10,14 @@ from _queue import SimpleQueue
 from collections.abc import Callable, Iterable, Iterator
 from contextvars import ContextVar
 from decimal import setcontext
+from functools import partial
 from re import Match, Pattern
 from typing import AnyStr, NamedTuple, TypeVar
 
 from argosy.node.base import green
 from argosy.node.base.decimals import OWN_CONTEXT
 from argosy.node.base.fork import fork_registry
+from argosy.node.base.threads import new_thread, run_as
 from argosy.sql.base.errors import SqlError
 
 T = TypeVar("T")
@@ -152,13 +154,14 @@ class Threads:
                 return worker
             worker.tasks.put(None)
         tasks = SimpleQueue[Callable[[], None] | None]()
-        thread = threading.Thread(target=_run_tasks, args=(tasks,), name=self._name, daemon=True)
+        work = partial(_run_tasks, tasks)
+        thread = new_thread(self._name, work)
         previous = threading.stack_size(stack_bytes)
         try:
             if not stack_bytes:
                 threading.stack_size(previous)
             if green.is_active():
-                _start_thread(_run_tasks, (tasks,))
+                _start_thread(run_as, (thread, work))
             else:
                 thread.start()
         except RuntimeError:

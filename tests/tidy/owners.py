@@ -108,6 +108,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "argosy/testing/asyncio_loop.py",
         "node/storage/log/store.py",
         "node/base/fork.py",
+        "node/base/threads.py",
         "node/base/green.py",
         "node/base/interrupts.py",
         "node/transport/resolver.py",

@@ -24,6 +24,7 @@ from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
 from argosy.node.base.files import make_directory
 from argosy.node.base.fork import fork_registry
 from argosy.node.base.pinned_path import DataPath, as_path, deleted_message, is_replaced
+from argosy.node.base.threads import new_thread
 from argosy.node.protocol.events import DiskFailed, LogRecord, LogSynced, PendingWrite, RecoveredLog
 from argosy.node.storage.disk.integrity import ID_KEY, check_environment, ensure_environment_id, write_environment_id
 from argosy.node.storage.disk.lmdb_environment import (
@@ -128,7 +129,7 @@ class LogStore:
         self._guard, self._wal = self._open_wal(expected_id, wal_bytes)
         self._usage = measure_usage(self._environment, ())
         fork_registry.add(self)
-        self._thread = threading.Thread(target=self._run, name="argosy-journal", daemon=True)
+        self._thread = new_thread("argosy-journal", self._run)
         self._thread.start()
 
     def _open_wal(self, expected_id: bytes, wal_bytes: int) -> tuple[DiskFullGuard, WriteAheadLog]:

@@ -9,10 +9,12 @@ import queue
 import threading
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from math import inf
 from typing import Final, NamedTuple
 
 from argosy.node.base.pinned_path import DataPath
+from argosy.node.base.threads import new_thread
 from argosy.node.protocol.events import PagesFetched
 from argosy.node.storage.disk.lmdb_btree import Extent
 from argosy.node.storage.disk.page_cache import REQUEST_BYTES_MAX, disable_read_ahead, request_pages
@@ -97,7 +99,7 @@ class PageFetcher:
             fd = os.open(self._file, os.O_RDONLY | os.O_CLOEXEC)
             try:
                 disable_read_ahead(fd)
-                threading.Thread(target=self._run, args=(fd,), name="argosy-fetch", daemon=True).start()
+                new_thread("argosy-fetch", partial(self._run, fd)).start()
                 self._threads += 1
             except (OSError, RuntimeError):
                 os.close(fd)

@@ -18,9 +18,10 @@ from argosy.dbapi import errors, reservations
 from argosy.dbapi.base import ConnectionBase, CursorBase, ErrorWrapper, Row, python_rows
 from argosy.dbapi.errors import InternalError, translate_error
 from argosy.dbapi.habits import script_statements
-from argosy.dbapi.lock import CallLock, NestedCall
+from argosy.dbapi.lock import CallLock
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.base.errors import ArgosyError, NodeError
+from argosy.node.drivers.blocking import NestedCall
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.runtime.sql_target import DEFAULT_TARGET, SqlTarget
 from argosy.sql.base.errors import SqlError

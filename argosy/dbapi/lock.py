@@ -12,9 +12,9 @@ from typing import Any, TypeVar, TypeVarTuple
 
 from argosy.node.base.fork import fork_registry, holds_fork_lock
 from argosy.node.base.interrupts import find_frame
-from argosy.node.drivers.blocking import REENTRANT_CALL_MESSAGE
+from argosy.node.base.threads import in_own_thread
+from argosy.node.drivers.blocking import REENTRANT_CALL_MESSAGE, NestedCall
 
-BACKGROUND_THREADS = ("argosy ", "argosy-journal")  # The prefixes of the names of a database's daemon threads.
 T = TypeVar("T")
 Arguments = TypeVarTuple("Arguments")
 
@@ -57,16 +57,11 @@ class CallLock:
         fork_registry.add(self)
 
 
-class NestedCall(RuntimeError):
-    """A call from a signal handler or finalizer that cannot wait for the lock. It had no effect."""
-
-
 def is_nested(frame: FrameType) -> bool:
     """Return whether `frame` interrupts work that other threads may be waiting for.
 
     That is a call of any `CallLock` or of a database, or anything that a database's background thread does.
     """
-    thread = threading.current_thread()
-    if (thread.daemon and thread.name.startswith(BACKGROUND_THREADS)) or holds_fork_lock():
+    if in_own_thread() or holds_fork_lock():
         return True
     return find_frame(frame) is not None or find_frame(frame, lambda code: code is CallLock.call.__code__) is not None

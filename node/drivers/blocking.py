@@ -26,6 +26,7 @@ from argosy.node.base.coroutine import Coro, DoneCallback, Send
 from argosy.node.base.errors import NodeError
 from argosy.node.base.fork import fork_registry
 from argosy.node.base.interrupts import cancel_call, defer_signals, find_frame, running_calls, uninterruptible
+from argosy.node.base.threads import new_thread, own_threads
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
 from argosy.node.transport.transport import Transport
 
@@ -37,12 +38,20 @@ REENTRANT_CALL_MESSAGE = (
     "the database was called from a signal handler or finalizer during another of its calls; set a flag "
     "there, and use the database after the outer call returns"
 )
+OWN_THREAD_MESSAGE = (
+    "the database was called from a finalizer or log handler in one of Argosy's own threads, which must not wait; put "
+    "the work into a queue.SimpleQueue there, and do it in one of the program's threads"
+)
 FORKED_MESSAGE = (
     "this process was forked from the one that opened the database; open it with shared=True to use it in several "
     "processes, or open it after the fork"
 )
 T = TypeVar("T")
 COMBINER_WAIT_SECONDS_MAX = 1.0  # The limit of one wait of the combiner.
+
+
+class NestedCall(RuntimeError):
+    """A call from a signal handler or finalizer that cannot wait. It had no effect."""
 
 
 def _nested_tuple(depth: int) -> tuple[Any, ...]:
@@ -159,7 +168,7 @@ class BlockingDriver:
         self._last_caller = 0  # The id of the thread that called last.
         self._sole_caller_at = 0.0  # The time from which that thread counts as the only caller.
         self._next_poll_at = 0.0  # The time from which even a call that needs no iteration runs one.
-        self._daemon = threading.Thread(target=self._run_daemon, name="argosy node", daemon=True)
+        self._daemon = new_thread("argosy node", self._run_daemon)
         self._daemon_claim = threading.Lock()  # The thread that starts the daemon takes it for good.
         fork_registry.add(self)
 
@@ -173,10 +182,12 @@ class BlockingDriver:
         """Run a coroutine and return its result or raise its exception. Raises `NodeError` if the node stops first."""
         defer_signals()
         _check_stack_headroom()
+        caller = threading.get_ident()
+        if caller in own_threads:
+            raise NestedCall(OWN_THREAD_MESSAGE)
         if self._is_green and not green.is_shielded() and not self._is_reentrant():
             return green.call_shielded(partial(self.run, coroutine), cancel_call)
         call = _Call(coroutine, self.loop)
-        caller = threading.get_ident()
         if caller != self._last_caller:
             self._last_caller, self._sole_caller_at = caller, self.loop.clock.now() + SOLE_CALLER_SECONDS
         outer_call = running_calls.get(caller)
@@ -186,7 +197,7 @@ class BlockingDriver:
                 if self._incoming or not self._try_fast_path(call):
                     self._combine(call)
             elif self._is_reentrant():
-                raise RuntimeError(REENTRANT_CALL_MESSAGE)
+                raise NestedCall(REENTRANT_CALL_MESSAGE)
             else:
                 self._enqueue(call)
         finally:

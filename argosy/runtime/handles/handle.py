@@ -11,6 +11,8 @@ from argosy.api.sync import Database
 from argosy.node.base.errors import DirectoryInUse, NodeError
 from argosy.node.base.fork import fork_registry
 from argosy.node.base.interrupts import defer_signals, restore_signals, uninterruptible
+from argosy.node.base.threads import in_own_thread
+from argosy.node.drivers.blocking import OWN_THREAD_MESSAGE, NestedCall
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
 from argosy.runtime.handles.resources import Resources, close_unreachable
 
@@ -59,6 +61,7 @@ class DatabaseHandle(Database):
 
     @uninterruptible
     def _ensure_open(self) -> Database:
+        _refuse_own_thread()
         with self._state_lock:
             if self._async_manager is not None:
                 raise RuntimeError(ASYNC_MESSAGE)
@@ -77,6 +80,7 @@ class DatabaseHandle(Database):
 
     def _bind(self) -> Database:
         """Open the sync API if necessary, and set the attributes through which the methods of `Database` reach it."""
+        _refuse_own_thread()
         with self._state_lock:
             database = self._ensure_open()
             self._used = True
@@ -86,6 +90,9 @@ class DatabaseHandle(Database):
     @uninterruptible
     def close(self) -> None:
         """Close the database. Operations in other threads fail with `NodeError`. Closing it again does nothing."""
+        if in_own_thread():  # Closing may have to wait for this thread.
+            threading.Thread(target=self.close, name="argosy end", daemon=False).start()
+            return
         defer_signals()
         try:
             with self._state_lock:
@@ -168,6 +175,11 @@ class _LazyHandle(DatabaseHandle):
             "argosy.open and argosy.connect cannot be awaited; write `async with argosy.open(...) as db:`, or enter "
             "the result through a contextlib.AsyncExitStack to keep it open beyond one block"
         )
+
+
+def _refuse_own_thread() -> None:
+    if in_own_thread():
+        raise NestedCall(OWN_THREAD_MESSAGE)
 
 
 def make_handle(open_sync: OpenSync, open_async: OpenAsync, reconnects: bool) -> DatabaseHandle:

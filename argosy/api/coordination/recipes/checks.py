@@ -6,11 +6,11 @@ client could then make it connect to any address.
 
 import http.client
 import socket
-import threading
 from contextlib import closing
 from urllib.parse import urlsplit
 
 from argosy.node.base.clock import Clock, Duration, to_seconds
+from argosy.node.base.threads import new_thread
 from argosy.txn.protocol.errors import BadInput, BadType
 from argosy.txn.recipes.registry import Probe
 
@@ -123,7 +123,7 @@ class ThreadProbe(Probe):
             return
         self._running, self._result, self._deadline = True, None, self._clock.now() + self._check.timeout
         try:
-            threading.Thread(target=self._run, name="argosy health check", daemon=True).start()
+            new_thread("argosy health check", self._run).start()
         except RuntimeError as error:  # The process has too many threads, or is shutting down.
             self._running, self._result = False, str(error)
 

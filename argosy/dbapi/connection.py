@@ -21,6 +21,7 @@ from argosy.dbapi.habits import script_statements
 from argosy.dbapi.lock import CallLock
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.base.errors import ArgosyError, NodeError
+from argosy.node.base.fork import notice_fork
 from argosy.node.drivers.blocking import NestedCall
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.runtime.sql_target import DEFAULT_TARGET, SqlTarget
@@ -368,6 +369,7 @@ class Cursor(CursorBase):
         self.close()
 
     def _is_inherited(self) -> bool:
+        notice_fork()
         return self._forks != self._lock.forks
 
     # -- Internal methods, which require the lock --------------------------------------------------------------------

@@ -19,6 +19,7 @@ from argosy.api.sync import Database
 from argosy.dbapi.lock import CallLock, is_nested
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import DirectoryError, NodeError
+from argosy.node.base.fork import fork_registry
 
 Opener = Callable[[], AbstractContextManager[Database]]
 _directories: dict[str, "_Directory"] = {}  # by real path
@@ -74,6 +75,7 @@ class _Directory:
         self._database: Database | None = None
         self._shared = False
         self._stack = ExitStack()
+        fork_registry.add(self)
 
     def join(self, user: object, real_path: str, shared: bool, open_database: Opener) -> Database | None:
         """Add a user and return the database, or return None if the caller must look the directory up again."""
@@ -110,9 +112,11 @@ class _Directory:
         else:
             self.lock.call(self._close_if_unused)
 
-    def forget_after_fork(self) -> None:
+    def release_after_fork(self) -> None:
         """Remove the entry in a forked child, unless its database can reconnect. The parent's node is not there."""
-        if not (self._shared and self._users):
+        if self._shared and self._users:
+            fork_registry.add(self)
+        else:
             self._unlist()
 
     def _close_if_unused(self) -> None:
@@ -141,11 +145,3 @@ def _has_stopped(database: Database) -> bool:
 
 def _do_nothing() -> Coro[None]:
     yield from ()
-
-
-def _forget_after_fork() -> None:
-    for each in _directories.copy().values():
-        each.forget_after_fork()
-
-
-os.register_at_fork(after_in_child=_forget_after_fork)

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from types import FrameType
 from typing import Any, TypeVar, TypeVarTuple
 
-from argosy.node.base.fork import fork_registry, holds_fork_lock
+from argosy.node.base.fork import fork_registry, holds_fork_lock, notice_fork
 from argosy.node.base.interrupts import find_frame
 from argosy.node.base.threads import in_own_thread
 from argosy.node.drivers.blocking import REENTRANT_CALL_MESSAGE, NestedCall
@@ -35,6 +35,7 @@ class CallLock:
 
         Raises RuntimeError, without calling it, if waiting for the lock could deadlock.
         """
+        notice_fork()
         lock = self._lock
         if lock._is_owned():
             raise NestedCall(REENTRANT_CALL_MESSAGE)
@@ -62,6 +63,7 @@ def is_nested(frame: FrameType) -> bool:
 
     That is a call of any `CallLock` or of a database, or anything that a database's background thread does.
     """
+    notice_fork()
     if in_own_thread() or holds_fork_lock():
         return True
     return find_frame(frame) is not None or find_frame(frame, lambda code: code is CallLock.call.__code__) is not None

@@ -11,6 +11,7 @@ from weakref import WeakKeyDictionary
 from argosy.api.sync import Database
 from argosy.dbapi.lock import CallLock, is_nested
 from argosy.node.base.errors import ArgosyError, NodeError
+from argosy.node.base.fork import notice_fork
 from argosy.sql.session.session import SqlEngine
 
 _users: WeakKeyDictionary[SqlEngine, set[CallLock]] = WeakKeyDictionary()  # A connection is known by its lock.
@@ -22,6 +23,7 @@ def register(engine: SqlEngine, database: Database, lock: CallLock, leave: Calla
     users.add(lock)
 
     def unregister() -> None:
+        notice_fork()
         users.discard(lock)
         try:
             # After a fork the parent still uses the values. A finalizer that interrupts a call must not wait.

@@ -2,6 +2,8 @@
 
 A forked child shares its parent's sockets, files and locks, but has only the thread that called fork. Objects that hold
 such resources add themselves to `fork_registry`.
+
+A fork from C, as in uWSGI, runs none of Python's handlers. Every entry into a database therefore calls `notice_fork`.
 """
 
 import _thread
@@ -38,10 +40,38 @@ class Pausable(Protocol):
         ...
 
 
-fork_registry: WeakSet[ForkAware] = WeakSet()
+class _Registry(WeakSet[ForkAware]):
+    """The objects of the process `pid`."""
+
+    pid = os.getpid()
+
+    def add(self, item: ForkAware) -> None:
+        """Add an object, which a fork that is noticed later must not mistake for one of the parent's."""
+        if self.pid != os.getpid():
+            notice_fork()
+        super().add(item)
+
+
+fork_registry = _Registry()
 pause_registry: WeakSet[Pausable] = WeakSet()  # Change it only under `fork_lock`.
 # A fork waits for this lock. A background thread holds it while it has descriptors that are not registered yet.
 fork_lock = threading.RLock()
+_inherited: list[ForkAware] = []  # the parent's objects that are not released yet
+_released_pid = os.getpid()  # the last process that has released all that it inherited
+_release_locks: "dict[int, threading.RLock]" = {}  # by process, because a child could inherit a lock that is held
+
+
+def notice_fork() -> None:
+    """Release the parent's resources if this process has been forked without Python's handlers.
+
+    Other threads wait for that. A finalizer or signal handler that interrupts it does the rest of the work itself.
+    """
+    pid = os.getpid()
+    if pid != _released_pid:
+        with _release_locks.setdefault(pid, threading.RLock()):
+            if fork_registry.pid != pid:
+                _disown_all()
+            _release_inherited()
 
 
 def holds_fork_lock() -> bool:
@@ -79,21 +109,33 @@ def _wait_for_hidden_locks() -> None:
 
 
 def _prepare() -> None:
+    notice_fork()
     fork_lock.acquire()
     for each in list(pause_registry):
         each.pause_for_fork()
     _wait_for_hidden_locks()
 
 
-def _release_all() -> None:
-    """Release all registered objects, and clear the registry so that a grandchild does not release them again."""
+def _disown_all() -> None:
+    """Empty the registries, so that they hold only the child's own objects from now on."""
     cast(Any, fork_lock)._at_fork_reinit()
-    resources = list(fork_registry)
+    _inherited.extend(fork_registry)
     fork_registry.clear()
     pause_registry.clear()
     own_threads.clear()
-    for each in resources:
-        each.release_after_fork()
+    fork_registry.pid = os.getpid()
+
+
+def _release_inherited() -> None:
+    global _released_pid
+    while _inherited:
+        _inherited.pop().release_after_fork()
+    _released_pid = os.getpid()
+
+
+def _release_all() -> None:
+    _disown_all()
+    _release_inherited()
 
 
 os.register_at_fork(before=_prepare, after_in_parent=fork_lock.release, after_in_child=_release_all)

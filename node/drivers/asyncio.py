@@ -8,6 +8,7 @@ import asyncio
 from collections.abc import Callable
 from math import inf
 
+from argosy.node.base.fork import notice_fork
 from argosy.node.base.interrupts import uninterruptible
 from argosy.node.drivers.blocking import Drivable
 
@@ -67,6 +68,7 @@ class AsyncioDriver:
 
         One iteration per pass of asyncio's loop would starve large replies when many tasks are runnable.
         """
+        notice_fork()
         if self._stopped:
             return
         loop, now = self._loop, self._loop.clock.now

@@ -24,7 +24,7 @@ from argosy.node.base.clock import ClockPort
 from argosy.node.base.codec import FastStruct
 from argosy.node.base.coroutine import Coro, DoneCallback, Send
 from argosy.node.base.errors import NodeError
-from argosy.node.base.fork import fork_registry
+from argosy.node.base.fork import fork_registry, notice_fork
 from argosy.node.base.interrupts import cancel_call, defer_signals, find_frame, running_calls, uninterruptible
 from argosy.node.base.threads import new_thread, own_threads
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
@@ -174,12 +174,14 @@ class BlockingDriver:
 
     def start(self) -> None:
         """Start the daemon thread, unless it has been started. Any thread may call this."""
+        notice_fork()
         if not self._is_closed and self._daemon_claim.acquire(blocking=False):
             self._daemon.start()
 
     @uninterruptible
     def run(self, coroutine: Coro[T]) -> T:
         """Run a coroutine and return its result or raise its exception. Raises `NodeError` if the node stops first."""
+        notice_fork()
         defer_signals()
         _check_stack_headroom()
         caller = threading.get_ident()
@@ -215,6 +217,7 @@ class BlockingDriver:
     @uninterruptible
     def try_read(self, instruction: Send) -> Any:
         """Return the reply to a query if it is available at once, or None if the caller must use `run`."""
+        notice_fork()
         defer_signals()
         _check_stack_headroom()
         if threading.get_ident() != self._last_caller or self._incoming or not self._lock.acquire(blocking=False):
@@ -419,6 +422,7 @@ class BlockingDriver:
         while not self._is_closed and self.loop.stop_reason is None:
             if not self._lock.acquire(blocking=False):
                 self._closed.wait(POLL_SECONDS)
+                notice_fork()  # Under gevent, the daemon survives a fork.
                 continue
             try:
                 seconds = self._run_until_idle()

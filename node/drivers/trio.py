@@ -7,6 +7,7 @@ from math import inf
 
 import trio
 
+from argosy.node.base.fork import notice_fork
 from argosy.node.drivers.event_loop import EventLoop
 from argosy.node.drivers.gc_tuning import MallocTuner
 
@@ -51,6 +52,7 @@ class TrioDriver:
         while loop.stop_reason is None:
             if not loop.run_once(wait_seconds) or now() >= slice_start + TIME_SLICE_SECONDS:
                 await self._wait_for_work()
+                notice_fork()
                 previous_start, slice_start = slice_start, now()
                 if self._exclusive:
                     loop.write_inline = self._may_write_inline(slice_start - previous_start)

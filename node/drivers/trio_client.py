@@ -4,6 +4,7 @@ from typing import Any
 
 import trio
 
+from argosy.node.base.fork import notice_fork
 from argosy.node.drivers.blocking import Drivable
 
 EXTRA_POLLS_MAX = 32  # The additional reads of 256 KiB that a client makes before it yields to other tasks.
@@ -42,6 +43,7 @@ class TrioClientDriver:
                 loop.transport.wake()
             self._sender = trio.lowlevel.current_task()
             await trio.lowlevel.wait_task_rescheduled(self._abort_sender)
+            notice_fork()
 
     async def _receive(self) -> None:
         loop = self._loop
@@ -54,6 +56,7 @@ class TrioClientDriver:
                     await trio.lowlevel.wait_readable(loop.transport.fileno())
             else:
                 await trio.lowlevel.checkpoint()
+            notice_fork()
 
     def _poll(self) -> None:
         """Run one iteration, and more while large replies arrive.

@@ -6,7 +6,7 @@ from typing import Any, TypeVar
 
 from argosy.node.base.coroutine import Coro, DoneCallback, Send
 from argosy.node.base.errors import AddressError, NodeError
-from argosy.node.base.fork import fork_registry
+from argosy.node.base.fork import fork_registry, notice_fork
 from argosy.node.base.interrupts import uninterruptible
 from argosy.node.base.terminal import escape_control_chars
 from argosy.node.drivers.blocking import FORKED_MESSAGE, Drivable
@@ -44,6 +44,7 @@ class TaskRunner:
 
     async def run(self, coroutine: Coro[T]) -> T:
         """Run a coroutine and return its result. After a cancellation, writes already sent may still be applied."""
+        notice_fork()
         host = self._host
         if not host.is_current():
             raise RuntimeError(WRONG_LOOP_MESSAGE) if self._loop.stop_reason is None else self.stop_error()
@@ -69,6 +70,7 @@ class TaskRunner:
 
         A pass of the host's loop costs more than a local read, so a series of them makes one only now and then.
         """
+        notice_fork()
         now = self._loop.clock.now()
         if not self._checkpoint_at:
             self._checkpoint_at = now + LOCAL_READS_SECONDS
@@ -86,11 +88,13 @@ class TaskRunner:
 
     def start(self, coroutine: Coro[T], done: DoneCallback) -> None:
         """Start a coroutine without a task. `done` runs within a step, must not raise, and is dropped by a close."""
+        notice_fork()
         if self._loop.stop_reason is None and self._host.is_current():
             self._start(coroutine, done)
 
     def close(self) -> None:
         """Stop the loop and fail the waiting calls. This does not wait, so a cancellation cannot interrupt it."""
+        notice_fork()
         fork_registry.discard(self)
         self._loop.stop_reason = self._loop.stop_reason or CLOSED_MESSAGE
         self._on_stop(None)

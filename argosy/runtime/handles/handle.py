@@ -1,15 +1,16 @@
 """The database that `argosy.open` and `argosy.connect` return."""
 
+import os
 import sys
 import threading
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, suppress
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, NoReturn, Self
+from typing import TYPE_CHECKING, NoReturn, Self
 
 from argosy.api.sync import Database
 from argosy.node.base.errors import DirectoryInUse, NodeError
-from argosy.node.base.fork import fork_registry
+from argosy.node.base.fork import fork_registry, notice_fork
 from argosy.node.base.interrupts import defer_signals, restore_signals, uninterruptible
 from argosy.node.base.threads import in_own_thread
 from argosy.node.drivers.blocking import OWN_THREAD_MESSAGE, NestedCall
@@ -27,16 +28,6 @@ OpenSync = Callable[[], AbstractContextManager[Database]]
 OpenAsync = Callable[[], "AbstractAsyncContextManager[AsyncDatabase]"]
 
 
-class _BoundOnUse:
-    """An attribute of `Database` that opens the handle when it is read. The instance's own attribute then hides it."""
-
-    def __set_name__(self, owner: type, name: str) -> None:
-        self._name = name
-
-    def __get__(self, handle: "DatabaseHandle | None", owner: type | None = None) -> Any:
-        return self if handle is None else getattr(handle._bind(), self._name)
-
-
 class DatabaseHandle(Database):
     """A database that its user closes, with `close` or at the end of a `with` block.
 
@@ -45,7 +36,17 @@ class DatabaseHandle(Database):
     """
 
     if not TYPE_CHECKING:
-        _core, _reader, _runner = _BoundOnUse(), _BoundOnUse(), _BoundOnUse()
+        # The methods of `Database` reach the open database through these, so their first use in a process opens it.
+
+        @property
+        def _core(self):
+            return (self._bound if self._bound_pid == os.getpid() else self._bind())._core
+
+        @property
+        def _runner(self):
+            return (self._bound if self._bound_pid == os.getpid() else self._bind())._runner
+
+        _reader = _core
 
     @uninterruptible
     def __init__(self, open_sync: OpenSync, open_async: OpenAsync, reconnects: bool, eager: bool) -> None:
@@ -54,7 +55,9 @@ class DatabaseHandle(Database):
         self._state_lock = threading.RLock()
         self._opened: tuple[Resources, Database] | None = None
         self._async_manager: AbstractAsyncContextManager[AsyncDatabase] | None = None
-        self._used = self._entered = self._closed = False
+        self._bound: Database | None = None  # It is set once the sync API has been used.
+        self._bound_pid = 0
+        self._entered = self._closed = False
         fork_registry.add(self)
         if eager:
             self._ensure_open()
@@ -79,17 +82,18 @@ class DatabaseHandle(Database):
             return self._opened[1]
 
     def _bind(self) -> Database:
-        """Open the sync API if necessary, and set the attributes through which the methods of `Database` reach it."""
+        """Open the sync API if necessary, and return its database for this process."""
+        notice_fork()
         _refuse_own_thread()
         with self._state_lock:
-            database = self._ensure_open()
-            self._used = True
-            super().__init__(database._core, database._runner)
-            return database
+            self._bound = self._ensure_open()
+            self._bound_pid = os.getpid()
+            return self._bound
 
     @uninterruptible
     def close(self) -> None:
         """Close the database. Operations in other threads fail with `NodeError`. Closing it again does nothing."""
+        notice_fork()
         if in_own_thread():  # Closing may have to wait for this thread.
             threading.Thread(target=self.close, name="argosy end", daemon=False).start()
             return
@@ -110,8 +114,7 @@ class DatabaseHandle(Database):
         fork_registry.add(self)
         if self._reconnects:
             self._opened = None
-            for name in ("_core", "_reader", "_runner"):
-                vars(self).pop(name, None)
+            self._bound_pid = 0
 
     def __reduce__(self) -> NoReturn:
         raise TypeError(
@@ -140,7 +143,7 @@ class DatabaseHandle(Database):
 
     async def __aenter__(self) -> "AsyncDatabase":
         self._check_can_enter()
-        if self._used:
+        if self._bound is not None:
             raise RuntimeError(
                 "this database is already in use through the sync API; close it, and write `async with "
                 "argosy.open(...) as db:` or `async with argosy.connect(...) as db:`"

@@ -4,13 +4,15 @@ import os
 import signal
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import lmdb
 import pytest
 
 import argosy
 from argosy.node.storage.state.store import StateStore
-from tests.argosy.runtime.fork_support import exit_code, fork_child
+from tests.argosy.runtime.fork_support import exit_code, fork_child, fork_from_c, with_each_fork
 
 
 def kill_if_running(child):
@@ -73,7 +75,8 @@ def test_grandchild_does_not_release_resources_a_second_time(tmp_path):
 
 
 @pytest.mark.parametrize("shared", [False, True])
-def test_inherited_client_reconnects_but_its_transactions_fail(tmp_path, shared):
+@with_each_fork
+def test_inherited_client_reconnects_but_its_transactions_fail(tmp_path, shared, fork):
     def use_in_child():
         for inherited in (lambda: tx["other"], lambda: list(rows), lambda: block.__exit__(None, None, None)):
             with pytest.raises(argosy.NodeError, match="belongs to the process from which this one was forked"):
@@ -90,7 +93,7 @@ def test_inherited_client_reconnects_but_its_transactions_fail(tmp_path, shared)
         next(rows)
         with (block := db.transaction()) as tx:
             tx["parent"] = tx.get("missing", "1")
-            assert exit_code(fork_child(use_in_child, status=0)) == 0
+            assert exit_code(fork_child(use_in_child, status=0, fork=fork)) == 0
             draws = {repr(router.rng()).encode() for _ in range(100)}
         assert db["child"] not in draws and db.get_many(["parent", "grandchild"]) == [b"1", b"1"]
         assert len(list(rows)) == 2999 and db.runner is runner
@@ -116,3 +119,46 @@ def test_child_forked_from_a_busy_owner_can_open_the_stores_again(tmp_path):
         stop.set()
         writer.join()
     assert statuses == {0}
+
+
+def test_any_first_call_notices_a_fork_from_c(tmp_path):
+    def expect_refusal(call):
+        with pytest.raises(argosy.NodeError, match="forked"):
+            call()
+
+    with argosy.open(tmp_path) as db, db.watch("w") as watch, db.lease(600) as lease, db.transaction() as tx:
+        mapping, rows, lock = db.mapping("m"), db.scan(), db.lock("l")
+        db.put("a", "1", lease=lease)
+        reads = lambda: db["a"], lambda: tx["a"], lambda: mapping.get(1), lambda: next(rows), watch.next_batch
+        for call in (*reads, lambda: db.put("a", "2"), lease.revoke, lock.acquire):
+            assert exit_code(fork_child(partial(expect_refusal, call), 0, fork_from_c)) == 0
+        for close in (db.close, watch.close):
+            assert exit_code(fork_child(close, 0, fork_from_c)) == 0
+        assert db["a"] == b"1"
+
+
+def test_threads_of_a_child_forked_from_c_share_one_new_connection(tmp_path):
+    def add(_):
+        barrier.wait()
+        db.add("calls")
+        return db.runner
+
+    def use_in_threads():
+        with ThreadPoolExecutor(barrier.parties) as pool:
+            (runner,) = set(pool.map(add, range(barrier.parties)))
+        assert runner is not inherited
+
+    barrier = threading.Barrier(4)
+    with argosy.open(tmp_path, shared=True) as db:
+        inherited = db.runner
+        assert exit_code(fork_child(use_in_threads, 0, fork_from_c)) == 0
+        assert db["calls"] == b"4"
+
+
+def test_child_forked_from_c_keeps_the_database_that_it_opens_first(tmp_path):
+    def open_another():
+        with argosy.open(tmp_path / "child") as db:
+            db["a"] = "1"
+
+    with argosy.open(tmp_path / "parent"):
+        assert exit_code(fork_child(open_another, 0, fork_from_c)) == 0

@@ -12,6 +12,7 @@ import argosy
 from argosy import dbapi
 from argosy.bench.harness.processes import free_ports
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
+from tests.argosy.runtime.fork_support import with_each_fork
 
 TABLE = "CREATE TABLE t (k INTEGER PRIMARY KEY)"
 FORK_PRELUDE = """
@@ -19,12 +20,14 @@ import os, sys, threading, traceback, warnings
 import pytest
 import argosy
 from argosy import dbapi
+from tests.argosy.runtime.fork_support import fork_from_c
 
 warnings.simplefilter("ignore", DeprecationWarning)  # Python 3.12 warns about a fork with threads.
 path = sys.argv[1]
+fork = os.fork if sys.argv[2] == "fork" else fork_from_c
 
 def in_child(function):
-    if not (pid := os.fork()):
+    if not (pid := fork()):
         try:
             function()
         except SystemExit:
@@ -47,8 +50,8 @@ def create(dsn, **options):
 """
 
 
-def run_forking(tmp_path, code):
-    command = [sys.executable, "-c", FORK_PRELUDE + textwrap.dedent(code), str(tmp_path / "data")]
+def run_forking(tmp_path, code, fork):
+    command = [sys.executable, "-c", FORK_PRELUDE + textwrap.dedent(code), str(tmp_path / "data"), fork.__name__]
     process = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
     assert (process.returncode, process.stderr) == (0, ""), process.stderr
 
@@ -127,7 +130,8 @@ def test_invalid_options_create_nothing(tmp_path, database):
     assert list(tmp_path.iterdir()) == []
 
 
-def test_inherited_connection_reconnects_without_its_transaction_and_rows(tmp_path):
+@with_each_fork
+def test_inherited_connection_reconnects_without_its_transaction_and_rows(tmp_path, fork):
     code = """
     idle, writing = create(path, shared=True), dbapi.connect(path, shared=True)
     reading = dbapi.connect(path, shared=True, autocommit=True)
@@ -152,24 +156,27 @@ def test_inherited_connection_reconnects_without_its_transaction_and_rows(tmp_pa
     assert unread.fetchall() == [(1,)]
     assert keys(idle) == [1, 2, 3, 4]
     """
-    run_forking(tmp_path, code)
+    run_forking(tmp_path, code, fork)
 
 
-def test_fork_while_another_thread_uses_the_connection(tmp_path):
+@with_each_fork
+def test_fork_while_another_thread_uses_the_connection(tmp_path, fork):
     code = """
     connection = create(path, shared=True, autocommit=True)
     entered, proceed = threading.Event(), threading.Event()
     thread = threading.Thread(target=connection._lock.call, args=(lambda: (entered.set(), proceed.wait()),))
+    thread.daemon = True  # After a fork from C, the exit of the child would wait for it.
     thread.start()
     entered.wait()
     in_child(lambda: connection.execute("INSERT INTO t VALUES (2)"))
     proceed.set()
     assert keys(connection) == [1, 2]
     """
-    run_forking(tmp_path, code)
+    run_forking(tmp_path, code, fork)
 
 
-def test_private_directory_stays_with_the_parent(tmp_path):
+@with_each_fork
+def test_private_directory_stays_with_the_parent(tmp_path, fork):
     code = """
     connection = create(path)
 
@@ -183,4 +190,4 @@ def test_private_directory_stays_with_the_parent(tmp_path):
     in_child(child)
     assert keys(connection) == [1]
     """
-    run_forking(tmp_path, code)
+    run_forking(tmp_path, code, fork)

@@ -20,7 +20,7 @@ from argosy.node.protocol.events import FrameKind
 from argosy.node.transport.transport import Transport
 from argosy.runtime.aio import lifetime
 from tests.argosy.event_loops import on_asyncio, on_each_loop, run_under, start_sleeping_call
-from tests.argosy.runtime.fork_support import fork_child
+from tests.argosy.runtime.fork_support import fork_child, with_each_fork
 
 
 def test_asyncio_program_does_not_import_trio(tmp_path, served_node):
@@ -104,8 +104,9 @@ async def test_other_loops_can_neither_use_nor_close_the_database(opener):
         assert await db.get("a") is None
 
 
+@with_each_fork
 @on_each_loop
-async def test_forked_child_gets_an_error_and_does_not_disturb_its_parent(opener):
+async def test_forked_child_gets_an_error_and_does_not_disturb_its_parent(opener, fork):
     def use_and_close():
         with pytest.raises(argosy.NodeError, match="forked"):
             db.get("a").send(None)
@@ -115,7 +116,7 @@ async def test_forked_child_gets_an_error_and_does_not_disturb_its_parent(opener
 
     context = opener()
     async with context as db:
-        _, status = await anyio.to_thread.run_sync(os.waitpid, fork_child(use_and_close), 0)
+        _, status = await anyio.to_thread.run_sync(os.waitpid, fork_child(use_and_close, fork=fork), 0)
         assert status == 0
         await db.put("a", b"1")
 

@@ -263,6 +263,8 @@ class Listener:
         """Stop listening."""
         if self.paused_until == float("inf"):
             self._poller.unregister(self._socket)
+            with suppress(OSError):  # A child that was forked from C may still share the socket.
+                self._socket.shutdown(socket.SHUT_RDWR)
         self._socket.close()
 
 

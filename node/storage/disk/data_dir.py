@@ -8,7 +8,7 @@ directories of their own inside the first store's: `store2`, `store3` and so on.
 
 import fcntl
 import os
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from dataclasses import astuple, dataclass, replace
 from pathlib import Path
 from zlib import crc32
@@ -91,6 +91,7 @@ class DataDir:
         # An older version stays in the identity file until the upgrade has succeeded.
         self.format_version = FORMAT_VERSION
         self._lock_fd = lock_fd
+        self._pid = os.getpid()
         fork_registry.add(self)
 
     @property
@@ -223,6 +224,9 @@ class DataDir:
     def close(self) -> None:
         """Release the lock, so that another process can open the directory."""
         if self._lock_fd >= 0:
+            if os.getpid() == self._pid:  # A child that was forked from C may still share the descriptor.
+                with suppress(OSError):
+                    fcntl.flock(self._lock_fd, fcntl.LOCK_UN)
             os.close(self._lock_fd)
             self._lock_fd = -1
             self.path.release()

@@ -103,7 +103,7 @@ class InlineWriter(WriterClient):
             self._stop_writer()
         if self._committer is not None:
             self._committer.close()
-        self._lock.close()
+        self._release_lock()
 
     def close_in_child(self) -> None:
         """Drop the environment without closing it, as the state store does."""
@@ -160,6 +160,8 @@ class NoWriter(WriterClient):
 
     def close(self) -> None:
         """Release the lock."""
-        self._lock.close()
+        self._release_lock()
 
-    close_in_child = close
+    def close_in_child(self) -> None:
+        """Leave the lock to the parent."""
+        self._lock.close()

@@ -5,6 +5,7 @@ import os
 import select
 import sys
 from collections import deque
+from contextlib import suppress
 from typing import Any
 
 from mypy_extensions import mypyc_attr
@@ -18,7 +19,13 @@ from argosy.node.base.pinned_path import DataPath, deleted_message, for_child, i
 from argosy.node.storage.disk.lmdb_environment import STATE_MAP_DIVISOR, map_size
 from argosy.node.storage.disk.suspect_marker import mark_suspect
 from argosy.node.storage.state.format import StateTrees
-from argosy.node.storage.state.writer_process import PipeFrameDecoder, WriterCommand, WriterResponse, encode_pipe_frame
+from argosy.node.storage.state.writer_process import (
+    END_SIGNAL,
+    PipeFrameDecoder,
+    WriterCommand,
+    WriterResponse,
+    encode_pipe_frame,
+)
 
 PIPE_BYTES = 1 << 20  # The requested pipe size. The system may grant less.
 READ_BYTES = 1 << 16
@@ -252,12 +259,19 @@ class WriterClient:
         self._command_pipe.close()
         if not self._started:
             stop_child(self._child)  # It has received no commands, and it may never notice the end of the pipe.
+        with suppress(PermissionError):  # The program has changed its user.
+            self._child.send_signal(END_SIGNAL)
         self._child.wait()
         self._response_pipe.close()
 
     def close(self) -> None:
         """Stop the writer and wait for it to exit. Unacknowledged frames are dropped."""
         self._stop_writer()
+        self._release_lock()
+
+    def _release_lock(self) -> None:
+        if not self._lock.closed:  # A child that was forked from C may still share the descriptor.
+            fcntl.flock(self._lock, fcntl.LOCK_UN)
         self._lock.close()
 
     def close_in_child(self) -> None:

@@ -13,6 +13,7 @@ import signal
 import sys
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from enum import IntEnum
 from functools import partial
 from operator import lt
@@ -388,6 +389,9 @@ class StateCommitter:
 
 # -- the process ---------------------------------------------------------------------------------------------------
 
+# The node has closed the pipe, which a child that was forked from C may keep open. By default the signal is ignored.
+END_SIGNAL = signal.SIGURG
+
 
 def _send_responses(pipe: int, responses: Iterable[tuple[Any, ...]]) -> None:
     for response in responses:
@@ -417,13 +421,15 @@ def main(arguments: Sequence[str]) -> int:
     path = PinnedPath.from_argument(arguments[0])
     parent, map_bytes, commands, responses = map(int, arguments[1:5])
     exit_with_parent(parent)
+    signal.signal(END_SIGNAL, lambda *_: os.set_blocking(commands, False))
     gc.disable()  # This process creates no reference cycles, and collections would scan all its buffered rows.
     try:
         _send_responses(responses, [(WriterResponse.STARTED,)])
         convert_format(path, TREES)
         committer = StateCommitter(path, map_bytes, float(arguments[5]))
         _send_responses(responses, [(WriterResponse.HELLO, committer.sequence)])
-        _serve(committer, commands, responses)
+        with suppress(BlockingIOError):  # The pipe is empty after END_SIGNAL.
+            _serve(committer, commands, responses)
         committer.close()
     except BrokenPipeError:
         return 1  # The node has exited.

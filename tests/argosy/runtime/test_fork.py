@@ -24,10 +24,11 @@ def kill_if_running(child):
     return running
 
 
-def test_forked_child_does_not_keep_the_listening_port(tmp_path):
+@with_each_fork
+def test_forked_child_does_not_keep_the_listening_port(tmp_path, fork):
     with argosy.open(tmp_path, listen="127.0.0.1:0") as db:
         address = db.runner.loop.transport._listener.address
-        child = fork_child(signal.pause)
+        child = fork_child(signal.pause, fork=fork)
     with argosy.open(tmp_path, listen=address) as db:
         db["a"] = b"1"
     assert kill_if_running(child)

@@ -1,8 +1,11 @@
 """The temporary files of large transactions, bulk loads and SQL operators."""
 
+import os
 from collections.abc import Callable
 from typing import IO
 from weakref import finalize
+
+from argosy.node.base.errors import NodeError
 
 
 def open_temporary_file() -> IO[bytes]:
@@ -21,11 +24,13 @@ class ScratchFile:
     def __init__(self, open_file: Callable[[], IO[bytes]] = open_temporary_file) -> None:
         self._open_file = open_file
         self._stream: IO[bytes] | None = None
+        self._pid = os.getpid()
         self.size = 0
         self.reads = 0
 
     def append(self, data: bytes) -> int:
         """Write `data` at the end, and return its offset."""
+        self._check_process()
         try:
             if self._stream is None:
                 self._stream = self._open_file()
@@ -42,6 +47,7 @@ class ScratchFile:
     def read(self, first: int, last: int) -> bytes:
         """Return the bytes between two offsets."""
         assert self._stream is not None, "a block must be written before it is read"
+        self._check_process()
         self.reads += 1
         try:
             self._stream.seek(first)
@@ -54,6 +60,11 @@ class ScratchFile:
         if self._stream is not None:
             self._stream.close()
         self.size = 0
+
+    def _check_process(self) -> None:
+        """Refuse a forked child, which shares the file and its position with the parent."""
+        if os.getpid() != self._pid:
+            raise NodeError("this transaction or load began before the process was forked; start a new one")
 
     def _failure(self, verb: str, error: OSError) -> Exception:
         return error

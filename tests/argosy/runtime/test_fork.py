@@ -11,6 +11,7 @@ import lmdb
 import pytest
 
 import argosy
+from argosy.node.base.scratch import ScratchFile
 from argosy.node.storage.state.store import StateStore
 from tests.argosy.runtime.fork_support import exit_code, fork_child, fork_from_c, with_each_fork
 
@@ -163,3 +164,14 @@ def test_child_forked_from_c_keeps_the_database_that_it_opens_first(tmp_path):
 
     with argosy.open(tmp_path / "parent"):
         assert exit_code(fork_child(open_another, 0, fork_from_c)) == 0
+
+
+def test_child_cannot_touch_the_spilled_writes_of_its_parent():
+    def use_file():
+        for call in (lambda: file.append(b"child"), lambda: file.read(0, 1)):
+            with pytest.raises(argosy.NodeError, match="forked"):
+                call()
+
+    file = ScratchFile()
+    file.append(b"parent")
+    assert exit_code(fork_child(use_file, 0)) == 0

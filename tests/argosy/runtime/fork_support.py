@@ -1,12 +1,10 @@
 """The helpers that test_fork.py shares with other tests."""
 
-import ctypes
 import os
 import signal
-import sys
-import time
 import traceback
 import warnings
+from unittest import mock
 
 import pytest
 
@@ -14,13 +12,12 @@ ALARM_SECONDS = 30  # A child process exits after this time at the latest.
 
 
 def fork_from_c():
-    """Fork without Python's handlers, as uWSGI does."""
-    interval = sys.getswitchinterval()
-    sys.setswitchinterval(ALARM_SECONDS)  # The child would wait forever for a thread that has asked for the GIL.
-    time.sleep(2 * interval)
-    child = ctypes.PyDLL(None).fork()
-    sys.setswitchinterval(interval)
-    return child
+    """Fork as C code does, so that the child releases nothing. `tests/hosts` has the real thing under uWSGI.
+
+    Python's own handlers do run, because a child can hang without them if another thread was waiting for the GIL.
+    """
+    with mock.patch.multiple("argosy.node.base.fork", _disown_all=lambda: None, _release_inherited=lambda: None):
+        return os.fork()
 
 
 with_each_fork = pytest.mark.parametrize("fork", [os.fork, fork_from_c])

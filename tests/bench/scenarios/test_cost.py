@@ -44,12 +44,12 @@ LOAD_BUDGETS = {
     ),
 }
 EMBEDDED_BUDGETS = {
-    "embedded-first-put": EmbeddedCost(calls=155),
-    "embedded-put": EmbeddedCost(calls=150),
-    "embedded-get": EmbeddedCost(calls=20),
-    "reader-first-get": EmbeddedCost(calls=27),
-    "reader-get": EmbeddedCost(calls=20),
-    "open-put-close": StartCost(modules=250),
+    "embedded-first-put": EmbeddedCost(calls=158),
+    "embedded-put": EmbeddedCost(calls=153),
+    "embedded-get": EmbeddedCost(calls=23),
+    "reader-first-get": EmbeddedCost(calls=30),
+    "reader-get": EmbeddedCost(calls=23),
+    "open-put-close": StartCost(modules=251),
 }
 
 

@@ -165,7 +165,6 @@ def test_fork_while_another_thread_uses_the_connection(tmp_path, fork):
     connection = create(path, shared=True, autocommit=True)
     entered, proceed = threading.Event(), threading.Event()
     thread = threading.Thread(target=connection._lock.call, args=(lambda: (entered.set(), proceed.wait()),))
-    thread.daemon = True  # After a fork from C, the exit of the child would wait for it.
     thread.start()
     entered.wait()
     in_child(lambda: connection.execute("INSERT INTO t VALUES (2)"))

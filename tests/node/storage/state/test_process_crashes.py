@@ -222,7 +222,9 @@ def test_open_waits_until_the_old_writer_has_exited(
     real_flock = fcntl.flock
     monkeypatch.setattr(fcntl, "flock", flock)
     try:
-        StateStore(path, print).close()
+        reopened = StateStore(path, print)
+        monkeypatch.undo()
+        reopened.close()
     finally:
         os.kill(old_pid, signal.SIGKILL)
         os.waitpid(old_pid, 0)

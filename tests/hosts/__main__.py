@@ -14,13 +14,17 @@ from functools import cached_property
 from http.client import HTTPConnection
 from pathlib import Path
 
+import argosy
+from argosy import dbapi
 from tests.apps.environments import Environment
 
 ROOT = Path(__file__).parents[2]
 SCRIPTS = ROOT / "tests/sql/logictest/scripts"
 SECONDS_MAX = 1200
-HOSTS = ("settings", "optimized", "gevent", "gevent-late", "gunicorn", "frozen", "lowest")
+HOSTS = ("settings", "optimized", "gevent", "gevent-late", "gunicorn", "uwsgi", "frozen", "lowest")
 FLAGS = {"settings": ("-W", "error", "-bb", "-X", "utf8=0"), "optimized": ("-OO",)}
+USERS = 90
+FORK_HOOKS = "--py-call-uwsgi-fork-hooks"
 APPLICATION = """
 db = argosy.open("bank", shared=True)
 
@@ -49,6 +53,18 @@ def variables():
 def output_of(*command):
     with tempfile.TemporaryDirectory() as folder:
         return subprocess.check_output(command, cwd=folder, env=variables(), text=True, timeout=SECONDS_MAX)
+
+
+def answers(listener, count):
+    """Request the paths /0, /1 and so on from several threads, and return the bodies in that order."""
+
+    def request(number):
+        with closing(HTTPConnection(*listener.getsockname(), timeout=120)) as connection:
+            connection.request("GET", f"/{number}")
+            return connection.getresponse().read().decode()
+
+    with ThreadPoolExecutor(8) as pool:
+        return list(pool.map(request, range(count)))
 
 
 class Hosts:
@@ -80,6 +96,11 @@ class Hosts:
             self._check_gunicorn()
             self._check_gunicorn("--preload")
             return
+        if host == "uwsgi":
+            self._check_uwsgi()
+            self._check_uwsgi("--threads=4")
+            self._check_uwsgi("--threads=4", FORK_HOOKS)
+            return
         if host == "frozen":
             command = [self._freeze()]
         else:
@@ -98,11 +119,6 @@ class Hosts:
         return self._directory / "frozen/frozen"
 
     def _check_gunicorn(self, *options):
-        def transfer(_):
-            with closing(HTTPConnection(*listener.getsockname(), timeout=120)) as connection:
-                connection.request("GET", "/")
-                return int(connection.getresponse().read())
-
         with tempfile.TemporaryDirectory() as folder, socket.create_server(("127.0.0.1", 0)) as listener:
             Path(folder, "app.py").write_text(readme_example() + APPLICATION)
             workers = "2" if options else "1"  # The example itself does not share its directory.
@@ -110,11 +126,31 @@ class Hosts:
             command += ["--timeout=120", "--bind", f"fd://{listener.fileno()}", "app"]
             with subprocess.Popen(command, cwd=folder, env=variables(), pass_fds=[listener.fileno()]) as server:
                 try:
-                    with ThreadPoolExecutor(8) as pool:
-                        balance = max(pool.map(transfer, range(40)))
+                    balance = max(map(int, answers(listener, 40)))
                 finally:
                     server.terminate()
         assert (balance, server.returncode) == (90, 0), f"bob has {balance}, and the status is {server.returncode}"
+
+    def _check_uwsgi(self, *options):
+        home = Path(self._python("uwsgi", "uwsgi", *requirements())).parents[1]
+        command = [home / "bin/uwsgi", "--home", home, "--module=tests.hosts.uwsgi_app", "--need-app", "--master"]
+        command += ["--processes=3", "--die-on-term", "--disable-logging", "--logto", home / "log", *options]
+        settings = variables() | {"USERS": str(USERS)}
+        (home / "log").unlink(missing_ok=True)
+        with tempfile.TemporaryDirectory() as folder, socket.create_server(("127.0.0.1", 0)) as listener:
+            command.append(f"--http-socket=fd://{listener.fileno()}")
+            with subprocess.Popen(command, cwd=folder, env=settings, pass_fds=[listener.fileno()]) as server:
+                try:
+                    for number, answer in enumerate(answers(listener, USERS)):
+                        assert answer == f"name {number}, order {number}, refused", f"/{number} gave {answer!r}"
+                finally:
+                    server.terminate()
+            with argosy.open(Path(folder, "shared")) as db, closing(dbapi.connect(db)) as connection:
+                stored = db.count(prefix="order/"), *connection.execute("SELECT count(*) FROM orders").fetchone()
+        has_warned = "a worker of uWSGI can hang" in (home / "log").read_text()
+        assert has_warned == (FORK_HOOKS not in options), "the warning must appear only without the hooks"
+        assert stored == (USERS, USERS), f"{stored} of {USERS} keys and rows are stored"
+        assert server.returncode == 0, f"the status is {server.returncode}; see {home / 'log'}"
 
 
 def main():

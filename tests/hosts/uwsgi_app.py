@@ -1,0 +1,42 @@
+"""An application for uWSGI that opens its databases before the fork. Each answer names what was read or stored."""
+
+import os
+import sys
+import threading
+import time
+
+import argosy
+from argosy import dbapi
+
+IDLE_CPU_SECONDS = 0.03
+
+shared = argosy.open("shared", shared=True, timeout=60)
+private = argosy.open("private")
+connection = dbapi.connect(shared, autocommit=True)
+connection.execute("CREATE TABLE orders (id INTEGER PRIMARY KEY)")
+shared.batch((f"user/{number}", f"name {number}") for number in range(int(os.environ["USERS"])))
+
+
+def wait_until_idle():
+    """Wait for a second without work. Without its hooks, uWSGI copies the GIL even while a thread holds it."""
+    used = 0.0
+    while time.process_time() - used > IDLE_CPU_SECONDS:
+        used = time.process_time()
+        threading.Event().wait(1)
+
+
+if "py-call-uwsgi-fork-hooks" not in sys.modules["uwsgi"].opt:
+    wait_until_idle()
+
+
+def application(environ, start_response):
+    number = int(environ["PATH_INFO"][1:])
+    name = shared[f"user/{number}"].decode()
+    shared[f"order/{number}"] = "paid"
+    (order,) = connection.execute("INSERT INTO orders VALUES (?) RETURNING id", (number,)).fetchone()
+    try:
+        private[f"order/{number}"] = outcome = "stored"
+    except argosy.NodeError:
+        outcome = "refused"
+    start_response("200 OK", [])
+    return [f"{name}, order {order}, {outcome}".encode()]

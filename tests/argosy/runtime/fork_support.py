@@ -4,16 +4,31 @@ import os
 import signal
 import traceback
 import warnings
+from unittest import mock
+
+import pytest
 
 ALARM_SECONDS = 30  # A child process exits after this time at the latest.
 
 
-def fork_child(action, status=1):
+def fork_from_c():
+    """Fork as C code does, so that the child releases nothing. `tests/hosts` has the real thing under uWSGI.
+
+    Python's own handlers do run, because a child can hang without them if another thread was waiting for the GIL.
+    """
+    with mock.patch.multiple("argosy.node.base.fork", _disown_all=lambda: None, _release_inherited=lambda: None):
+        return os.fork()
+
+
+with_each_fork = pytest.mark.parametrize("fork", [os.fork, fork_from_c])
+
+
+def fork_child(action, status=1, fork=os.fork):
     """Fork a process that runs `action` and exits, with `status` if that returns. Returns its pid."""
     with warnings.catch_warnings():
         # Python warns of forking with threads, which is what these tests do on purpose.
         warnings.simplefilter("ignore", DeprecationWarning)
-        child = os.fork()
+        child = fork()
     if child == 0:
         signal.alarm(ALARM_SECONDS)
         try:

@@ -62,7 +62,7 @@ class VersionRange(NamedTuple):
 
 # Each range must include the highest version of the previous release.
 WIRE_VERSIONS: Final = VersionRange(1, 2)
-CLUSTER_VERSIONS: Final = VersionRange(1, 15)
+CLUSTER_VERSIONS: Final = VersionRange(1, 16)
 
 
 def incompatibility(supported: VersionRange, version: int, promised: int) -> str:

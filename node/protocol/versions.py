@@ -41,6 +41,7 @@ LEASED_WRITES_VERSION: Final = 15  # the one in which a single command puts an e
 RULES_VERSION: Final = 15  # the one that has placement rules
 DAY_FIRST_VERSION: Final = 15  # the one that has DateStyle DMY and `parse_ident`
 GUARD_DIGITS_VERSION: Final = 15  # the one whose partial aggregates keep the guard digits of NUMERIC
+EXACT_RECORDS_VERSION: Final = 16  # the one whose indexes record all rules of their time zones
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
 FRAGMENTS_WIRE_VERSION: Final = 2  # the wire version that sends large messages in fragments

@@ -25,4 +25,5 @@ text_formats/  the text that PostgreSQL reads and writes
 types.py       the storage types and their compatibility
 unicode.py     case and words in a fixed version of Unicode
 values.py      the ranges of values, the rounding of NUMERIC, and LIKE
+zone_files.py  the files of the host's time zones
 """

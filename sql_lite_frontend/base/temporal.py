@@ -88,11 +88,11 @@ def find_zone(name: str) -> tzinfo:
         return timezone(timedelta(hours=hours))
     if (offset := _OFFSET.fullmatch(name)) and int(offset[2]) < 16:
         return timezone(int(offset[1] + "1") * timedelta(hours=int(offset[2]), minutes=int(offset[3] or 0)))
-    from zoneinfo import ZoneInfo
+    from argosy.sql.base.zone_files import load_zone
 
     for spelling in (name, name.title()):
         try:
-            return ZoneInfo(spelling)
+            return load_zone(spelling)
         except (KeyError, ValueError, OSError):
             pass
     hint = "use a name such as 'Europe/Paris'; on a system without time zone data, run pip install tzdata"

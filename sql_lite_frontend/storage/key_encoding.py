@@ -7,7 +7,7 @@ collide with keys of the key-value API.
     storage id, index id, bucket, value, …     the same in a hash-sharded index (buckets.py)
     storage id, 0                              the counter of a table's generated keys
     storage id, 0, 0                           the statistics of a table
-    storage id, 0, index id                    the time zone data of a unique index that has no record of it
+    storage id, 0, ±index id                   the time zone data of a unique index that has no record of it
     0, part, …                                 the catalog (ranges/base/sql_layout.py:CatalogPart)
 
 Every encoded value is self-delimiting. If one tuple is a prefix of another, so is its encoding, and the rows that share
@@ -185,9 +185,9 @@ def statistics_key(storage_id: int) -> bytes:
     return index_prefix(storage_id, COUNTER_INDEX_ID) + encode_integer(0)
 
 
-def index_zones_key(storage_id: int, index_id: int) -> bytes:
+def index_zones_key(storage_id: int, index_id: int, is_coarse: bool) -> bytes:
     """Return the key of the time zone data with which an index of an earlier release is written."""
-    return index_prefix(storage_id, COUNTER_INDEX_ID) + encode_integer(index_id)
+    return index_prefix(storage_id, COUNTER_INDEX_ID) + encode_integer(index_id if is_coarse else -index_id)
 
 
 def dropped_key(prefix: bytes) -> bytes:

@@ -11,6 +11,8 @@ EXEMPTIONS = {
         sql.system.groups:builtin_group sql.system.rows.builtin:_builtin_types sql.system.rows.builtin:_record_type
         sql.system.rows.tables:_layout loading:_finder sql.base.unicode:_known_run
         sql.base.text_formats.zone_versions:database_version sql.base.text_formats.zone_versions:zone_version
+        sql.base.text_formats.zone_versions:coarse_database_version sql.base.zone_files:zone_file
+        sql.base.text_formats.zone_versions:coarse_zone_version sql.base.zone_files:load_zone
         sql.functions.pg_library.patterns:word_character_count
         node.base.optional_calls:_find_preadv2""",
     "These only put off building a part of an immutable object.": """

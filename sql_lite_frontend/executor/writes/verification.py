@@ -23,11 +23,16 @@ from argosy.txn.contention.modes import UPDATE
 
 def require_same_zones(table: Table, index: Index, state: TransactionState) -> Coro[None]:
     """Raise 55000 if a process with other time zone data has written an index, which would void the comparison."""
+    for is_coarse in (True, False):  # Writers that lack cluster version 16 compare only the coarse versions.
+        yield from _require_same_versions(table, index, state, is_coarse)
+
+
+def _require_same_versions(table: Table, index: Index, state: TransactionState, is_coarse: bool) -> Coro[None]:
     transaction = state.transaction
-    zones = unrecorded_zones(table, index).encode()
+    zones = unrecorded_zones(table, index, is_coarse).encode()
     if not zones or transaction.is_unpublished(table.index_prefix(index)):
         return
-    key = index_zones_key(table.storage_id, index.id)
+    key = index_zones_key(table.storage_id, index.id, is_coarse)
     stored = yield from transaction.get(key)
     if stored is None:
         if locks_writes(transaction, table):  # At READ COMMITTED, the read alone does not keep another writer out.

@@ -10,6 +10,8 @@ their versions when it is built.
    then shows in the key that is searched for. Its order is never used, and its ranges are widened.
 4. A unique index that is not read is compared with its table before a write relies on it (executor/writes).
 5. The first writer of such an index without a record stores its time zone data, and other writers must have the same.
+6. Cluster version 15 has *coarse* records of time zones, which miss some changes. One that differs counts as in rule 1.
+   One that agrees proves nothing, so the index is not read, and is written by rules 4 and 5.
 """
 
 import re
@@ -22,7 +24,12 @@ from argosy.sql.base.arrays import Array
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows, Value
-from argosy.sql.base.text_formats.zone_versions import database_version, zone_version
+from argosy.sql.base.text_formats.zone_versions import (
+    coarse_database_version,
+    coarse_zone_version,
+    database_version,
+    zone_version,
+)
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Operation, split_conjuncts, walk
 from argosy.sql.parser import ast
@@ -35,6 +42,7 @@ from argosy.sql.storage.descriptors import Index, Table
 _LOWER_CASE: Final = "lower case 14"
 _LETTERS: Final = "letters 14"
 _ZONE: Final = "zone "
+_EXACT_ZONE: Final = "zone rules "
 _USES_LETTERS: Final = re.compile(r"upper|initcap|.*ilike.*|!?~~\*|.*normalized?|.*similarity|show_trgm|<+->+")
 _USES_PATTERN: Final = re.compile(r"regexp_.*|similar_to|!?~\*?|(any|all) .*~.*|substring")
 _ZONE_IN_LITERAL: Final = re.compile(r":[\d.]+ *([A-Za-z][\w/+-]*)|\d-\d+ +([A-Za-z][\w/+-]*)")
@@ -48,40 +56,49 @@ _LATER_SMALL_LETTERS: Final = re.compile("[\u1c8a\ua7cd\ua7cf\ua7db\U00010d70-\U
 _PICTOGRAPHS: Final = re.compile("[\U0001f300-\U0001faff]+")  # They are letters in no version.
 
 
-def host_data(table: Table, index: Index) -> tuple[str, ...]:
+def host_data(table: Table, index: Index, is_coarse: bool = False) -> tuple[str, ...]:
     """Return the versions of the data with which this process computes the entries of an index."""
     if index.is_plain or index.is_inert:
         return ()
-    versions = _index_versions(table, index, lambda key: key)
+    versions = _index_versions(table, index, lambda key: key, is_coarse)
     return tuple(sorted(versions | {_LOWER_CASE} if index.has_trigrams else versions))
 
 
-def _index_versions(table: Table, index: Index, part_of: Callable[[Expression], Expression]) -> set[str]:
+def _index_versions(
+    table: Table, index: Index, part_of: Callable[[Expression], Expression], is_coarse: bool = False
+) -> set[str]:
     """Return the versions for the condition of an index, its literals, and a part of each of its expressions."""
     fields = table_fields(table)
     roots = *map(part_of, bind_index_expressions(index, fields)), *split_conjuncts(bind_index_predicate(index, fields))
     calls = (each for root in roots for each in walk(root) if isinstance(each, Operation))
-    versions = {version for call in calls for version in _versions(call, index)}
+    versions = {version for call in calls for version in _versions(call, index, is_coarse)}
     for text in index.predicate, *(each.text for each in index.expressions):
-        zones = (zone_version(after_time or after_date) for after_time, after_date in _ZONE_IN_LITERAL.findall(text))
-        versions.update(_ZONE + each for each in zones if each)
+        for after_time, after_date in _ZONE_IN_LITERAL.findall(text):
+            versions.update(_zone_versions(after_time or after_date, is_coarse))
         if "like_regex" in text.lower():  # in a JSON path
             versions.add(_pattern_version(index))
     return versions
 
 
-def _versions(call: Operation, index: Index) -> Iterator[str]:
+def _versions(call: Operation, index: Index, is_coarse: bool) -> Iterator[str]:
     texts = [each for each in call.arguments if Type.TEXT in (each.type, each.type.element)]
     if (call.name, len(texts)) in (("timezone", 1), ("date_trunc", 2), ("make_timestamptz", 1)):
         zone = texts[-1]
-        if version := zone_version(str(zone.value)) if isinstance(zone, Constant) else database_version():
-            yield _ZONE + version
+        yield from _zone_versions(str(zone.value) if isinstance(zone, Constant) else None, is_coarse)
     elif call.name == "lower":
         yield _LOWER_CASE
     elif texts and _USES_LETTERS.fullmatch(call.name):
         yield _LETTERS
     elif len(texts) > 1 and _USES_PATTERN.fullmatch(call.name):
         yield _pattern_version(index)
+
+
+def _zone_versions(name: str | None, is_coarse: bool) -> Iterator[str]:
+    """Yield the version of a zone unless its offset is fixed. None stands for all zones."""
+    if name is None:
+        yield _ZONE + coarse_database_version() if is_coarse else _EXACT_ZONE + database_version()
+    elif version := zone_version(name):
+        yield _ZONE + coarse_zone_version(name) if is_coarse else _EXACT_ZONE + version
 
 
 def _pattern_version(index: Index) -> str:
@@ -102,9 +119,15 @@ def is_outdated(table: Table, index: Index) -> bool:
     return not {_LOWER_CASE, _LETTERS}.issuperset(index.host_data) and index.host_data != host_data(table, index)
 
 
-def unrecorded_zones(table: Table, index: Index) -> str:
-    """Return this process's versions of the time zones that an index without a record uses."""
-    return "" if index.host_data else ",".join(each for each in host_data(table, index) if each.startswith(_ZONE))
+def _has_exact_zones(index: Index) -> bool:
+    return any(each.startswith(_EXACT_ZONE) for each in index.host_data)
+
+
+def unrecorded_zones(table: Table, index: Index, is_coarse: bool) -> str:
+    """Return this process's coarse or exact versions of the time zones of an index, unless its record covers them."""
+    if index.host_data if is_coarse else _has_exact_zones(index):
+        return ""
+    return ",".join(each for each in host_data(table, index, is_coarse) if each.startswith(_ZONE))
 
 
 def _without_case(key: Expression) -> Expression:
@@ -126,7 +149,7 @@ def widen_range(low: bytes, high: bytes) -> tuple[bytes, bytes]:
 
 def value_check(table: Table, index: Index) -> Callable[[Iterable[Value]], None] | None:
     """Return a function that raises 55000 for values whose entries may be elsewhere, or None if there are none."""
-    changed = set(host_data(table, index)).difference(index.host_data)
+    changed = set(host_data(table, index, is_coarse=not _has_exact_zones(index))).difference(index.host_data)
     zones = {each for each in changed if each.startswith(_ZONE)}
     has_other_zones = bool(zones and index.host_data)
     if changed == zones and not has_other_zones:

@@ -6,7 +6,7 @@ The choice is made whenever an index is empty and about to be filled, and holds 
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import FINALIZE_ADVICE, HOSTS_VERSION, NORMALIZED_KEYS_VERSION
+from argosy.node.protocol.versions import EXACT_RECORDS_VERSION, FINALIZE_ADVICE, HOSTS_VERSION, NORMALIZED_KEYS_VERSION
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.datatypes.user_types import composite_of
 from argosy.sql.base.errors import SqlError
@@ -26,6 +26,8 @@ def with_key_form(context: SchemaContext, table: Table, index: Index) -> Coro[In
     versions = host_data(table, index)
     if versions and not (yield from has_cluster_version(context.transaction.database, HOSTS_VERSION, 0.0)):
         return index
+    if versions and not (yield from has_cluster_version(context.transaction.database, EXACT_RECORDS_VERSION, 0.0)):
+        versions = host_data(table, index, is_coarse=True)
     return replace(index, host_data=versions)
 
 

@@ -7,10 +7,7 @@ import click
 
 import argosy
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
-from argosy.node.base.config import PD_GROUP_ID
-from argosy.node.base.coroutine import Send
 from argosy.ranges.base.config import VALUE_BYTES_MAX
-from argosy.runtime.monitoring.messages import GetNodeMetrics
 from argosy.testing.invariants.convergence import run_full_gc
 from tests.stress.memory import Meter
 
@@ -19,13 +16,9 @@ BUDGET_MIB = 512
 TIMEOUT_SECONDS = 120.0
 
 
-def total(db, metric: str) -> float:
+def total(cluster: ProcessCluster, metric: str) -> float:
     """Return the sum of a counter over the nodes."""
-
-    def ask(node):
-        return (yield Send(node, PD_GROUP_ID, 0, GetNodeMetrics(with_gauges=True), TIMEOUT_SECONDS))
-
-    return sum(db.runner.run(ask(node)).values[metric] for node in range(1, NODES + 1))
+    return sum(each.values[metric] for each in cluster.metrics())
 
 
 @click.command()
@@ -41,18 +34,20 @@ def main(versions):
         cluster.wait_healthy(NODES)
         cluster.wait_settled(1)
         meter.pids += cluster.pids
-        with argosy.connect(cluster.address, timeout=TIMEOUT_SECONDS) as db:
+        with argosy.connect(cluster.address(), timeout=TIMEOUT_SECONDS) as db:
             db.put("state", "")
-            elections = total(db, "elections")
+            elections = total(cluster, "elections")
             with meter.phase(f"writing {versions} versions"):
                 for _ in range(versions):
                     db.put("state", value)
             with meter.phase("collecting them"):
                 db.runner.run(run_full_gc(db.router))
-                wait_for("the collection", lambda: total(db, "gc_removed_rows") >= versions, TIMEOUT_SECONDS, pause=1.0)
+                wait_for(
+                    "the collection", lambda: total(cluster, "gc_removed_rows") >= versions, TIMEOUT_SECONDS, pause=1.0
+                )
                 cluster.wait_healthy(NODES)
                 assert db["state"] == value
-            if changes := total(db, "elections") - elections:
+            if changes := total(cluster, "elections") - elections:
                 meter.failures.append(f"leaders changed {changes:.0f} times")
         if meter.failures:
             raise click.ClickException("; ".join(meter.failures))

@@ -28,7 +28,9 @@ if TYPE_CHECKING:
 Client: TypeAlias = "types_boto3_s3.S3Client"
 
 PART_BYTES: Final = 8 << 20
-PARTS_PER_DOUBLING: Final = 1_000  # An object has at most 10,000 parts, so the later ones must be larger.
+# Cloudflare R2 needs parts of one size. An object has at most 10,000 parts, so those of a huge one must still grow.
+EQUAL_PARTS: Final = 5_500
+PARTS_PER_DOUBLING: Final = 500
 READ_BYTES: Final = 4 << 20
 LIST_PAGE_KEYS: Final = 1_000
 ATTEMPTS: Final = 5
@@ -157,6 +159,12 @@ class ExclusivePut:
                         raise
 
 
+def part_bytes(earlier_parts: int) -> int:
+    """Return the size of the next part of an upload. Only the last part is smaller."""
+    doublings = max(0, 1 + (earlier_parts - EQUAL_PARTS) // PARTS_PER_DOUBLING)
+    return PART_BYTES << doublings
+
+
 class Upload:
     """An object that is being written. It appears with `finish`, and a small one needs only that request."""
 
@@ -169,14 +177,15 @@ class Upload:
     def write(self, data: bytes) -> None:
         """Append to the object."""
         self._buffer += data
-        if len(self._buffer) >= PART_BYTES << (len(self._parts) // PARTS_PER_DOUBLING):
+        while len(self._buffer) >= part_bytes(len(self._parts)):
             with translated_errors():
                 self._send_part()
 
     def _send_part(self) -> None:
         client, number = self._client, len(self._parts) + 1
         self._id = self._id or client.create_multipart_upload(Bucket=self._bucket, Key=self.key)["UploadId"]
-        body, self._buffer = bytes(self._buffer), bytearray()
+        body = bytes(memoryview(self._buffer)[: part_bytes(len(self._parts))])
+        self._buffer = self._buffer[len(body) :]
         reply = client.upload_part(
             Bucket=self._bucket,
             Key=self.key,

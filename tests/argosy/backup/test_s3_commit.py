@@ -5,6 +5,7 @@ import threading
 from base64 import b64encode
 from hashlib import md5
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from unittest.mock import MagicMock
 
 import pytest
 
@@ -94,3 +95,19 @@ def test_files_stay_if_the_manifest_may_have_been_written(db, server):
     with pytest.raises(argosy.BackupError):
         db.backup(URL)
     assert db.backup(URL).base == 1
+
+
+def test_all_parts_but_the_last_have_one_size(monkeypatch):
+    monkeypatch.setattr(s3, "PART_BYTES", 4)
+    client = MagicMock()
+    upload = s3.Upload(client, "bucket", "key")
+    for block in (b"abc", b"de", b"fghijklmn"):
+        upload.write(block)
+    upload.finish()
+    assert [each.kwargs["Body"] for each in client.upload_part.call_args_list] == [b"abcd", b"efgh", b"ijkl", b"mn"]
+
+
+def test_parts_grow_late_and_stay_within_the_limits_of_s3():
+    sizes = [s3.part_bytes(each) for each in range(10_000)]
+    assert sizes.count(s3.PART_BYTES) == s3.EQUAL_PARTS
+    assert max(sizes) <= 5 << 30 and sum(sizes) > 3 << 40

@@ -19,6 +19,7 @@ import lmdb
 from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
 from argosy.node.base.files import create_for_owner, make_directory, sync_directory
 from argosy.node.base.pinned_path import DataPath, as_path
+from argosy.node.storage.disk.btrfs import allocate_lock_file, btrfs_uuid
 from argosy.node.storage.disk.space import LmdbUsage
 
 LIB_VERSION: Final = 0
@@ -26,6 +27,7 @@ FORMAT_3_LIB_VERSION: Final = 1
 FORMAT_3_SIGNATURE: Final = pack("=II", 0xBEEFC0DE, 3)  # The magic number and the format version.
 FORMAT_3_SIGNATURE_AT: Final = 24  # Directly after the page header.
 DATA_FILE: Final = "data.mdb"
+LOCK_FILE: Final = "lock.mdb"
 MAP_BYTES: Final = 1 << 40  # The map is sparse: it costs address space, but neither memory nor disk space.
 GROWTH_BYTES_MIN: Final = 16 << 20  # Every map exceeds its file by at least this much.
 STATE_MAP_DIVISOR: Final = 3
@@ -70,7 +72,9 @@ def open_environment(directory: str | DataPath, map_bytes: int, **options: Any) 
         if not options.get("readonly"):
             create_for_owner(as_path(directory) / DATA_FILE)
         if options.get("lock", True):
-            create_for_owner(as_path(directory) / "lock.mdb")
+            create_for_owner(as_path(directory) / LOCK_FILE)
+            if not options.get("readonly") and btrfs_uuid(as_path(directory)):
+                allocate_lock_file(as_path(directory) / LOCK_FILE)
     except OSError as error:
         raise lmdb.Error(str(error)) from error
     try:

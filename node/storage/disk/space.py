@@ -25,6 +25,7 @@ from argosy.node.base.config import DISK_SPACE_POLL_SECONDS, FREE_BYTES_MIN, NO_
 from argosy.node.base.files import preallocate, sync_data
 from argosy.node.base.pinned_path import DataPath
 from argosy.node.storage.disk.ballast import Ballast
+from argosy.node.storage.disk.btrfs import btrfs_uuid
 
 if TYPE_CHECKING:  # The writer process imports this module, and needs none of the protocol.
     from argosy.node.protocol.requests import CommandRequest
@@ -170,7 +171,8 @@ class DiskSpaceMonitor:
             name = str(self._path).encode(errors="replace")
             if self._measure is None:
                 with suppress(OSError):
-                    name = repr((boot_name() or os.uname(), os.stat(self._path).st_dev)).encode()
+                    device = btrfs_uuid(self._path) or os.stat(self._path).st_dev
+                    name = repr((boot_name() or os.uname(), device)).encode()
             self._file_system = 1 + crc32(name)
         return self._file_system
 

@@ -50,3 +50,16 @@ def run_on_btrfs(tmp_path):
 
 def test_read_transactions_need_no_free_space(run_on_btrfs):
     run_on_btrfs("mkdir new compressed && chattr +c compressed", READ_ON_A_FULL_DISK)
+
+
+COMPARE_SUBVOLUMES = """
+from pathlib import Path
+from argosy.node.storage.disk.space import DiskSpaceMonitor
+
+one, two, outside = (DiskSpaceMonitor(Path(each)).file_system() for each in ("one", "two", ".."))
+assert one == two != outside
+"""
+
+
+def test_subvolumes_are_one_file_system(run_on_btrfs):
+    run_on_btrfs("btrfs subvolume create one && btrfs subvolume create two", COMPARE_SUBVOLUMES)

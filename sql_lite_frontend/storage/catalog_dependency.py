@@ -255,6 +255,10 @@ class CatalogDependency(VersionReader):
 
     def has_changed(self, transaction: KvTransaction, key: bytes, ts: int) -> Coro[bool]:
         """Return whether a descriptor at `ts` differs from the statement's. This rarely needs a request."""
+        return self.has_other_result(transaction, partial(_stored, key), ts)
+
+    def has_other_result(self, transaction: KvTransaction, query: CatalogQuery, ts: int) -> Coro[bool]:
+        """Return whether a read of the catalog has another result at `ts` than at the statement's snapshot."""
         since_ts = min(self.version_ts, transaction.start_ts)  # A nested statement may have had a later snapshot.
         pin = self._pinned.current
         if not 0 < since_ts < ts or (pin is not None and pin.since_ts <= since_ts and ts <= pin.until_ts):
@@ -262,7 +266,7 @@ class CatalogDependency(VersionReader):
         snapshots = [transaction.database.read_at(each) for each in (since_ts, ts)]
         if not (yield from _differs(lambda each: self._pinned.read(each.state), snapshots)):
             return False
-        return (yield from _differs(partial(_stored, key), snapshots))
+        return (yield from _differs(query, snapshots))
 
     def replace_outdated_version(self, transaction: KvTransaction) -> None:
         """Write another catalog version if the attempt's own is outdated, as it can be after ROLLBACK TO."""

@@ -285,9 +285,14 @@ class Counters:
         if values[-1] + values.step == block.values.start:
             block.values = range(values.start, block.values.stop, values.step)
 
-    def position(self, counter: Counter) -> Coro[Position]:
-        """Return the counter's position, not counting this engine's unused values."""
+    def position(self, counter: Counter, schema_ts: int = 0) -> Coro[Position]:
+        """Return the counter's position, not counting this engine's unused values.
+
+        A counter that is missing may have been deleted, so it is read again at `schema_ts`, the caller's snapshot.
+        """
         position = yield from self._read(counter)
+        if schema_ts and position == counter.decode(None):
+            position = counter.decode((yield from read_position(self._database, counter.key, schema_ts)))
         block = self._blocks.get(counter.key)
         return position if block is None else block.unreserved(position)
 
@@ -430,11 +435,11 @@ class Counters:
 
         def attempt(transaction: KvTransaction) -> Coro[T]:
             nonlocal is_retry
-            transaction.state.aborts_at_lock = guard is not None
+            transaction.state.aborts_at_lock = guard is not None and guard.is_firm
             result = yield from body(transaction)
             if guard is not None:
                 yield from guard.check(transaction.start_ts)
-                if is_retry:  # A lock may have refused the previous attempt.
+                if is_retry and guard.is_firm:  # A lock may have refused the previous attempt.
                     yield from guard.pass_lock()
             is_retry = True
             return result

@@ -17,6 +17,10 @@ LOCKED_RETRY_SECONDS = 0.05
 class Guard(Protocol):
     """A statement's check that its definition of a sequence still holds (rule N12). Each method may raise."""
 
+    @property
+    def is_firm(self) -> bool:
+        """Whether the statement has firm locks, and so waits for a lock on the counter itself."""
+
     def valid_until(self) -> int:
         """Return a timestamp up to which the definition is known to hold, or 0."""
 
@@ -38,7 +42,7 @@ def draw(database: KvDatabase, request: DrawValues, guard: Guard | None) -> Coro
         result = yield from router.call(request.key, request, deadline - router.now())
         reply = result.reply
         if type(reply) is Locked:
-            if guard is not None:
+            if guard is not None and guard.is_firm:
                 yield from guard.pass_lock()
             if is_last_chance(reply.intent, deadline - router.now()):
                 raise blocked_error(request.key)

@@ -51,7 +51,7 @@ def retire_keys(table: Table, schema: Schema, state: TransactionState) -> Coro[N
     highest = yield from last_key(table, state.transaction)
     position = yield from counters.position(counter)
     if counter.maximum > highest >= position.value + position.used:
-        counters.put_back(counter, (yield from counters.take(counter, 1, highest)))
+        counters.put_back(counter, (yield from state.take_values(counter, 1, highest)))
 
 
 class KeyGenerator:

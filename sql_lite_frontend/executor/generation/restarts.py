@@ -7,12 +7,14 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.executor.restart import Restart, StaleSnapshot
 from argosy.sql.storage.catalog_dependency import dependency_of
 from argosy.sql.storage.counters import Counter
+from argosy.sql.storage.descriptors import Sequence
 from argosy.sql.storage.draws import Guard
-from argosy.sql.storage.key_encoding import COUNTERS_PREFIX, sequence_key
+from argosy.sql.storage.key_encoding import COUNTERS_PREFIX, sequence_counter_key, sequence_key
+from argosy.sql.storage.mirror.sections import SEQUENCES
 from argosy.txn.client.locks.held import locks_of
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention.modes import KEY_SHARE, UPDATE
-from argosy.txn.protocol.errors import LockTimeout
+from argosy.txn.protocol.errors import Aborted, LockTimeout
 
 T = TypeVar("T")
 
@@ -30,23 +32,31 @@ def lock_restarted_counters(transaction: KvTransaction) -> Coro[None]:
 
 
 def after_restart(transaction: KvTransaction, counter: Counter, change: Callable[[Guard | None], Coro[T]]) -> Coro[T]:
-    """Change a counter once no restart of its sequence is open. Raises Restart if the sequence has changed."""
-    locker = transaction.state.locker
-    if locker is None or not locker.is_firm or not counter.sequence:
+    """Change a counter once no restart of its sequence is open. Raises Restart or Aborted after one."""
+    if not counter.sequence:
         return (yield from change(None))
+    locker = transaction.state.locker
+    if locker is None or not locker.is_firm:
+        yield from transaction.ensure_start_ts()
+        return (yield from change(_StatementGuard(transaction, counter, is_firm=False)))
     while True:
         try:
-            return (yield from change(_StatementGuard(transaction, counter)))
+            return (yield from change(_StatementGuard(transaction, counter, is_firm=True)))
         except LockTimeout:
             pass  # The wait belongs to the statement, not to the counter's short transaction.
         yield from _pass_lock(transaction, counter, wait=True)
 
 
 class _StatementGuard(NamedTuple):
-    """The `Guard` of a statement with firm locks. It raises Restart or LockTimeout."""
+    """The `Guard` of a statement. With firm locks it raises Restart or LockTimeout.
+
+    Otherwise the statement keeps the definition of its snapshot, and is aborted if that has lost its counter. A deleted
+    counter looks like that of an unused sequence, and would give its values again.
+    """
 
     transaction: KvTransaction
     counter: Counter
+    is_firm: bool
 
     def valid_until(self) -> int:
         return dependency_of(self.transaction).unchanged_until(self.transaction.state)
@@ -56,11 +66,26 @@ class _StatementGuard(NamedTuple):
 
     def check(self, ts: int) -> Coro[None]:
         transaction = self.transaction
-        if (yield from dependency_of(transaction).has_changed(transaction, sequence_key(self.counter.sequence), ts)):
-            raise Restart(StaleSnapshot())
+        dependency = dependency_of(transaction)
+        if self.is_firm:
+            if (yield from dependency.has_changed(transaction, sequence_key(self.counter.sequence), ts)):
+                raise Restart(StaleSnapshot())
+        elif (yield from dependency.has_other_result(transaction, self._is_counter_in_use, ts)):
+            raise Aborted(f"a concurrent transaction restarted or dropped {self.counter.label}; retry the transaction")
+
+    def _is_counter_in_use(self, snapshot: KvTransaction) -> Coro[bool]:
+        """Search by the counter, because either transaction may have renamed the sequence."""
+        if (yield from dependency_of(self.transaction).committed_version(snapshot)) is None:
+            return False  # A dropped database may lose its counters before its descriptors.
+        sequences = yield from dependency_of(self.transaction).indexed_section(snapshot, SEQUENCES, _counter_keys)
+        return bool(sequences.find(_counter_keys, self.counter.key))
 
     def pass_lock(self) -> Coro[None]:
         return _pass_lock(self.transaction, self.counter, wait=False)
+
+
+def _counter_keys(sequence: Sequence) -> tuple[bytes]:
+    return (sequence_counter_key(sequence.counter_id),)
 
 
 def _pass_lock(transaction: KvTransaction, counter: Counter, wait: bool) -> Coro[None]:

@@ -229,7 +229,8 @@ class StatementContext(SystemContext):
         if self._state.transaction.state.read_only:  # The sequence of a past snapshot may be gone by now.
             position = counter.decode((yield from self._state.transaction.get(counter.key)))
         else:
-            position = yield from self._state.session.counters.position(counter)
+            yield from self._state.transaction.ensure_start_ts()
+            position = yield from self._state.session.counters.position(counter, self._state.transaction.start_ts)
         # An engine gives its unused values back by marking the first of them as the next one.
         previous = position.value - counter.increment
         was_drawn = position.value != counter.first and counter.minimum <= previous <= counter.maximum

@@ -36,7 +36,7 @@ class Outline(NamedTuple):
 
 
 def outline_dump(
-    names: Sequence[str], catalog: Catalog, enums: Sequence[EnumType], counters: Counters
+    names: Sequence[str], catalog: Catalog, enums: Sequence[EnumType], counters: Counters, schema_ts: int
 ) -> Coro[Outline]:
     """Plan the dump of the named objects and of the sequences and types that they use. Raises `ShellError`."""
     outline = Outline([], [], [], [])
@@ -63,17 +63,17 @@ def outline_dump(
     ):
         _add_table(outline, table, catalog, names)
     for sequence in sequences:
-        outline.last.extend((yield from _set_position(sequence, implicit.get(sequence.name), counters)))
+        outline.last.extend((yield from _set_position(sequence, implicit.get(sequence.name), counters, schema_ts)))
     for view in catalog.in_dependency_order(names):
         outline.last.extend(require_loadable(definitions.view_statements(view), f"view {view.name}"))
     return outline
 
 
 def _set_position(
-    sequence: SequenceDescriptor, owner: tuple[Table, Column] | None, counters: Counters
+    sequence: SequenceDescriptor, owner: tuple[Table, Column] | None, counters: Counters, schema_ts: int
 ) -> Coro[list[str]]:
     """Return the statement, if one is needed, that moves a sequence to where it is. `owner` is its serial column."""
-    position = yield from counters.position(sequence_counter(sequence))
+    position = yield from counters.position(sequence_counter(sequence), schema_ts)
     if not position.used and position.value == sequence.start:
         return []
     name = format_literal(quote_unless_plain(sequence.name if owner is None else owner[0].name))

@@ -1,0 +1,37 @@
+"""A sequence never goes back by accident: not after its counter was deleted (rule SQ8), and not in a dump."""
+
+from contextlib import nullcontext
+
+import pytest
+
+from argosy.node.protocol.versions import WINDOWS_VERSION
+from argosy.sql.base.errors import SqlError
+
+
+@pytest.fixture(params=["leader", "engine"])
+def drawing(request, pg, at_version):
+    """Yield a connection that has drawn 1 from `s` and then taken a snapshot, with each way to reserve values."""
+    with nullcontext() if request.param == "leader" else at_version(WINDOWS_VERSION - 1):
+        pg("CREATE SEQUENCE s; CREATE SEQUENCE unused")
+        client = pg.connect()
+        assert client("SELECT nextval('s')") == [(1,)]
+        client("BEGIN; SELECT * FROM s")
+        yield client
+        client("ROLLBACK")
+
+
+@pytest.mark.parametrize("change", ["ALTER SEQUENCE s RESTART 1000", "DROP SEQUENCE s"])
+@pytest.mark.parametrize("call", ["nextval('s')", "setval('s', 5)"])
+def test_a_deleted_counter_does_not_start_again(pg, drawing, change, call):
+    pg(change)
+    assert drawing("SELECT nextval('unused')") == [(1,)]
+    assert drawing("SELECT last_value, is_called FROM s") == [(1, True)]
+    with pytest.raises(SqlError, match="restarted or dropped sequence s") as caught:
+        drawing(f"SELECT {call}")
+    assert caught.value.state == "40001"
+
+
+@pytest.mark.parametrize("change", ["MAXVALUE 99", "RENAME TO t"])
+def test_a_change_that_keeps_the_counter_aborts_no_draw(pg, drawing, change):
+    pg(f"ALTER SEQUENCE s {change}")
+    assert drawing("SELECT nextval('s')") == [(2,)]

@@ -125,9 +125,12 @@ class _Block:
 
     def unreserved(self, position: Position) -> Position:
         """Return the counter's `position` without the unused values, if no other reservation has followed."""
-        return (
-            Position(position.epoch, self.values[0], False) if self.values and position == self.position else position
-        )
+        if not self.values or position != self.position:
+            return position
+        previous = self.values[0] - self.values.step
+        if self.counter.minimum <= previous <= self.counter.maximum:
+            return Position(position.epoch, previous, True)
+        return Position(position.epoch, self.values[0], False)
 
 
 @dataclass(slots=True)

@@ -23,6 +23,7 @@ from argosy.sql.system.objects import (
 from argosy.sql.system.roles import ShownRoles
 from argosy.txn.access.privileges import Record
 from argosy.txn.activity.messages import SessionInfo, StatementList
+from argosy.txn.sequences.model import Position
 
 UNINDEXED_ROWS_MAX = 8
 
@@ -118,6 +119,10 @@ class SystemContext(ABC):
     @abstractmethod
     def last_value(self, sequence: Relation) -> int | None:
         """Return the last value that was drawn from a sequence, or None if there is none."""
+
+    @abstractmethod
+    def position(self, sequence: Relation) -> Position:
+        """Return the position of a sequence. The caller checks the privileges."""
 
     @abstractmethod
     def created_databases(self) -> dict[str, int]:

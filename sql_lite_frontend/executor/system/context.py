@@ -36,6 +36,7 @@ from argosy.txn.access.privileges import DATABASE, MONITOR, SELECT, USAGE, Recor
 from argosy.txn.activity.client import describe_silence, find_gateways
 from argosy.txn.activity.messages import SessionInfo, StatementList
 from argosy.txn.protocol.errors import ClusterTooOld, PermissionDenied
+from argosy.txn.sequences.model import Position
 from argosy.txn.size_limits.measurement import measure_database
 
 SIZE_SAMPLE_ROWS = 64  # entries whose average size stands for that of all
@@ -97,7 +98,14 @@ class StatementContext(SystemContext):
 
     def last_value(self, sequence: Relation) -> int | None:
         """Return the last value that was drawn from a sequence, or None if there is none."""
-        return self._once(self._read_last_value, sequence) if self._may_read(sequence) else None
+        if not self._may_read(sequence):
+            return None
+        position = self.position(sequence)
+        return position.value if position.used else None
+
+    def position(self, sequence: Relation) -> Position:
+        """Return the position of a sequence. The caller checks the privileges."""
+        return self._once(self._read_position, sequence)
 
     def created_databases(self) -> dict[str, int]:
         """Return the ids of the databases other than the default one, by name."""
@@ -224,19 +232,22 @@ class StatementContext(SystemContext):
         rows = count if page.resume_key is None else max(count, estimated_rows)
         return Size(rows, sum(len(key) + len(value) for key, value in page.rows) * rows // max(count, 1))
 
-    def _read_last_value(self, sequence: Relation) -> Coro[int | None]:
+    def _read_position(self, sequence: Relation) -> Coro[Position]:
         counter = sequence_counter(sequence.source)
         if self._state.transaction.state.read_only:  # The sequence of a past snapshot may be gone by now.
             position = counter.decode((yield from self._state.transaction.get(counter.key)))
         else:
             yield from self._state.transaction.ensure_start_ts()
             position = yield from self._state.session.counters.position(counter, self._state.transaction.start_ts)
-        # An engine gives its unused values back by marking the first of them as the next one.
+        # Releases up to 0.6.0 give unused values back by marking the first of them as the next one. Only in epoch 0 is
+        # that certainly not the work of `setval`.
         previous = position.value - counter.increment
-        was_drawn = position.value != counter.first and counter.minimum <= previous <= counter.maximum
-        last = position.value if position.used else previous if was_drawn else None
+        was_given_back = not (position.used or position.epoch) and position.value != counter.first
+        if was_given_back and counter.minimum <= previous <= counter.maximum:
+            position = Position(position.epoch, previous, True)
         # An AUTOINCREMENT key follows the highest key in the table. In PostgreSQL it follows only the sequence.
         if self.is_dump and sequence.owner is not None and sequence.owner[1].column.autoincrement:
             highest = yield from last_key(sequence.owner[0].source, self._state.transaction)
-            last = highest if highest > (last or 0) else last
-        return last
+            if highest >= position.value:
+                return Position(position.epoch, highest, True)
+        return position

@@ -18,8 +18,7 @@ SEQUENCE_COLUMNS = (
 def sequence_view(sequence: Sequence) -> View:
     """Return the view that a query reads in place of a sequence."""
     name = quote_text(quote_identifier(qualified_name(sequence.name)))
-    first = sequence.start if sequence.restart is None else sequence.restart
-    query = f"SELECT coalesce(n, '{first}'), 0::int8, n IS NOT NULL FROM (SELECT pg_sequence_last_value({name}) AS n) s"
+    query = f"SELECT last_value, 0::int8, is_called FROM pg_get_sequence_data({name})"
     return View(sequence.id, sequence.name, embed_postgres(query), SEQUENCE_COLUMNS)
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from functools import partial
 
-from argosy.node.protocol.versions import FIRST_VERSION, PLANES_VERSION
+from argosy.node.protocol.versions import FIRST_VERSION, PLANES_VERSION, SEQUENCE_DATA_VERSION
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.text import BYTE, NAME
 from argosy.sql.base.datatypes.definition import Mode
@@ -23,6 +23,8 @@ from argosy.sql.planner.plan import SetCall
 from argosy.sql.planner.sets.functions import convert_to_signature, define_set, result_field, set_function
 
 REGCLASS = named_type("regclass").info
+_ACL_COLUMNS = dict(grantor="oid", grantee="oid", privilege_type="text", is_grantable="bool")
+_SEQUENCE_COLUMNS = dict(last_value="int8", is_called="bool")
 _CATEGORIES = {
     "R": "reserved",
     "T": "reserved (can be function or type name)",
@@ -78,10 +80,9 @@ def _no_rows(_: Value) -> Iterator[Row]:
     return iter(())
 
 
-def _explode_acl(args: Arguments, site: Site) -> SetCall:
-    columns = dict(grantor="oid", grantee="oid", privilege_type="text", is_grantable="bool")
+def _system_rows(signature: str, columns: dict[str, str], args: Arguments, site: Site) -> SetCall:
     fields = tuple(result_field(name, named_type(kind)) for name, kind in columns.items())
-    arguments = site.environment(session=True), *convert_to_signature(args, ["aclitem[]"], site)[0]
+    arguments = site.environment(session=True), *convert_to_signature(args, [signature], site)[0]
     return SetCall(site.name, arguments, fields, partial(call_system_function, site.name, 1))
 
 
@@ -99,5 +100,6 @@ FUNCTIONS = (
         dict(relid="regclass", parentrelid="regclass", isleaf="bool", level="int4"),
         _no_rows,
     ),
-    set_function(_explode_acl, "aclexplode"),
+    set_function(partial(_system_rows, "aclitem[]", _ACL_COLUMNS), "aclexplode"),
+    set_function(partial(_system_rows, "regclass", _SEQUENCE_COLUMNS), "pg_get_sequence_data", SEQUENCE_DATA_VERSION),
 )

@@ -18,7 +18,7 @@ from argosy.sql.base.values import INTEGER_MAX
 from argosy.sql.system.builtins import DEFAULT_TABLESPACE_OID, TABLESPACES, UTF8
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.functions.definitions import find_relation
-from argosy.sql.system.objects import DATABASE_OID
+from argosy.sql.system.objects import DATABASE_OID, Relation
 from argosy.txn.access.privileges import SELECT, USAGE
 
 ENCODINGS = {0: "SQL_ASCII", UTF8: "UTF8", 8: "LATIN1", 16: "LATIN9", 24: "WIN1252"}
@@ -106,12 +106,21 @@ def parse_size(text: str) -> int:
     return size
 
 
-def _last_value(context: SystemContext, oid: int) -> int | None:
+def _readable_sequence(context: SystemContext, oid: int) -> Relation:
     sequence = find_relation(context, oid, "S")
     if sequence is None:
         raise SqlError("42809", f'"{oid}" is not a sequence')
     context.roles.access.require(context.roles.of_relation(sequence), SELECT + USAGE)
-    return context.last_value(sequence)
+    return sequence
+
+
+def _last_value(context: SystemContext, oid: int) -> int | None:
+    return context.last_value(_readable_sequence(context, oid))
+
+
+def _sequence_data(context: SystemContext, oid: int) -> list[tuple[int, bool]]:
+    position = context.position(_readable_sequence(context, oid))
+    return [(position.value, position.used)]
 
 
 def _start_time(context: SystemContext) -> datetime | None:
@@ -168,4 +177,5 @@ FUNCTIONS: dict[str, Callable[..., Value]] = {
     "pg_size_pretty": _size_pretty,
     "pg_size_bytes": lambda _, text: parse_size(text),
     "pg_sequence_last_value": _last_value,
+    "pg_get_sequence_data": _sequence_data,
 }

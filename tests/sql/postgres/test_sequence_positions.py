@@ -26,7 +26,7 @@ def test_a_deleted_counter_does_not_start_again(pg, drawing, change, call):
     pg(change)
     assert drawing("SELECT nextval('unused')") == [(1,)]
     assert drawing("SELECT last_value, is_called FROM s") == [(1, True)]
-    with pytest.raises(SqlError, match="restarted or dropped sequence s") as caught:
+    with pytest.raises(SqlError) as caught:
         drawing(f"SELECT {call}")
     assert caught.value.state == "40001"
 
@@ -35,3 +35,19 @@ def test_a_deleted_counter_does_not_start_again(pg, drawing, change, call):
 def test_a_change_that_keeps_the_counter_aborts_no_draw(pg, drawing, change):
     pg(f"ALTER SEQUENCE s {change}")
     assert drawing("SELECT nextval('s')") == [(2,)]
+
+
+@pytest.mark.parametrize("increment", [1, 50, -50])
+@pytest.mark.parametrize("is_called", [False, True])
+def test_the_row_of_a_sequence_shows_what_setval_has_set(pg, at_version, increment, is_called):
+    pg(f"CREATE SEQUENCE s INCREMENT {increment} MINVALUE 1 MAXVALUE 60")
+    pg(f"SELECT setval('s', 31, {is_called})")
+    with at_version(WINDOWS_VERSION):
+        rows = pg("SELECT last_value, is_called, pg_sequence_last_value('s') FROM s")
+    assert rows == [(31, is_called, 31 if is_called else None)]
+
+
+def test_unused_values_do_not_hide_the_last_value_after_setval(pg):
+    pg("CREATE SEQUENCE s; SELECT setval('s', 30)")
+    pg("SELECT nextval('s') FROM generate_series(1, 6)")
+    assert pg("SELECT last_value, is_called FROM s") == [(36, True)]

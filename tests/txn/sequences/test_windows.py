@@ -146,6 +146,8 @@ def test_setval_that_waits_for_a_restart_follows_it(server, seconds):
 
 def test_draws_do_not_starve_setval(server):
     class DrawingGuard:
+        is_firm = True
+
         """A guard that lets the counter change between each attempt's read and its commit."""
 
         def check(self, ts):

@@ -44,7 +44,7 @@ ERRORS = [
 
 
 def test_each_signature_has_a_function():
-    assert set(FUNCTIONS) == {*(name for name, *_ in SYSTEM_SIGNATURES), "aclexplode"}
+    assert set(FUNCTIONS) == {*(name for name, *_ in SYSTEM_SIGNATURES), "aclexplode", "pg_get_sequence_data"}
 
 
 @pytest.mark.parametrize(("expressions", "expected"), VALUES)

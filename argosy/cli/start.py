@@ -40,7 +40,7 @@ from argosy.node.base.interrupts import defer_signals
 from argosy.node.base.optional_calls import missing_features
 from argosy.node.base.pinned_path import PinnedPath, for_child, pinned
 from argosy.node.base.terminal import escape_control_chars
-from argosy.node.drivers.gc_tuning import GcTuner, keep_no_large_blocks
+from argosy.node.drivers.gc_tuning import GcTuner, GrowthCollector, keep_no_large_blocks
 from argosy.node.drivers.trio import TrioDriver
 from argosy.node.raftstore.store import Store
 from argosy.node.replica.leader_drain import drain_leaders_for_shutdown
@@ -535,8 +535,10 @@ async def _run_monitors(
         node.store.liveness.unavailable_groups,
         lambda: node.event_loop.transport.foreign_hello,
     )
+    collector = GrowthCollector(node.event_loop.clock)
     while True:
         await trio.sleep(MONITOR_INTERVAL_SECONDS)
+        collector.poll()
         with containing("the monitors"):
             health_monitor.poll()
             peer_monitor.poll(node.store.outbox.connection_by_node)

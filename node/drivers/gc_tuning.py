@@ -7,6 +7,7 @@ process, and leaves these settings alone.
 import ctypes
 import gc
 import os
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
@@ -16,6 +17,10 @@ from argosy.node.base.clock import ClockPort
 GEN0_THRESHOLD = 50_000  # The net allocations that trigger a young collection.
 GEN1_THRESHOLD = 50
 GEN2_THRESHOLD = 100
+YOUNG_GROWTH_BYTES = 16 << 20
+FULL_GROWTH_BYTES_MIN = 32 << 20
+FULL_GROWTH_DIVISOR = 4  # A large process must grow by this fraction, which bounds the total cost of full collections.
+FULL_GROWTH_SECONDS = 10.0
 MMAP_THRESHOLD_BYTES = 128 << 10  # Blocks of at least this size return to the system when freed.
 TRIM_THRESHOLD_BYTES = 1 << 20  # The free memory that may remain at the top of the heap.
 # During large transfers, blocks up to this size are reused. It is glibc's maximum.
@@ -69,6 +74,46 @@ class GcTuner:
             return
         self.pauses.count += 1
         self.pauses.longest_seconds = max(self.pauses.longest_seconds, now - self._pause_started_at)
+
+
+def anonymous_bytes() -> int:
+    """Return the resident memory of this process that no file backs, or 0 if the system does not report it."""
+    try:
+        with open("/proc/self/statm", "rb") as file:
+            _, resident, shared, *_ = map(int, file.read().split())
+    except OSError:
+        return 0
+    return (resident - shared) * os.sysconf("SC_PAGE_SIZE")
+
+
+class GrowthCollector:
+    """A trigger of collections by bytes. Python's own counts objects, so a few cycles can keep any amount of memory.
+
+    Growth is measured from the lowest size since the last collection of that kind. A full collection pauses the process
+    for longer, so it waits until the growth has outlasted a burst of work.
+    """
+
+    def __init__(self, clock: ClockPort, measure: Callable[[], int] = anonymous_bytes) -> None:
+        self._clock = clock
+        self._measure = measure
+        self._lowest_since_young = self._lowest_since_full = measure()
+        self._small_at = clock.now()
+
+    def poll(self) -> None:
+        """Collect if the process has grown. Call this about once a second."""
+        size = self._measure()
+        if size > self._lowest_since_young + YOUNG_GROWTH_BYTES:
+            gc.collect(0)
+            size = self._lowest_since_young = self._measure()
+        allowance = max(FULL_GROWTH_BYTES_MIN, self._lowest_since_full // FULL_GROWTH_DIVISOR)
+        if size <= self._lowest_since_full + allowance:
+            self._small_at = self._clock.now()
+        elif self._clock.now() >= self._small_at + FULL_GROWTH_SECONDS:
+            gc.collect()
+            size = self._lowest_since_full = self._measure()
+            self._small_at = self._clock.now()
+        self._lowest_since_young = min(self._lowest_since_young, size)
+        self._lowest_since_full = min(self._lowest_since_full, size)
 
 
 class MallocTuner:

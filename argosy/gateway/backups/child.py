@@ -14,8 +14,9 @@ from argosy.gateway.base.config import GatewayConfig
 from argosy.gateway.base.context import NodeConnection
 from argosy.gateway.base.log import node_log
 from argosy.node.base.child_process import exit_with_parent
-from argosy.node.base.clock import wall_time
+from argosy.node.base.clock import Clock, wall_time
 from argosy.node.base.errors import AddressError
+from argosy.node.drivers.gc_tuning import GrowthCollector
 from argosy.runtime.remote import connect_blocking
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 
@@ -40,11 +41,13 @@ def main(config: GatewayConfig, heartbeats: int) -> None:
     with node_log(config.log_json, config.store) as log, suppress(KeyboardInterrupt):
         scheduler = Scheduler(config.backups, log, wall_time)
         threading.Thread(target=_report, args=(scheduler, config.node_pid, heartbeats), daemon=True).start()
+        collector = GrowthCollector(Clock())
         while True:
             pause = REPORT_SECONDS
             # A paused or starved node does not answer at all. The age of the last backup shows a lasting failure.
             with suppress(AddressError, *OPERATION_ERRORS), connect_blocking(partial(NodeConnection, config)) as db:
                 pause = scheduler.step(db)
+            collector.poll()
             time.sleep(pause)
 
 

@@ -17,12 +17,13 @@ from argosy.gateway.process.watchdog import HEARTBEAT_SECONDS
 from argosy.node.base.child_process import exit_with_parent
 from argosy.node.base.clock import Clock
 from argosy.node.base.containment import contained_errors
-from argosy.node.drivers.gc_tuning import GcTuner
+from argosy.node.drivers.gc_tuning import GcTuner, GrowthCollector
 
 
 async def _serve(config: GatewayConfig, heartbeats: int, log: Log) -> None:
     servers = {name: importlib.import_module(PROTOCOLS[name].module) for name in config.listeners}
     GcTuner(Clock()).install()  # Otherwise full collections would keep visiting all that was just imported.
+    collector = GrowthCollector(Clock())
     with trio.open_signal_receiver(signal.SIGTERM) as signals, open_gateway(config, log) as gateway:
         async with trio.open_nursery() as nursery:
             for name, descriptor in config.listeners.items():
@@ -32,6 +33,7 @@ async def _serve(config: GatewayConfig, heartbeats: int, log: Log) -> None:
             while os.getppid() == config.node_pid and gateway.connection.stop_reason is None:
                 with suppress(OSError):  # The node is paused or gone.
                     os.write(heartbeats, b"[%d]" % contained_errors.total())
+                collector.poll()
                 with trio.move_on_after(HEARTBEAT_SECONDS):
                     await anext(signals)
                     break

@@ -23,16 +23,19 @@ def run_job(job: Job[T], run: Callable[[Coro[Any]], Any]) -> T:
     """Run a job in the calling thread, and return its result."""
     value: Any = None
     error: BaseException | None = None
-    while True:
-        try:
-            step = job.send(value) if error is None else job.throw(error)
-        except StopIteration as end:
-            result: T = end.value
-            return result
-        try:
-            value, error = step() if callable(step) else run(step), None
-        except BaseException as raised:
-            error = raised
+    try:
+        while True:
+            try:
+                step = job.send(value) if error is None else job.throw(error)
+            except StopIteration as end:
+                result: T = end.value
+                return result
+            try:
+                value, error = step() if callable(step) else run(step), None
+            except BaseException as raised:
+                error = raised
+    finally:
+        error = None  # The error's traceback refers to this frame.
 
 
 async def run_job_async(
@@ -41,13 +44,16 @@ async def run_job_async(
     """Run a job in the calling task and in worker threads, and return its result."""
     value: Any = None
     error: BaseException | None = None
-    while True:
-        try:
-            step = job.send(value) if error is None else job.throw(error)
-        except StopIteration as end:
-            result: T = end.value
-            return result
-        try:
-            value, error = await (in_thread(step) if callable(step) else run(step)), None
-        except BaseException as raised:
-            error = raised
+    try:
+        while True:
+            try:
+                step = job.send(value) if error is None else job.throw(error)
+            except StopIteration as end:
+                result: T = end.value
+                return result
+            try:
+                value, error = await (in_thread(step) if callable(step) else run(step)), None
+            except BaseException as raised:
+                error = raised
+    finally:
+        error = None  # The error's traceback refers to this frame.

@@ -194,10 +194,13 @@ class BlockingDriver:
                 del running_calls[caller]
             else:
                 running_calls[caller] = outer_call
-        if call.cancel_error is not None:
-            raise call.cancel_error
-        if call.error is not None:
-            raise call.error
+        try:
+            if call.cancel_error is not None:
+                raise call.cancel_error
+            if call.error is not None:
+                raise call.error
+        finally:
+            call.error = call.cancel_error = None  # The error's traceback refers to the call.
         value: T = call.value
         return value
 

@@ -39,7 +39,11 @@ class AsyncioWaiter:
         assert self._result is not None, "woken without a result"
         value, error = self._result
         if error is not None:
-            raise error
+            self._result = None, None
+            try:
+                raise error
+            finally:
+                del error  # The error's traceback refers to this frame.
         return value
 
 

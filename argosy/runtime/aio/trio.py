@@ -55,7 +55,10 @@ class TrioFuture(Generic[T]):
             self._task = trio.lowlevel.current_task()
             await trio.lowlevel.wait_task_rescheduled(self._abort)
         if self._error is not None:
-            raise self._error
+            try:
+                raise self._error
+            finally:
+                self._error = None  # The error's traceback refers to this frame.
         value: T = self._value
         return value
 

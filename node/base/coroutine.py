@@ -139,6 +139,12 @@ class _GatherState:
         self.error: BaseException | None = None
         self.suspended = False
 
+    def take_error(self) -> BaseException | None:
+        """Return the error and forget it, because its traceback refers to this object."""
+        error = self.error
+        self.error = None
+        return error
+
 
 _SUSPENDED: Any = object()  # The result of an instruction that completes later.
 
@@ -354,8 +360,9 @@ class CoroutineRunner:
             if value is _SUSPENDED:
                 return
             if type(value) is _GatherState:
-                value, error = tuple(value.results), value.error
+                value, error = tuple(value.results), value.take_error()
         done(value, error)
+        error = None  # The error's traceback refers to this frame.
 
     def _dispatch(self, coroutine: Coro[Any], done: DoneCallback, instruction: Any) -> Any:
         """Execute a Gather, Spawn or Wait. Returns `_SUSPENDED`, the result, or a finished `_GatherState`."""
@@ -422,9 +429,10 @@ class CoroutineRunner:
         """Record the result of one part of a Gather. The last part resumes the waiting coroutine."""
         gather.results[index] = value
         gather.error = gather.error or error
+        error = None  # The traceback of a later error may refer to this frame.
         gather.remaining -= 1
         if not gather.remaining and gather.suspended:
-            self._resume(gather.coroutine, gather.done, tuple(gather.results), gather.error)
+            self._resume(gather.coroutine, gather.done, tuple(gather.results), gather.take_error())
 
 
 def report_error(error: Exception) -> Spawn:

@@ -223,6 +223,16 @@ class SqlError(ArgosyError):
         self.text = text
         return self
 
+    def copy(self) -> "SqlError":
+        """Return the error without its traceback and context.
+
+        Code that keeps an error stores and raises copies, because the frames would form a cycle with their keeper.
+        """
+        error = type(self).__new__(type(self), *self.args)
+        vars(error).update(vars(self), fields=dict(self.fields))
+        error.__cause__ = self.__cause__ if isinstance(self.__cause__, ArgosyError) else None
+        return error
+
     @property
     def position(self) -> tuple[int, int] | None:
         """The 1-based line and column of the error, or None if unknown."""

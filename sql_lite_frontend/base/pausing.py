@@ -119,7 +119,10 @@ class Threads:
         wait_until(lambda seconds: finished.acquire(timeout=seconds))
         outcome = outcomes.pop()
         if isinstance(outcome, Exception):
-            raise outcome
+            try:
+                raise outcome
+            finally:
+                del outcome  # The error's traceback refers to this frame.
         return outcome
 
     def start(self, function: Callable[[], T], finish: Callable[[T], None], stack_bytes: int = 0) -> None:
@@ -132,6 +135,7 @@ class Threads:
             else:
                 worker.tasks.put(None)
             finish(result)
+            del result  # It may hold an error whose traceback refers to this frame.
 
         with _start_lock:
             worker = self._take_worker(stack_bytes)

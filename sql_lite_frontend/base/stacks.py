@@ -27,7 +27,10 @@ class Outcome(NamedTuple):
     def unwrap(self) -> object:
         """Return the value, or raise the error."""
         if self.error is not None:
-            raise self.error
+            try:
+                raise self.error
+            finally:
+                del self  # The error's traceback refers to this frame.
         return self.value
 
 
@@ -62,7 +65,11 @@ class Stack(ABC):
             except BaseException as error:
                 reply = Outcome(None, error)
             outcome = self._resume(reply)
-        return cast(T, outcome.unwrap())
+            del reply
+        try:
+            return cast(T, outcome.unwrap())
+        finally:
+            del outcome  # The error's traceback refers to this frame.
 
     def wait(self, coroutine: Coro[T]) -> T:
         """Return the result of a coroutine. Only code that runs on this stack can call this."""
@@ -72,6 +79,8 @@ class Stack(ABC):
                 instruction = coroutine.send(reply.value) if reply.error is None else coroutine.throw(reply.error)
             except StopIteration as stop:
                 return cast(T, stop.value)
+            finally:
+                del reply  # The error's traceback refers to this frame.
             reply = self._suspend(Outcome(instruction))
 
 

@@ -266,8 +266,9 @@ def compile_row_count(expression: Expression | None, clause: str) -> Callable[[S
     def number(params: Sequence[Value]) -> int | None:
         value: int | None = function(params)
         if value is not None and value < 0:
-            error = SqlError("22023", f"{clause} cannot be negative (got {value})")
-            raise error.for_postgres(state="2201W" if clause == "LIMIT" else "2201X")
+            raise SqlError("22023", f"{clause} cannot be negative (got {value})").for_postgres(
+                state="2201W" if clause == "LIMIT" else "2201X"
+            )
         return value
 
     return number

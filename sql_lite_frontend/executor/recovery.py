@@ -46,7 +46,7 @@ class Recovery:
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> bool:
         if isinstance(error, SqlError) and self._catches(error):
-            self.error = error.with_traceback(None)  # The frames would form a cycle with this object.
+            self.error = error.copy()
         if self._state is not None:
             if self.error is not None:
                 self._state.undo.return_to(self._position, ON_ROLLBACK)

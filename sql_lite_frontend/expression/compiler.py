@@ -103,7 +103,7 @@ def _for_each_row(name: str, *conditions: ast.expr) -> ast.comprehension:
 def unwrap_subquery_result(result: T | SqlError) -> T:
     """Return a subquery's result, or raise it if it is a deferred error."""
     if isinstance(result, SqlError):
-        raise result
+        raise result.copy()
     return result
 
 

@@ -282,7 +282,12 @@ def _parse_statement(text: str, tokens: list[Token], query_parser: QueryParser) 
         raise SqlError("42601", "statement could not be parsed")
     if overriding:
         parsed.meta["overriding"] = overriding
-    return _convert_statement(query_parser, parsed)
+    nodes = list(parsed.walk())
+    try:
+        return _convert_statement(query_parser, parsed)
+    finally:
+        for node in nodes:
+            node.parent = None  # The cycles would keep the literals until a collection.
 
 
 def _unknown_statement(word: str, location: int) -> SqlError:
@@ -326,7 +331,8 @@ def _parse_errors(text: str) -> Iterator[None]:
     try:
         yield
     except ParseError as error:
-        raise _syntax_error(error, text) from None
+        # sqlglot keeps the error in a frame of its traceback.
+        raise _syntax_error(error.with_traceback(None), text) from None
     except RecursionError:
         raise SqlError("54001", "statement is nested too deeply") from None
     except (AttributeError, LookupError, TypeError, ValueError) as error:  # sqlglot raises these on some invalid input.

@@ -31,7 +31,11 @@ def plan_query(context: PlanContext, query: ast.Query, outer_scope: OuterScope |
     """Plan a query or, with `outer_scope`, a subquery. Raises SqlError with the position in the text."""
     match query:
         case ast.Select():
-            return SelectPlanner(context, with_locking_subqueries(query) if query.locks else query, outer_scope).build()
+            planner = SelectPlanner(context, with_locking_subqueries(query) if query.locks else query, outer_scope)
+            try:
+                return planner.build()
+            finally:
+                vars(planner).clear()  # Its binders refer back to it, and would keep the literals until a collection.
         case ast.RecursiveQuery():
             return plan_recursive(context, query, outer_scope)
         case ast.Values():

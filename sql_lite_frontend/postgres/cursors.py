@@ -56,7 +56,7 @@ class Cursor:
         """Return up to `limit` of the next rows. The batch may be empty although more follow."""
         if self.position >= self._base + len(self._rows):
             if self._error is not None:
-                raise self._error
+                raise self._error.copy()
             yield from self._load()
         return self.read_nowait(limit)
 
@@ -114,7 +114,7 @@ class Cursor:
             else:
                 self._rows.append(batch)
         except SqlError as error:
-            self._error = error
+            self._error = error.copy()
             raise
         self._result, self._error = None if result.exhausted else result, None
 

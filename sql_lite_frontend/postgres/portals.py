@@ -170,6 +170,13 @@ class NamedObjects:
             name, portal, len(portal.prepared.parsed.text) + estimate_row_bytes(portal.values) if name else 0
         )
 
+    def clear(self) -> None:
+        """Free all objects. Only Python's collector frees a closed session, which may take long."""
+        self.forget_mark()
+        for namespace in (self.statements, self.portals):
+            for name in list(namespace.by_name):
+                namespace.remove(name)
+
     # -- Portals and their transaction -------------------------------------------------------------------------------
 
     def has_attached(self) -> bool:

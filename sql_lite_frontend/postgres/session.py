@@ -289,6 +289,7 @@ class PostgresSession:
     def close(self) -> Coro[None]:
         """Roll back, and give up all that the session holds in the cluster."""
         self._transactions.rollback()
+        self._objects.clear()
         self.listener.unlisten_all()
         yield from self.state.locks.unlock_all()
         self.state.temporary.is_due = False

@@ -49,9 +49,13 @@ def _run_for(seconds: float, session: PostgresSession, statement: Coro[T]) -> Co
             while not outcome.is_ready.is_set and now() < deadline:
                 yield from Wait(outcome.is_ready, deadline - now())
             if now() >= deadline:
-                error = SqlError("57014", "canceling statement due to statement timeout")
-                if session.interrupt(error):
-                    raise error
+                if session.interrupt(_timeout_error()):
+                    raise _timeout_error()
                 yield from Wait(outcome.is_ready)
     finally:
+        outcome.error = None  # The error's traceback refers to this frame.
         statement.close()
+
+
+def _timeout_error() -> SqlError:
+    return SqlError("57014", "canceling statement due to statement timeout")

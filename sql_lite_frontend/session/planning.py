@@ -147,7 +147,10 @@ def _build_plan(
     if name in (yield from load_functions(schema, state.transaction)).bare_names:
         message = f"{name} is a stored function, which only PostgreSQL's dialect can call"
         raise SqlError("42883", message, unknown.offset, 'use --dialect postgres (dialect="postgres" in Python)')
-    raise unknown
+    try:
+        raise unknown
+    finally:
+        del unknown  # The error's traceback refers to this frame.
 
 
 def _compile(prepared: PreparedPlan, dialect: Dialect) -> Executable:

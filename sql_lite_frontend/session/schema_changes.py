@@ -81,7 +81,10 @@ def change_schema(parsed: CachedStatement, params: tuple[Any, ...], context: Sch
     stored = (yield from load_functions(context.schema, context.transaction)).bare_names
     called = bare_name(unbound.message.removeprefix("function ").partition("(")[0].replace(".", SEPARATOR))
     if called not in stored or isinstance(parsed.statement, changes.CreateView | changes.CreateTableAs):
-        raise unbound
+        try:
+            raise unbound
+        finally:
+            del unbound  # The error's traceback refers to this frame.
     hint = "a query, a view, a trigger, USING and the default of a new row can call it; check the argument types"
     raise SqlError("0A000", f"calling the stored function {called} is not supported here", unbound.offset, hint)
 

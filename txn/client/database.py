@@ -321,13 +321,14 @@ class KvDatabase:
             return (yield from transaction.commit(find_conflict))
         except OutcomeUnknown as error:
             unknown = error
-        commit_ts = yield from resolve_unknown(self.router, unknown, self.timeout)
-        if commit_ts is None:
-            aborted = Aborted("transaction aborted because its commit timed out; retry the transaction")
-            aborted.__cause__ = unknown
-            raise aborted
-        transaction.record_commit(commit_ts)
-        return commit_ts
+        try:
+            commit_ts = yield from resolve_unknown(self.router, unknown, self.timeout)
+            if commit_ts is None:
+                raise _aborted_after(unknown)
+            transaction.record_commit(commit_ts)
+            return commit_ts
+        finally:
+            del unknown  # The error's traceback refers to this frame.
 
     def run(self, body: "Callable[[KvTransaction], Coro[T]]", timeout: float | None = None) -> Coro[T]:
         """Run `body` in a transaction and commit. Aborted is retried, with the original priority.
@@ -346,10 +347,10 @@ class KvDatabase:
                     yield from retries.commit(transaction)
                     return result
                 except Aborted as error:
-                    aborted = error
+                    retry = retries.prepare_retry(transaction, error)
                 finally:
                     transaction.rollback()
-                yield from retries.prepare_retry(transaction, aborted)
+                yield from retry
         except Exception as raised:
             failure = raised
         try:
@@ -409,3 +410,9 @@ def _batch_rows(rows: "Iterable[Row]") -> Generator[dict[bytes, bytes], None, No
         size += len(key) + len(value)
     if batch:
         yield batch
+
+
+def _aborted_after(unknown: OutcomeUnknown) -> Aborted:
+    aborted = Aborted("transaction aborted because its commit timed out; retry the transaction")
+    aborted.__cause__ = unknown
+    return aborted

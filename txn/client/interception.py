@@ -25,6 +25,7 @@ def intercept(coroutine: Coro[T], interceptor: Interceptor) -> Coro[T]:
             except Exception as raised:  # A part of a Gather has failed.
                 error = raised
     finally:
+        error = None  # The error's traceback refers to this frame.
         coroutine.close()
 
 

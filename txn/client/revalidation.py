@@ -105,7 +105,10 @@ def commit_revalidating(transaction: "KvTransaction", find_conflict: bool) -> Co
         if prefix is not None and not state.is_read_committed:
             state.locker.contested |= {prefix}
     if failure is not None:
-        raise failure
+        try:
+            raise failure
+        finally:
+            del failure  # The error's traceback refers to this frame.
     return commit_ts
 
 
@@ -134,7 +137,7 @@ def _commit_until_decided(transaction: "KvTransaction", find_conflict: bool) -> 
             is_late = failures > failures_min and router.now() > failing_since + state.timeout
             if is_late or not _may_repeat(state, error):
                 raise
-            failure = error
+            failure = error.with_traceback(None)  # The error's traceback refers to this frame.
         state.finished = False
         failures += 1
         failing_since = failing_since or router.now()

@@ -590,9 +590,12 @@ class KvTransaction:
             return (yield from self.commit(find_conflict))
         except Aborted as error:
             aborted = error
-        for guard in guards:
-            yield from guard.explain_abort(self.database.begin())
-        raise aborted
+        try:
+            for guard in guards:
+                yield from guard.explain_abort(self.database.begin())
+            raise aborted
+        finally:
+            del aborted  # The error's traceback refers to this frame.
 
     def record_commit(self, commit_ts: int) -> None:
         """Set `timestamp` after a commit whose outcome was unknown has turned out to be a success."""

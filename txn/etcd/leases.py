@@ -78,11 +78,14 @@ class EtcdLeases:
             return (yield from operation())
         except PermissionDenied as error:
             denial = error
-        if not self._first_id:
-            yield from self._learn_first_id()
-        if self._first_id == first_id:
-            raise denial
-        return (yield from operation())
+        try:
+            if not self._first_id:
+                yield from self._learn_first_id()
+            if self._first_id == first_id:
+                raise denial
+            return (yield from operation())
+        finally:
+            del denial  # The error's traceback refers to this frame.
 
     def _learn_first_id(self) -> Coro[None]:
         """Ask for a lease that no limited user may have. The denial names the ids that this one may."""

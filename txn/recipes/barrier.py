@@ -62,7 +62,10 @@ class Arrival:
             view.close()
         yield from entry.abandon()
         if party is None:
-            raise failure or TimeoutError(f"fewer than {self._parties} parties reached {self._description} in time")
+            try:
+                raise failure or TimeoutError(f"fewer than {self._parties} parties reached {self._description} in time")
+            finally:
+                del failure  # The error's traceback refers to this frame.
         return party
 
     def _wait_for_group(self, view: SpanView, deadline: Deadline) -> Coro[Party | None]:

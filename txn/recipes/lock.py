@@ -121,7 +121,10 @@ class Contender:
         if not self.token:
             yield from self.entry.abandon()
         if failure is not None:
-            raise failure
+            try:
+                raise failure
+            finally:
+                del failure  # The error's traceback refers to this frame.
         return self.token > 0
 
     def _has_room(self, view: SpanView) -> Coro[bool]:

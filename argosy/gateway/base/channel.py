@@ -131,5 +131,6 @@ class Channel:
             self.tls.close()
             self._transmit(self.tls.outgoing())
         self.is_broken = True
+        self.unsent.clear()
         trio.lowlevel.notify_closing(self._socket)
         self._socket.close()

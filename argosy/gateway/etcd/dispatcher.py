@@ -175,8 +175,9 @@ class Dispatcher:
             if error is None:
                 call.send(response)
         except Exception as failure:
-            error = failure
-        call.finish(None if error is None else _status_of(error))
+            call.finish(_status_of(failure))
+        else:
+            call.finish(None if error is None else _status_of(error))
 
     async def sweep(self) -> None:
         """End the calls that may not continue, until cancelled."""

@@ -138,6 +138,16 @@ class Backend:
     def _can_notify(self) -> bool:
         return bool(self._session.listener.backlog) and self.is_ready and not self._session.is_in_transaction
 
+    def free_buffers(self) -> None:
+        """Drop all messages at the end of the connection, which only Python's collector frees."""
+        self.input = MessageQueue()
+        self._output = bytearray()
+        self._steps.clear()
+        self._unconfirmed = _Unconfirmed([], 0)
+        self._replay = None
+        self._copy = None
+        self._tracker.portal = None
+
     def interrupt(self, error: SqlError) -> bool:
         """Let the running statement fail. Returns False if there is none, or if it is too late for that."""
         is_between_statements = bool(self._steps) and self._steps[0][0] == _STATEMENT
@@ -175,7 +185,7 @@ class Backend:
                 recovery: Coro[None] | None = None
                 try:
                     if isinstance(body, SqlError):
-                        raise body
+                        raise body.copy()
                     if (waiting := self._handlers[kind](body)) is not None:
                         yield from waiting
                 except Exception as error:

@@ -107,6 +107,7 @@ class Connection:
                 self.terminate(SqlError("57P01", "terminating connection because the server is shutting down"))
             self._nursery = None
             self._stop_worker()
+            self._backend.free_buffers()
             self._shared.input_bytes -= self._counted_bytes
             self._spawn(self._session.close())
 

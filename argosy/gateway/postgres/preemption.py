@@ -56,6 +56,8 @@ def _run_step(coroutine: Coro[None], value: object, error: BaseException | None)
         return coroutine.send(value) if error is None else coroutine.throw(error)
     except StopIteration:
         return _FINISHED
+    finally:
+        del error  # The error's traceback refers to this frame.
 
 
 class GreenletStack(Stack):

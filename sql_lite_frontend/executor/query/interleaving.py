@@ -93,9 +93,10 @@ def _until_read(run: Coro[T], reply: object, finished: dict[Coro[T], T]) -> Coro
         except StopIteration as end:
             finished[run] = end.value
             return None
+        finally:
+            error = None  # The error's traceback refers to this frame.
         if isinstance(instruction, Gather) and isinstance(instruction.parts, _SharedReads):
             return instruction.parts.reads
-        error = None
         try:
             reply = yield instruction
         except Exception as raised:  # A part of a Gather has failed.

@@ -234,8 +234,9 @@ def read_time(text: str, template: str, postgres_zones: ZoneFinder | None = None
         return _assemble(reader, postgres_zones is not None)
     except (ValueError, KeyError, OverflowError) as cause:
         hint = "the supported years are 1 to 9999 AD" if reader.fields.get("is_bc") else ""
-        error = SqlError("22P02", f"{text[:40]!r} is not a valid date in the format {template[:40]!r}", hint=hint)
-        raise error.for_postgres(state="22007" if isinstance(cause, KeyError) else "22008") from None
+        raise SqlError(
+            "22P02", f"{text[:40]!r} is not a valid date in the format {template[:40]!r}", hint=hint
+        ).for_postgres(state="22007" if isinstance(cause, KeyError) else "22008") from None
 
 
 def _read_instant(text: str, template: str) -> datetime:

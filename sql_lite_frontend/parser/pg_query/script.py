@@ -72,9 +72,10 @@ def _translate(node: Node, text: str, start: int, offset: int) -> PostgresStatem
     try:
         statement, tag = translator.whole(lambda: _statement(translator, node))
     except SqlError as error:
-        statement, tag = Refused(error.with_text(text)), ""
+        statement, tag = Refused(error.with_text(text).copy()), ""
     except RecursionError:
         statement, tag = Refused(too_deep()), ""
+    del translator.queries  # The two refer to each other, and would keep the text until a collection.
     return PostgresStatement(statement, translator.parameter_count, text, offset, tag, frozenset(translator.databases))
 
 

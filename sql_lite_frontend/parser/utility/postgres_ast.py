@@ -6,6 +6,7 @@ Transaction control, savepoints, SET, RESET and SHOW use the classes of session_
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser import ast
 
@@ -165,7 +166,7 @@ class Refused:
     The error is deferred so that the statements before it in a script run first, as they do in PostgreSQL.
     """
 
-    error: Exception
+    error: SqlError
 
 
 @dataclass(frozen=True, slots=True)

@@ -79,7 +79,7 @@ class Commands:
         statement = prepared.parsed.statement
         self.check_allowed(statement)
         if isinstance(statement, pg.Refused):
-            raise statement.error.with_traceback(None)
+            raise statement.error.copy()
         schema, state = self._engine.schemas.latest, self._state
         if runs_next and not state.temporary_schema and describe_cached(prepared, schema, state.settings):
             state.described_schema = schema
@@ -157,7 +157,7 @@ class Commands:
             (source,) = parse_script(statement.text)
             portal.prepared = undescribed(source)
             if isinstance(source.statement, pg.Refused):
-                raise source.statement.error.with_traceback(None)
+                raise source.statement.error.copy()
             return portal.prepared.parsed
 
         if plan.prepared is None or values is None:
@@ -324,8 +324,9 @@ class Commands:
         if type(prepared.parsed.statement) in _HANDLERS or prepared.parsed.statement is None:
             raise SqlError("0A000", f"EXECUTE of {prepared.tag or 'an empty statement'} is not supported")
         if len(types) != len(statement.arguments):
-            error = SqlError("42601", f'wrong number of parameters for prepared statement "{statement.name}"')
-            raise error.for_postgres(detail=f"Expected {len(types)} parameters but got {len(statement.arguments)}.")
+            raise SqlError(
+                "42601", f'wrong number of parameters for prepared statement "{statement.name}"'
+            ).for_postgres(detail=f"Expected {len(types)} parameters but got {len(statement.arguments)}.")
         if types:
             casts = [
                 ast.SelectItem(ast.Cast(each, kind.type, declared=kind.declared, dialect=Dialect.POSTGRES), "value")
@@ -444,7 +445,7 @@ class Commands:
 
     def _refuse(self, _: Portal, statement: pg.Refused) -> Coro[None]:
         yield from ()
-        raise statement.error.with_traceback(None)
+        raise statement.error.copy()
 
 
 def _name_target(error: SqlError, statement: Statement | None) -> None:

@@ -208,7 +208,7 @@ class Interpreter(Evaluator):
 
     def _raise(self, step: pl.Raise) -> Coro[None]:
         if not step.level and self._handled is not None:
-            raise self._handled
+            raise self._handled.copy()
         message, options = step.parts[0] if step.parts else None, {}
         for argument, part in zip(step.arguments, step.parts[1:], strict=True):
             text = yield from self._text(argument)
@@ -217,10 +217,9 @@ class Interpreter(Evaluator):
             if (text := (yield from self._text(each))) is None:
                 raise SqlError("22004", "RAISE statement option cannot be null")
             options[name] = text
-        error = raised(step.level, message, step.condition, options)
         if step.level == "exception":
-            raise error
-        self.state.session.report(step.level, error)
+            raise raised(step.level, message, step.condition, options)
+        self.state.session.report(step.level, raised(step.level, message, step.condition, options))
 
     # -- Results -----------------------------------------------------------------------------------------------------
 

@@ -78,7 +78,7 @@ def execute_inside(
     """Execute a statement, and return at least `limit` of its rows, or all for None. With 0, they are dropped."""
     statement = parsed.statement
     if isinstance(statement, Refused):
-        raise statement.error.with_traceback(None)
+        raise statement.error.copy()
     if isinstance(statement, Maintenance) and statement.refuses_blocks:
         raise SqlError("25001", f"{parsed.text.split()[0].upper()} cannot be executed from a function")
     if not isinstance(statement, PLANNED_STATEMENTS | Definition | _UTILITIES):

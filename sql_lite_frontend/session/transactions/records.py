@@ -68,7 +68,10 @@ class Cancellation:
         """Note whether a commit is under way from now on. Raises the error if it could not stop the coroutine."""
         if (error := self.error) is not None:
             self.clear()
-            raise error
+            try:
+                raise error
+            finally:
+                del error  # The error's traceback refers to this frame.
         self.is_committing = is_committing
 
     def on_commit_wait(self, is_waiting: bool) -> None:

@@ -78,12 +78,15 @@ class AutocommitWriter:
                 return (yield from self._send(message, timeout))
             except OutcomeUnknown as error:
                 unknown = error
-            commit_ts = yield from resolve_unknown(router, unknown, timeout)
-            if commit_ts is not None:
-                reply = yield from self._rebuild_reply(message, commit_ts, timeout)
-                if reply is None:
-                    raise unknown
-                return reply
+            try:
+                commit_ts = yield from resolve_unknown(router, unknown, timeout)
+                if commit_ts is not None:
+                    reply = yield from self._rebuild_reply(message, commit_ts, timeout)
+                    if reply is None:
+                        raise unknown
+                    return reply
+            finally:
+                del unknown  # The error's traceback refers to this frame.
         raise Aborted("the write timed out and was rolled back; retry it")
 
     def _send(self, message: Any, timeout: float) -> Coro[Any]:

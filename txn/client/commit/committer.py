@@ -457,12 +457,10 @@ class TxnCommitter:
                 f"be read; {_CHECK_HINT}"
             )
         if not status.commit_ts:
-            error = Aborted(
-                "transaction aborted because its coordinator did not finish the commit; retry the transaction"
-            )
+            reason = "transaction aborted because its coordinator did not finish the commit; retry the transaction"
             if ask_coordinator:
-                error = yield from self._explain_abort(node, txn_id, error)
-            raise error
+                raise (yield from self._explain_abort(node, txn_id, Aborted(reason)))
+            raise Aborted(reason)
         return status.commit_ts
 
 

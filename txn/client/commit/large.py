@@ -229,21 +229,30 @@ class LargeCommit:
     def _give_up(self, error: ArgosyError) -> Coro[int]:
         """Write an aborted record and raise `error`. If an earlier attempt has committed, return its timestamp."""
         reply = None if self._is_decided else (yield from self._abort())
-        if type(reply) is TxnRecordResponse:
-            return self._outcome(reply, error)
-        if self._is_decided or not self._may_commit:
-            raise error
+        try:
+            if type(reply) is TxnRecordResponse:
+                return self._outcome(reply, error)
+            if self._is_decided or not self._may_commit:
+                raise error
+            raise self._unknown_outcome(error)
+        finally:
+            del error  # The error's traceback refers to this frame.
+
+    def _unknown_outcome(self, error: ArgosyError) -> OutcomeUnknown:
         unknown = denial_error(error, True) if isinstance(error, RequestRejected) else None
         unknown = unknown or write_error(SendResult(ambiguous=1), False, None)
         assert isinstance(unknown, OutcomeUnknown), "a write with an unanswered attempt has an unknown outcome"
         unknown.ticket = Ticket(self._router.cluster, self._txn_id, self._primary, self._start_ts).pack()
-        raise unknown
+        return unknown
 
     def _outcome(self, record: TxnRecordResponse, error: Exception) -> int:
         """Return the timestamp in the transaction record, or raise `error` if that says aborted."""
         self._is_decided = True
         if not record.commit_ts:
-            raise error
+            try:
+                raise error
+            finally:
+                del error  # The error's traceback refers to this frame.
         self._router.observe_timestamp(record.commit_ts)
         return record.commit_ts
 

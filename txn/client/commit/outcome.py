@@ -53,4 +53,7 @@ def resolve_unknown(router: Router, error: OutcomeUnknown, timeout: float) -> Co
         return (yield from find_outcome(router, error.ticket, timeout))
     except (Unavailable, HistoryCollected, RequestRejected):
         pass
-    raise error
+    try:
+        raise error
+    finally:
+        del error  # The error's traceback refers to this frame.

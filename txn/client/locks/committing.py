@@ -1,5 +1,7 @@
 """The part that locks play in a commit: the check of their keys, and their marks (rules N7, N8 and N13)."""
 
+from copy import copy
+
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
@@ -140,6 +142,7 @@ def wait_for_lock(transaction: KvTransaction, failure: Aborted) -> Coro[None]:
     try:
         yield from locks.acquire_unread(key, UPDATE if state.writes[key] is None else NO_KEY_UPDATE)
     except LockTimeout:
-        raise failure from None
+        # `failure` itself would form a cycle with the callers' frames.
+        raise copy(failure) from None
     state.locker.on_commit_wait(False)
     locks.restore(position)  # The lock stays held, but the write did not depend on the key's value.

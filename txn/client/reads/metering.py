@@ -64,6 +64,7 @@ class ReadMeter:
                 except Exception as raised:  # A part of a Gather has failed.
                     error = raised
         finally:
+            error = None  # The error's traceback refers to this frame.
             coroutine.close()
 
     def _execute(self, instruction: object, chain: _Chain) -> Coro[object]:

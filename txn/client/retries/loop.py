@@ -104,7 +104,10 @@ class RetryLoop:
             self._deadline = router.now() + self._timeout
         elif router.now() >= self._deadline and not deferred:
             yield from self._explain(error)
-            raise error
+            try:
+                raise error
+            finally:
+                del error  # The error's traceback refers to this frame.
         if _log.isEnabledFor(logging.DEBUG):
             yield from self._explain(error)
             name = "a transaction" if self._function is None else function_name(self._function)

@@ -3,7 +3,6 @@
 - `data_dir`: the lock and the identity file of a data directory.
 - `space`: measures free space, and decides whether a write that hit a full disk can be retried.
 - `ballast`: a file that reserves space for emergencies.
-- `btrfs`: identifies that file system, and keeps it from copying the pages of a lock file.
 - `lmdb_environment`: opens LMDB environments with a fixed file format and map size.
 - `integrity`: checks that an environment is intact and has not been replaced.
 - `lmdb_pages`: validates the page structure of an LMDB file.

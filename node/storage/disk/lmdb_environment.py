@@ -6,21 +6,21 @@ reads format 1, so every environment is opened with the 0.9 engine, and a file i
 """
 
 import errno
+import fcntl
 import os
 import resource
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
-from struct import pack
+from struct import calcsize, pack, unpack
 from typing import Any, Final
 
 import lmdb
 
 from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
-from argosy.node.base.files import create_for_owner, make_directory, sync_directory
+from argosy.node.base.files import create_file, create_for_owner, make_directory, preallocate, sync_directory
 from argosy.node.base.pinned_path import DataPath, as_path
-from argosy.node.storage.disk.btrfs import allocate_lock_file, btrfs_uuid
-from argosy.node.storage.disk.space import LmdbUsage
+from argosy.node.storage.disk.space import LmdbUsage, btrfs_uuid
 
 LIB_VERSION: Final = 0
 FORMAT_3_LIB_VERSION: Final = 1
@@ -34,6 +34,11 @@ STATE_MAP_DIVISOR: Final = 3
 LOG_MAP_DIVISOR: Final = 4
 META_PAGES: Final = 2
 CONVERTED_BYTES_PER_COMMIT: Final = 16 << 20
+LOCK_FILE_BYTES: Final = 8192  # LMDB's size for its default of 126 readers
+# These come from linux/fs.h.
+_FS_IOC_GETFLAGS: Final = 0x8000_6601 | calcsize("l") << 16
+_FS_IOC_SETFLAGS: Final = 0x4000_6602 | calcsize("l") << 16
+_FS_NOCOW_FL: Final = 0x0080_0000
 
 
 def map_size(directory: str | DataPath, divisor: int) -> int:
@@ -74,7 +79,7 @@ def open_environment(directory: str | DataPath, map_bytes: int, **options: Any) 
         if options.get("lock", True):
             create_for_owner(as_path(directory) / LOCK_FILE)
             if not options.get("readonly") and btrfs_uuid(as_path(directory)):
-                allocate_lock_file(as_path(directory) / LOCK_FILE)
+                _allocate_lock_file(as_path(directory) / LOCK_FILE)
     except OSError as error:
         raise lmdb.Error(str(error)) from error
     try:
@@ -84,6 +89,31 @@ def open_environment(directory: str | DataPath, map_bytes: int, **options: Any) 
     except lmdb.Error as error:
         error.args = (str(error).replace(path, str(directory)),)
         raise
+
+
+def _allocate_lock_file(path: DataPath) -> None:
+    """Give LMDB's lock file blocks that btrfs overwrites in place. Raises `OSError`.
+
+    Each read transaction writes to the mapped file, and a page that a full disk cannot copy raises SIGBUS. The caller
+    must be the environment's only writer, and must not have it open, because closing a file drops the process's locks.
+    """
+    descriptor = create_file(path, os.O_RDWR)
+    try:
+        try:
+            fcntl.lockf(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:  # Another process has the environment open.
+            return
+        (flags,) = unpack("I", fcntl.ioctl(descriptor, _FS_IOC_GETFLAGS, pack("I", 0)))
+        may_set_flags = os.geteuid() in (0, os.fstat(descriptor).st_uid)
+        if may_set_flags and not flags & _FS_NOCOW_FL:
+            os.ftruncate(descriptor, 0)  # Only an empty file takes the flag. LMDB rebuilds the content.
+            # An inherited flag for compression excludes the new one, and must be cleared first.
+            fcntl.ioctl(descriptor, _FS_IOC_SETFLAGS, pack("I", 0))
+            fcntl.ioctl(descriptor, _FS_IOC_SETFLAGS, pack("I", _FS_NOCOW_FL))
+        if not os.fstat(descriptor).st_size:
+            preallocate(descriptor, LOCK_FILE_BYTES)
+    finally:
+        os.close(descriptor)
 
 
 def measure_usage(environment: Any, databases: Sequence[Any]) -> LmdbUsage:

@@ -12,11 +12,13 @@ the system gives no such guarantee, the error is fatal, because the kernel may h
 """
 
 import errno
+import fcntl
 import os
 import sys
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
+from struct import calcsize, unpack
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from zlib import crc32
 
@@ -25,7 +27,6 @@ from argosy.node.base.config import DISK_SPACE_POLL_SECONDS, FREE_BYTES_MIN, NO_
 from argosy.node.base.files import preallocate, sync_data
 from argosy.node.base.pinned_path import DataPath
 from argosy.node.storage.disk.ballast import Ballast
-from argosy.node.storage.disk.btrfs import btrfs_uuid
 
 if TYPE_CHECKING:  # The writer process imports this module, and needs none of the protocol.
     from argosy.node.protocol.requests import CommandRequest
@@ -46,6 +47,8 @@ DISK_FULL_ADVICE = (
     "free space on that disk, or delete data and wait for the retention period (--retention-seconds, one "
     "hour by default); writes then resume automatically"
 )
+_BTRFS_IOC_FS_INFO = 0x8400_941F  # from linux/btrfs.h
+_FS_INFO_LAYOUT = "16x16s992x"  # It skips all fields but the UUID.
 
 MeasureDisk = Callable[[], tuple[int, int]]  # Returns the free and the total bytes.
 
@@ -301,6 +304,21 @@ def _format_mib(count: int) -> str:
 def _measure_disk(path: DataPath) -> tuple[int, int]:
     stats = os.statvfs(path)
     return stats.f_bavail * stats.f_frsize, stats.f_blocks * stats.f_frsize
+
+
+def btrfs_uuid(path: DataPath) -> bytes | None:
+    """Return the UUID of the btrfs that holds `path`, or None. Unlike `st_dev`, it is the same in all subvolumes."""
+    if sys.platform != "linux":
+        return None
+    try:
+        descriptor = os.open(path, os.O_RDONLY)
+        try:
+            info = fcntl.ioctl(descriptor, _BTRFS_IOC_FS_INFO, bytes(calcsize(_FS_INFO_LAYOUT)))
+        finally:
+            os.close(descriptor)
+    except OSError:
+        return None
+    return bytes(unpack(_FS_INFO_LAYOUT, info)[0])
 
 
 def disk_monitor_of(component: object) -> DiskSpaceMonitor | None:

@@ -42,12 +42,12 @@ def payload():
     return PAYLOAD.upper()
 
 
-@contextmanager
-def fails(kind):
-    """Expect an error. Unlike `pytest.raises`, this does not keep it."""
-    with suppress(kind):
-        yield
-        pytest.fail(f"no {kind} was raised")
+class Fails(suppress):
+    """A context that expects an error. `pytest.raises` and a generator would both keep it in a cycle."""
+
+    def __exit__(self, kind, error, traceback):
+        assert error is not None, "no error was raised"
+        return super().__exit__(kind, error, traceback)
 
 
 @contextmanager
@@ -110,17 +110,17 @@ def fail_calls(db):
         transaction.put("key", payload())
 
     db.put("key", "old")
-    with fails(argosy.VersionMismatch):
+    with Fails(argosy.VersionMismatch):
         db.put("key", payload(), if_version=1)
-    with fails(argosy.Aborted), db.transaction() as transaction:
+    with Fails(argosy.Aborted), db.transaction() as transaction:
         conflict(transaction)
     db.put("key", "old")
     db.run(conflict)
-    with fails(ValueError):
+    with Fails(ValueError):
         db.run(lambda transaction: (transaction.put("key", payload()), int("")))
-    with fails(argosy.LeaseExpired):
+    with Fails(argosy.LeaseExpired):
         db.put("key", payload(), lease=7)
-    with fails(argosy.BadInput):
+    with Fails(argosy.BadInput):
         db.put(payload(), "")
 
 
@@ -132,9 +132,9 @@ async def fail_async_calls(opening):
 
     async def fail():
         await db.put("key", "old")
-        with fails(argosy.VersionMismatch):
+        with Fails(argosy.VersionMismatch):
             await db.put("key", payload(), if_version=1)
-        with fails(argosy.Aborted):
+        with Fails(argosy.Aborted):
             async with db.transaction() as transaction:
                 await conflict(transaction)
         await db.put("key", "old")
@@ -199,16 +199,16 @@ def test_dropped_native_connection(server, monkeypatch):
 def fail_statements(connect, placeholder, error):
     with closing(connect()) as one, closing(connect()) as two:
         for statement in FAILING_STATEMENTS:
-            with fails(error):
+            with Fails(error):
                 one.execute(statement.format(placeholder), [payload()])
-            with fails(error):
+            with Fails(error):
                 one.execute(statement.format(f"'{payload()}'"))
-        with fails(error):
+        with Fails(error):
             one.execute(f"SELECT (SELECT CAST(v || {placeholder} AS uuid) FROM t)", [payload()])
         one.execute("BEGIN")
         one.execute(f"UPDATE t SET v = v || {placeholder}", [payload()])
         two.execute("UPDATE t SET v = v || 'y'")
-        with fails(error):
+        with Fails(error):
             one.execute("COMMIT")
         one.execute("BEGIN")
         one.execute(f"INSERT INTO t VALUES (2, {placeholder})", [payload()])
@@ -245,12 +245,12 @@ def test_postgres_statements(server):
     with server.no_garbage():
         fail_statements(server.sql, "%s::text", psycopg.DatabaseError)
         with server.sql() as connection:
-            with fails(psycopg.DatabaseError):
+            with Fails(psycopg.DatabaseError):
                 connection.execute(f"DO $$ BEGIN RAISE 'no %', repeat('x', {len(PAYLOAD)}); END $$")
-            with fails(psycopg.DatabaseError), connection.cursor().copy("COPY t FROM STDIN") as copy:
+            with Fails(psycopg.DatabaseError), connection.cursor().copy("COPY t FROM STDIN") as copy:
                 copy.write_row((1, PAYLOAD))
             connection.execute("SET statement_timeout = 200")
-            with fails(psycopg.DatabaseError):
+            with Fails(psycopg.DatabaseError):
                 connection.execute("SELECT pg_sleep(600), %s::text", [PAYLOAD])
         wait_for_closed_sessions(server)
 
@@ -280,9 +280,9 @@ def test_etcd_calls(server):
     with server.no_garbage():
         with GrpcClient(server.ports[1]) as client:
             for fields in ({"key": b"key", "lease": 7}, {"key": b""}, {"key": b"missing", "ignore_lease": True}):
-                with fails(GrpcError):
+                with Fails(GrpcError):
                     client.call("Put", value=value, **fields)
-            with fails(GrpcError):
+            with Fails(GrpcError):
                 client.call("Txn", success=[{"request_put": {"key": b"key", "value": value, "lease": 7}}])
             watch = client.open("Watch")
             watch.send(create_request={"key": b"key"})

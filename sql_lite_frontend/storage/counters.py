@@ -125,9 +125,12 @@ class _Block:
 
     def unreserved(self, position: Position) -> Position:
         """Return the counter's `position` without the unused values, if no other reservation has followed."""
-        return (
-            Position(position.epoch, self.values[0], False) if self.values and position == self.position else position
-        )
+        if not self.values or position != self.position:
+            return position
+        previous = self.values[0] - self.values.step
+        if self.counter.minimum <= previous <= self.counter.maximum:
+            return Position(position.epoch, previous, True)
+        return Position(position.epoch, self.values[0], False)
 
 
 @dataclass(slots=True)
@@ -285,9 +288,14 @@ class Counters:
         if values[-1] + values.step == block.values.start:
             block.values = range(values.start, block.values.stop, values.step)
 
-    def position(self, counter: Counter) -> Coro[Position]:
-        """Return the counter's position, not counting this engine's unused values."""
+    def position(self, counter: Counter, schema_ts: int = 0) -> Coro[Position]:
+        """Return the counter's position, not counting this engine's unused values.
+
+        A counter that is missing may have been deleted, so it is read again at `schema_ts`, the caller's snapshot.
+        """
         position = yield from self._read(counter)
+        if schema_ts and position == counter.decode(None):
+            position = counter.decode((yield from read_position(self._database, counter.key, schema_ts)))
         block = self._blocks.get(counter.key)
         return position if block is None else block.unreserved(position)
 
@@ -430,11 +438,11 @@ class Counters:
 
         def attempt(transaction: KvTransaction) -> Coro[T]:
             nonlocal is_retry
-            transaction.state.aborts_at_lock = guard is not None
+            transaction.state.aborts_at_lock = guard is not None and guard.is_firm
             result = yield from body(transaction)
             if guard is not None:
                 yield from guard.check(transaction.start_ts)
-                if is_retry:  # A lock may have refused the previous attempt.
+                if is_retry and guard.is_firm:  # A lock may have refused the previous attempt.
                     yield from guard.pass_lock()
             is_retry = True
             return result

@@ -103,6 +103,7 @@ test-sqlalchemy: $(WITH)-test
 # This needs PostgreSQL's server programs, which `make test` does not.
 test-postgres: $(WITH)-test
 	$(BIN)/python -m tests.postgres_differential.catalog
+	$(BIN)/python -m tests.postgres_differential.money $(if $(SEED),--seed $(SEED))
 	$(BIN)/python -m tests.postgres_differential $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \
 		$(if $(DURATION),--seconds $(DURATION))
 	$(BIN)/python -m tests.postgres_differential.histories $(if $(SEED),--seed $(SEED)) $(if $(COUNT),--count $(COUNT)) \

@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from argosy.api.runners import AsyncRunner, Runner
 from argosy.dbapi import errors
+from argosy.dbapi.arrays import with_lists
 from argosy.dbapi.errors import InterfaceError, InternalError, ProgrammingError, translate_error
 from argosy.dbapi.habits import RowFactory, Unsupported, check_isolation_level, usable_factory
-from argosy.dbapi.values import python_values
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.decimals import call_in_own_context
 from argosy.runtime.sql_target import SqlTarget
 from argosy.sql.base.errors import HeldError, SqlError
-from argosy.sql.base.types import TypesToConvert
+from argosy.sql.base.types import TypesWithArrays
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import Parameters
 from argosy.sql.session.joining import joined_transaction
@@ -36,7 +36,7 @@ ErrorWrapper = Callable[[errors.Error], Exception]  # returns the exception that
 
 def python_rows(rows: list[Row], result: Result) -> list[Row]:
     """Return rows of a result with the values that programs get."""
-    return python_values(rows) if type(result.column_types) is TypesToConvert else rows
+    return with_lists(rows) if type(result.column_types) is TypesWithArrays else rows
 
 
 class ConnectionBase:

@@ -7,7 +7,6 @@ datatypes/     the SQL types, each with its modifiers, formats, casts and stored
 dialect.py     the two SQL dialects
 errors.py      `SqlError`, SQLSTATE names and hints for unsupported features
 floats.py      NaN and single precision
-guard_digits.py  the digits of a NUMERIC beyond the 38 that it shows
 identity.py    the definition of "the same value", which is stricter than equality
 infinity.py    the dates and timestamps `infinity` and `-infinity`
 interval.py    INTERVAL values and their text formats

@@ -9,7 +9,6 @@ from decimal import Decimal
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.text import PaddedText
-from argosy.sql.base.guard_digits import Guarded, as_texts
 from argosy.sql.base.interval import Interval
 
 
@@ -20,8 +19,6 @@ def value_identity(value: object) -> Hashable:
         return value
     if isinstance(value, tuple | list):
         return tuple, *map(value_identity, value)
-    if isinstance(value, Guarded):
-        return kind, as_texts(value)
     if isinstance(value, Decimal | float):
         return kind, str(value)
     if isinstance(value, Interval):

@@ -83,8 +83,8 @@ class TypeInfo(NamedTuple):
     declared: "DataType | None" = None
 
 
-class TypesToConvert(tuple[TypeInfo, ...]):
-    """The column types of a result that can have arrays or guard digits, which a client need not look for in others."""
+class TypesWithArrays(tuple[TypeInfo, ...]):
+    """The column types of a result that has an array. A client can test for this class without looking at each type."""
 
     __slots__ = ()
 

@@ -13,27 +13,18 @@ from math import isfinite, isnan
 from argosy.node.base.decimals import new_context
 from argosy.sql.base import unicode
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.guard_digits import (
-    GUARDED_CONTEXT,
-    Calculation,
-    Guarded,
-    error_of,
-    guarded,
-    place_unit,
-    precise,
-    round_precisely,
-    sure_digits,
-    sure_places,
-)
 from argosy.sql.base.pausing import compile_pattern, paced, paced_sub
 
 INTEGER_MIN, INTEGER_MAX = -(1 << 63), (1 << 63) - 1
-NUMERIC_DIGITS_MAX = 38
+NUMERIC_DIGITS_MAX = 1_000
 NUMERIC_PLACES_MAX = 1_000  # before or after the decimal point
 NUMERIC_CHARS_MAX = NUMERIC_PLACES_MAX + NUMERIC_DIGITS_MAX + 2  # including a sign and a decimal point
-# An input with over 38 digits, such as the expansion of a float, may be rounded only if this many places remain.
-EXACT_PLACES = 18
+NUMERIC_SCALE_MAX = 38  # of a declared type
+SHORT_DIGITS = 38  # of a quotient in Argosy's dialect, and of any number in a release that lacks cluster version 16
+SHORT_CONTEXT = new_context(prec=SHORT_DIGITS, rounding=ROUND_HALF_UP)
 DECIMAL_CONTEXT = new_context(prec=NUMERIC_DIGITS_MAX, rounding=ROUND_HALF_UP)
+# This holds any NUMERIC with any scale, and the whole quotient of any two.
+WIDE_CONTEXT = new_context(prec=4 * NUMERIC_PLACES_MAX, rounding=ROUND_HALF_UP)
 ZERO = Decimal()
 PATTERN_CACHE_SIZE = 256
 LIKE_WORK_MAX = 1_000_000  # the length of the text times that of the pattern, in one call into C
@@ -80,40 +71,24 @@ def check_real(value: float) -> float:
 
 
 def normalize_numeric(value: Decimal) -> Decimal:
-    """Round to 38 digits and expand a positive exponent if the digits fit. Raises 22003 if out of range."""
+    """Round to 1,000 digits and expand a positive exponent if the digits fit. Raises 22003 if out of range."""
     if not value.is_finite() or abs(value.adjusted()) > NUMERIC_PLACES_MAX:
-        raise SqlError("22003", "value is out of range for NUMERIC")
-    result = DECIMAL_CONTEXT.add(value, ZERO)  # Adding zero turns 1.2E+3 into 1200.
-    if type(value) is Decimal:
-        if result.same_quantum(value):
-            return result
-        if result != value:  # This is `guarded` without its tests, because most quotients come here.
-            rounded = Guarded(result)
-            rounded.precise = GUARDED_CONTEXT.add(value, ZERO)
-            rounded.error = ZERO
-            return rounded
-    return guarded(result, GUARDED_CONTEXT.add(precise(value), ZERO), error_of(value))
+        if value:
+            raise SqlError("22003", "value is out of range for NUMERIC")
+        return round_to_scale(value, min(scale_of(value), NUMERIC_PLACES_MAX))
+    return DECIMAL_CONTEXT.add(value, ZERO)  # Adding zero turns 1.2E+3 into 1200.
 
 
-def exact_numeric(value: Decimal) -> Decimal:
-    """Normalize a number that a client sent. Raises 22003 if it `loses_digits`."""
-    result = normalize_numeric(value)
-    if loses_digits(value, result):
-        raise too_many_digits(value)
-    return result
+def scale_of(value: Decimal | int) -> int:
+    """Return the number of digits after the decimal point."""
+    exponent = DECIMAL_CONTEXT.multiply(value, ZERO).adjusted()  # `as_tuple` would take time for each digit.
+    return -exponent if exponent < 0 else 0
 
 
-def loses_digits(value: Decimal, rounded: Decimal) -> bool:
-    """Return whether rounding to 38 digits has changed a number, and has left it fewer than `EXACT_PLACES`."""
-    return rounded.adjusted() >= NUMERIC_DIGITS_MAX - EXACT_PLACES and rounded != value
-
-
-def too_many_digits(value: Decimal) -> SqlError:
-    """Return the error for a number that NUMERIC cannot keep exactly."""
-    message = (
-        f"a number near {value:.6e} needs more than the {NUMERIC_DIGITS_MAX} significant digits that NUMERIC keeps"
-    )
-    return SqlError("22003", message, hint="round it to fewer places, or store it as text")
+@lru_cache(256)
+def place_unit(scale: int) -> Decimal:
+    """Return the value of a 1 in the last of `scale` places."""
+    return Decimal((0, (1,), -scale))
 
 
 _BYTEA_ESCAPE = re.compile(rb"\\(\\|[0-3][0-7]{2})")
@@ -135,60 +110,19 @@ def parse_bytea(text: str) -> bytes:
         raise SqlError("22P02", f"{text[:40]!r} is not a valid BYTEA value", hint=hint) from None
 
 
-def fit_numeric(value: Decimal, digits: int, scale: int, is_exact: bool = False) -> Decimal:
-    """Round `value` to NUMERIC(digits, scale). Raises 22003 if it does not fit. See `round_to_scale`."""
-    if abs(scale) > NUMERIC_DIGITS_MAX:
-        raise SqlError("22003", f"NUMERIC scale {scale} exceeds the limit of {NUMERIC_DIGITS_MAX} digits")
-    small = not value or value.adjusted() < digits - scale
-    result = round_to_scale(value, scale, is_exact) if small else value
+def fit_numeric(value: Decimal, digits: int, scale: int) -> Decimal:
+    """Round `value` to NUMERIC(digits, scale). Raises 22003 if it does not fit."""
+    if abs(scale) > NUMERIC_SCALE_MAX:
+        raise SqlError("22003", f"NUMERIC scale {scale} exceeds the limit of {NUMERIC_SCALE_MAX} digits")
+    result = round_to_scale(value, scale)
     if result and result.adjusted() >= digits - scale:
         raise SqlError("22003", f"{value} is out of range for NUMERIC({digits}, {scale})")
     return result
 
 
-def needs_guard_digits(digits: int, scale: int) -> bool:
-    """Return whether the rounding errors of 38-digit arithmetic can reach the places of NUMERIC(digits, scale)."""
-    return digits > NUMERIC_DIGITS_MAX or scale >= EXACT_PLACES
-
-
-def guarded_fit(fit: Calculation, digits: int, scale: int, is_final: bool = True) -> Calculation:
-    """Extend a conversion to NUMERIC(digits, scale) to the guard digits.
-
-    If it `is_final`, they decide the result, and it raises 22003 if that has over 38 significant digits or is in doubt.
-    """
-
-    def convert(value: Decimal) -> Decimal:
-        if type(value) is not Guarded and value.adjusted() + 1 < NUMERIC_DIGITS_MAX - scale:
-            return fit(value)
-        wanted = round_precisely(sure_digits(value), scale)
-        error = error_of(value)
-        if error and sure_places(error) < scale:
-            if is_final:
-                message = f"the calculation loses too many digits for the places of NUMERIC({digits}, {scale})"
-                raise SqlError("22003", message, hint="avoid large terms that cancel, or round intermediate results")
-            return guarded(fit(value), wanted, error)
-        if is_final and (value := DECIMAL_CONTEXT.plus(wanted)) != wanted:
-            raise too_many_digits(wanted)
-        return guarded(fit(value), wanted)
-
-    return convert if needs_guard_digits(digits, scale) else fit
-
-
-def round_to_scale(value: Decimal, scale: int, is_exact: bool) -> Decimal:
-    """Round to `scale` places, or to as many as 38 digits leave. Raises 22003 if a missing place may have had a digit.
-
-    The value has already been rounded to 38 digits. A large one is therefore trusted only if it `is_exact`, as the
-    results of `exact_numeric` are. A smaller one is trusted if it has a digit to spare.
-    """
-    if value and value.same_quantum(place_unit(scale)) and 0 <= scale < NUMERIC_DIGITS_MAX - abs(value.adjusted()):
-        return Decimal(value)
-    room = NUMERIC_DIGITS_MAX - max(value.adjusted() + 1, 0) if value else scale
-    if room < scale:
-        is_full = len(value.normalize(DECIMAL_CONTEXT).as_tuple().digits) == NUMERIC_DIGITS_MAX
-        if is_full if room >= EXACT_PLACES else not is_exact:
-            raise too_many_digits(value)
-    rounded = value.quantize(place_unit(min(scale, room)), context=DECIMAL_CONTEXT)
-    return DECIMAL_CONTEXT.plus(rounded)  # `plus` turns -0 into 0.
+def round_to_scale(value: Decimal, scale: int, rounding: str = ROUND_HALF_UP) -> Decimal:
+    """Round or pad a number to `scale` places."""
+    return DECIMAL_CONTEXT.plus(value.quantize(place_unit(scale), rounding, WIDE_CONTEXT))  # `plus` turns -0 into 0.
 
 
 # -- LIKE ----------------------------------------------------------------------------------------------------------

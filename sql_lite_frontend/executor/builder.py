@@ -6,12 +6,9 @@ from functools import partial
 from typing import assert_never
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.datatypes.builtin.fractions import precision_of
-from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.user_types import nested_types
 from argosy.sql.base.rows import Row
-from argosy.sql.base.types import Type, TypeInfo, TypesToConvert
-from argosy.sql.base.values import needs_guard_digits
+from argosy.sql.base.types import Type, TypeInfo, TypesWithArrays
 from argosy.sql.executor.aggregation import build_aggregation
 from argosy.sql.executor.executable import CompiledInitPlan, Executable
 from argosy.sql.executor.join import build_filtering_join, build_hash_join
@@ -61,7 +58,6 @@ from argosy.sql.parser.statement import Planned
 from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import to_inner_result, to_result
-from argosy.sql.planner.binding.quotients import can_store_guard_digits
 from argosy.sql.planner.context import PlanContext, RoutineBinder, StatementPlan, Tables
 from argosy.sql.planner.dml import DmlPlanner
 from argosy.sql.planner.merge import MergePlanner
@@ -92,7 +88,6 @@ def prepare(
         _plan_statement(statement, PlanContext(tables, inferred, param_positions, plan_query, routines), for_client)
         param_types = [TypeInfo(Type.TEXT, True) if each.type is Type.UNKNOWN else each for each in inferred]
     context = PlanContext(tables, param_types, param_positions, plan_query, routines)
-    context.keeps_guard_digits = not for_client or _stores_guard_digits(statement, tables)  # Stored code always may.
     query_plan = _plan_statement(statement, context, for_client)
     # An expression that reaches the session can have effects, so then none that uses the environment is evaluated.
     parameter = context.environment_parameter
@@ -123,10 +118,6 @@ def prepare(
         calls_stable_reader=context.calls_stable_reader,
         measures=tuple(knowledge.measures.values()) if search.has_chosen else (),
     )
-
-
-def _stores_guard_digits(statement: Planned, tables: Tables) -> bool:
-    return not isinstance(statement, ast.Query) and any(map(can_store_guard_digits, filter(None, tables.values())))
 
 
 def _optimized(
@@ -206,13 +197,7 @@ def _type_info(expression: Expression) -> TypeInfo:
 
 def _type_infos(expressions: Sequence[Expression]) -> tuple[TypeInfo, ...]:
     types = tuple(map(_type_info, expressions))
-    return TypesToConvert(types) if any(map(_needs_conversion, types)) else types
-
-
-def _needs_conversion(kind: TypeInfo) -> bool:
-    if kind.type is Type.NUMERIC and (numeric := precision_of(kind)):
-        return needs_guard_digits(numeric.digits, numeric.scale)
-    return kind.type in (Type.NUMERIC, RECORD) or kind.type.element is not None
+    return TypesWithArrays(types) if any(each.type.element for each in types) else types
 
 
 def _point_span(node: plan.Root) -> SpanEvaluator | None:

@@ -25,7 +25,6 @@ class Field:
     literal: bool = False  # whether `is_literal` holds for all of its values
     declared: DataType | None = None  # the declared type, such as CHAR(2), if it says more than `type`
     precision: DataType | None = None  # the type of a column that is NUMERIC(digits, scale)
-    wide_scale: int = 0  # see the function of this name
 
     def __str__(self) -> str:
         return f"{self.table}.{self.name}" if self.table else self.name
@@ -81,7 +80,6 @@ class Parameter:
     name: str = ""
     literal: bool = True
     declared: DataType | None = None
-    wide_scale: int = 0
 
     def __str__(self) -> str:
         return self.name or f"?{self.position + 1}"
@@ -185,15 +183,6 @@ def walk(expression: Expression) -> Iterator[Expression]:
     if isinstance(expression, Operation):
         for each in expression.arguments:
             yield from walk(each)
-
-
-def wide_scale(expression: Expression) -> int:
-    """Return the largest scale among the columns with over 38 digits that a NUMERIC is computed from, or 0."""
-    if expression.type is not Type.NUMERIC:
-        return 0
-    if isinstance(expression, Operation):
-        return max(map(wide_scale, paced(expression.arguments)), default=0)
-    return 0 if isinstance(expression, Constant) else expression.wide_scale
 
 
 def is_larger(expression: Expression, size: int) -> bool:

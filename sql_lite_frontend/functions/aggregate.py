@@ -7,49 +7,24 @@ removed.
 import math
 import operator
 from collections.abc import Callable, Sequence
-from decimal import Decimal, Rounded
+from decimal import Decimal
 from fractions import Fraction
 from functools import partial, reduce
-from itertools import accumulate
 
 from argosy.sql.base import json_text
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN, canonical_float
-from argosy.sql.base.guard_digits import (
-    GUARDED_CONTEXT,
-    Guarded,
-    error_of_sum,
-    guarded,
-    largest,
-    precise,
-    rounding_error,
-)
 from argosy.sql.base.interval import Interval, add_intervals, scale
 from argosy.sql.base.rows import Value
-from argosy.sql.base.types import Type
 from argosy.sql.base.values import DECIMAL_CONTEXT, ZERO, check_integer, check_real, normalize_numeric
 from argosy.sql.functions.accumulators import ArrayCollector, Collector, ordered
 from argosy.sql.functions.accumulators import Count as Count
-from argosy.sql.functions.arithmetic import ARITHMETIC
+from argosy.sql.functions.arithmetic import decimal_quotient
 from argosy.sql.functions.library.json_values import assemble
 from argosy.sql.functions.limits import check_length, check_text_length
 from argosy.sql.functions.registry import Aggregate, by_name
 from argosy.sql.functions.statistics import PERCENTILES, REGRESSIONS, Regression, median, mode
-
-_UNROUNDED = DECIMAL_CONTEXT.copy()
-_UNROUNDED.traps[Rounded] = True
-
-
-def _add_decimals(terms: list[Decimal]) -> Decimal:
-    if Guarded not in map(type, terms):
-        try:
-            return reduce(_UNROUNDED.add, terms)
-        except Rounded:
-            pass
-    totals = list(accumulate(map(precise, terms), GUARDED_CONTEXT.add))
-    error = largest(error_of_sum(terms), *map(rounding_error, totals))
-    return guarded(reduce(DECIMAL_CONTEXT.add, terms), totals[-1], error)
 
 
 class Sum(Count):
@@ -74,7 +49,9 @@ class Sum(Count):
         elif type(values[0]) is Interval:
             self.total = add_intervals(*values, *(() if self.total is None else (self.total,)))
         else:
-            self.total = normalize_numeric(_add_decimals([ZERO if self.total is None else self.total, *values]))
+            self.total = normalize_numeric(
+                reduce(DECIMAL_CONTEXT.add, values, ZERO if self.total is None else self.total)
+            )
 
     def result(self) -> Value:
         """Return the sum. Raises 22003 on overflow."""
@@ -97,8 +74,8 @@ class Average(Sum):
         """Return the average, or None if there were no values."""
         if self.total is None:
             return None
-        if isinstance(self.total, Decimal):
-            return ARITHMETIC["/"][Type.NUMERIC](self.total, self._count)
+        if type(self.total) is Decimal:
+            return normalize_numeric(decimal_quotient(self.total, self._count))
         if type(self.total) is Interval:
             return scale(self.total.parts, Fraction(1, self._count))
         return canonical_float(self.total / self._count)

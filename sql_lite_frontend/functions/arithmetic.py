@@ -1,31 +1,27 @@
 """Range-checked arithmetic on INTEGER, REAL and NUMERIC. No argument is ever None."""
 
 from collections.abc import Callable
-from decimal import Decimal, DecimalException
+from decimal import ROUND_HALF_UP, Decimal, DecimalException
 
 from argosy.node.base.decimals import new_context
 from argosy.sql.base.datatypes.builtin.dynamic import to_any
 from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.guard_digits import (
-    GUARDED_CONTEXT,
-    Calculation,
-    Guarded,
-    recalculated,
-)
 from argosy.sql.base.native_operators import native
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import (
+    DECIMAL_CONTEXT,
     INTEGER_MIN,
-    NUMERIC_PLACES_MAX,
+    NUMERIC_DIGITS_MAX,
+    SHORT_CONTEXT,
+    SHORT_DIGITS,
+    WIDE_CONTEXT,
     check_integer,
     check_real,
     normalize_numeric,
+    scale_of,
 )
-
-# `Context.remainder` fails unless the whole quotient fits its precision. This one fits the quotient of any NUMERICs.
-REMAINDER_CONTEXT = new_context(prec=2 * NUMERIC_PLACES_MAX + 1)
 
 
 @native("+", -INTEGER_MIN)
@@ -74,26 +70,23 @@ def _real_operator(operation: Callable[[float, float], float]) -> Callable[[Valu
     return calculate
 
 
-def _numeric_operator(operation: Calculation, operator: str) -> Callable[[Value, Value], Decimal]:
+def _numeric_operator(operation: Callable[[Value, Value], Decimal]) -> Callable[[Value, Value], Decimal]:
     def calculate(left: Value, right: Value) -> Decimal:
         try:
-            result = normalize_numeric(operation(left, right))
+            return normalize_numeric(operation(left, right))
         except DecimalException:
             raise SqlError("22012", "division by zero", hint="use x / NULLIF(y, 0) to get NULL instead") from None
-        if type(left) is Guarded or type(right) is Guarded:
-            return recalculated(result, operation, (left, right), operator)
-        return result
 
     return calculate
 
 
-def rounded_quotient(left: Decimal, right: Decimal, places: int) -> Decimal:
-    """Divide by a number other than zero, and round once to `places` places. The result may have over 38 digits."""
-    (a, b), (c, d) = left.as_integer_ratio(), right.as_integer_ratio()
-    numerator, denominator = abs(a * d) * 10**places, abs(b * c)
-    sign = "-" * ((a < 0) != (c < 0))
-    quotient = Decimal((2 * numerator + denominator) // (2 * denominator))  # A program can limit the digits of an int.
-    return Decimal(f"{sign}{quotient}e-{places}")
+def decimal_quotient(left: Decimal | int, right: Decimal | int) -> Decimal:
+    """Divide to 38 digits, or to the scale of an operand if that gives more. An exact result is not padded."""
+    quotient = SHORT_CONTEXT.divide(left, right)
+    digits = quotient.adjusted() + 1 + max(scale_of(left), scale_of(right))
+    if digits <= SHORT_DIGITS:
+        return quotient
+    return new_context(min(digits, NUMERIC_DIGITS_MAX), ROUND_HALF_UP).divide(left, right)
 
 
 def _fmod(left: float, right: float) -> float:
@@ -104,36 +97,31 @@ def _fmod(left: float, right: float) -> float:
     return fmod(left, right)
 
 
-def decimal_remainder(left: Decimal | int, right: Decimal | int) -> Decimal:
-    """Return the exact remainder, with the sign of `left`. Raises InvalidOperation if `right` is zero."""
-    return REMAINDER_CONTEXT.remainder(left, right)
-
-
 ARITHMETIC: dict[str, dict[Type, Callable[[Value, Value], Value]]] = {
     "+": {
         Type.INTEGER: add,
         Type.REAL: _real_operator(lambda a, b: a + b),
-        Type.NUMERIC: _numeric_operator(GUARDED_CONTEXT.add, "+"),
+        Type.NUMERIC: _numeric_operator(DECIMAL_CONTEXT.add),
     },
     "-": {
         Type.INTEGER: subtract,
         Type.REAL: _real_operator(lambda a, b: a - b),
-        Type.NUMERIC: _numeric_operator(GUARDED_CONTEXT.subtract, "-"),
+        Type.NUMERIC: _numeric_operator(DECIMAL_CONTEXT.subtract),
     },
     "*": {
         Type.INTEGER: multiply,
         Type.REAL: _real_operator(lambda a, b: a * b),
-        Type.NUMERIC: _numeric_operator(GUARDED_CONTEXT.multiply, "*"),
+        Type.NUMERIC: _numeric_operator(DECIMAL_CONTEXT.multiply),
     },
     "/": {
         Type.INTEGER: divide,
         Type.REAL: _real_operator(lambda a, b: a / b),
-        Type.NUMERIC: _numeric_operator(GUARDED_CONTEXT.divide, "/"),
+        Type.NUMERIC: _numeric_operator(decimal_quotient),
     },
     "%": {
         Type.INTEGER: remainder,
         Type.REAL: _real_operator(_fmod),
-        Type.NUMERIC: _numeric_operator(decimal_remainder, "%"),
+        Type.NUMERIC: _numeric_operator(WIDE_CONTEXT.remainder),
     },
 }
 

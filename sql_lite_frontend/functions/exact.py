@@ -1,9 +1,8 @@
 """Arithmetic, functions and casts for `Type.EXACT_REAL`, the type of decimal literals.
 
-A value is a `Decimal` of at most 38 digits, like a NUMERIC. It differs from a NUMERIC in two ways, because it stands in
+A value is a `Decimal` with the digits of a NUMERIC. It differs from a NUMERIC in two ways, because it stands in
 for a REAL: a result that is too small becomes zero instead of an error, and it is converted to text as a REAL is.
-Values are normalized only when they are cast, which keeps each operator to one call into the `decimal` module.
-Guard digits would multiply that cost, so only statements that can store them use the functions of `WITH_GUARD_DIGITS`.
+Values are normalized only when they are cast, which keeps a sum or a product to one call into the `decimal` module.
 """
 
 from collections.abc import Callable
@@ -14,7 +13,6 @@ from decimal import (
     ROUND_HALF_UP,
     Decimal,
     DecimalException,
-    Inexact,
     Overflow,
 )
 from functools import partial
@@ -23,24 +21,24 @@ from math import isinf
 from argosy.node.base.decimals import new_context
 from argosy.sql.base.datatypes import registry
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.guard_digits import (
-    GUARDED_CONTEXT,
-    Calculation,
-    guarded,
-    keeping_guard_digits,
-    recalculated,
-)
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import NUMERIC_DIGITS_MAX, NUMERIC_PLACES_MAX, check_real, normalize_numeric
+from argosy.sql.base.values import (
+    NUMERIC_DIGITS_MAX,
+    NUMERIC_PLACES_MAX,
+    SHORT_CONTEXT,
+    SHORT_DIGITS,
+    WIDE_CONTEXT,
+    check_real,
+    normalize_numeric,
+)
 from argosy.sql.functions import scalar
-from argosy.sql.functions.arithmetic import decimal_remainder
+from argosy.sql.functions.arithmetic import decimal_quotient
 from argosy.sql.functions.registry import in_argosy
 
 # The exponent limits keep every value, including a subnormal one, within the range of NUMERIC.
 EXACT_CONTEXT = new_context(NUMERIC_DIGITS_MAX, ROUND_HALF_UP, exponent_max=NUMERIC_PLACES_MAX)
 EXACT_CONTEXT.Emin = NUMERIC_DIGITS_MAX - 1 - NUMERIC_PLACES_MAX
-_WIDE_CONTEXT = new_context(GUARDED_CONTEXT.prec, GUARDED_CONTEXT.rounding, exponent_max=NUMERIC_PLACES_MAX)
 
 
 def from_literal(text: str) -> Decimal:
@@ -48,12 +46,7 @@ def from_literal(text: str) -> Decimal:
     if isinf(float(text)):
         hint = "REAL has no infinity, which SQLite writes as 1e999; use NULL or a finite number"
         raise SqlError("22003", f"value is out of range for REAL: {text[:40]}", hint=hint)
-    value = Decimal(text)
-    shown = EXACT_CONTEXT.plus(value)
-    return normalize_numeric(shown if shown == value else guarded(shown, _WIDE_CONTEXT.plus(value)))
-
-
-negate = keeping_guard_digits(Decimal.copy_negate, "-")  # Unary minus would round to 28 digits.
+    return normalize_numeric(EXACT_CONTEXT.plus(Decimal(text)))
 
 
 def from_number(value: int | float) -> Decimal:
@@ -90,8 +83,8 @@ ARITHMETIC = {
     "+": _checked_operator(EXACT_CONTEXT.add),
     "-": _checked_operator(EXACT_CONTEXT.subtract),
     "*": _checked_operator(EXACT_CONTEXT.multiply),
-    "/": _checked_operator(EXACT_CONTEXT.divide),
-    "%": _checked_operator(decimal_remainder),
+    "/": _checked_operator(lambda left, right: EXACT_CONTEXT.plus(decimal_quotient(left, right))),
+    "%": _checked_operator(WIDE_CONTEXT.remainder),
 }
 
 
@@ -100,18 +93,19 @@ def _real_function(compute: Callable[..., float], *arguments: Decimal) -> Decima
     return from_number(compute(*map(to_real, arguments)))
 
 
-_decimal_power = _checked_operator(EXACT_CONTEXT.power)
-
-
 def _power(base: Decimal, exponent: Decimal) -> Decimal:
     """Raise to a power: in decimal for a whole exponent, and with the precision of REAL for any other."""
     if base and exponent == exponent.to_integral_value():
-        return _decimal_power(base, exponent)
+        power = _decimal_power(base, exponent)
+        return SHORT_CONTEXT.plus(power) if exponent < 0 and power.adjusted() < SHORT_DIGITS else power
     return _real_function(scalar.power, base, exponent)
 
 
+_decimal_power = _checked_operator(EXACT_CONTEXT.power)
+
+
 def _sqrt(value: Decimal) -> Decimal:
-    return EXACT_CONTEXT.sqrt(value) if value > 0 else _real_function(scalar.sqrt, value)
+    return SHORT_CONTEXT.sqrt(value) if value > 0 else _real_function(scalar.sqrt, value)
 
 
 _ROUNDINGS = {"floor": ROUND_FLOOR, "ceil ceiling": ROUND_CEILING, "trunc": ROUND_DOWN}
@@ -126,30 +120,3 @@ FUNCTIONS = (
         for names, rounding in _ROUNDINGS.items()
     ),
 )
-
-
-def _wide_power(base: Decimal, exponent: Decimal) -> Decimal:
-    if not exponent:
-        return Decimal(1)
-    if exponent != exponent.to_integral_value():
-        raise Inexact  # Such a power has the precision of REAL, and no guard digits.
-    return _WIDE_CONTEXT.power(base, exponent)
-
-
-def _with_guard_digits(plain: Calculation, wide: Calculation) -> Calculation:
-    """Return a function whose result shows that of `plain`, and has that of `wide` as its guard digits."""
-    operator = next((name for name, each in ARITHMETIC.items() if each is plain), "")
-    return lambda *values: recalculated(plain(*values), wide, values, operator)
-
-
-_WIDE_FUNCTIONS: dict[Calculation, Calculation] = {
-    **{each.compute: each.compute for each in FUNCTIONS},
-    ARITHMETIC["+"]: _WIDE_CONTEXT.add,
-    ARITHMETIC["-"]: _WIDE_CONTEXT.subtract,
-    ARITHMETIC["*"]: _WIDE_CONTEXT.multiply,
-    ARITHMETIC["/"]: _WIDE_CONTEXT.divide,
-    ARITHMETIC["%"]: ARITHMETIC["%"],
-    _power: _wide_power,
-    _sqrt: _WIDE_CONTEXT.sqrt,
-}
-WITH_GUARD_DIGITS = {plain: _with_guard_digits(plain, wide) for plain, wide in _WIDE_FUNCTIONS.items()}

@@ -13,16 +13,15 @@ from typing import AnyStr
 from argosy.sql.base import unicode
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN
-from argosy.sql.base.guard_digits import absolute, keeping_guard_digits, place_unit, scale_of
 from argosy.sql.base.rows import Value
 from argosy.sql.base.values import (
-    DECIMAL_CONTEXT,
-    NUMERIC_PLACES_MAX,
+    WIDE_CONTEXT,
     check_integer,
     check_real,
     fit_numeric,
-    guarded_fit,
     normalize_numeric,
+    place_unit,
+    scale_of,
 )
 from argosy.sql.functions import date_time, long_text
 from argosy.sql.functions.limits import check_length, check_text_length
@@ -50,14 +49,6 @@ def round_half_away(value: Value, places: int = 0, rounding: str = ROUND_HALF_UP
         return value
     result = exact.quantize(place_unit(places), rounding, WIDE_CONTEXT)
     return normalize_numeric(result) if isinstance(value, Decimal) else check_real(float(result))
-
-
-WIDE_CONTEXT = DECIMAL_CONTEXT.copy()
-WIDE_CONTEXT.prec = NUMERIC_PLACES_MAX + 1
-
-
-def _cast_numeric(value: Decimal, digits: int, scale: int) -> Decimal:
-    return guarded_fit(lambda number: fit_numeric(number, digits, scale), digits, scale, is_final=False)(value)
 
 
 def sign(value: Value) -> int:
@@ -92,8 +83,7 @@ def power(base: float, exponent: float) -> float:
 def _rounding(names: str, rounding: str, round_float: Callable[[float], int]) -> Iterator[Function]:
     define = partial(in_argosy, names, pushdown=True)
     yield define("int8", "int8", lambda value: value)
-    to_whole = keeping_guard_digits(lambda value: normalize_numeric(value.to_integral_value(rounding)))
-    yield define("numeric", "numeric", to_whole)
+    yield define("numeric", "numeric", lambda value: normalize_numeric(value.to_integral_value(rounding)))
     yield define("float8", "float8", lambda value: float(round_float(check_real(value))))
 
 
@@ -150,18 +140,16 @@ _REAL_FUNCTIONS = (
 )  # fmt: skip
 FUNCTIONS = (
     in_argosy("abs", "int8", "int8", lambda value: check_integer(abs(value)), pushdown=True),
-    in_argosy("abs", "numeric", "numeric", absolute, pushdown=True),
+    in_argosy("abs", "numeric", "numeric", Decimal.copy_abs, pushdown=True),  # `abs` would round to 28 digits.
     in_argosy("abs", "float8", "float8", lambda value: value if value is NAN else abs(value), pushdown=True),
     in_argosy("sign", "int8/numeric/float8", "int8", sign, pushdown=True),
     in_argosy("round", "int8", "int8", lambda value: value, pushdown=True),
-    in_argosy("round", "numeric int8?", "numeric", keeping_guard_digits(round_half_away), pushdown=True),
-    in_argosy("round", "float8 int8?", "float8", round_half_away, pushdown=True),
-    in_argosy("fit", "numeric int8 int8", "numeric", _cast_numeric, internal=True),
+    *(in_argosy("round", f"{each} int8?", each, round_half_away, pushdown=True) for each in ("numeric", "float8")),
+    in_argosy("fit", "numeric int8 int8", "numeric", fit_numeric, internal=True),
     *_rounding("floor", ROUND_FLOOR, math.floor),
     *_rounding("ceil ceiling", ROUND_CEILING, math.ceil),
     *_rounding("trunc", ROUND_DOWN, math.trunc),
-    in_argosy("trunc", "numeric int8", "numeric", keeping_guard_digits(_truncate), pushdown=True),
-    in_argosy("trunc", "float8 int8", "float8", _truncate, pushdown=True),
+    *(in_argosy("trunc", f"{each} int8", each, _truncate, pushdown=True) for each in ("numeric", "float8")),
     in_argosy("pi", "", "float8", lambda: math.pi),
     in_argosy("ln", "float8", "float8", _checked_math(math.log), pushdown=True),
     in_argosy("exp", "float8", "float8", _checked_math(math.exp), pushdown=True),

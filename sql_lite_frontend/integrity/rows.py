@@ -1,24 +1,18 @@
 """The constraints that each row must satisfy. Those that are NOT VALID promise nothing, and are left out."""
 
 from collections.abc import Callable, Iterator
-from dataclasses import replace
-from functools import partial
 from itertools import compress
 from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.arrays import elementwise
-from argosy.sql.base.datatypes.builtin.fractions import precision_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows
-from argosy.sql.base.values import round_to_scale
 from argosy.sql.executor.references.links import Link
 from argosy.sql.expression.compiler import compile_projection
 from argosy.sql.expression.nodes import Field
 from argosy.sql.integrity.reader import lookup_batches
 from argosy.sql.integrity.report import Damage
 from argosy.sql.integrity.values import stored_form
-from argosy.sql.planner.binding.quotients import in_either_precision
 from argosy.sql.planner.domains import within_domains
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.defaults import bind_stored
@@ -54,7 +48,7 @@ def row_rules(table: Table, nullable_table: Table) -> list[RowRule]:
 
 def _check_rule(check: Check, fields: tuple[Field, ...]) -> RowRule:
     condition = row_binder(fields).bind_condition(parse_stored_expression(check.text))
-    evaluate = compile_projection((in_either_precision(condition),), fields)
+    evaluate = compile_projection((condition,), fields)
     return RowRule(check.name, lambda row: evaluate([row], ()) != [(False,)], Damage.CHECK)
 
 
@@ -68,24 +62,8 @@ def _column_rules(column: Column, field: Field, fields: tuple[Field, ...]) -> It
         validate = compile_projection((checked,), (field,))
         yield RowRule(column.name, lambda row: bool(validate([(row[at],)], ())), Damage.INVALID_VALUE)
     if column.generated:
-        yield RowRule(column.name, _generated_rule(column, at, fields), Damage.GENERATED)
-
-
-def _generated_rule(column: Column, at: int, fields: tuple[Field, ...]) -> Callable[[Row], bool]:
-    """Return the test of a generated value. Releases up to 0.5.0 rounded a NUMERIC without regard to its column."""
-    binder = row_binder(fields)
-    compute = compile_projection((bind_stored(column, column.generated, binder),), fields)
-    if (numeric := precision_of(column)) is None:
-        return lambda row: compute([row], ()) == [(row[at],)]
-    compute_plain = compile_projection((bind_stored(replace(column, declared=None), column.generated, binder),), fields)
-    as_released = elementwise(partial(round_to_scale, scale=numeric.scale, is_exact=True), column.type)
-
-    def holds(row: Row) -> bool:
-        ((plain,),) = compute_plain([row], ())
-        is_as_released = plain is not None and as_released(plain) == row[at]
-        return bool(is_as_released or compute([row], ()) == [(row[at],)])
-
-    return holds
+        compute = compile_projection((bind_stored(column, column.generated, row_binder(fields)),), fields)
+        yield RowRule(column.name, lambda row: compute([row], ()) == [(row[at],)], Damage.GENERATED)
 
 
 def find_orphans(link: Link, rows: Rows, snapshot: KvTransaction) -> Coro[Rows]:

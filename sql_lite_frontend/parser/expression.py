@@ -9,7 +9,7 @@ from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, NESTED_OPERATORS_MAX, P
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, NUMERIC_DIGITS_MAX
 from argosy.sql.functions.aggregate import AGGREGATES
-from argosy.sql.functions.exact import from_literal, negate
+from argosy.sql.functions.exact import from_literal
 from argosy.sql.parser import ast, functions_and_casts
 from argosy.sql.parser.conversion import (
     check_args,
@@ -210,7 +210,7 @@ class ExpressionParser(ExpressionBudget):
     def _neg(self, parsed: exp.Expr) -> ast.Expression:
         inner = self.parse(parsed.this)
         if isinstance(inner, ast.Constant) and inner.type is Type.EXACT_REAL:
-            return replace(inner, value=negate(inner.value))
+            return replace(inner, value=inner.value.copy_negate())  # Unary minus would round to 28 digits.
         if isinstance(inner, ast.Constant) and inner.type is Type.INTEGER and inner.value != INTEGER_MIN:
             return replace(inner, value=-inner.value)
         if isinstance(inner, ast.Constant) and inner.value == INTEGER_MAX + 1:

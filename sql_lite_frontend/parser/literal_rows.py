@@ -11,7 +11,7 @@ from dataclasses import replace
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import EXPRESSION_NODES_MAX, TOKENS_MAX, check_text
 from argosy.sql.base.types import Type
-from argosy.sql.functions.exact import from_literal, negate
+from argosy.sql.functions.exact import from_literal
 from argosy.sql.parser import ast
 from argosy.sql.parser.statement import Statement
 
@@ -84,4 +84,4 @@ def _constant(kind: str, text: str, location: int) -> ast.Constant:
     if kind == "integer":
         return ast.Constant(int(text), Type.INTEGER, location + is_negative)
     value = from_literal(text[is_negative:])
-    return ast.Constant(negate(value) if is_negative else value, Type.EXACT_REAL, location + is_negative)
+    return ast.Constant(value.copy_negate() if is_negative else value, Type.EXACT_REAL, location + is_negative)

@@ -11,7 +11,6 @@ from argosy.sql.parser import ast
 from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.binding import argosy_operations, clock, json_forms, session
 from argosy.sql.planner.binding.coercion import cast, coerce_operands, explicit_cast, is_sqlite_time, unify_types
-from argosy.sql.planner.binding.quotients import with_guard_digits
 from argosy.sql.planner.binding.registry import Registry
 from argosy.sql.planner.binding.rules import DialectRules, Pair
 from argosy.sql.planner.binding.site import Site
@@ -35,9 +34,9 @@ class ArgosyRules(DialectRules):
 
     def bind_call(self, node: ast.Call, binder: Binder) -> Expression:
         bind = binder.bind_condition if node.name in ("and", "or", "not") else binder.bind
-        arguments = tuple(map(bind, node.arguments))
-        call = argosy_operations.bind_call(node.name, arguments, node.location, binder.environment)
-        return with_guard_digits(call) if binder.keeps_guard_digits else call
+        return argosy_operations.bind_call(
+            node.name, tuple(map(bind, node.arguments)), node.location, binder.environment
+        )
 
     def bind_cast(self, node: ast.Cast, binder: Binder) -> Expression:
         value = binder.bind(node.argument)

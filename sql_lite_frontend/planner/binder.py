@@ -169,7 +169,6 @@ class Binder:
         self._hook = hook
         self._shared: dict[int, Expression] = {}  # the operands of `_bind_sharing`, by the identity of their node
         self.environment = environment
-        self.keeps_guard_digits = True  # in the arithmetic of decimal literals
         self.around_choice: Callable[[ast.Call], AbstractContextManager[object]] = nullcontext  # for CHOICES
 
     def bind(self, node: ast.Expression) -> Expression:

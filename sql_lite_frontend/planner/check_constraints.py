@@ -20,7 +20,6 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.stored import stored_dialect
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Binder, Scope, no_hook
-from argosy.sql.planner.binding.quotients import in_either_precision
 from argosy.sql.planner.domains import within_domains
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.expressions import parse_stored_expression
@@ -55,10 +54,7 @@ def add_check(table: Table, definition: ast.CheckDef, zone: tzinfo = UTC) -> Tab
 def plan_checks(table: Table, changed: Container[int] | None = None) -> plan.CheckConstraints | None:
     """Bind the table's constraints, or only those that use a `changed` column. Returns None if there are none."""
     fields = table_fields(table, table.name)
-    conditions = [
-        (each, in_either_precision(_bind_check(table, fields, parse_stored_expression(each.text))))
-        for each in table.checks
-    ]
+    conditions = [(each, _bind_check(table, fields, parse_stored_expression(each.text))) for each in table.checks]
     for column, field in zip(table.columns, fields, strict=True):
         if (column.domain or column.declared) and (checked := within_domains(field, column.full_type)) is not field:
             passes = Operation("passes", (checked,), Type.BOOLEAN, False, lambda _: True, strict=False)  # It raises.

@@ -84,7 +84,6 @@ class PlanContext:
     outer_scopes: list["OuterScope"] = field(default_factory=list)
     extra_params: int = 0
     environment_parameter: Parameter | None = None
-    keeps_guard_digits: bool = True  # in the arithmetic of decimal literals
     uses_session: bool = False
     may_wait: bool = False
     takes_locks: bool = False
@@ -172,7 +171,6 @@ class PlanContext:
             name or "value",  # A parameter without a name would count as the client's.
             field.literal,
             field.declared,
-            field.wide_scale,
         )
 
     def next_subquery_number(self) -> int:

@@ -9,8 +9,7 @@ from collections.abc import Callable, Collection, Container, Iterable, Iterator,
 from dataclasses import dataclass, field, is_dataclass, replace
 from typing import Literal
 
-from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type, wide_scale_of
-from argosy.sql.base.datatypes.user_types import base_type
+from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
 from argosy.sql.base.memory import estimate_row_bytes
 from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.rows import Row, Value
@@ -182,7 +181,6 @@ def table_fields(table: Table, alias: str = "", nullable: bool = False) -> tuple
             position,
             declared=value_type(each).declared,
             precision=precision_of(each),
-            wide_scale=wide_scale_of(base_type(each)),
         )
         for position, each in enumerate(table.columns)
     )

@@ -64,7 +64,6 @@ class ClauseBinder:
         self._is_in_condition = False
         self.binder = Binder(scope, context.param_types, context.param_positions, self._intercept, context.environment)
         self.binder.around_choice = self._around_choice
-        self.binder.keeps_guard_digits = context.keeps_guard_digits
         self.bind = self.binder.bind
         self.bound_subqueries: dict[int, Expression] = {}
         self.pending_applies: list[plan.Apply] = []

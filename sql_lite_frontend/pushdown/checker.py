@@ -14,8 +14,8 @@ from argosy.sql.pushdown.program import (
     ARGUMENT,
     COLUMN,
     COUNT_ROWS,
+    DECIMAL_PROGRAM_VERSION,
     DEPTH_MAX,
-    GUARDED_PROGRAM_VERSION,
     LIST_VALUES_MAX,
     NODES_MAX,
     NULLABLE_COLUMN,
@@ -64,7 +64,7 @@ class CheckedProgram:
 
 def check_program(program: Program) -> CheckedProgram:
     """Validate a program. Raises Declined."""
-    _require(program.version in (PROGRAM_VERSION, GUARDED_PROGRAM_VERSION), "the program has an unknown version")
+    _require(program.version == version_of(program), "the program has the version of another release")
     size = len(program.nodes) + len(program.aggregates or ())
     _require(size * max(2, 1 + len(program.older)) <= 2 * NODES_MAX, "the program is too large")
     _check_layout(program)
@@ -87,6 +87,14 @@ def check_program(program: Program) -> CheckedProgram:
     return CheckedProgram(
         condition, tuple(outputs), aggregates, patterns, types, row_cost, builder.text_passes, sort_keys, limit_slot
     )
+
+
+def version_of(program: Program) -> int:
+    """Return the version that a program needs. One that only reads and compares decimals suits every release."""
+    names = {each.name for each in program.nodes if each.type in DECIMAL_TYPES}
+    if "sum" not in (program.aggregates or ()):
+        names -= {COLUMN, NULLABLE_COLUMN, ARGUMENT}
+    return DECIMAL_PROGRAM_VERSION if names else PROGRAM_VERSION
 
 
 def _require(condition: bool, reason: str) -> None:

@@ -9,6 +9,7 @@ evaluates the same rows itself, so a statement's errors are those that it has wi
 import math
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
+from decimal import Decimal
 from functools import lru_cache
 from itertools import compress
 from operator import itemgetter
@@ -24,7 +25,6 @@ from argosy.sql.pushdown.checker import check_program
 from argosy.sql.pushdown.columns import Batch, BoundSource, ColumnExpression, Source, Values, as_pairs
 from argosy.sql.pushdown.program import (
     GROUPS_MAX,
-    GUARDED_PROGRAM_VERSION,
     PATTERN_CHARS_MAX,
     SINGLE,
     TOP_ROWS_MAX,
@@ -32,7 +32,7 @@ from argosy.sql.pushdown.program import (
     decode_program,
 )
 from argosy.sql.pushdown.ranking import contenders, first_positions
-from argosy.sql.pushdown.values import STRING_TYPES, decode_arguments, encode_rows
+from argosy.sql.pushdown.values import DECIMAL_CHARS_MAX, STRING_TYPES, decode_arguments, encode_rows
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout
 from argosy.txn.protocol.programs import Declined, DecodedSlice, ProgramRun, declining
@@ -282,8 +282,9 @@ class _Aggregation(_Run):
                 rows.append((*key, *residuals))
         if any(type(each) is int and not -INTEGER_MAX - 1 <= each <= INTEGER_MAX for row in rows for each in row):
             raise Declined("a partial sum exceeds 64 bits")
-        is_guarded = self._compiled.program.version == GUARDED_PROGRAM_VERSION
-        return encode_rows(self._compiled.checked.result_types, rows, is_guarded)
+        if any(type(each) is Decimal and len(str(each)) > DECIMAL_CHARS_MAX for row in rows for each in row):
+            raise Declined("a partial aggregate has too many digits")
+        return encode_rows(self._compiled.checked.result_types, rows)
 
 
 def _pick(columns: list[Values], positions: Sequence[int]) -> list[Values]:

@@ -10,16 +10,15 @@ from itertools import islice
 from argosy.node.base.codec import encode, typed_decoder
 from argosy.sql.base.datatypes.definition import Converter
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES
-from argosy.sql.base.guard_digits import Guarded, as_texts, guarded
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import JSON_TYPES, Type
-from argosy.sql.base.values import NUMERIC_DIGITS_MAX, NUMERIC_PLACES_MAX, check_integer, check_real
+from argosy.sql.base.values import NUMERIC_PLACES_MAX, check_integer, check_real
 from argosy.sql.pushdown.program import SINGLE, Slot
 from argosy.sql.storage.row_encoding import VALUE_DECODERS, VALUE_ENCODERS
 
 DECIMAL_TYPES = (Type.NUMERIC, Type.EXACT_REAL)
 STRING_TYPES = (Type.TEXT, Type.BLOB, *JSON_TYPES)  # the types whose values have no fixed limit on their size
-DECIMAL_CHARS_MAX = NUMERIC_DIGITS_MAX + 16  # with a sign, a point, leading zeros or an exponent
+DECIMAL_CHARS_MAX = 100  # The client computes with longer numbers itself.
 
 
 def read_decimal(text: str) -> Decimal:
@@ -30,14 +29,6 @@ def read_decimal(text: str) -> Decimal:
     return value
 
 
-def _write_guarded(value: Decimal) -> str | tuple[str, ...]:
-    return as_texts(value) if type(value) is Guarded else str(value)
-
-
-def _read_guarded(encoded: str | list[str]) -> Decimal:
-    return Decimal(encoded) if isinstance(encoded, str) else guarded(*map(Decimal, encoded))
-
-
 _ENCODERS: dict[Type, Converter] = {
     **{kind: each for kind, each in VALUE_ENCODERS.items() if kind not in STRING_TYPES},
     **dict.fromkeys(DECIMAL_TYPES, str),
@@ -46,8 +37,6 @@ _DECODERS: dict[Type, Converter] = {
     **{kind: each for kind, each in VALUE_DECODERS.items() if kind not in STRING_TYPES},
     **dict.fromkeys(DECIMAL_TYPES, read_decimal),
 }
-_GUARDED_ENCODERS = _ENCODERS | dict.fromkeys(DECIMAL_TYPES, _write_guarded)
-_RESULT_DECODERS = _DECODERS | dict.fromkeys(DECIMAL_TYPES, _read_guarded)
 _CHECKS: dict[Type, Converter] = {Type.INTEGER: check_integer, Type.REAL: check_real}
 _ENCODED_CLASSES: dict[Type, type] = {
     **{
@@ -93,15 +82,14 @@ def _decode_argument(slot: Slot, encoded: Value) -> Value:
     return encoded if convert is None else convert(encoded)
 
 
-def encode_rows(types: Sequence[Type], rows: Rows, is_guarded: bool = False) -> bytes:
+def encode_rows(types: Sequence[Type], rows: Rows) -> bytes:
     """Encode result rows whose columns have these types."""
-    encoders = _GUARDED_ENCODERS if is_guarded else _ENCODERS
-    return encode(_convert_rows(rows, [encoders.get(each) for each in types]))
+    return encode(_convert_rows(rows, [_ENCODERS.get(each) for each in types]))
 
 
 def decode_rows(types: Sequence[Type], body: bytes) -> Rows:
     """Decode the result of `encode_rows`."""
-    return _convert_rows(_decode_rows(body), [_RESULT_DECODERS.get(each) for each in types])
+    return _convert_rows(_decode_rows(body), [_DECODERS.get(each) for each in types])
 
 
 def _convert_rows(rows: Rows, converters: Sequence[Converter | None]) -> Rows:

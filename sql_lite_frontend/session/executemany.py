@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from decimal import Decimal
 from itertools import chain, groupby, islice
 from math import isfinite
 from operator import is_not
@@ -11,7 +10,6 @@ from typing import Any
 from argosy.node.base.decimals import call_in_own_context
 from argosy.sql.base.datatypes.parameters import check_parameter
 from argosy.sql.base.datatypes.registry import SQL_TYPES
-from argosy.sql.base.guard_digits import Guarded
 from argosy.sql.base.memory import estimate_batch_bytes
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import Type, TypeInfo
@@ -98,16 +96,11 @@ def _checked(param_rows: Rows) -> Rows:
 
 def _batches(param_rows: Rows) -> list[ParameterBatch]:
     """Split valid rows, in order, into as few batches as possible."""
-    python_types = list(map(_classes, zip(*param_rows, strict=True)))
+    python_types = [set(map(type, column)) for column in zip(*param_rows, strict=True)]
     mixed = [position for position, seen_types in enumerate(python_types) if len(seen_types - {type(None)}) > 1]
     if not mixed:
         return [ParameterBatch(tuple(map(_type_info, python_types)), param_rows)]
     return list(_split_by_type(param_rows, python_types, mixed))
-
-
-def _classes(column: Row) -> set[type]:
-    """Return the classes of a column's values. Numbers with and without guard digits can share a plan."""
-    return {Decimal if each is Guarded else each for each in set(map(type, column))}
 
 
 def _split_by_type(

@@ -17,7 +17,7 @@ from argosy.sql.base.errors import SEPARATOR
 from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import NUMERIC_DIGITS_MAX
+from argosy.sql.base.values import NUMERIC_PLACES_MAX, SHORT_DIGITS, scale_of
 from argosy.sql.storage.catalog import Column
 
 _MAY_NEED_ESCAPE = re.compile(r"[^ -\[\]-~]")  # A backslash, or anything but printable ASCII.
@@ -65,7 +65,7 @@ def _escape_for_bytea(match: re.Match[str]) -> str:
 
 def _numeric_literal(value: Decimal) -> str:
     """Write a NUMERIC with its trailing zeros. A literal with an exponent would be limited to the range of REAL."""
-    if abs(value.adjusted()) < NUMERIC_DIGITS_MAX:
+    if abs(value.adjusted()) < SHORT_DIGITS and scale_of(value) <= NUMERIC_PLACES_MAX:
         return to_text(value)
     return f"CAST('{value}' AS NUMERIC)"
 

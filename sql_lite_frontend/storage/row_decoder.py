@@ -9,9 +9,7 @@ from collections.abc import Callable, Sequence
 from functools import cache, lru_cache
 from itertools import groupby
 
-from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.floats import NAN
-from argosy.sql.base.guard_digits import scale_restorer
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
@@ -47,14 +45,6 @@ def compile_decoder(layout: RowLayout, fields: Sequence[Field], condition: Expre
         return rows
 
     return decode
-
-
-def with_scale(stored: Field, scale: int) -> Expression:
-    """Return a stored value with the zeros that it lacks of its column's `wide_scale`, as guard digits."""
-    if not scale:
-        return stored
-    restore = elementwise(scale_restorer(scale), stored.type)
-    return nodes.Operation(f"scale_{scale}", (stored,), stored.type, stored.nullable, restore)
 
 
 def encode_constant(kind: Type, value: Value) -> bytes:
@@ -108,8 +98,6 @@ def _compile_version(
                 if each.position in current.padded:
                     code = call(codegen.add_global(layout.with_padding), load(VALUE_VAR), ast.Constant(source), code)
             body.append(_assign(f"c{each.position}", code))
-            if each.wide_scale:
-                body.append(_assign(f"c{each.position}", codegen.value(with_scale(each, each.wide_scale))))
 
     read(condition_fields)
     if condition is not None:

@@ -14,6 +14,7 @@ text_search.py  full-text search
 schemas.py      schemas, search paths and temporary tables
 comparison.py   the answers of both servers, and the documented differences between them
 dumps.py        a round trip through pg_dump, with a command line of its own
+money.py        calculations on amounts, whose texts must be equal, with a command line of its own
 catalog/        every system table and function on one schema, with a command line of its own
 histories/      write histories that combine all features, with a command line of its own
 effects/        calls that write or fail, in every position of a statement, with a command line of its own

@@ -110,8 +110,7 @@ def _documented_value(sent: str, ours: Answer, theirs: Answer, version: int) -> 
         or (theirs.types == (TIME,) and text == "24:00:00")
     ):
         return "dates and times"
-    is_long = any(len(each.replace(".", "")) > 38 for each in re.findall(r"[\d.]+", text))
-    if (ours.state == "0A000" and "NaN" in ours.message) or (is_long and ours.state in ("", "22003")):
+    if ours.state == "0A000" and "NaN" in ours.message:
         return "numeric"
     if ours.state == "42883" and "inet" in ours.message:
         return "inet"

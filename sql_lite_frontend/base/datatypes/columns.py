@@ -20,7 +20,7 @@ from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import DECIMAL_CONTEXT, NUMERIC_DIGITS_MAX
+from argosy.sql.base.values import DECIMAL_CONTEXT
 
 ColumnReader = Callable[[list[str]], list[Value]]
 _DATE = r"\d{4}-\d\d-\d\d"
@@ -43,7 +43,7 @@ def _plain_form(kind: DataType) -> tuple[str, Callable[[list[str]], Iterator[Val
         return r"-?\d{1,30}+(?>\.\d{1,30}+)?+", partial(map, float)
     if type(kind) is Numeric and not kind.digits:
         return _NO_NEGATIVE_ZERO + r"\d{1,18}+(?>\.\d{1,18}+)?+", partial(map, Decimal)
-    if type(kind) is Numeric and kind.scale < kind.digits <= NUMERIC_DIGITS_MAX:
+    if type(kind) is Numeric and kind.scale < kind.digits:
         places = rf"(?>\.\d{{1,{kind.scale}}}+)?+" if kind.scale else ""
         return rf"{_NO_NEGATIVE_ZERO}\d{{1,{kind.digits - kind.scale}}}+{places}", partial(_with_places, kind.scale)
     if kind == PLAIN_TYPES[Type.DATE]:

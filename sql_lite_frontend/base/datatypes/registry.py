@@ -24,7 +24,6 @@ from argosy.sql.base.datatypes.text_search.configurations import REGCONFIG
 from argosy.sql.base.datatypes.text_search.queries import TsQuery
 from argosy.sql.base.datatypes.text_search.vectors import TsVector
 from argosy.sql.base.errors import UNSUPPORTED_HINTS, SqlError
-from argosy.sql.base.guard_digits import Guarded
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import NUMBER_LIKE_TYPES, Type, TypeInfo
 from argosy.sql.base.values import parse_bytea
@@ -132,5 +131,3 @@ for _each in (
 ):  # fmt: skip
     register(_each)
 CASTS[Type.ANY] = to_any
-SQL_TYPES[Guarded] = Type.NUMERIC
-_TO_TEXT[Guarded] = PLAIN_TYPES[Type.NUMERIC].show

@@ -1,14 +1,13 @@
 """The text formats and the ranges of PostgreSQL's numbers."""
 
 import re
-from collections.abc import Callable
 from decimal import Decimal, InvalidOperation
 from functools import partial
 from math import inf, isfinite
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN, to_single
-from argosy.sql.base.values import DECIMAL_CONTEXT, NUMERIC_CHARS_MAX, exact_numeric, round_to_scale
+from argosy.sql.base.values import DECIMAL_CONTEXT, NUMERIC_CHARS_MAX, normalize_numeric, round_to_scale
 
 SPACE = " \t\n\r\v\f"
 INTEGER_BITS = {"smallint": 16, "integer": 32, "bigint": 64}
@@ -84,7 +83,7 @@ def special_numeric_error() -> SqlError:
     return SqlError("0A000", "NaN and Infinity are not supported for type numeric", hint="use double precision")
 
 
-def read_numeric(text: str, normalize: Callable[[Decimal], Decimal] = exact_numeric) -> Decimal:
+def read_numeric(text: str) -> Decimal:
     """Read a NUMERIC. Raises 22P02, 22003 or 0A000."""
     stripped = text.strip(SPACE)
     if stripped.lower() in _SPECIAL:
@@ -94,17 +93,16 @@ def read_numeric(text: str, normalize: Callable[[Decimal], Decimal] = exact_nume
         raise invalid_input("numeric", text)
     try:
         if len(stripped) <= NUMERIC_CHARS_MAX:
-            return normalize(Decimal(stripped if is_decimal else int(stripped, 0)))
+            return normalize_numeric(Decimal(stripped if is_decimal else int(stripped, 0)))
     except InvalidOperation:
         pass
     raise _out_of_range("numeric", text)
 
 
-def fit_precision(digits: int, scale: int, value: Decimal, is_exact: bool = True) -> Decimal:
-    """Round to NUMERIC(digits, scale), as `round_to_scale` does. Raises 22003."""
+def fit_precision(digits: int, scale: int, value: Decimal) -> Decimal:
+    """Round to NUMERIC(digits, scale). Raises 22003."""
     whole = digits - scale
-    if not value or value.adjusted() < whole:
-        value = round_to_scale(value, scale, is_exact)
+    value = round_to_scale(value, scale)
     if value and value.adjusted() >= whole:
         hint = f"a field with precision {digits}, scale {scale} must round to an absolute value less than 10^{whole}"
         raise SqlError("22003", "numeric field overflow", hint=hint)

@@ -12,7 +12,6 @@ from argosy.node.base.codec import replace_fields
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.ranges.base.config import SCAN_ROWS_MAX
-from argosy.sql.base.guard_digits import Guarded
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import Type
 from argosy.sql.executor.aggregation import CompiledAggregation, HashAggregate
@@ -35,9 +34,9 @@ from argosy.sql.functions.accumulators import Count
 from argosy.sql.functions.aggregate import Average
 from argosy.sql.planner import plan
 from argosy.sql.pushdown.program import LIST_VALUES_MAX, TOP_ROWS_MAX
-from argosy.sql.pushdown.values import DECIMAL_TYPES, decode_rows, encode_arguments
+from argosy.sql.pushdown.values import decode_rows, encode_arguments
 from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN
-from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, with_scale
+from argosy.sql.storage.row_decoder import KeyValues, RowDecoder
 from argosy.txn.client.cluster_version import try_refresh_cluster_version
 from argosy.txn.client.reads.compute import SpanComputation
 from argosy.txn.client.transaction import KvTransaction
@@ -61,8 +60,7 @@ class _Call(NamedTuple):
 class _Caller:
     """A program with its compiled arguments. The last argument of one that `is_top` is its limit."""
 
-    def __init__(self, pushdown: Pushdown, is_top: bool = False, computes_numerics: bool = False) -> None:
-        self._computes_numerics = computes_numerics
+    def __init__(self, pushdown: Pushdown, is_top: bool = False) -> None:
         self._pushdown, self._is_top = pushdown, is_top
         self._arguments = compile_values((pushdown.arguments,))
 
@@ -77,8 +75,6 @@ class _Caller:
         if recovery.error is not None:  # It counts only if a row needs the value, which a plain scan finds out.
             return None
         if len(arguments) > PROGRAM_BYTES_MAX or (self._is_top and not 0 < (values[-1] or 0) <= TOP_ROWS_MAX):
-            return None
-        if self._computes_numerics and Guarded in map(type, values):  # A node would not get the guard digits.
             return None
         return _Call(self._pushdown.program, arguments, self._pushdown.since)
 
@@ -277,9 +273,7 @@ def _build_projection(
         keyed = replace(scan, fields=(*scan.fields, *missing))
         source = _build_projection(keyed, pushdown, callers, join_key)
         return build_map(source, compile_projection(scan.fields, keyed.fields))
-    finish = _restore_scales(pushdown, pushdown.fields)
-    if pushdown.residual is not None:
-        finish.append(compile_filter(pushdown.residual, pushdown.fields))
+    finish = [] if pushdown.residual is None else [compile_filter(pushdown.residual, pushdown.fields)]
     if pushdown.fields != scan.fields:
         finish.append(compile_projection(scan.fields, pushdown.fields))
     return PushedPlan(scan, pushdown, callers, finish, lambda: ScanDecoder(scan).decode_entries, False, join_key)
@@ -289,10 +283,10 @@ def build_partial_scan(node: plan.GroupBy, pushdown: Pushdown) -> OperatorFactor
     """Return the factory of the operator that produces the keys and partial aggregates of a GroupBy node."""
     scan = node.source
     assert isinstance(scan, plan.Scan), "only an aggregation over a scan is pushed down"
-    totals = [_total_of_one_row(*each) for each in partial_aggregates(node)]
 
     def make_decoder() -> RowDecoder:
         decode = ScanDecoder(scan).decode_entries
+        totals = [_total_of_one_row(*each) for each in partial_aggregates(node)]
         project = compile_projection((*node.keys, *totals), node.source.fields)
 
         def decode_partials(pairs: KeyValues, params: Sequence[Value]) -> Rows:
@@ -301,18 +295,7 @@ def build_partial_scan(node: plan.GroupBy, pushdown: Pushdown) -> OperatorFactor
 
         return decode_partials
 
-    finish = _restore_scales(pushdown, (*node.keys, *totals))
-    caller = _Caller(pushdown, computes_numerics=any(each in DECIMAL_TYPES for each in pushdown.result_types))
-    return PushedPlan(scan, pushdown, [caller], finish, make_decoder, True)
-
-
-def _restore_scales(pushdown: Pushdown, sources: Sequence[Expression]) -> list[BatchFunction]:
-    """Return the step that gives the results from wide columns their scale, as a row decoder does, if there are any."""
-    scales = [each.wide_scale if isinstance(each, Field) else 0 for each in sources]
-    if not any(scales):
-        return []
-    fields = tuple(Field("", each, True) for each in pushdown.result_types)
-    return [compile_projection(tuple(map(with_scale, fields, scales)), fields)]
+    return PushedPlan(scan, pushdown, [_Caller(pushdown)], (), make_decoder, True)
 
 
 def _total_of_one_row(name: str, argument: Expression | None) -> Expression:

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from itertools import takewhile
 from math import prod
 
-from argosy.node.protocol.versions import FIRST_VERSION, GUARD_DIGITS_VERSION, PLANES_VERSION
+from argosy.node.protocol.versions import EXACT_DECIMALS_VERSION, FIRST_VERSION, PLANES_VERSION
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.uuid import Uuid
 from argosy.sql.base.errors import SqlError
@@ -14,15 +14,13 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.aggregate import PLANNED_AGGREGATES
-from argosy.sql.functions.exact import WITH_GUARD_DIGITS
 from argosy.sql.planner import effects, plan
-from argosy.sql.pushdown.checker import check_program
+from argosy.sql.pushdown.checker import check_program, version_of
 from argosy.sql.pushdown.operations import LIKE_FUNCTIONS, MEMBER, TRUNCATION, build_operation, program_name
 from argosy.sql.pushdown.program import (
     ARGUMENT,
     COLUMN,
     COUNT_ROWS,
-    GUARDED_PROGRAM_VERSION,
     LIST_VALUES_MAX,
     NULLABLE_COLUMN,
     PATTERN_CHARS_MAX,
@@ -33,13 +31,12 @@ from argosy.sql.pushdown.program import (
     Slot,
     encode_program,
 )
-from argosy.sql.pushdown.values import DECIMAL_TYPES, STRING_TYPES
+from argosy.sql.pushdown.values import STRING_TYPES
 from argosy.sql.storage.index_entries import entry_layout
 from argosy.sql.storage.padding import can_have_padding
 from argosy.txn.protocol.config import PROGRAM_BYTES_MAX
 from argosy.txn.protocol.programs import Declined
 
-_PLAIN_FUNCTIONS: dict[object, object] = {guarding: plain for plain, guarding in WITH_GUARD_DIGITS.items()}
 # The partial aggregates from which each aggregate is computed.
 PARTIAL_AGGREGATES = {name: each.pushdown for name, each in PLANNED_AGGREGATES.items() if each.pushdown}
 ARRAY_VALUES_MAX = 256  # A program fixes the length of a list, so a shorter array is padded.
@@ -205,11 +202,6 @@ def push_aggregation(node: plan.GroupBy) -> Pushdown | None:
     outputs = (*node.keys, *(each for _, each in partials if each))
     if not all(_is_pushable(each) for each in (scan.condition, *outputs) if each):
         return None
-    if any(isinstance(each, Operation) and nodes.wide_scale(each) for each in outputs):
-        return None  # A node does not know the scale of a column, so it would compute too few guard digits.
-    calls = [part for each in outputs for part in nodes.walk(each) if isinstance(part, Operation)]
-    if any(each.function in _PLAIN_FUNCTIONS for each in calls):
-        return None
     return _translate(scan, scan.condition, node.keys, partials, None)
 
 
@@ -237,10 +229,9 @@ def _is_pushable(expression: Expression) -> bool:
         return operands[1].type.element is operands[0].type and _is_argument(operands[1]) and _is_pushable(operands[0])
     if name in LIKE_FUNCTIONS and not all(map(_is_short_pattern, operands[1:])):
         return False
-    # The node must choose the very function that the client would call, apart from its guard digits.
+    # The node must choose the very function that the client would call.
     allowed = None if expression.volatile else build_operation(program_name(expression), operands, expression.type)
-    function = _PLAIN_FUNCTIONS.get(expression.function, expression.function)
-    return allowed is not None and allowed.function is function and all(map(_is_pushable, operands))
+    return allowed is not None and allowed.function is expression.function and all(map(_is_pushable, operands))
 
 
 def _as_list(array: Array | None) -> Row:
@@ -295,14 +286,14 @@ def _translate(
     program = Program(
         PROGRAM_VERSION, layout.types, older, slots, tuple(writer.nodes), condition is not None, names, order
     )
+    program = program._replace(version=version_of(program))
     try:
         types = check_program(program).result_types
     except Declined:
         return None
     since = PLANES_VERSION if order or any(each.name == TRUNCATION for each in writer.nodes) else FIRST_VERSION
-    if partials is not None and any(each in DECIMAL_TYPES for each in types):
-        program = program._replace(version=GUARDED_PROGRAM_VERSION)
-        since = GUARD_DIGITS_VERSION
+    if program.version != PROGRAM_VERSION:
+        since = EXACT_DECIMALS_VERSION
     body, fields = encode_program(program), tuple(each for each in outputs if isinstance(each, Field))
     if len(body) > PROGRAM_BYTES_MAX:
         return None

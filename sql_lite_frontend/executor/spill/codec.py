@@ -12,11 +12,9 @@ from decimal import Decimal
 from msgspec import msgpack
 
 from argosy.sql.base.arrays import Array
-from argosy.sql.base.datatypes.builtin.records import RowValue
 from argosy.sql.base.datatypes.builtin.text import PaddedText, hide_spaces, with_padding
 from argosy.sql.base.datatypes.definition import Converter, DataType
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES, SQL_TYPES
-from argosy.sql.base.guard_digits import Guarded, as_texts, guarded
 from argosy.sql.base.rows import Rows, Value
 
 
@@ -33,13 +31,12 @@ CONVERTERS: dict[type, tuple[Converter, Converter]] = {
     **{each: _as_text(PLAIN_TYPES[kind]) for each, kind in SQL_TYPES.items() if each not in NATIVE_TYPES},
     PaddedText: (with_padding, hide_spaces),
     Decimal: (str, Decimal),
-    Guarded: (as_texts, lambda texts: guarded(*map(Decimal, texts))),
     date: (date.toordinal, date.fromordinal),
     datetime: (datetime.isoformat, datetime.fromisoformat),
     time: (time.isoformat, time.fromisoformat),
 }
 DECODERS = {kind.__name__: decode for kind, (_, decode) in CONVERTERS.items()}
-NATIVE, MIXED, ARRAY, RECORD, RETAINED = "native", "mixed", "array", "record", "retained"
+NATIVE, MIXED, ARRAY, RETAINED = "native", "mixed", "array", "retained"
 
 
 class BlockCodec:
@@ -71,8 +68,6 @@ class BlockCodec:
             return MIXED, [self._encode_column((each,)) for each in column]
         if kind is Array:
             return ARRAY, [each and (self._encode_column(each.items), each.shape) for each in column]
-        if kind is RowValue:  # Its stored form has no guard digits.
-            return RECORD, [None if each is None else self._encode_column(each) for each in column]
         if kind in CONVERTERS:
             encode = CONVERTERS[kind][0]
             return kind.__name__, [None if each is None else encode(each) for each in column]
@@ -86,7 +81,5 @@ class BlockCodec:
             return [self._decode_column(*each)[0] for each in values]
         if tag == ARRAY:
             return [each and Array(self._decode_column(*each[0]), tuple(map(tuple, each[1]))) for each in values]
-        if tag == RECORD:
-            return [each and RowValue(self._decode_column(*each)) for each in values]
         decode = self._retained.__getitem__ if tag == RETAINED else DECODERS[tag]
         return [None if each is None else decode(each) for each in values]

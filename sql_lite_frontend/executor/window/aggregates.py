@@ -7,22 +7,21 @@ time. Other aggregates, and frames with EXCLUDE, are recomputed whenever the fra
 
 from collections import Counter, deque
 from collections.abc import Callable, Iterator
-from copy import copy
 from decimal import MAX_EMAX, MAX_PREC, Decimal
 from math import isfinite
 from operator import gt, lt
 
 from argosy.node.base.decimals import new_context
 from argosy.sql.base.floats import canonical_float
-from argosy.sql.base.guard_digits import GUARDED_CONTEXT, Guarded, error_of, guarded, largest, precise
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import NUMBER_TYPES, Type
-from argosy.sql.base.values import DECIMAL_CONTEXT, check_integer, check_real, normalize_numeric
+from argosy.sql.base.values import check_integer, check_real, normalize_numeric
 from argosy.sql.executor.aggregation import accumulator_factory, compile_aggregate_input
 from argosy.sql.executor.window.frames import Partition, frame_extents, frame_parts
 from argosy.sql.expression.nodes import Field
 from argosy.sql.functions.aggregate import WIDE_SUM
+from argosy.sql.functions.arithmetic import decimal_quotient
 from argosy.sql.planner import plan
 
 # A function yields this between two results when it has worked for long, so that the operator can pause.
@@ -58,19 +57,11 @@ class SlidingSum(SlidingCount):
         self._total: Value = 0
         self._special: Counter[float] = Counter()  # the infinities and NaN, which cannot be subtracted again
         self._exponents: Counter[int] = Counter()  # The NUMERIC values in the frame decide the scale of the total.
-        self._precise: SlidingSum | None = None  # the same sum with guard digits, once a value has had some
-        self._error = Decimal()  # the largest of any value so far
 
     def add(self, value: Value) -> None:
         """Add a value to the total."""
-        if type(value) is Guarded and self._precise is None:
-            self._precise = copy(self)
-            self._precise._exponents = self._exponents.copy()
-        if self._precise is not None:
-            self._precise.add(precise(value))
-            self._error = largest(self._error, error_of(value))
         self._count += 1
-        if isinstance(value, Decimal):
+        if type(value) is Decimal:
             self._exponents[int(value.as_tuple().exponent)] += 1
         if self._type is Type.REAL and not isfinite(value):
             self._special[value] += 1
@@ -79,14 +70,12 @@ class SlidingSum(SlidingCount):
 
     def remove(self, value: Value) -> None:
         """Subtract a value from the total."""
-        if self._precise is not None:
-            self._precise.remove(precise(value))
         self._count -= 1
         if self._type is Type.REAL and not isfinite(value):
             self._special[value] -= 1
             return
         self._total = self._total - value if self._type is Type.INTEGER else EXACT.subtract(self._total, Decimal(value))
-        if isinstance(value, Decimal):
+        if type(value) is Decimal:
             exponent = int(value.as_tuple().exponent)
             self._exponents[exponent] -= 1
             if not self._exponents[exponent]:
@@ -101,12 +90,8 @@ class SlidingSum(SlidingCount):
             return canonical_float(sum(+self._special))
         if self._type is Type.INTEGER:
             return self._total / self._count if self._average else check_integer(self._total)
-        context = DECIMAL_CONTEXT if self._type is Type.REAL else GUARDED_CONTEXT
-        total = context.divide(self._total, self._count) if self._average else self._total
-        if self._type is Type.REAL:
-            return check_real(float(total))
-        total = normalize_numeric(total)
-        return total if self._precise is None else guarded(total, precise(self._precise.result()), self._error)
+        total = decimal_quotient(self._total, self._count) if self._average else self._total
+        return check_real(float(total)) if self._type is Type.REAL else normalize_numeric(total)
 
 
 class SlidingExtreme(SlidingCount):

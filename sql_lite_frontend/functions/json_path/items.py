@@ -182,7 +182,7 @@ def calculate(mode: Mode, symbol: str, left: Expression, right: Expression, scop
     """Evaluate an arithmetic operator."""
     operands = [list(unwrapped(mode, each(scope))) for each in (left, right)]
     numbers = [_only_number(each, "22038", f"an operand of jsonpath operator {symbol}") for each in operands]
-    return (Decimal(_OPERATORS[symbol](*numbers)),)  # JSON has no guard digits.
+    return (_OPERATORS[symbol](*numbers),)
 
 
 def compare(symbol: str, left: Value, right: Value) -> bool | None:

@@ -1,7 +1,7 @@
 """The accumulators of the aggregates whose results are particular to PostgreSQL."""
 
 from collections.abc import Callable
-from decimal import ROUND_HALF_UP, Decimal
+from decimal import Decimal
 from fractions import Fraction
 from functools import reduce
 from math import ceil, floor
@@ -9,20 +9,18 @@ from math import ceil, floor
 from argosy.node.base.decimals import new_context
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.guard_digits import error_of_sum, largest, precise, scale_of, with_error
 from argosy.sql.base.interval import Interval, add_intervals, scale
 from argosy.sql.base.rows import Value
-from argosy.sql.base.values import NUMERIC_PLACES_MAX
+from argosy.sql.base.values import NUMERIC_PLACES_MAX, scale_of
 from argosy.sql.functions.accumulators import Count
 from argosy.sql.functions.library.json_values import assemble
 from argosy.sql.functions.limits import check_length, check_text_length
 from argosy.sql.functions.pg_library.arithmetic import divide_numeric
-from argosy.sql.functions.pg_library.mathematics import round_irrational
+from argosy.sql.functions.pg_library.mathematics import round_numeric, working_context
 from argosy.sql.functions.statistics import PERCENTILES
 
 FRACTIONS_MAX = 101  # Each one takes a pass over the group.
 _EXACT = new_context(prec=5 * NUMERIC_PLACES_MAX)
-_ROOT = new_context(prec=80, rounding=ROUND_HALF_UP)
 
 
 class ExactAverage(Count):
@@ -30,19 +28,16 @@ class ExactAverage(Count):
 
     def __init__(self) -> None:
         super().__init__()
-        self._sum = self._error = Decimal()
+        self._sum = Decimal()
 
     def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values."""
         self.total += len(values)
-        self._sum = reduce(_EXACT.add, map(precise, values), self._sum)
-        self._error = largest(self._error, error_of_sum(values))
+        self._sum = reduce(_EXACT.add, values, self._sum)
 
     def result(self) -> Value:
         """Return the average, or None if there were no values."""
-        if not self.total:
-            return None
-        return with_error(divide_numeric(self._sum, Decimal(self.total)), _ROOT.divide(self._error, self.total))
+        return divide_numeric(self._sum, Decimal(self.total)) if self.total else None
 
 
 class ExactVariance(Count):
@@ -51,13 +46,12 @@ class ExactVariance(Count):
     def __init__(self, population: bool, stddev: bool) -> None:
         super().__init__()
         self._population, self._stddev = population, stddev
-        self._sum = self._squares = self._error = Decimal()
+        self._sum = self._squares = Decimal()
 
     def update(self, values: list[Value]) -> None:
         """Add a batch of non-NULL values."""
         self.total += len(values)
-        self._error = largest(self._error, error_of_sum(values))
-        for each in map(precise, values):
+        for each in values:
             self._sum, self._squares = _EXACT.add(self._sum, each), _EXACT.fma(each, each, self._squares)
 
     def result(self) -> Value:
@@ -67,9 +61,8 @@ class ExactVariance(Count):
             return None
         spread = _EXACT.subtract(_EXACT.multiply(self._squares, self.total), _EXACT.multiply(self._sum, self._sum))
         variance = divide_numeric(spread, Decimal(divisor)) if spread else Decimal()
-        if not self._stddev:
-            return with_error(variance, _ROOT.multiply(self._error, max(variance, Decimal(1))))
-        return with_error(round_irrational(_ROOT.sqrt(precise(variance)), scale_of(precise(variance))), self._error)
+        context = working_context(variance.adjusted() // 2 + scale_of(variance))
+        return round_numeric(context.sqrt(variance), scale_of(variance)) if self._stddev else variance
 
 
 def interpolate_intervals(pairs: list[tuple[Interval, float]]) -> Interval:

@@ -6,17 +6,15 @@ The rest of bigint and NUMERIC is in sql_lite_frontend/functions/arithmetic.py. 
 import operator
 from collections.abc import Callable, Iterator
 from decimal import Decimal
-from functools import partial
 from math import inf, isfinite
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN, to_single
-from argosy.sql.base.guard_digits import keeping_guard_digits, scale_of
 from argosy.sql.base.native_operators import native
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import NUMERIC_PLACES_MAX, normalize_numeric
-from argosy.sql.functions.arithmetic import ARITHMETIC, divide, remainder, rounded_quotient
+from argosy.sql.base.values import NUMERIC_PLACES_MAX, WIDE_CONTEXT, normalize_numeric, round_to_scale, scale_of
+from argosy.sql.functions.arithmetic import ARITHMETIC, divide, remainder
 
 Operator = Callable[[Value, Value], Value]
 SIGNIFICANT_DIGITS = 16  # the least that a quotient or an irrational result has
@@ -81,7 +79,6 @@ def leading_group(value: Decimal) -> tuple[int, int]:
     return weight, int("".join(map(str, digits[:count])).ljust(count, "0"))
 
 
-@partial(keeping_guard_digits, operator="/")
 def divide_numeric(left: Decimal, right: Decimal) -> Decimal:
     """Divide to at least 16 significant digits, and to no fewer places than either operand has."""
     if not right:
@@ -89,7 +86,9 @@ def divide_numeric(left: Decimal, right: Decimal) -> Decimal:
     (left_weight, left_digit), (right_weight, right_digit) = leading_group(left), leading_group(right)
     weight = left_weight - right_weight - (left_digit <= right_digit)
     places = min(max(SIGNIFICANT_DIGITS - 4 * weight, scale_of(left), scale_of(right)), NUMERIC_PLACES_MAX)
-    return normalize_numeric(rounded_quotient(left, right, places))
+    # The first place that is dropped decides the rounding, so the later ones need not be computed.
+    truncated = WIDE_CONTEXT.divide_int(WIDE_CONTEXT.scaleb(left, places + 1), right)
+    return normalize_numeric(round_to_scale(WIDE_CONTEXT.scaleb(truncated, -places - 1), places))
 
 
 _PLAIN: dict[str, Operator] = {"+": operator.add, "-": operator.sub, "*": operator.mul}

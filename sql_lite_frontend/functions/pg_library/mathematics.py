@@ -3,7 +3,7 @@
 import math
 import operator
 from collections.abc import Callable, Iterator
-from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decimal, DecimalException
+from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Context, Decimal, DecimalException
 from fractions import Fraction
 from functools import partial
 from itertools import product
@@ -12,18 +12,17 @@ from argosy.node.base.decimals import new_context
 from argosy.sql.base.datatypes.builtin.integers import RANGE_CHECKS
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import NAN, canonical_float
-from argosy.sql.base.guard_digits import (
-    GUARDED_CONTEXT,
-    Calculation,
-    absolute,
-    keeping_guard_digits,
-    place_unit,
-    precise,
-    scale_of,
-    with_error,
-)
 from argosy.sql.base.rows import Value
-from argosy.sql.base.values import NUMERIC_PLACES_MAX, normalize_numeric
+from argosy.sql.base.values import (
+    DECIMAL_CONTEXT,
+    NUMERIC_DIGITS_MAX,
+    NUMERIC_PLACES_MAX,
+    SHORT_CONTEXT,
+    WIDE_CONTEXT,
+    normalize_numeric,
+    round_to_scale,
+    scale_of,
+)
 from argosy.sql.functions import environment as sources
 from argosy.sql.functions.pg_library.arithmetic import (
     OPERATORS,
@@ -35,13 +34,11 @@ from argosy.sql.functions.pg_library.arithmetic import (
 from argosy.sql.functions.registry import Function, in_postgres
 
 INTEGERS = {"int2": 16, "int4": 32, "int8": 64}
-FACTORIAL_MAX = 34  # the last one that 38 digits hold exactly
+FACTORIAL_MAX = 449  # the last one that NUMERIC holds
 _FLOAT_FUNCTIONS = (
     "sin", "cos", "tan", "asin", "acos", "atan", "sinh", "cosh", "tanh", "asinh", "acosh", "atanh", "degrees",
     "radians", "cbrt", "erf", "erfc",
 )  # fmt: skip
-_WORKING = new_context(prec=80, rounding=ROUND_HALF_UP)  # for irrational results, before they are rounded
-_EXACT = new_context(prec=4 * NUMERIC_PLACES_MAX, rounding=ROUND_HALF_UP)
 
 
 # -- integers ------------------------------------------------------------------------------------------------------
@@ -89,21 +86,15 @@ def _random_integer(environment: sources.Environment, low: int, high: int) -> in
 # -- numeric -------------------------------------------------------------------------------------------------------
 
 
-def _numeric_function(names: str, arguments: str, compute: Calculation) -> Function:
-    return in_postgres(names, arguments, "numeric", keeping_guard_digits(compute, operand=precise))
-
-
 def round_numeric(value: Decimal, places: int = 0, rounding: str = ROUND_HALF_UP) -> Decimal:
     """Round to `places` decimal places, and show that many."""
     places = max(-NUMERIC_PLACES_MAX, min(places, NUMERIC_PLACES_MAX))
-    return normalize_numeric(value.quantize(Decimal(f"1e{-places}"), rounding, _EXACT))
+    return normalize_numeric(round_to_scale(value, places, rounding))
 
 
-def round_irrational(result: Decimal, places: int) -> Decimal:
-    """Round a result of 80 digits. It has an error if it lacks some of the places."""
-    known_places = _WORKING.prec - 1 - result.adjusted()
-    rounded = round_numeric(result, places)
-    return with_error(rounded, place_unit(known_places)) if result and known_places < places else rounded
+def working_context(digits: int) -> Context:
+    """Return the context for an irrational result that will be rounded to about so many digits."""
+    return new_context(min(digits, NUMERIC_DIGITS_MAX) + 2 * SIGNIFICANT_DIGITS, ROUND_HALF_UP)
 
 
 def _irrational(compute: Callable[..., Decimal], weight: float, *values: Decimal) -> Decimal:
@@ -112,7 +103,8 @@ def _irrational(compute: Callable[..., Decimal], weight: float, *values: Decimal
         if weight > 0:
             raise SqlError("22003", "value overflows numeric format")
         return round_numeric(Decimal(), NUMERIC_PLACES_MAX)
-    return round_irrational(compute(*values), max(SIGNIFICANT_DIGITS - int(weight), *map(scale_of, values)))
+    places = max(SIGNIFICANT_DIGITS - int(weight), *map(scale_of, values))
+    return round_numeric(compute(working_context(int(weight) + places), *values), places)
 
 
 def _check_root(value: Value) -> None:
@@ -134,30 +126,30 @@ def _check_power(base: Value, exponent: Value) -> None:
 
 def _sqrt(value: Decimal) -> Decimal:
     _check_root(value)
-    return _irrational(_WORKING.sqrt, leading_group(value)[0] * 2 + 1, value)
+    return _irrational(Context.sqrt, leading_group(value)[0] * 2 + 1, value)
 
 
 def _logarithm_weight(value: Decimal) -> int:
     _check_logarithm(value)
     if Decimal("0.9") <= value <= Decimal("1.1"):
-        return 0 if value == 1 else _WORKING.subtract(value, 1).adjusted()
-    return int(math.log10(abs(_WORKING.ln(value))))
+        return 0 if value == 1 else SHORT_CONTEXT.subtract(value, 1).adjusted()
+    return int(math.log10(abs(SHORT_CONTEXT.ln(value))))
 
 
 def _log(base: Decimal, value: Decimal) -> Decimal:
     weight = _logarithm_weight(value) - _logarithm_weight(base)
     if base == 1:
         raise division_by_zero()
-    return _irrational(lambda *_: _WORKING.divide(_WORKING.ln(value), _WORKING.ln(base)), weight, base, value)
+    return _irrational(lambda context, *_: context.divide(context.ln(value), context.ln(base)), weight, base, value)
 
 
 def _power(base: Decimal, exponent: Decimal) -> Decimal:
     _check_power(base, exponent)
     if not base or not exponent:
         return _irrational(lambda *_: Decimal(not exponent), 0, base, exponent)
-    weight = float(_WORKING.multiply(_WORKING.log10(base.copy_abs()), exponent))
+    weight = float(SHORT_CONTEXT.multiply(SHORT_CONTEXT.log10(base.copy_abs()), exponent))
     try:
-        return _irrational(_WORKING.power, weight, base, exponent)
+        return _irrational(Context.power, weight, base, exponent)
     except DecimalException:
         raise SqlError("22003", "value overflows numeric format") from None
 
@@ -165,18 +157,18 @@ def _power(base: Decimal, exponent: Decimal) -> Decimal:
 def _quotient(left: Decimal, right: Decimal) -> Decimal:
     if not right:
         raise division_by_zero()
-    return normalize_numeric(_EXACT.divide_int(left, right))
+    return normalize_numeric(WIDE_CONTEXT.divide_int(left, right))
 
 
 def _on_digits(function: Callable[[int, int], int], left: Decimal, right: Decimal) -> Decimal:
     """Apply `gcd` or `lcm` to two numbers, as integers in units of their last decimal place."""
     places = max(scale_of(left), scale_of(right))
-    result = function(int(_EXACT.scaleb(left, places)), int(_EXACT.scaleb(right, places)))
-    return normalize_numeric(_EXACT.scaleb(result, -places))
+    result = function(int(WIDE_CONTEXT.scaleb(left, places)), int(WIDE_CONTEXT.scaleb(right, places)))
+    return normalize_numeric(WIDE_CONTEXT.scaleb(result, -places))
 
 
 def _trim_scale(value: Decimal) -> Decimal:
-    return normalize_numeric(value.normalize(GUARDED_CONTEXT))
+    return normalize_numeric(value.normalize(DECIMAL_CONTEXT))
 
 
 def _width_bucket(value: Value, low: Value, high: Value, count: int) -> int:
@@ -245,7 +237,7 @@ def _number_functions() -> Iterator[Function]:
         ("ceil ceiling", ROUND_CEILING, math.ceil),
     ):
         arguments = "numeric int4?" if names in ("round", "trunc") else "numeric"
-        yield _numeric_function(names, arguments, partial(round_numeric, rounding=rounding))
+        yield in_postgres(names, arguments, "numeric", partial(round_numeric, rounding=rounding))
         yield in_postgres(names, "float8", "float8", partial(_to_whole, whole), label=f"d{names.split()[0]}")
     for name in _FLOAT_FUNCTIONS:
         yield in_postgres(name, "float8", "float8", _float_function(getattr(math, name)))
@@ -255,36 +247,36 @@ def _number_functions() -> Iterator[Function]:
 
 FUNCTIONS = (
     *_number_functions(),
-    in_postgres("neg -", "numeric", "numeric", keeping_guard_digits(GUARDED_CONTEXT.minus, "-")),
-    in_postgres("abs @", "numeric", "numeric", absolute),
-    _numeric_function("sign", "numeric", lambda value: Decimal((value > 0) - (value < 0))),
+    in_postgres("neg -", "numeric", "numeric", DECIMAL_CONTEXT.minus),
+    in_postgres("abs @", "numeric", "numeric", Decimal.copy_abs),
+    in_postgres("sign", "numeric", "numeric", lambda value: Decimal((value > 0) - (value < 0))),
     in_postgres("sign", "float8", "float8", lambda value: float((value is not NAN and value > 0) - (value < 0))),
-    _numeric_function("sqrt", "numeric", _sqrt),
+    in_postgres("sqrt", "numeric", "numeric", _sqrt),
     in_postgres("sqrt |/", "float8", "float8", _float_function(math.sqrt, _check_root)),
     in_postgres("||/", "float8", "float8", _float_function(math.cbrt)),
-    _numeric_function(
-        "exp", "numeric", lambda value: _irrational(_WORKING.exp, float(value) * math.log10(math.e), value)
+    in_postgres(
+        "exp", "numeric", "numeric", lambda value: _irrational(Context.exp, float(value) * math.log10(math.e), value)
     ),
     in_postgres("exp", "float8", "float8", _float_function(_never_zero(math.exp))),
-    _numeric_function("ln", "numeric", lambda value: _irrational(_WORKING.ln, _logarithm_weight(value), value)),
+    in_postgres("ln", "numeric", "numeric", lambda value: _irrational(Context.ln, _logarithm_weight(value), value)),
     in_postgres("ln", "float8", "float8", _float_function(math.log, _check_logarithm)),
-    _numeric_function("log log10", "numeric", partial(_log, Decimal(10))),
+    in_postgres("log log10", "numeric", "numeric", partial(_log, Decimal(10))),
     in_postgres("log log10", "float8", "float8", _float_function(math.log10, _check_logarithm)),
-    _numeric_function("log", "numeric numeric", _log),
-    _numeric_function("power pow ^", "numeric numeric", _power),
+    in_postgres("log", "numeric numeric", "numeric", _log),
+    in_postgres("power pow ^", "numeric numeric", "numeric", _power),
     in_postgres("power pow ^", "float8 float8", "float8", _float_function(_never_zero(math.pow), _check_power)),
     in_postgres("atan2", "float8 float8", "float8", _float_function(math.atan2)),
     in_postgres(
         "cot", "float8", "float8", lambda value: _float_function(_cotangent)(value) if value else _cotangent(value)
     ),
     in_postgres("pi", "", "float8", lambda: math.pi),
-    _numeric_function("div", "numeric numeric", _quotient),
-    _numeric_function("gcd", "numeric numeric", partial(_on_digits, math.gcd)),
-    _numeric_function("lcm", "numeric numeric", partial(_on_digits, math.lcm)),
+    in_postgres("div", "numeric numeric", "numeric", _quotient),
+    in_postgres("gcd", "numeric numeric", "numeric", partial(_on_digits, math.gcd)),
+    in_postgres("lcm", "numeric numeric", "numeric", partial(_on_digits, math.lcm)),
     in_postgres("factorial", "int8", "numeric", _factorial),
     in_postgres("scale", "numeric", "int4", scale_of),
     in_postgres("min_scale", "numeric", "int4", lambda value: scale_of(_trim_scale(value))),
-    _numeric_function("trim_scale", "numeric", _trim_scale),
+    in_postgres("trim_scale", "numeric", "numeric", _trim_scale),
     in_postgres("width_bucket", "numeric numeric numeric int4", "int4", _width_bucket),
     in_postgres("width_bucket", "float8 float8 float8 int4", "int4", _width_bucket),
     in_postgres("random", "", "float8", sources.random_fraction, context="environment", volatile=True),

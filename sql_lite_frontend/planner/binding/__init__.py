@@ -11,7 +11,6 @@ relation_names.py     the names of stored regclass values
 whole_rows.py         the row of a table as a JSON object
 clock.py              the clock, random values and SQLite's date functions
 chains.py             long chains of operators
-quotients.py          the expressions that show or drop guard digits
 site.py               the context of a call or a conversion
 session.py            functions that use a sequence or the session
 """

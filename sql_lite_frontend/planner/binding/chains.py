@@ -8,7 +8,7 @@ from typing import NamedTuple, cast
 
 from argosy.sql.base.pausing import paced
 from argosy.sql.base.rows import Value
-from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, referenced_fields, wide_scale
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, referenced_fields
 from argosy.sql.parser import ast
 from argosy.sql.parser.query.budget import expression_too_deep
 
@@ -26,13 +26,13 @@ def bind_chain(
     first: Expression, calls: Sequence[ast.Call], bind: Callable[[ast.Call, Expression], Expression]
 ) -> Expression:
     """Apply operators to `first`. `bind` binds one of them, given its left operand."""
-    value = last = first  # `last` is the latest operator, with a placeholder for its left operand.
+    value = first
     for call in calls:
         # The type of a literal depends on what it meets, which a placeholder would hide.
         if isinstance(value, Constant):
-            value = last = bind(call, value)
+            value = bind(call, value)
             continue
-        so_far = Field("", value.type, value.nullable, declared=value.declared, wide_scale=wide_scale(last))
+        so_far = Field("", value.type, value.nullable, declared=value.declared)
         lefts: dict[Field, Expression] = {so_far: value}
         left: Expression = so_far
         if isinstance(value, Operation) and value.exact is not None:

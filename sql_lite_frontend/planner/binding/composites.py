@@ -1,20 +1,16 @@
 """Binding of composite values: ROW, the whole row of a table, and the selection of a field."""
 
-from collections.abc import Callable, Sequence
-from functools import partial
+from collections.abc import Sequence
 from operator import itemgetter
 from typing import TYPE_CHECKING, TypeGuard
 
-from argosy.sql.base.arrays import elementwise
-from argosy.sql.base.datatypes.builtin.fractions import value_type, wide_scale_of
+from argosy.sql.base.datatypes.builtin.fractions import value_type
 from argosy.sql.base.datatypes.builtin.records import RECORD, RowValue
-from argosy.sql.base.datatypes.definition import Converter
 from argosy.sql.base.datatypes.pg_types import pg_type_of
 from argosy.sql.base.datatypes.user_types import Composite, base_type, composite_of, record_type, reshaper
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.guard_digits import scale_restorer
 from argosy.sql.base.limits import RESULT_COLUMNS_MAX
-from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, ImplicitField, Operation
 from argosy.sql.parser import ast
@@ -73,16 +69,10 @@ def select_field(value: Expression, name: str, location: int = -1) -> Expression
 
 def field_at(value: Expression, kind: Composite, position: int) -> Expression:
     """Return a field of a value of type `kind`."""
-    member = base_type(kind.members[position])
-    result = value_type(member)
-    read: Callable[[Row], Value] = itemgetter(position)
-    if scale := wide_scale_of(member):
-        read = partial(_converted_field, position, elementwise(scale_restorer(scale), result.type))
-    return Operation(f"field_{position + 1}", (value,), result.type, True, read, declared=result.declared)
-
-
-def _converted_field(position: int, convert: Converter, row: Row) -> Value:
-    return None if row[position] is None else convert(row[position])
+    result = value_type(base_type(kind.members[position]))
+    return Operation(
+        f"field_{position + 1}", (value,), result.type, True, itemgetter(position), declared=result.declared
+    )
 
 
 def bind_field(node: ast.Call, binder: "Binder") -> Expression:

@@ -20,10 +20,9 @@ from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.signatures import REG_TYPES
 from argosy.sql.base.text_formats import dates
-from argosy.sql.base.text_formats.numbers import fit_precision, read_numeric
+from argosy.sql.base.text_formats.numbers import fit_precision
 from argosy.sql.base.types import TEMPORAL_TYPES, Type, Typed, TypeInfo
-from argosy.sql.base.values import guarded_fit, needs_guard_digits, normalize_numeric, too_many_digits
-from argosy.sql.expression.nodes import Constant, Expression, Operation, is_literal
+from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.functions.environment import Environment
 from argosy.sql.functions.pg_library.conversions import find_conversion, from_string, is_implicit, over_elements
 from argosy.sql.planner.binding.clock import RELATIVE_DAYS, ClockWord, transaction_time
@@ -36,7 +35,6 @@ from argosy.sql.planner.pg_rules.date_order import ordered_conversion
 
 TEXT, BOOLEAN = TypeInfo(Type.TEXT, True), TypeInfo(Type.BOOLEAN, True)
 _FROM_CHAR = "from_char_"
-_ROUNDED = "rounded_literal"
 
 
 def is_untyped(value: Expression) -> bool:
@@ -121,15 +119,6 @@ def _clock_word(text: str, target: TypeInfo) -> str:
     )
 
 
-def _numeric_literal(text: str) -> Expression:
-    """Read a number. One that needs rounding cannot be stored, but can be a bound, as in `CHECK (n < 2^256)`."""
-    try:
-        return Constant(read_numeric(text), Type.NUMERIC)
-    except SqlError:
-        rounded = Constant(read_numeric(text, normalize_numeric), Type.NUMERIC)
-        return strict(_ROUNDED, (rounded,), Type.NUMERIC, normalize_numeric)
-
-
 def _from_literal(text: str, target: TypeInfo, site: Site) -> Expression:
     """Read a quoted literal. An invalid one is an error even if the statement never evaluates it."""
     if word := _clock_word(text, target):
@@ -145,8 +134,6 @@ def _from_literal(text: str, target: TypeInfo, site: Site) -> Expression:
     conversion = from_string(target)
     assert conversion.function is not None, "reading text needs a function"
     try:
-        if target.type is Type.NUMERIC:
-            return _numeric_literal(text)
         parsed = conversion.function(*(UTC,) * conversion.zoned, text)
     except SqlError as error:
         raise SqlError(error.state, error.message, site.location, error.hint) from None
@@ -266,23 +253,12 @@ def coerce_to_declared(value: Expression, column: Typed, mode: Mode, site: Site)
     target = value_type(column)
     if column.type is Type.UNKNOWN:
         return value if is_untyped(value) else coerce(value, TEXT, mode, site)
-    is_input = is_literal(value) or value.type in (Type.UNKNOWN, Type.TEXT)
-    is_exact = is_input or getattr(value, "precision", None) is not None
     value = coerce(value, target, mode, site)
     numeric = precision_of(column)
-    if isinstance(value, Operation) and value.name == _ROUNDED and (numeric or mode is Mode.ASSIGNMENT):
-        (number,) = value.arguments
-        assert isinstance(number, Constant), "only a literal is rounded"
-        raise too_many_digits(number.value)
     if numeric is None:
         return within_domains(value, column)
-    digits, scale = numeric.digits, numeric.scale
-    is_final = mode is Mode.ASSIGNMENT or site.source is not None  # An index must find the entries that it has.
-    fit = guarded_fit(partial(fit_precision, digits, scale, is_exact=is_exact), digits, scale, is_final)
-    differs_from_index = (
-        is_final and not is_exact and isinstance(value, Operation) and needs_guard_digits(digits, scale)
-    )
-    name = f"{'wide ' * differs_from_index}fit_{digits}_{scale}"
+    fit = partial(fit_precision, numeric.digits, numeric.scale)
+    name = f"fit_{numeric.digits}_{numeric.scale}"
     return _apply(name, over_elements(fit) if column.type.element else fit, (value,), target)
 
 

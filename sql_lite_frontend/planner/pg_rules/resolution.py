@@ -16,7 +16,6 @@ from argosy.sql.functions.registry import Overload, by_name
 from argosy.sql.functions.session import SESSION_FUNCTIONS
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.coercion import to_client_type
-from argosy.sql.planner.binding.quotients import with_all_places
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.session import bind_session_function
@@ -35,7 +34,7 @@ def bind_postgres_call(name: str, args: Arguments, site: Site) -> Expression:
     )
     if bound is None:
         raise undefined_call(args, site)
-    return bound if site.source is None else with_all_places(bound)  # An index must find the entries that it has.
+    return bound
 
 
 @lru_cache(4096)

@@ -98,14 +98,7 @@ class AggregateBinder:
         order = tuple((each.descending, each.nulls_first) for each in node.order_by)
         by_keys = node.distinct and node.dialect is Dialect.POSTGRES and _is_ordered_by_element(node)
         aggregate = plan.Aggregate(name, argument, node.distinct, separator, order, accumulator, distinct_keys=by_keys)
-        field = Field(
-            name,
-            result.type,
-            name != "count",
-            declared=result.declared,
-            wide_scale=nodes.wide_scale(argument),
-        )
-        return self.field(aggregate, field)
+        return self.field(aggregate, Field(name, result.type, name != "count", declared=result.declared))
 
     def field(self, aggregate: plan.Aggregate, result: Field) -> Field:
         """Register an aggregate, and return `result` or the field of an equal aggregate."""

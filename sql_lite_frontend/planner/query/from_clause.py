@@ -152,10 +152,9 @@ def _aliased(
     """Return `columns` of `root` as a table with the alias and the column aliases of `item`."""
     kind = type(columns[0]) if isinstance(item, ast.TableFunction) else Field
     fields = tuple(
-        kind(name, each.type, nullable or each.nullable, item.alias, literal=each.literal, declared=each.declared,
-             wide_scale=each.wide_scale)
+        kind(name, each.type, nullable or each.nullable, item.alias, literal=each.literal, declared=each.declared)
         for name, each in zip(apply_column_aliases(item.columns, tuple(names), item.location), columns, strict=True)
-    )  # fmt: skip
+    )
     return Relation(plan.Project(root, tuple(columns), fields), (item.alias,), fields)
 
 

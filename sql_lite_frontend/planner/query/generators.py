@@ -10,7 +10,6 @@ from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.argosy_operations import bind_call
 from argosy.sql.planner.binding.coercion import cast, unify_types
-from argosy.sql.planner.binding.quotients import with_guard_digits
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import Iteration, OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.query.equal_values import row_equality_key
@@ -82,8 +81,7 @@ def plan_series(context: PlanContext, item: ast.TableFunction, outer_scope: Oute
     start, stop, step = _series_arguments([clause.bind(each) for each in item.call.arguments], location)
     clause.reject_correlated(name, location)
     value, increment = Field(item.alias, start.type, False), Field("step", step.type, False)
-    total = bind_call("+", (value, increment), location)
-    successor = cast(with_guard_digits(total) if context.keeps_guard_digits else total, value.type, location)
+    successor = cast(bind_call("+", (value, increment), location), value.type, location)
     return QueryPlan(plan.Series((value,), start, stop, step, successor, (value, increment)), (item.alias,))
 
 

@@ -37,7 +37,6 @@ def output_field(expression: Expression, name: str) -> Field:
         literal=nodes.is_literal(expression),
         declared=expression.declared,
         precision=getattr(expression, "precision", None),
-        wide_scale=nodes.wide_scale(expression),
     )
 
 

@@ -132,7 +132,6 @@ def _set_operation_node(operator: str, all_rows: bool, left: plan.Node, right: p
             position=-1,
             literal=left_field.literal and right_field.literal,
             declared=left_field.declared if left_field.declared == right_field.declared else None,
-            wide_scale=max(left_field.wide_scale, right_field.wide_scale),
         )
         for left_field, right_field in zip(left.fields, right.fields, strict=True)
     )

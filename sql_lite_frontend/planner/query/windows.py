@@ -12,7 +12,7 @@ from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import NUMBER_TYPES, Type, TypeInfo
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Constant, Expression, Field, wide_scale
+from argosy.sql.expression.nodes import Constant, Expression, Field
 from argosy.sql.functions.windows import WINDOW_FUNCTIONS
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
@@ -190,7 +190,6 @@ class WindowPlanner:
             typed.type,
             True,
             declared=INT4 if rules.keeps_declared_types and name == "ntile" else typed.declared,
-            wide_scale=max(map(wide_scale, values)),
         )
 
     def _bind_aggregate(self, call: ast.Call, frame: plan.Frame) -> tuple[dict[plan.WindowCall, Field], Expression]:

@@ -4,20 +4,18 @@ import re
 from collections.abc import Callable, Iterable
 
 from argosy.sql.base import unicode
-from argosy.sql.base.datatypes.builtin.fractions import with_wide_scale
-from argosy.sql.base.datatypes.user_types import Domain, TypeDescriptor, base_type
+from argosy.sql.base.datatypes.user_types import Domain, TypeDescriptor
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_text, quote_unless_plain
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.system.qualified import written_name
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.expression.compiler import compile_projection
-from argosy.sql.expression.nodes import Constant, Expression, referenced_fields
+from argosy.sql.expression.nodes import Expression, referenced_fields
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import stored_dialect
 from argosy.sql.parser.utility.trees import rewrite
 from argosy.sql.planner.binder import Binder, Scope
-from argosy.sql.planner.binding.quotients import over_stored_row
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.columns import column_default, enforce_not_null
 from argosy.sql.planner.context import PlanContext
@@ -91,8 +89,7 @@ def bind_default(column: Column, context: PlanContext) -> Expression:
     """Return the value of a column that a row leaves out. It raises 23502 if that is a forbidden NULL."""
     text = nextval_text(column.sequence) if column.identity else column.default_text
     if not text:
-        value = with_wide_scale(column_default(column).value, base_type(column))
-        return enforce_not_null(column, Constant(value, column.type))
+        return enforce_not_null(column, column_default(column))
     return bind_stored(column, text, ClauseBinder(context, Scope()).binder)
 
 
@@ -121,7 +118,7 @@ def compile_generated_columns(table: Table) -> Callable[[Rows], Rows] | None:
     fields, steps = table_fields(table, table.name), []
     for position, column in enumerate(table.columns):
         if column.generated:
-            value = over_stored_row(bind_stored(column, column.generated, row_binder(fields)))
+            value = bind_stored(column, column.generated, row_binder(fields))
             steps.append(compile_projection((*fields[:position], value, *fields[position + 1 :]), fields))
 
     def compute(rows: Rows) -> Rows:

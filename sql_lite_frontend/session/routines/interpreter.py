@@ -4,10 +4,9 @@ from collections.abc import Callable, Iterable
 from itertools import chain
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.datatypes.builtin.fractions import with_wide_scale
 from argosy.sql.base.datatypes.builtin.records import RECORD, RowValue
 from argosy.sql.base.datatypes.pg_types import named_type, pg_type_of
-from argosy.sql.base.datatypes.user_types import base_type, composite_of, domain_of, record_type
+from argosy.sql.base.datatypes.user_types import composite_of, domain_of, record_type
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import TypeInfo
@@ -153,9 +152,9 @@ class Interpreter(Evaluator):
             element = kind._replace(type=kind.type.element)
             if len(step.targets) == 1 or (row := composite_of(kind)) is None:
                 return array.items, lambda each: self.store(target, each, element)
-            types = list(map(base_type, row.members))
-            rows = [each and tuple(map(with_wide_scale, each, types)) for each in array.items]
-            output = Output(tuple(each.name for each in row.members), tuple(map(info_of, row.members)), rows, 0)
+            output = Output(
+                tuple(each.name for each in row.members), tuple(map(info_of, row.members)), list(array.items), 0
+            )
         elif not (output := (yield from self.run(source, None))).columns:
             raise SqlError("42601", "FOR needs a statement that returns rows")
         return _rows(output), self.row_storer(step.targets, output)

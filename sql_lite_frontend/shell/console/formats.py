@@ -14,13 +14,12 @@ from io import StringIO
 
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.datatypes.registry import to_text
-from argosy.sql.base.guard_digits import Guarded
 from argosy.sql.base.rows import Rows, Value
 
 TABLE_ROWS = 500  # The rows per table. A longer result is printed as several tables.
 CELL_CHARS_MAX = 1_000  # The table format cuts longer values. The other formats do not.
 CONSOLE_WIDTH = 1_000_000  # Effectively unlimited, because the pager scrolls sideways.
-NUMBERS = (int, float, Decimal, Guarded)
+NUMBERS = (int, float, Decimal)
 NULL = "NULL"
 # Readers detect the delimiter, so all common ones are quoted. PostgreSQL's COPY can take a bare `\.` as the end.
 NEEDS_QUOTES = re.compile(r'[",;|\t\r\n]|^\s|\s$|^$|^\\\.$')

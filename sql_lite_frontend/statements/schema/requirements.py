@@ -10,7 +10,13 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import CLUSTER_VERSIONS, FIRST_VERSION, HOSTS_VERSION, POSTGRES_VERSION
+from argosy.node.protocol.versions import (
+    CLUSTER_VERSIONS,
+    EXACT_DECIMALS_VERSION,
+    FIRST_VERSION,
+    HOSTS_VERSION,
+    POSTGRES_VERSION,
+)
 from argosy.sql.base.datatypes.builtin.bits import Bit
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.pg_types import TYPES_BY_OID
@@ -19,6 +25,7 @@ from argosy.sql.base.datatypes.user_types import Composite, Domain, TypeDescript
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.base.types import Type
+from argosy.sql.base.values import SHORT_DIGITS
 from argosy.sql.functions.pg_library import bits
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import tokenize
@@ -152,8 +159,17 @@ def _text_requirements(text: str, is_query: bool = False) -> Iterator[Requiremen
             yield Requirement(rules_of(call.dialect).functions.since(call.name), f"storing {call.name}", call.name)
             if call.name in _BIT_OPERATORS and any(map(_is_bit_string, call.arguments)):
                 yield Requirement(_BIT_OPERATORS[call.name], f"storing {call.name} of bit strings")
+        if postgres_source(text) is None and _has_long_number(tree):
+            yield Requirement(EXACT_DECIMALS_VERSION, f"storing a cast or a number of over {SHORT_DIGITS} digits")
         for cast in find_nodes(tree, ast.Cast):
             yield from _type_requirements(cast.declared or cast.type)
+
+
+def _has_long_number(tree: ast.Query | ast.Expression) -> bool:
+    precisions = [each.arguments[1] for each in find_nodes(tree, ast.Call) if each.name == "fit"]
+    digits = [each.value for each in precisions if isinstance(each, ast.Constant)]
+    digits += [each.value.adjusted() + 1 for each in find_nodes(tree, ast.Constant) if each.type is Type.NUMERIC]
+    return any(each > SHORT_DIGITS for each in digits)
 
 
 def _is_bit_string(node: ast.Expression) -> bool:

@@ -151,7 +151,7 @@ SHORTCUTS = (
         "SELECT max(o_orderdate::timestamp AT TIME ZONE 'Europe/Oslo') FROM orders",
         "sql.base.text_formats.dates:find_zone",
     ),
-    memoized("decimal-units", "SELECT sum(o_custkey::numeric(12, 2)) FROM orders", "sql.base.guard_digits:place_unit"),
+    memoized("decimal-units", "SELECT sum(o_custkey::numeric(12, 2)) FROM orders", "sql.base.values:place_unit"),
     memoized("requirements", "upgrade-migrations", "sql.statements.schema.requirements:_stored_requirements"),
     memoized("declared-types", "catalog-loads", "sql.storage.descriptor_encoding:_read_declared"),
     memoized(

@@ -15,12 +15,10 @@ import pytest
 from hypothesis import given, note
 from hypothesis import strategies as st
 
-from argosy.dbapi.values import python_values
 from tests.sql.support.distortion import distort_plans
 
 EXAMPLES = 60
-NUMERIC = Context(prec=38, rounding=ROUND_HALF_UP)
-WIDE = Context(prec=500, rounding=ROUND_HALF_UP)
+WIDE = Context(prec=1000, rounding=ROUND_HALF_UP)
 IDS = (1, 2, 3, 4)
 CENTS = (7, -1999, 50, 0)
 PRICES = tuple(map(Decimal, ("0.07", "19.99", "-0.50", "12345678901234567.25")))
@@ -28,7 +26,14 @@ LITERALS = ("0.1", "0.2", "0.06", "0.01", "0.07", "100.0", "2.5", "0.0", "1e3", 
 
 
 def rounded(value: Decimal, places: int) -> Decimal:
+    if value.as_tuple().exponent >= -places:
+        return value
     return value.quantize(Decimal(1).scaleb(-places), context=WIDE)
+
+
+def quotient(left: Decimal, right: Decimal) -> Decimal:
+    scale = max(0, -left.as_tuple().exponent, -right.as_tuple().exponent)
+    return Context(max(38, (left / right).adjusted() + 1 + scale), ROUND_HALF_UP).divide(left, right)
 
 
 UNARY: dict[str, Callable] = {
@@ -43,13 +48,13 @@ UNARY: dict[str, Callable] = {
     "(SELECT {})": lambda value: value,
     "(SELECT x FROM (SELECT {} AS x) AS d)": lambda value: value,
     "(SELECT sum(x) FROM (VALUES ({}), (0.1)) AS d (x))": lambda value: value + Decimal("0.1"),
-    "(SELECT avg(x) FROM (SELECT {} AS x UNION ALL SELECT 1) AS d)": lambda value: (value + 1) / 2,
+    "(SELECT avg(x) FROM (SELECT {} AS x UNION ALL SELECT 1) AS d)": lambda value: quotient(value + 1, Decimal(2)),
 }
 BINARY: dict[str, Callable] = {
     "({} + {})": operator.add,
     "({} - {})": operator.sub,
     "({} * {})": operator.mul,
-    "coalesce({} / nullif({}, 0), 0)": lambda left, right: left / right if right else 0,
+    "coalesce({} / nullif({}, 0), 0)": lambda left, right: quotient(left, right) if right else 0,
     "coalesce({} % nullif({}, 0), 0)": lambda left, right: WIDE.remainder(left, right) if right else 0,
     "least({}, {})": min,
     "greatest({}, {})": max,
@@ -71,7 +76,7 @@ def literal(text: str) -> Term:
 
 
 def apply_template(template: str, function: Callable, *arguments: Term) -> Term:
-    with localcontext(NUMERIC):
+    with localcontext(WIDE):
         values = tuple(+Decimal(function(*row)) for row in zip(*(each.values for each in arguments), strict=True))
     text = template.format(*(each.text for each in arguments))
     numeric = arguments[0].numeric if template.startswith("CASE") else any(each.numeric for each in arguments)
@@ -91,7 +96,7 @@ def random_term(rng: Random, depth: int) -> Term:
 
 def check_term(run, term: Term) -> None:
     text, expected = term.text, list(term.values)
-    actual = [value for (value,) in python_values(run(f"SELECT {text} FROM t ORDER BY id"))]
+    actual = [value for (value,) in run(f"SELECT {text} FROM t ORDER BY id")]
     assert actual == (expected if term.numeric else list(map(float, expected)))
     assert {type(each) for each in actual} == {Decimal if term.numeric else float}
 

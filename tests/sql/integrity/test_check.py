@@ -50,13 +50,7 @@ def damage(pg):
         ("int GENERATED ALWAYS AS (id * 2) STORED", [2, 5], ["generated"], "UPDATE t SET c = DEFAULT"),
         (  # Release 0.5.0 has stored the first value, whose last place is wrong.
             "numeric(65, 30) GENERATED ALWAYS AS ((id * 100000000)::numeric(65, 30) / 3) STORED",
-            [Decimal("33333333." + "3" * 29 + "0"), Decimal(5)],
-            ["generated"],
-            "UPDATE t SET c = DEFAULT",
-        ),
-        (
-            "numeric(65, 30)[] GENERATED ALWAYS AS (ARRAY[(id * 100000000)::numeric(65, 30) / 3]) STORED",
-            [Array([Decimal("33333333." + "3" * 29 + "0")]), Array([Decimal(5)])],
+            [Decimal("33333333." + "3" * 29 + "0"), Decimal("66666666." + "6" * 29 + "7")],
             ["generated"],
             "UPDATE t SET c = DEFAULT",
         ),

@@ -11,7 +11,6 @@ from decimal import ROUND_HALF_UP, Decimal
 from functools import partial
 from math import isfinite
 
-from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.datatypes.builtin.integers import RANGE_CHECKS
 from argosy.sql.base.datatypes.definition import (
     LENGTH_HEADER,
@@ -28,7 +27,6 @@ from argosy.sql.base.datatypes.definition import (
 from argosy.sql.base.datatypes.keys import encode_numeric, encode_real
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.floats import canonical_float, to_single
-from argosy.sql.base.guard_digits import scale_restorer
 from argosy.sql.base.rows import Value
 from argosy.sql.base.text_formats.encodings import Encoding
 from argosy.sql.base.text_formats.numbers import (
@@ -44,9 +42,9 @@ from argosy.sql.base.types import NUMBER_LIKE_TYPES, Type, Typed, TypeInfo
 from argosy.sql.base.values import (
     NUMERIC_CHARS_MAX,
     NUMERIC_DIGITS_MAX,
+    NUMERIC_SCALE_MAX,
     check_real,
     fit_numeric,
-    guarded_fit,
     normalize_numeric,
 )
 
@@ -148,17 +146,19 @@ class Numeric(DataType):
 
     def with_sizes(self, name: str, sizes: Sequence[int], location: int) -> DataType:
         digits, scale = (*sizes, 0, 0)[:2]
-        if sizes and (len(sizes) > 2 or not 1 <= digits <= NUMERIC_DIGITS_MAX or scale > digits):
+        if sizes and (
+            len(sizes) > 2 or not 1 <= digits <= NUMERIC_DIGITS_MAX or scale > min(digits, NUMERIC_SCALE_MAX)
+        ):
             message = f"NUMERIC precision must be 1 to {NUMERIC_DIGITS_MAX}, and the scale cannot exceed it"
-            raise SqlError("42601", message, location)
+            raise SqlError("42601", f"{message} or {NUMERIC_SCALE_MAX}", location)
         return Numeric(digits, scale)
 
     def with_modifiers(self, modifiers: Sequence[int], location: int) -> DataType:
         digits, scale = (*modifiers, 0)[:2]
         if len(modifiers) > 2 or not 1 <= digits <= 1000:
             raise SqlError("22023", f"NUMERIC precision {digits} must be between 1 and 1000", location)
-        if not 0 <= scale <= min(digits, NUMERIC_DIGITS_MAX):
-            subject = f"a NUMERIC scale that is negative, or above the precision or {NUMERIC_DIGITS_MAX}"
+        if not 0 <= scale <= min(digits, NUMERIC_SCALE_MAX):
+            subject = f"a NUMERIC scale that is negative, or above the precision or {NUMERIC_SCALE_MAX}"
             raise SqlError("0A000", f"{subject}, is not supported", location)
         return Numeric(digits, scale)
 
@@ -170,11 +170,10 @@ class Numeric(DataType):
 
     def fit(self, column: str | None) -> Converter | None:
         digits, scale = self.digits, self.scale
-        return guarded_fit(lambda value: fit_numeric(value, digits, scale), digits, scale) if digits else None
+        return (lambda value: fit_numeric(value, digits, scale)) if digits else None
 
     def postgres_fit(self, explicit: bool = False) -> Converter | None:
-        digits, scale = self.digits, self.scale
-        return guarded_fit(partial(fit_precision, digits, scale), digits, scale) if digits else None
+        return partial(fit_precision, self.digits, self.scale) if self.digits else None
 
     def conversions(self) -> Conversions:
         return {
@@ -197,18 +196,6 @@ FRACTION_TYPES = (REAL, _Float4(), _ExactReal(), NUMERIC)
 def precision_of(typed: Typed) -> Numeric | None:
     """Return the type of a column or a cast if that is NUMERIC(digits, scale), or an array of it."""
     return typed.declared if isinstance(typed.declared, Numeric) else None
-
-
-def wide_scale_of(typed: Typed) -> int:
-    """Return the scale of a NUMERIC with over 38 digits, whose stored values can lack zeros at the end, or else 0."""
-    numeric = precision_of(typed)
-    return numeric.scale if numeric and numeric.digits > NUMERIC_DIGITS_MAX else 0
-
-
-def with_wide_scale(stored: Value, typed: Typed) -> Value:
-    """Return a stored value of any type with the zeros that it lacks of its `wide_scale_of`, as guard digits."""
-    scale = wide_scale_of(typed)
-    return elementwise(scale_restorer(scale), typed.type)(stored) if scale and stored is not None else stored
 
 
 def value_type(typed: Typed, nullable: bool = True) -> TypeInfo:

@@ -10,7 +10,7 @@ from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, PARAMETERS_MAX
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, loses_digits, normalize_numeric
+from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, normalize_numeric
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, call, rule
 from argosy.sql.parser.query.budget import expression_too_deep
@@ -49,8 +49,6 @@ def number(text: str, location: int) -> ast.Constant | ast.Cast:
         rounded = normalize_numeric(Decimal(text))
     except (SqlError, InvalidOperation):
         raise SqlError("22003", f"{text[:40]} is out of range for type numeric", location) from None
-    if loses_digits(Decimal(text), rounded):  # The binder decides whether that is allowed.
-        return ast.Cast(ast.Constant(text, Type.UNKNOWN, location), Type.NUMERIC, location, dialect=POSTGRES)
     return ast.Constant(rounded, Type.NUMERIC, location)
 
 

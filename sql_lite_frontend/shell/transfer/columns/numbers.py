@@ -10,7 +10,7 @@ from decimal import Decimal
 from math import isfinite
 
 from argosy.sql.base.types import Type
-from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, NUMERIC_CHARS_MAX, NUMERIC_DIGITS_MAX
+from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, NUMERIC_CHARS_MAX, SHORT_DIGITS
 
 REAL_DIGITS = 15  # REAL keeps any number with this many digits.
 SPELLINGS_MAX = 10_000  # The maximum number of fractions that are kept per column, to find 3.1 beside 3.10.
@@ -145,7 +145,7 @@ class NumberProfile:
             real, exact = float(number), Decimal(number)
             if not isfinite(real) or Decimal(repr(real)) != exact:
                 self._needs_numeric = True
-                self._too_long |= not isfinite(real) or not real or len(exact.as_tuple().digits) > NUMERIC_DIGITS_MAX
+                self._too_long |= not isfinite(real) or not real or len(exact.as_tuple().digits) > SHORT_DIGITS
         if "e" not in digits.lower():
             self._padded = self._padded or PADDED_FRACTION.search(number) is not None
             self._scales.add(len(number) - number.index("."))

@@ -1,21 +1,14 @@
-"""Quotients in columns with more places than the 38 digits of NUMERIC may leave."""
+"""Quotients and other long results in wide NUMERIC columns."""
 
-from contextlib import closing
 from decimal import Decimal
 from fractions import Fraction
-from random import Random
 
 import pytest
 
-from argosy import dbapi
-from argosy.sql.base.datatypes.builtin.records import RowValue
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.guard_digits import scale_of
-from argosy.sql.base.identity import is_same_value
-from argosy.sql.base.values import normalize_numeric
-from argosy.sql.executor.spill.codec import BlockCodec
+from argosy.sql.base.values import scale_of
+from argosy.sql.executor.pushed import translation
 from argosy.sql.pushdown import evaluation
-from argosy.sql.session import executemany
 
 THIRD = Decimal("33333333." + "3" * 30)
 HALFWAY = "2418374149927775592.629398585246762858"  # Its 99th part has 4 and 6 after the 18th place.
@@ -55,32 +48,10 @@ def test_a_quotient_has_all_places_of_its_column(account, statement):
     assert account.value("SELECT q FROM account") == THIRD
 
 
-@pytest.mark.parametrize("dialect", ["pg", "run"])
-def test_a_quotient_is_right_or_refused(account, request, dialect):
-    execute, rng, outcomes = request.getfixturevalue(dialect), Random(1), set()
-    for _ in range(60):
-        dividend, divisor = rng.randrange(10**8, 10 ** rng.choice([9, 10, 18])), rng.randrange(3, 99)
-        account("UPDATE account SET n = $1", Decimal(dividend))
-        try:
-            execute(f"UPDATE account SET q = n / {divisor}")
-        except SqlError as error:
-            outcomes.add(error.state)
-        else:
-            outcomes.add("stored")
-            assert Fraction(account.value("SELECT q FROM account")) == round(Fraction(dividend, divisor), 30)
-    assert outcomes == {"stored", "22003"}
-
-
-def test_a_rounded_average_that_ends_in_zero_is_refused(account):
-    average = "SELECT avg(n * 100 * (k = 1)::int) FROM account, generate_series(1, 99) k"
-    assert account.value(average) == Decimal("101010101." + "01" * 14 + "0")
-    assert account.error(f"UPDATE account SET q = ({average})").state == "22003"
-
-
-def test_an_index_keeps_the_quotients_of_earlier_releases(account):
+def test_an_index_holds_the_quotient_that_a_query_shows(account):
     account("CREATE UNIQUE INDEX ON account ((n / 3))")
     error = account.error("INSERT INTO account VALUES (100000000)")
-    assert f"=({str(THIRD)[:-1]})" in error.fields["detail"]
+    assert f"=({THIRD})" in error.fields["detail"]
     assert account("SELECT count(*) FROM account WHERE n / 3 = $1", THIRD) == [(1,)]
 
 
@@ -140,8 +111,9 @@ def test_a_quotient_is_rounded_only_once(routines, statement, factor):
         "UPDATE account SET q = 101010101." + "01" * 15,
     ],
 )
-def test_a_number_of_39_digits_is_refused_although_its_38th_is_zero(routines, statement):
-    assert routines.error(statement).state == "22003"
+def test_a_number_of_39_digits_is_stored(routines, statement):
+    routines(statement)
+    assert routines.value("SELECT max(q) FROM account") == Decimal("101010101." + "01" * 15)
 
 
 @pytest.mark.parametrize(
@@ -189,11 +161,6 @@ def test_foreach_keeps_the_scale_of_stored_fields(account):
     account("ROLLBACK")
 
 
-def test_guard_digits_split_no_batch_of_parameters():
-    rows = [(normalize_numeric(Decimal(each)),) for each in (0.1, 0.5, 0.3)]
-    assert len(executemany._batches(rows)) == 1
-
-
 @pytest.mark.parametrize(
     ("text", "scale"), [("1e5", 0), ("10", 0), ("-1.50", 2), ("0e-30", 30), ("." + "1" * 200, 200)]
 )
@@ -201,81 +168,22 @@ def test_the_scale_counts_all_places(text, scale):
     assert scale_of(Decimal(text)) == scale
 
 
-def test_ranges_sum_guard_digits_once_all_nodes_can(account, at_version, monkeypatch):
+def test_ranges_compute_decimals_once_all_nodes_can(account, at_version, monkeypatch):
     account("CREATE TABLE parts (p decimal(38, 30)); INSERT INTO parts VALUES (5e7), (5e7)")
     replies, encode = [], evaluation.encode_rows
     monkeypatch.setattr(evaluation, "encode_rows", lambda *reply: replies.append(reply) or encode(*reply))
     query = "SELECT (sum(p / 1.5 * 10) / 20)::decimal(65, 30) FROM parts"
-    with at_version(14):
+    with at_version(15):
         assert account.value(query) == THIRD
     assert not replies
     assert account.value(query) == THIRD
     assert replies
 
 
-def test_a_check_accepts_the_quotient_of_this_and_of_earlier_releases(account):
+def test_a_check_accepts_only_the_quotient_that_is_stored(account):
     account("ALTER TABLE account ADD CHECK (q = n / 3)")
     assert account.value("UPDATE account SET q = n / 3 RETURNING q") == THIRD
-    account(f"UPDATE account SET q = {str(THIRD)[:-1]}")
-    assert account.error(f"UPDATE account SET q = {str(THIRD)[:-1]}4").state == "23514"
-
-
-def test_a_check_sees_a_difference_in_the_guard_digits(account):
-    account("UPDATE account SET n = 2e8")
-    assert account.error("ALTER TABLE account ADD CHECK (n / 3 * 3 = n)").state == "23514"
-
-
-def test_a_quotient_of_decimal_literals_is_right_or_refused(account, run):
-    run("UPDATE account SET q = 100000000 / 3.0")
-    assert account.value("SELECT q FROM account") == THIRD
-    with pytest.raises(SqlError, match="38 significant digits"):
-        run("UPDATE account SET q = 10000000000 / 99.0")
-    with pytest.raises(SqlError, match="38 significant digits"):
-        run("INSERT INTO account (q) SELECT 10000000000 / 99.0")
-    run("UPDATE account SET q = 10000000000 / 3.0 - 3300000000")
-    assert account.value("SELECT q FROM account") == THIRD
-
-
-@pytest.mark.parametrize(
-    ("value", "expected"),
-    [
-        ("k / 3.0 - 3333333333", Fraction(1, 3)),
-        ("abs(-(k / 3.0)) - floor(k / 3.0)", Fraction(1, 3)),
-        ("round(k / 3.0, 30) % 1", Fraction(1, 3)),
-        ("sum(k / 3.0) - 3333333333", Fraction(1, 3)),
-        ("CAST(-3333333333 AS NUMERIC) + k / 3.0", Fraction(1, 3)),
-        ("(SELECT k / 3.0) - 3333333333", Fraction(1, 3)),
-        ("power(1.1, 20 / 3.0 * 3)", Fraction(11, 10) ** 20),
-        ("k % (k / 7.0) + k % (k / 6.0)", 0),
-        ("k % (CAST(k AS NUMERIC) / 6)", 0),
-        ("max(k / 3.0) - 3333333333", Fraction(1, 3)),
-        ("sum(k * (1 / 3.0)) - 3333333333", Fraction(1, 3)),
-        ("sum(k / 3.0) OVER () - 3333333333", Fraction(1, 3)),
-        ("power(k / 3.0, 2) - 11111111111111111111", Fraction(1, 9)),
-        ("sqrt(k / 9.0 * k) - 3333333333", Fraction(1, 3)),
-        ("k + -9999999999." + "6" * 40, Fraction(1, 3)),
-        ("k * 0 + 232436498.17123550381370711577930275", Fraction("232436498.17123550381370711577930275")),
-    ],
-)
-def test_a_query_over_decimal_literals_stores_all_places(account, run, value, expected):
-    account("CREATE TABLE whole (k bigint); INSERT INTO whole VALUES (10000000000)")
-    run(f"INSERT INTO account (q) SELECT {value} FROM whole")
-    assert Fraction(account.value("SELECT max(q) FROM account")) == round(expected, 30)
-
-
-def test_stored_code_gets_the_guard_digits_of_decimal_literals(account, run):
-    run("CREATE VIEW third AS SELECT CAST(10000000000 / 3.0 - 3300000000 AS NUMERIC) AS v")
-    account(BLOCK.format("SELECT v INTO x FROM third; UPDATE account SET q = x"))
-    run("DROP VIEW third")
-    assert account.value("SELECT q FROM account") == THIRD
-
-
-def test_ranges_filter_by_decimal_literals_for_a_write_to_a_wide_column(account, run, monkeypatch):
-    account("ALTER TABLE account ADD k bigint; UPDATE account SET k = 1")
-    replies, encode = [], evaluation.encode_rows
-    monkeypatch.setattr(evaluation, "encode_rows", lambda *reply: replies.append(reply) or encode(*reply))
-    assert run("UPDATE account SET q = 0 WHERE k * 1.5 > 0") == 1
-    assert replies
+    assert account.error(f"UPDATE account SET q = {str(THIRD)[:-1]}").state == "23514"
 
 
 @pytest.mark.parametrize("source", ["SELECT 100000000.5{}", "VALUES (100000000 + 0.5{})"])
@@ -284,31 +192,11 @@ def test_a_decimal_literal_may_be_padded_with_zeros(account, run, source):
     assert account.value("SELECT max(q) FROM account") == Decimal("100000000.5")
 
 
-def test_a_temporary_file_keeps_guard_digits():
-    value = normalize_numeric(Decimal("0." + "3" * 50))
-    rows = [(value, RowValue((1, value))), (Decimal(1), None), (None, RowValue())]
-    codec = BlockCodec()
-    assert is_same_value(codec.decode(codec.encode(rows)), rows)
-    assert not is_same_value(value, Decimal(value))
-
-
 def test_a_generated_column_depends_only_on_the_stored_row(account):
     account("ALTER TABLE account ADD p numeric")
     account("ALTER TABLE account ADD rest decimal(65, 30) GENERATED ALWAYS AS (p % 1) STORED")
     first = account.value("UPDATE account SET p = n * 1000 / 3 RETURNING rest")
     assert first == account.value("UPDATE account SET p = p RETURNING rest")
-
-
-def test_the_error_of_guard_digits_changes_no_whole_number(account, run):
-    run("UPDATE account SET q = floor(n * 2 / 3 * 3) + n * 2 / 3 * 3 % 1")
-    assert account.value("SELECT q FROM account") == 2 * 10**8
-
-
-def test_a_program_gets_plain_decimals():
-    with closing(dbapi.connect(":memory:")) as connection:
-        query = "SELECT CAST(1 AS NUMERIC) / 3, CAST('{1e50}' AS NUMERIC[])"
-        value, (element,) = connection.execute(query).fetchone()
-    assert type(value) is type(element) is Decimal
 
 
 @pytest.mark.parametrize(
@@ -361,24 +249,15 @@ CANCELLING = [
 @pytest.mark.parametrize(
     ("dialect", "third"), [("run", "1 / 3.0"), ("run", "CAST(1 AS NUMERIC) / 3"), ("pg", "0." + "3" * 36)]
 )
-def test_a_calculation_that_exhausts_its_guard_digits_is_refused(account, request, dialect, third, value):
+def test_large_terms_cancel_exactly(account, request, dialect, third, value):
     account("ALTER TABLE account ADD k bigint; UPDATE account SET k = 1")
     execute = request.getfixturevalue(dialect)
-    execute("UPDATE account SET q = " + value.format(big="1e60", small="1e-60", third=third))
-    assert account.value("SELECT q FROM account") == Decimal("0." + "3" * 30)
-    for digits in (140, 160, 250):
-        with pytest.raises(SqlError, match="loses too many digits"):
-            execute("UPDATE account SET q = " + value.format(big=f"1e{digits}", small=f"1e-{digits}", third=third))
+    for digits in (60, 250):
+        execute("UPDATE account SET q = " + value.format(big=f"1e{digits}", small=f"1e-{digits}", third=third))
+        assert account.value("SELECT q FROM account") == Decimal("0." + "3" * 30)
 
 
-@pytest.mark.parametrize(
-    "value", ["sqrt(n * 2e112) % 1", "sign(1e200 + 0.3 - 1e200 - 1)", "exp(1e200 - (1e200 + 0.3))"]
-)
-def test_a_function_that_lacks_digits_is_refused(account, value):
-    assert account.error(f"UPDATE account SET q = {value}").state == "22003"
-
-
-def test_floor_sees_a_difference_beyond_the_guard_digits(account):
+def test_floor_sees_a_tiny_difference(account):
     assert account.value("UPDATE account SET q = floor(1 - 1e-170) RETURNING q") == 0
 
 
@@ -398,20 +277,15 @@ def iteration(start, step, count):
     ("start", "step", "count", "expected"),
     [
         (0, "x + (1 / 3.0 - x) * 0.9", 600, Fraction(1, 3)),
-        (0, "x * (1 + 0.05 / 12)", 12, 0),
+        (0, "x * (1 + 0.05 / 12)", 40, 0),
         ("1 / 3.0", "2 * x - earlier", 600, Fraction(601, 3)),
         (1, "1.8 * x - 0.81 * earlier + 0.01 / 3", 900, Fraction(1, 3)),
         (0.1, "2.8 * x * (1 - x)", 600, Fraction(9, 14)),
     ],
 )
-def test_a_stable_iteration_keeps_its_guard_digits(account, run, start, step, count, expected):
+def test_a_stable_iteration_keeps_its_places(account, run, start, step, count, expected):
     run(iteration(start, step, count))
     assert Fraction(account.value("SELECT q FROM account")) == round(expected, 30)
-
-
-def test_an_iteration_that_magnifies_its_error_is_refused(account, run):
-    with pytest.raises(SqlError, match="loses too many digits"):
-        run(iteration("1 / 3.0", "x + x + x + x - 1", 230))
 
 
 def test_a_check_accepts_the_endless_fraction_that_it_names(run):
@@ -422,10 +296,21 @@ def test_a_check_accepts_the_endless_fraction_that_it_names(run):
     assert raised.value.state == "23514"
 
 
-def test_a_wide_field_gets_the_guard_digits_of_decimal_literals(account, run):
-    run("CREATE VIEW third AS SELECT CAST(10000000000 / 3.0 - 3300000000 AS NUMERIC) AS v")
-    account("BEGIN; CREATE TYPE pair AS (n decimal(65, 30), k int); CREATE TABLE nested (p pair)")
-    stored = account.value("INSERT INTO nested SELECT ROW(v, 1)::pair FROM third RETURNING (p).n")
-    account("ROLLBACK")
-    run("DROP VIEW third")
-    assert stored == THIRD
+def test_an_amount_is_stored_as_it_is_shown(account, run):
+    charge = "round(CAST(19.99 AS NUMERIC) / 12 * 6, 2)"
+    assert run(f"UPDATE account SET q = {charge} RETURNING q, {charge}") == [(Decimal("9.99"),) * 2]
+
+
+@pytest.mark.parametrize("version", [1, 2])
+@pytest.mark.parametrize("query", ["SELECT sum(n) FROM account", "SELECT n FROM account WHERE n * n > 0"])
+def test_ranges_leave_the_arithmetic_of_earlier_releases_to_the_client(account, monkeypatch, version, query):
+    encode = translation.encode_program
+    monkeypatch.setattr(translation, "encode_program", lambda program: encode(program._replace(version=version)))
+    monkeypatch.setattr(evaluation, "encode_rows", lambda *_: pytest.fail("the node has run the program"))
+    assert account.value(query) == 10**8
+
+
+@pytest.mark.parametrize("value", ["CAST(1 AS NUMERIC(65, 30))", "9" * 39])
+def test_a_text_that_earlier_releases_cannot_parse_waits_for_the_upgrade(run, at_version, value):
+    with at_version(15), pytest.raises(SqlError, match="needs cluster version 16"):
+        run(f"CREATE TABLE wide (n NUMERIC CHECK (n < {value}))")

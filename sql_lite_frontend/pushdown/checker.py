@@ -64,7 +64,7 @@ class CheckedProgram:
 
 def check_program(program: Program) -> CheckedProgram:
     """Validate a program. Raises Declined."""
-    _require(program.version == version_of(program), "the program has the version of another release")
+    _require(program.version == version_of(program), "the program has an unknown version")
     size = len(program.nodes) + len(program.aggregates or ())
     _require(size * max(2, 1 + len(program.older)) <= 2 * NODES_MAX, "the program is too large")
     _check_layout(program)

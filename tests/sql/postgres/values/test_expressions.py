@@ -45,14 +45,14 @@ def test_an_inet_index_serves_equality_and_nothing_that_needs_an_order(pg):
     assert "high" not in plan
 
 
-def test_every_way_of_writing_refuses_an_oversized_numeric(pg, run):
+def test_every_way_of_writing_keeps_a_long_numeric(pg, run):
     pg("CREATE TABLE t (n numeric(78, 0))")
     large = str(2**128 - 1)
-    assert pg.error("INSERT INTO t VALUES ($1)", large).state == "22003"
-    with pytest.raises(SqlError, match="38 significant digits"):
-        pg.answers("COPY t FROM STDIN", [f"{large}\n".encode()])
-    with pytest.raises(SqlError, match="38 significant digits"):
-        run("INSERT INTO t VALUES (CAST(? AS NUMERIC))", (large,))
+    pg("INSERT INTO t VALUES ($1)", large)
+    pg.answers("COPY t FROM STDIN", [f"{large}\n".encode()])
+    run("INSERT INTO t VALUES (CAST(? AS NUMERIC))", (large,))
+    run(f"INSERT INTO t VALUES ({large})")
+    assert pg.text("DELETE FROM t RETURNING n") == [(large,)] * 4
     pg("INSERT INTO t VALUES " + ", ".join(["(1e40)"] * 10))
     assert pg.text("SELECT DISTINCT n FROM t") == [(str(10**40),)]
 

@@ -21,6 +21,7 @@ references/      foreign keys
 stored_code.py   the interface to functions and triggers
 generation/      generated keys, and the functions of sequences
 statistics/      the upkeep of the statistics of tables
+validity/        the check of indexes and constraints that another release or host has computed
 system/          PostgreSQL's system tables and functions
 session_state.py  the state of a session, and the features that take part in its transactions
 transaction_state.py  the state of one attempt of a transaction

@@ -1,6 +1,6 @@
 """The state of one attempt of a SQL transaction, besides its key-value writes."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 from sys import maxsize
@@ -21,10 +21,11 @@ from argosy.sql.executor.spill.stored_rows import KeptRows
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.executor.statistics.cache import StatisticsCache
 from argosy.sql.executor.undo import ON_ROLLBACK, Effect, Effects, Position, UndoLog
+from argosy.sql.executor.validity.schedule import CheckSchedule
 from argosy.sql.executor.writes.numbers import CommandNumbers
 from argosy.sql.functions.environment import Environment, Sources
 from argosy.sql.parser import ast
-from argosy.sql.storage.catalog import Schema
+from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.catalog_dependency import CatalogDependency
 from argosy.sql.storage.counters import Counter
 from argosy.sql.storage.namespaces import RELATIONS, Group, find_name, read_path
@@ -48,6 +49,7 @@ class PendingWork:
     needs_cleanup: bool = False
     dropped_storage: tuple[bytes, ...] = ()  # the prefixes of tables and indexes
     backfill: Any = None
+    checked_tables: tuple[Table, ...] = ()  # A check before the commit would conflict with a change of their schema.
     role_edits: tuple[Callable[[AccessRules], AccessRules], ...] = ()  # The placement driver stores them afterwards.
     audited: tuple[str, ...] = ()  # the statements for the audit log
     new_storage: frozenset[int] = frozenset()
@@ -55,15 +57,6 @@ class PendingWork:
 
 
 NO_WORK = PendingWork()
-
-
-@dataclass(slots=True)
-class IndexVerification:
-    """An engine's progress in comparing the index at `prefix` with its table. `next_key` is None at the end."""
-
-    prefix: bytes
-    next_key: bytes | None
-    has_mismatch: bool = False
 
 
 class Checkpoint(Position, dict=True):
@@ -107,7 +100,7 @@ class TransactionState(codec.FastStruct, eq=False):
     sources: Sources
     workspace: Workspace
     statistics: StatisticsCache
-    verifications: dict[tuple[int, int], IndexVerification]  # by table id and index id
+    checks: CheckSchedule
     session: SessionState
     undo: UndoLog
     scope: TransactionScope
@@ -117,6 +110,7 @@ class TransactionState(codec.FastStruct, eq=False):
     start_time: float | None
     isolation: str | None = None  # The first statement fixes it.
     is_read_committed: bool = False
+    is_first_statement: bool = False  # whether the running statement has begun without any earlier snapshot
     numbers: CommandNumbers = codec.field(default_factory=CommandNumbers)
     kept_rows: KeptRows = codec.field(default_factory=KeptRows)
     saved_settings_bytes: int = 0  # the older values that savepoints keep
@@ -133,6 +127,13 @@ class TransactionState(codec.FastStruct, eq=False):
     def current_schema(self) -> Coro[Schema]:
         """Return the schema that the statement sees."""
         return self.catalog.current(self.transaction)
+
+    def check_tables(self, tables: Iterable[Table | None]) -> Coro[None]:
+        """Schedule the checks that tables need. A first statement begins them, and starts again to use the result."""
+        may_begin = self.is_first_statement
+        self.is_first_statement = False  # Later calls come from stored code, or follow effects.
+        if self.checks.note(tables) and may_begin and (yield from self.checks.advance(self.session.warn)):
+            raise Restart(StaleSnapshot())
 
     def search_path(self, schema: Schema) -> Coro[SearchPath]:
         """Return the search path that is in effect."""

@@ -11,9 +11,10 @@ from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.integrity.duplicates import DuplicateSearch, can_store_duplicates
 from argosy.sql.integrity.indexes import IndexComparison
 from argosy.sql.integrity.reader import Progress, TableReader
-from argosy.sql.integrity.report import Damage, Report, TableFindings, Unchecked
+from argosy.sql.integrity.report import Damage, OutdatedIndex, Report, TableFindings, Unchecked
 from argosy.sql.integrity.rows import find_orphans, row_rules
 from argosy.sql.integrity.storage import StorageCheck
+from argosy.sql.planner.stored.host_data import Validity, validity_of
 from argosy.sql.storage.catalog import Table, all_tables
 from argosy.sql.storage.databases import DEFAULT_NAMES, created_databases, keyspace_of
 from argosy.sql.storage.index_entries import tuple_getter
@@ -60,6 +61,11 @@ class SqlCheck:
             reader = TableReader(table, snapshot, self._labelled_progress(label))
             findings = TableFindings(self.report, database, table)
             yield from self._storage.check_table(database, table, snapshot, findings)
+            for index in table.indexes:
+                if (state := validity_of(table, index)) is not Validity.READY:
+                    command = "ANALYZE" if state is Validity.UNCHECKED else "REINDEX TABLE"
+                    advice = f"Run {command} {name}, after `argosy upgrade finalize` if an upgrade is under way."
+                    self.report.outdated.append(OutdatedIndex(database, name, index.name, state.value, advice))
             try:
                 yield from self._check_table(table, tables, reader, findings)
             except SqlError as error:

@@ -78,6 +78,17 @@ class Unchecked:
     problem: str
 
 
+@dataclass(frozen=True, slots=True)
+class OutdatedIndex:
+    """An index that queries avoid, with the state that the shell shows for it. That alone is no damage."""
+
+    database: str
+    table: str
+    name: str
+    state: str
+    advice: str
+
+
 @dataclass(slots=True)
 class Report:
     """The outcome of a check. Its size depends on the schema, but not on the number of damaged rows."""
@@ -88,6 +99,7 @@ class Report:
     rows: int = 0
     damaged: list[Finding] = field(default_factory=list)
     unchecked: list[Unchecked] = field(default_factory=list)
+    outdated: list[OutdatedIndex] = field(default_factory=list)
 
     @property
     def is_sound(self) -> bool:

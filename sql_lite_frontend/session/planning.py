@@ -182,6 +182,8 @@ def prepare_statement(
     for name in names:
         path.require_accessible(name)
     statement, tables = yield from _with_tables(statement, names, schema, state)
+    state.is_first_statement &= for_client
+    yield from state.check_tables(tables.values())
     values = None if params is None else partial(with_environment, params, environment=state.environment)
 
     def plan() -> PreparedPlan:

@@ -9,7 +9,7 @@ from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.limits import STATEMENT_CACHE_SIZE
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.executor.statistics.cache import StatisticsCache
-from argosy.sql.executor.transaction_state import IndexVerification
+from argosy.sql.executor.validity.schedule import CheckSchedule
 from argosy.sql.parser.ast import ParsedStatement
 from argosy.sql.parser.literal_rows import parse_literal_insert
 from argosy.sql.parser.parameters import CachedStatement, parameter_spec
@@ -49,7 +49,7 @@ class EngineResources:
             self.database.keyspace = keyspace_of(database_id)
         self.workspace = Workspace()
         self.statistics = StatisticsCache(self.now, lambda: self.workspace)
-        self.verifications: dict[tuple[int, int], IndexVerification] = {}
+        self.checks = CheckSchedule(self.database, self.now)
         self.rng = router.rng
         self.ended_leases: list[bytes] = []  # unpublished storage that may have to be reclaimed
         self.load_limits = LoadLimits()

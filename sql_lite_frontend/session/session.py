@@ -198,6 +198,8 @@ class Session(Transactions):
         elif action == "commit":
             yield from self.commit()
         if action == "begin" or statement.chain:
+            if self._engine.checks.pending and self.state is None:
+                yield from self._engine.checks.advance(self.session_state.warn)
             self.begin()
             assert self.state is not None, "begin() must open a transaction"
             self.set_access_mode(read_only)

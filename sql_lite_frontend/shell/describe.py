@@ -10,6 +10,7 @@ from argosy.sql.base.rows import Row
 from argosy.sql.base.values import ilike
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.dml import column_default
+from argosy.sql.planner.stored.host_data import validity_of
 from argosy.sql.shell.console.arguments import find_table, parse_name_list, parse_table_name, split_word
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import format_value
@@ -169,7 +170,7 @@ def _index_rows(table: Table) -> list[Row]:
 def _index_state(table: Table, index: Index) -> str:
     if index.is_inert:
         return "unbuilt" if is_unbuilt(table, index) else "unused"
-    return "building" if index.building else "ready"
+    return "building" if index.building else validity_of(table, index).value
 
 
 def _index_row(table: Table, index: Index) -> Row:

@@ -44,7 +44,9 @@ from argosy.sql.executor.locks import is_lockable, lock_storage
 from argosy.sql.executor.restart import Restart, StaleSnapshot
 from argosy.sql.parser.schema.changes import CreateIndex
 from argosy.sql.planner.plan import table_fields
+from argosy.sql.planner.stored.host_data import has_other_data, with_record
 from argosy.sql.planner.stored.indexes import compile_entries
+from argosy.sql.planner.stored.long_decimals import long_entry_test
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.index_definition import choose_index_name, describe_index
 from argosy.sql.statements.schema.key_forms import inert_index_warning, with_key_form
@@ -60,6 +62,7 @@ from argosy.sql.storage.index_entries import IndexEncoder, entry_encoder
 from argosy.sql.storage.key_encoding import backfill_key, prefix_end
 from argosy.sql.storage.row_decoder import KeyValues, compile_decoder
 from argosy.sql.storage.statistics.sampling import has_more_rows
+from argosy.sql.storage.versions import require_long_entries
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.locks.locker import Locker
@@ -99,7 +102,7 @@ def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
     existing = (
         (yield from context.schema.index(transaction, sibling_name(table.name, index.name))) if index.name else None
     )
-    if existing is not None and existing[0].id == table.id and _can_resume(existing[1], index):
+    if existing is not None and existing[0].id == table.id and _can_resume(*existing, index):
         if not autocommit:
             message = f"cannot resume the build of index {index.name} inside a transaction"
             raise SqlError("25001", message, statement.location, "run CREATE INDEX outside BEGIN, or with autocommit")
@@ -163,8 +166,11 @@ def _is_large(context: SchemaContext, table: Table) -> Coro[bool]:
     return has_more_rows(table, context.transaction, context.loading.limits.online_index_rows)
 
 
-def _can_resume(existing: Index, wanted: Index) -> bool:
-    """Return whether `existing` is an unfinished build of `wanted`."""
+def _can_resume(table: Table, existing: Index, wanted: Index) -> bool:
+    """Return whether `existing` is an unfinished build of `wanted`, with the data of this host."""
+    if has_other_data(table, existing):
+        return False
+    existing = with_record(existing, ())
     expressions = tuple(replace(each, declared=None) for each in existing.expressions)
     existing = replace(
         existing.with_terms(()), expressions=expressions, normalized=(), reversed_nulls=wanted.reversed_nulls
@@ -252,6 +258,9 @@ def _read_batch(table: Table, index: Index, transaction: KvTransaction, limit: i
     stored = yield from transaction.get(backfill_key(table.storage_id, index.id))
     rows_done, start = (0, table.prefix) if stored is None else decode_plain(stored)
     page = yield from transaction.scan_page(start, prefix_end(table.prefix), limit)
+    has_long_entry = long_entry_test(table, index, index.source_columns)
+    if has_long_entry and has_long_entry(decode_rows(page.rows, ())):
+        yield from require_long_entries(transaction, index.name)
     if index.term_classes:
         return _term_batch(page, lambda pairs: entry_values(decode_rows(pairs, ())), encoder, rows_done)
     new_entries = unique_entries(table, encoder, entry_values(decode_rows(page.rows, ())))

@@ -8,6 +8,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.qualified import bare_name, is_temporary, schema_of
 from argosy.sql.executor.privileges import limited_access
 from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.validity.schedule import needs_check
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.postgres_ast import MaintainedTable, Maintenance
 from argosy.sql.planner.binding.rules import rules_of
@@ -31,6 +32,8 @@ def maintain(statement: Maintenance, state: TransactionState) -> Coro[None]:
         if access and not (access.owns(access.database) or access.allows(access.record("table", table), MAINTAIN)):
             state.session.warn(f'permission denied to analyze "{bare_name(table.name)}", skipping it')
             continue
+        if needs_check(table, takes_over=True):
+            state.schedule(checked_tables=(*state.pending.checked_tables, table))
         if problem := (yield from state.statistics.analyze(table, state.transaction)):
             state.session.warn(f"could not store the statistics of table {bare_name(table.name)}: {problem}")
 

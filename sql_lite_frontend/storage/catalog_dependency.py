@@ -17,7 +17,7 @@ from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.ranges.base.sql_layout import CATALOG_END
 from argosy.sql.base.datatypes.keys import encode_integer
 from argosy.sql.storage.catalog import Schema, SchemaCache, Table, VersionReader, decode_table
-from argosy.sql.storage.compatibility import as_enforced, keeps_reads_valid, keeps_writes_valid
+from argosy.sql.storage.compatibility import as_enforced, keeps_reads_valid, keeps_writes_valid, without_records
 from argosy.sql.storage.key_encoding import (
     CHANGE_LOG_KEY,
     PRIMARY_INDEX_ID,
@@ -42,6 +42,7 @@ from argosy.txn.protocol.errors import Aborted
 
 ROWS_PER_DESCRIPTOR = 200  # Decoding a descriptor takes about as long as scanning this many rows.
 T = TypeVar("T")
+Simplifier = Callable[[Table, Table], Table]  # returns the newer descriptor without changes that are harmless here
 CatalogQuery = Callable[[KvTransaction], Coro[object]]
 
 
@@ -70,7 +71,7 @@ class TableHandle(FastStruct):
 
     def may_write(self, table: Table) -> bool:
         """Return whether a statement's descriptor has the indexes that a write must maintain."""
-        return not any(keeps_writes_valid(table, each) for each in self.outdated)
+        return not any(keeps_writes_valid(without_records(table), without_records(each)) for each in self.outdated)
 
 
 class TableChanged(Aborted):
@@ -94,7 +95,10 @@ class CatalogDependency(VersionReader):
     4. `handles` holds the open tables by name, oldest first. A lookup opens its table, as `open` does.
     """
 
-    def __init__(self, schemas: SchemaCache, pinned: PinnedKey, pace: Callable[[int], Coro[None]]) -> None:
+    def __init__(
+        self, schemas: SchemaCache, pinned: PinnedKey, pace: Callable[[int], Coro[None]], simplify: Simplifier
+    ) -> None:
+        self._simplify = simplify
         self.key = pinned.key
         self._pinned = pinned
         self._pace = pace
@@ -290,7 +294,7 @@ class CatalogDependency(VersionReader):
             if (yield from _differs(query, snapshots)):
                 raise conflict_error(self.key)
         for position, (name, handle) in enumerate(self.handles.items()):
-            if (yield from _concerns(transaction, name, handle, snapshots)) or (
+            if (yield from _concerns(transaction, name, handle, snapshots, self._simplify)) or (
                 handle.removals and (yield from _differs(partial(_foreign_keys_to, name), snapshots))
             ):
                 raise TableChanged(conflict_error(self.key), position)
@@ -349,7 +353,9 @@ def find_in_catalog(
     return search(transaction)
 
 
-def _concerns(transaction: KvTransaction, name: str, handle: TableHandle, snapshots: list[KvTransaction]) -> Coro[bool]:
+def _concerns(
+    transaction: KvTransaction, name: str, handle: TableHandle, snapshots: list[KvTransaction], simplify: Simplifier
+) -> Coro[bool]:
     """Return whether an open table has changed between two snapshots in a way that the transaction cannot accept."""
     key = table_key(name)
     before, after = yield from Gather(tuple(each.get(key) for each in snapshots))
@@ -357,7 +363,8 @@ def _concerns(transaction: KvTransaction, name: str, handle: TableHandle, snapsh
         return False
     if before is None or after is None or transaction.range_key(key) in transaction.state.writes:
         return True
-    return not handle.accept(decode_table(before), decode_table(after))
+    old = decode_table(before)
+    return not handle.accept(old, simplify(old, decode_table(after)))
 
 
 def _differs(query: CatalogQuery, snapshots: list[KvTransaction]) -> Coro[bool]:

@@ -27,6 +27,11 @@ def keeps_reads_valid(old: Table, new: Table) -> bool:
     )
 
 
+def without_records(table: Table) -> Table:
+    """Return a table without the fields that a check of its indexes changes."""
+    return replace(table, indexes=tuple(replace(each, host_data=(), has_long_decimals=False) for each in table.indexes))
+
+
 def as_enforced(key: ForeignKey) -> ForeignKey:
     """Return a foreign key without the fields that no write depends on."""
     return replace(key, comment="", validated=True)

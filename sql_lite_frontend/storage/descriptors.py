@@ -15,6 +15,7 @@ from typing import NamedTuple, TypeVar
 
 from argosy.node.protocol.versions import (
     APPLICATIONS_VERSION,
+    EXACT_DECIMALS_VERSION,
     FIRST_VERSION,
     HOSTS_VERSION,
     NORMALIZED_KEYS_VERSION,
@@ -138,6 +139,7 @@ class Index:
       catalog shows that.
     - `has_trigrams` repeats that `term_classes` has `gin_trgm_ops`, so that a release without it refuses the table.
     - `host_data` names the Unicode and time zone data that the entries were computed with, if that is known.
+    - `has_long_decimals` makes a release that rounds to 38 digits refuse the table. It would write other entries.
     """
 
     id: int
@@ -164,6 +166,7 @@ class Index:
     reversed_nulls: tuple[int, ...] = field(default=(), metadata={"since": TABLE_FEATURES_VERSION})
     has_trigrams: bool = field(default=False, metadata={"since": TRIGRAMS_VERSION})
     host_data: tuple[str, ...] = field(default=(), metadata={"since": HOSTS_VERSION})
+    has_long_decimals: bool = field(default=False, metadata={"since": EXACT_DECIMALS_VERSION})
 
     @property
     def is_key(self) -> bool:

@@ -7,6 +7,7 @@ collide with keys of the key-value API.
     storage id, index id, bucket, value, …     the same in a hash-sharded index (buckets.py)
     storage id, 0                              the counter of a table's generated keys
     storage id, 0, 0                           the statistics of a table
+    storage id, 0, 0, index id                 the progress of a check (executor/validity)
     storage id, 0, ±index id                   the time zone data of a unique index that has no record of it
     0, part, …                                 the catalog (ranges/base/sql_layout.py:CatalogPart)
 
@@ -188,6 +189,11 @@ def statistics_key(storage_id: int) -> bytes:
 def index_zones_key(storage_id: int, index_id: int, is_coarse: bool) -> bytes:
     """Return the key of the time zone data with which an index of an earlier release is written."""
     return index_prefix(storage_id, COUNTER_INDEX_ID) + encode_integer(index_id if is_coarse else -index_id)
+
+
+def check_progress_key(storage_id: int, index_id: int) -> bytes:
+    """Return the key of the progress in checking an index or, for the primary key, the constraints of the rows."""
+    return statistics_key(storage_id) + encode_integer(index_id)
 
 
 def dropped_key(prefix: bytes) -> bytes:

@@ -7,6 +7,7 @@ from typing import NamedTuple
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import (
     DAY_FIRST_VERSION,
+    EXACT_DECIMALS_VERSION,
     FINALIZE_ADVICE,
     FIRST_VERSION,
     POSTGRES_VERSION,
@@ -44,6 +45,12 @@ def require_version(database: KvDatabase, version: int, subject: str = "this sta
 def require_infinite_times(transaction: KvTransaction) -> Coro[None]:
     """Raise 0A000 unless the cluster version allows a stored date or timestamp to be infinite."""
     return require_version(transaction.database, ROUTINES_VERSION, "storing an infinite date or timestamp")
+
+
+def require_long_entries(transaction: KvTransaction, index: str) -> Coro[None]:
+    """Raise 0A000 while the queries of a release that rounds to 38 digits rely on an index, and would miss a row."""
+    subject = f"computing an entry of index {index} with over 38 digits"
+    return require_version(transaction.database, EXACT_DECIMALS_VERSION, subject)
 
 
 def require_login_setting(database: KvDatabase, name: str, value: str | None) -> Coro[None]:

@@ -16,12 +16,14 @@ EXEMPT = {
         executor/writes/change:_is_valid integrity/rows:damage_of optimizer/conditions:_prefix
         optimizer/estimates/knowledge:_evaluate optimizer/filter_pushdown:fold optimizer/inverted:lookup_share
         planner/pg_rules/forms:is_valid session/literal_insert:insert_literals
+        executor/validity/comparison:_unless_failing
     """,
     "It evaluates no expression of a statement.": """
         executor/references/enforcement:refuse_children executor/references/links:__init__
         executor/statistics/cache:_try_refresh executor/statistics/cache:_try_confirm
         executor/statistics/cache:_try_store session/loading:reclaim session/planning:_build_plan
-        session/routines/dependencies:_broken
+        session/routines/dependencies:_broken executor/validity/schedule:needs_check executor/validity/schedule:advance
+        executor/validity/schedule:finish executor/validity/schedule:_step
     """,
     "It raises the error later, or undoes the whole statement.": """
         executor/query/interleaving:_until_read

@@ -51,6 +51,9 @@ def _format_report(report: Report) -> list[str]:
         lines.append(f"  {finding.advice}")
     for each in report.unchecked:
         lines.append(f"NOT CHECKED: table {each.table} of database {each.database}: {each.problem}")
+    for index in report.outdated:
+        lines.append(f"OUTDATED: index {index.name} on table {index.table} of database {index.database}: {index.state}")
+        lines.append(f"  {index.advice}")
     problems = len(report.damaged) + len(report.unchecked)
     verdict = output.format_count(problems, "problem") if problems else "no damage"
     rows = output.format_count(report.rows, "row")

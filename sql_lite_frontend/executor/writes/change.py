@@ -42,9 +42,9 @@ class RowChange:
             if table.triggers:
                 self.assigned = [table.columns[each].id for each in with_dependent_columns(table, change.set_positions)]
         self.encoder = RowEncoder(table, change.indexes, self.old_positions, moves_rows)
-        self.outdated_keys = [
-            each for each in change.indexes if each.declared_unique and not each.building and is_outdated(table, each)
-        ]
+        outdated = [each for each in change.indexes if not each.building and is_outdated(table, each)]
+        self.has_outdated_index = bool(outdated)
+        self.outdated_keys = [each for each in outdated if each.declared_unique]
         if not isinstance(change, plan.Delete):
             self._generate = compile_generated_columns(table)
             self._check = compile_checks(table, change.checks)

@@ -9,7 +9,8 @@ from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.types import Type
 from argosy.sql.executor.writes.store import RowStore
-from argosy.sql.planner.stored.host_data import compile_checked_entries
+from argosy.sql.planner.stored.host_data import compile_checked_entries, is_outdated
+from argosy.sql.planner.stored.long_decimals import long_entry_test
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import IndexEncoder, entry_encoder
 
@@ -20,6 +21,7 @@ class _Entries(NamedTuple):
     encoder: IndexEncoder
     of_new: Callable[[Rows], Rows]
     of_old: Callable[[Rows], Rows]
+    may_lack_entries: bool  # whether the unique key of an old row can hold another row's entry
 
 
 class RowEncoder:
@@ -39,22 +41,31 @@ class RowEncoder:
         self._can_have_long_keys = any(table.columns[each].type is not Type.INTEGER for each in table.primary_key)
         self._indexes: list[_Entries] = []
         self.has_terms = any(each.term_classes for each in indexes)
+        self._long_tests: list[tuple[str, Callable[[Rows], bool], Callable[[Rows], bool]]] = []
         for index in indexes:
+            if (new_test := long_entry_test(table, index)) and (
+                old_test := long_entry_test(table, index, old_positions)
+            ):
+                self._long_tests.append((index.name, new_test, old_test))
+            may_lack_entries = index.unique and (index.building or is_outdated(table, index))
             of_new = compile_checked_entries(table, index)
             of_old = compile_checked_entries(table, index, old_positions) if old_positions else of_new
-            self._indexes.append(_Entries(entry_encoder(table, index), of_new, of_old))
+            self._indexes.append(_Entries(entry_encoder(table, index), of_new, of_old, may_lack_entries))
 
     def write(self, store: RowStore, old_rows: Rows, new_rows: Rows) -> list[bytes]:
         """Replace old rows with new ones, and return the new keys. An insert has no old rows, and a delete no new."""
         keys = self._put_rows(store, old_rows, new_rows) if new_rows else []
         if not new_rows:
             store.delete(self.old_keys(old_rows))
-        for encoder, of_new, of_old in self._indexes:
+        for name, new_test, old_test in self._long_tests:
+            if new_test(new_rows) or old_test(old_rows):
+                store.index_with_long_entry = name
+        for encoder, of_new, of_old, may_lack_entries in self._indexes:
             if old_rows and new_rows and encoder.index.term_classes:
                 _write_changed_entries(store, encoder, of_old(old_rows), of_new(new_rows))
                 continue
             if old_rows:
-                _delete_entries(store, encoder, of_old(old_rows))
+                _delete_entries(store, encoder, of_old(old_rows), may_lack_entries)
             if new_rows:
                 entries = of_new(new_rows)
                 can_collide = encoder.can_collide(entries)
@@ -63,7 +74,7 @@ class RowEncoder:
 
     def deferrable_values(self, new_rows: Rows) -> Iterator[tuple[Index, list[bytes]]]:
         """Yield the index of each deferrable UNIQUE constraint, with the encoded values that it has to check."""
-        for encoder, of_new, _ in self._indexes:
+        for encoder, of_new, _, _ in self._indexes:
             if encoder.index.deferral:
                 yield encoder.index, encoder.unique_values(of_new(new_rows))
 
@@ -89,10 +100,10 @@ def _write_changed_entries(store: RowStore, encoder: IndexEncoder, old: Rows, ne
     store.put(encoder.keys(added), encoder.values(added), are_new=False)
 
 
-def _delete_entries(store: RowStore, encoder: IndexEncoder, entries: Rows) -> None:
+def _delete_entries(store: RowStore, encoder: IndexEncoder, entries: Rows, may_lack_entries: bool) -> None:
     keys = encoder.keys(entries)
     store.delete(keys)
-    if encoder.index.unique and encoder.index.building:
+    if may_lack_entries:
         for key, value in zip(keys, encoder.values(entries), strict=True):
             store.conditional_deletes.setdefault(key, set()).add(value)
 

@@ -24,7 +24,7 @@ from argosy.sql.executor.spill.key_map import KeyMap
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.transaction import get_values
-from argosy.sql.storage.versions import require_infinite_times
+from argosy.sql.storage.versions import require_infinite_times, require_long_entries
 from argosy.txn.client.commit.large import require_large_transactions
 from argosy.txn.contention.modes import NO_KEY_UPDATE, UPDATE
 
@@ -37,7 +37,7 @@ class RowStore:
     1. If a key is in both `_puts` and `_deletes`, the put wins. Rows can therefore be added in any order.
     2. `_new_keys` holds the keys that must not exist yet. The check is skipped for keys that the batch also deletes,
        and for those in `known_absent`.
-    3. `conditional_deletes` holds keys of a unique index that is still being built. The table may contain duplicates,
+    3. `conditional_deletes` holds keys of a unique index that is building or outdated. The table may have duplicates,
        so the entry at such a key may belong to another row. It is deleted only if it has one of the listed values (see
        sql_lite_frontend/statements/index.py).
     4. A write that `frees_keys` may later remove the key that a batch collides with. That batch and all later ones
@@ -47,6 +47,7 @@ class RowStore:
 
     def __init__(self, table: Table, state: TransactionState, frees_keys: bool = False) -> None:
         self.has_infinite_time = False
+        self.index_with_long_entry = ""
         self._table = table
         self._state = state
         self._transaction = state.transaction
@@ -127,6 +128,8 @@ class RowStore:
         self._handle.is_kept = True
         if self.has_infinite_time:
             yield from require_infinite_times(transaction)
+        if self.index_with_long_entry:
+            yield from require_long_entries(transaction, self.index_with_long_entry)
         if locks_writes(transaction, self._table):
             yield from self._lock()
         if self._is_stale:

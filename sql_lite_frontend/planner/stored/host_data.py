@@ -12,11 +12,17 @@ their versions when it is built.
 5. The first writer of such an index without a record stores its time zone data, and other writers must have the same.
 6. Cluster version 15 has *coarse* records of time zones, which miss some changes. One that differs counts as in rule 1.
    One that agrees proves nothing, so the index is not read, and is written by rules 4 and 5.
+7. The arithmetic of long decimals has a version too, which only cluster version 16 records.
+8. A check against the table replaces the record (executor/validity). Until it has succeeded, the record ends with a
+   `Validity`. It then binds writers by rule 1, but proves nothing about the entries, as in rules 2 to 4.
 """
 
 import re
 import unicodedata
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from enum import StrEnum
 from typing import Final
 
 from argosy.sql.base import unicode
@@ -37,10 +43,12 @@ from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.planner.stored.indexes import bind_index_expressions, bind_index_predicate, compile_entries
+from argosy.sql.planner.stored.long_decimals import may_be_long
 from argosy.sql.storage.descriptors import Index, Table
 
 _LOWER_CASE: Final = "lower case 14"
 _LETTERS: Final = "letters 14"
+_DECIMALS: Final = "decimals 1000"
 _ZONE: Final = "zone "
 _EXACT_ZONE: Final = "zone rules "
 _USES_LETTERS: Final = re.compile(r"upper|initcap|.*ilike.*|!?~~\*|.*normalized?|.*similarity|show_trgm|<+->+")
@@ -54,6 +62,14 @@ _LATER_CAPITALS: Final = re.compile(
 _NEWLY_PAIRED: Final = re.compile("[\u019b\u0264\ua7d3\ua7d5]")
 _LATER_SMALL_LETTERS: Final = re.compile("[\u1c8a\ua7cd\ua7cf\ua7db\U00010d70-\U00010d85\U00016ebb-\U00016ed3]")
 _PICTOGRAPHS: Final = re.compile("[\U0001f300-\U0001faff]+")  # They are letters in no version.
+
+
+class Validity(StrEnum):
+    """What a process knows about the entries of an index. Records store the last two texts."""
+
+    READY = "ready"
+    UNCHECKED = "unchecked"
+    DIFFERS = "needs REINDEX"
 
 
 def host_data(table: Table, index: Index, is_coarse: bool = False) -> tuple[str, ...]:
@@ -72,6 +88,8 @@ def _index_versions(
     roots = *map(part_of, bind_index_expressions(index, fields)), *split_conjuncts(bind_index_predicate(index, fields))
     calls = (each for root in roots for each in walk(root) if isinstance(each, Operation))
     versions = {version for call in calls for version in _versions(call, index, is_coarse)}
+    if not is_coarse and may_be_long(roots):
+        versions.add(_DECIMALS)
     for text in index.predicate, *(each.text for each in index.expressions):
         for after_time, after_date in _ZONE_IN_LITERAL.findall(text):
             versions.update(_zone_versions(after_time or after_date, is_coarse))
@@ -114,9 +132,51 @@ def _pattern_version(index: Index) -> str:
 
 def is_outdated(table: Table, index: Index) -> bool:
     """Return whether an index must not be read, because this process might compute other entries."""
-    if not index.host_data:
-        return not (index.is_plain or index.is_inert) and bool(_index_versions(table, index, _without_case))
-    return not {_LOWER_CASE, _LETTERS}.issuperset(index.host_data) and index.host_data != host_data(table, index)
+    if not (index.expressions or index.predicate) or index.is_inert:
+        return False
+    if not _proven(index):
+        return bool(_index_versions(table, index, _without_case))
+    return index.host_data != host_data(table, index)
+
+
+def _proven(index: Index) -> tuple[str, ...]:
+    """Return the versions with which all entries of an index are known to have been computed."""
+    return () if Validity.UNCHECKED in index.host_data or Validity.DIFFERS in index.host_data else index.host_data
+
+
+def _changed_versions(table: Table, index: Index) -> set[str]:
+    return set(host_data(table, index, is_coarse=not _has_exact_zones(index))) - {_DECIMALS, *index.host_data}
+
+
+def has_other_data(table: Table, index: Index) -> bool:
+    """Return whether the record of an index is from a process with other Unicode or time zone data."""
+    return bool(index.host_data and _changed_versions(table, index))
+
+
+def validity_of(table: Table, index: Index) -> Validity:
+    """Return whether this process makes full use of an index, and otherwise whether a check could change that."""
+    with suppress(SqlError):  # This client may lack the parser of a stored text.
+        if not (index.is_plain or index.building) and (is_outdated(table, index) or has_doubtful_order(table, index)):
+            differs = Validity.DIFFERS in index.host_data and not has_other_data(table, index)
+            return Validity.DIFFERS if differs else Validity.UNCHECKED
+    return Validity.READY
+
+
+def with_record(index: Index, versions: tuple[str, ...], validity: Validity = Validity.READY) -> Index:
+    """Return an index with a new record."""
+    record = versions if validity is Validity.READY else (*versions, validity.value)
+    return replace(index, host_data=record, has_long_decimals=_DECIMALS in versions)
+
+
+def without_own_checks(old: Table, new: Table) -> Table:
+    """Undo in `new` the records of checks with this process's data. They change no entry that it has written."""
+    records = {each.id: each.host_data for each in old.indexes}
+
+    def undo(index: Index) -> Index:
+        record = records.get(index.id, index.host_data)
+        return index if record == index.host_data or has_other_data(new, index) else with_record(index, record)
+
+    return replace(new, indexes=tuple(map(undo, new.indexes)))
 
 
 def _has_exact_zones(index: Index) -> bool:
@@ -136,7 +196,7 @@ def _without_case(key: Expression) -> Expression:
 
 def has_doubtful_order(table: Table, index: Index) -> bool:
     """Return whether an ordered index lacks the record that its expressions need."""
-    return bool(index.expressions and not index.method and not index.host_data and host_data(table, index))
+    return bool(index.expressions and not index.method and not _proven(index) and host_data(table, index))
 
 
 def widen_range(low: bytes, high: bytes) -> tuple[bytes, bytes]:
@@ -149,13 +209,14 @@ def widen_range(low: bytes, high: bytes) -> tuple[bytes, bytes]:
 
 def value_check(table: Table, index: Index) -> Callable[[Iterable[Value]], None] | None:
     """Return a function that raises 55000 for values whose entries may be elsewhere, or None if there are none."""
-    changed = set(host_data(table, index, is_coarse=not _has_exact_zones(index))).difference(index.host_data)
-    zones = {each for each in changed if each.startswith(_ZONE)}
-    has_other_zones = bool(zones and index.host_data)
-    if changed == zones and not has_other_zones:
+    if not (versions := host_data(table, index)):
+        return None
+    changed = {each for each in versions if not each.startswith(_ZONE)} - {_DECIMALS, *_proven(index)}
+    has_other_zones = bool(index.host_data) and any(each.startswith(_ZONE) for each in _changed_versions(table, index))
+    if not (changed or has_other_zones):
         return None
     is_disputed = _has_disputed_letter
-    if changed - zones == {_LOWER_CASE}:
+    if changed == {_LOWER_CASE}:
         is_disputed = _may_meet_later_capital if index.declared_unique else _has_disputed_lower_case
 
     def check(values: Iterable[Value]) -> None:
@@ -186,7 +247,7 @@ def _has_disputed_letter(text: str) -> bool:
 
 def needs_reindex(index: Index, reason: str) -> SqlError:
     """Return the error for a statement that cannot rely on an index."""
-    hint = f"run REINDEX INDEX {index.name}; during an upgrade, run `argosy upgrade finalize` first"
+    hint = f"try ANALYZE, or run REINDEX INDEX {index.name}; during an upgrade, run `argosy upgrade finalize` first"
     return SqlError("55000", f"index {index.name} needs REINDEX: {reason}", hint=hint)
 
 

@@ -9,6 +9,7 @@ from argosy.sql.executor.lifetimes import TransactionScope
 from argosy.sql.executor.session_state import DEFAULT_MODES
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.undo import ON_COMMIT, ON_RESTART, Effects, Position
+from argosy.sql.planner.stored.host_data import without_own_checks
 from argosy.sql.session.loading import StorageAttempts, reclaim
 from argosy.sql.session.statement_runs import run_statement
 from argosy.sql.session.transactions.commit import audited_commit, prepare_commit
@@ -57,11 +58,11 @@ class Transaction:
     def _begin(self, attempt: KvTransaction) -> None:
         engine, session, _, _, _ = self._client
         schemas = SchemaCache() if attempt.state.read_only else engine.schemas  # No plan of the past is kept.
-        catalog = CatalogDependency(schemas, engine.catalog_version, engine.workspace.pace)
+        catalog = CatalogDependency(schemas, engine.catalog_version, engine.workspace.pace, without_own_checks)
         self.attempt = attempt
         attempt.state.revalidation = catalog
         start_time = None if self.scope.autocommit else engine.sources.clock()
-        lasting = engine.sources, engine.workspace, engine.statistics, engine.verifications, session, session.undo
+        lasting = engine.sources, engine.workspace, engine.statistics, engine.checks, session, session.undo
         self.state = TransactionState(*lasting, self.scope, SqlTransaction(attempt), catalog, start_time)
 
     def run(self, work: Work[T], may_retry: bool) -> Coro[T]:
@@ -69,6 +70,12 @@ class Transaction:
         engine, session, rules, _, _ = self._client
         if work.writes and engine.database.context.cluster_version < rules.write_version:
             yield from require_postgres_version(engine)
+        # A schema change is left out, because it may have read a descriptor that a check replaces.
+        self.state.is_first_statement = not (
+            work.storage or self.attempt.state.start_ts or self.state.catalog.version_ts
+        )
+        if engine.checks.pending and self.state.is_first_statement:
+            yield from engine.checks.advance(session.warn)
         start = session.undo.open(Position()) if may_retry else None
         try:
             while True:

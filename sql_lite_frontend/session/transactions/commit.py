@@ -65,7 +65,7 @@ def audited_commit(commit: Coro[object], state: TransactionState) -> Coro[None]:
 
 
 def after_commit(state: TransactionState, engine: EngineResources, cancellation: Cancellation) -> Coro[None]:
-    """Do the work that a commit has left: store roles, purge unused and dropped data, and backfill a new index."""
+    """Do the work that a commit has left: store roles, purge unused and dropped data, and backfill or check indexes."""
     pending = state.pending
     session = state.session
     if engine.ended_leases:
@@ -82,3 +82,5 @@ def after_commit(state: TransactionState, engine: EngineResources, cancellation:
         yield from run_backfill(
             pending.backfill, engine.database, session.locker, engine.schemas, engine.rng, session.progress
         )
+    for table in pending.checked_tables:
+        yield from engine.checks.finish(table, session.warn)

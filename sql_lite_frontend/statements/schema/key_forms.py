@@ -11,7 +11,7 @@ from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.datatypes.user_types import composite_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.planner.plan import table_fields
-from argosy.sql.planner.stored.host_data import host_data
+from argosy.sql.planner.stored.host_data import host_data, with_record
 from argosy.sql.planner.stored.indexes import bind_index_expressions
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.requirements import require_storable
@@ -28,7 +28,7 @@ def with_key_form(context: SchemaContext, table: Table, index: Index) -> Coro[In
         return index
     if versions and not (yield from has_cluster_version(context.transaction.database, EXACT_RECORDS_VERSION, 0.0)):
         versions = host_data(table, index, is_coarse=True)
-    return replace(index, host_data=versions)
+    return with_record(index, versions)
 
 
 def _with_terms_or_normalized(context: SchemaContext, table: Table, index: Index) -> Coro[Index]:
@@ -75,7 +75,7 @@ def with_key_forms(context: SchemaContext, table: Table) -> Coro[Table]:
         # Older clients may refuse a table with a built GIN key, so TRUNCATE or a rewrite must not build one unasked.
         formed = each if each.is_inert else (yield from with_key_form(context, table, each))
         if not each.host_data:  # They would refuse this field too.
-            formed = replace(formed, host_data=())
+            formed = with_record(formed, ())
         pairs = zip(each.term_classes, formed.term_classes, strict=False)
         indexes.append(formed.with_terms(tuple(new if old else "" for old, new in pairs)))
         if each.term_classes and indexes[-1].is_inert:

@@ -10,6 +10,7 @@ from argosy.sql.executor.generation.keys import retire_keys
 from argosy.sql.executor.references.uniqueness import exclusion_violation, find_duplicates
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.indexes import compile_entries
+from argosy.sql.planner.stored.long_decimals import long_entry_test
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.key_forms import with_key_form, with_key_forms
 from argosy.sql.storage.catalog import Index, Table
@@ -17,6 +18,7 @@ from argosy.sql.storage.catalog_writes import allocate_id, allow_on_full_disk, m
 from argosy.sql.storage.index_entries import IndexEncoder, entry_encoder, format_stored_key, split_by_terms
 from argosy.sql.storage.key_encoding import dropped_key, index_prefix, prefix_end, table_prefix
 from argosy.sql.storage.transaction import get_values
+from argosy.sql.storage.versions import require_long_entries
 
 # Added to an allocated id, this gives an index id that counting within a table never reaches.
 UNPUBLISHED_INDEX_IDS = 1 << 23
@@ -97,8 +99,11 @@ def add_built_index(context: SchemaContext, table: Table, index: Index) -> Coro[
     assert all(each.id != index.id for each in table.indexes), "a new index must have storage of its own"
     index = yield from with_key_form(context, table, index)
     encoder, entry_values = entry_encoder(table, index), compile_entries(table, index, index.source_columns)
+    has_long_entry = long_entry_test(table, index, index.source_columns)
 
     def add_entries(rows: Rows) -> Coro[None]:
+        if has_long_entry and has_long_entry(rows):
+            yield from require_long_entries(transaction, index.name)
         values = entry_values(rows)
         entries = unique_entries(table, encoder, values)
         if index.unique and (taken := next(filter(None, (yield from get_values(transaction, list(entries)))), None)):

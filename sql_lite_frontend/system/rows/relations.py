@@ -13,6 +13,7 @@ from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.qualified import is_temporary
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, PUBLIC_COMMENT, system_relations
 from argosy.sql.planner.stored.defaults import default_relations, named_by_type, named_by_view
+from argosy.sql.planner.stored.host_data import Validity, validity_of
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Index
 from argosy.sql.storage.terms import is_unbuilt, supported_classes
 from argosy.sql.system.builtins import COLLATIONS, HEAP_OID, INDEX_METHODS, operator_class
@@ -124,12 +125,13 @@ def _indexes(_: SystemContext, group: ObjectGroup) -> Iterator[Row]:
             numbers = [
                 position + 1 if position < FIRST_EXPRESSION else 0 for position in index.columns + index.included
             ]
+            is_unusable = is_unbuilt(table.source, index) or validity_of(table.source, index) is not Validity.READY
             classes = zip_longest(types, index.operator_classes, supported_classes(table.source, index))
             yield dict(
                 indexrelid=each.oid, indrelid=table.oid, indnatts=len(numbers), indnkeyatts=len(types),
                 indisunique=index.declared_unique and not index.exclusion, indisexclusion=bool(index.exclusion),
                 indisprimary=index.is_primary, indimmediate=not index.deferrable,
-                indisready=True, indcheckxmin=is_unbuilt(table.source, index),
+                indisready=True, indcheckxmin=is_unusable,
                 indisvalid=not index.building, indislive=True, indnullsnotdistinct=index.nulls_not_distinct,
                 indkey=vector(numbers),
                 indcollation=vector(list(map(_collation, each.attributes[: len(types)]))),

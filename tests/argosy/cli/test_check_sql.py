@@ -40,7 +40,7 @@ def test_all_databases_are_checked_while_their_node_runs_or_not(tmp_path):
     }
     counts = {"databases": 2, "tables": 1, "indexes": 1, "rows": 2}
     report = json.loads(check(tmp_path, "--json").stdout)
-    assert report == {"sound": False, **counts, "damaged": [finding], "unchecked": []}
+    assert report == {"sound": False, **counts, "damaged": [finding], "unchecked": [], "outdated": []}
 
 
 def test_wrong_usage_creates_nothing(tmp_path):

@@ -8,7 +8,7 @@ import pytest
 from argosy import dbapi
 from argosy.sql.base import unicode
 from argosy.sql.base.text_formats.zone_versions import zone_version
-from argosy.sql.executor.writes import verification
+from argosy.sql.executor.validity import comparison, schedule
 from argosy.sql.planner.stored.host_data import host_data
 from argosy.sql.statements.schema import key_forms
 
@@ -17,6 +17,7 @@ RARE = "abc\ua7dcdef"
 
 @pytest.fixture
 def build(monkeypatch):
+    monkeypatch.setattr(schedule, "needs_check", lambda *_: False)  # These rules hold until an index is checked.
     with closing(dbapi.connect(":memory:", dialect="postgres", autocommit=True)) as connection:
 
         def create_index(definition, record, kind="INDEX"):
@@ -115,7 +116,7 @@ def build_with_later_case(build, monkeypatch, definition):
     ],
 )
 def test_unique_index_with_wrong_entries_is_refused_until_it_is_rebuilt(build, monkeypatch, definition, duplicate):
-    monkeypatch.setattr(verification, "LOOKUP_KEYS", 50)
+    monkeypatch.setattr(comparison, "LOOKUP_KEYS", 50)
     monkeypatch.setattr(key_forms, "host_data", lambda table, index: ())  # as before the upgrade is finalized
     connection = build_with_later_case(build, monkeypatch, definition)
     insert = "INSERT INTO t (name) VALUES ('x')"
@@ -142,14 +143,14 @@ def test_unique_index_with_wrong_entries_is_refused_until_it_is_rebuilt(build, m
 )
 def test_correct_unique_index_is_compared_at_most_once(build, monkeypatch, definition, entry_count):
     compared = []
-    row_keys_of = verification.row_keys_of
+    row_keys_of = comparison.row_keys_of
 
     def note_entries(table, index, entries):
         compared.extend(entries)
         return row_keys_of(table, index, entries)
 
-    monkeypatch.setattr(verification, "LOOKUP_KEYS", 50)
-    monkeypatch.setattr(verification, "row_keys_of", note_entries)
+    monkeypatch.setattr(comparison, "LOOKUP_KEYS", 50)
+    monkeypatch.setattr(comparison, "row_keys_of", note_entries)
     connection = build(definition, lambda _: (), "UNIQUE INDEX")
     for name in "ab":
         for each in ("BEGIN", f"ALTER TABLE t ADD {name} int", f"INSERT INTO t (name) VALUES ('{name}')", "COMMIT"):

@@ -102,3 +102,15 @@ def test_running_process_keeps_the_rules_that_it_has_compared(install, connect):
         install(AN_HOUR_LATER, restarts=False)
         with pytest.raises(dbapi.IntegrityError):
             connection.execute(MOVED_ROW)
+
+
+def test_index_that_an_update_leaves_right_is_used_and_written(install, connect):
+    install(RULE)
+    with connect() as connection:
+        create_index(connection, NAMED)
+        connection.execute("DELETE FROM t WHERE id = 1")
+    install(AN_HOUR_LATER)
+    with connect() as connection:
+        connection.execute(MOVED_ROW)
+        plan = connection.execute(f"EXPLAIN SELECT id FROM t WHERE {NAMED} = '2025-03-30 02:30'").fetchall()
+        assert "by index i" in str(plan)

@@ -79,6 +79,12 @@ def test_transaction_can_build_an_index_but_not_resume_one(table):
     table("ROLLBACK")
 
 
+def test_backfill_of_an_index_with_a_record_can_be_resumed(table):
+    interrupt_backfill(table, "CREATE INDEX i ON t (lower(b))")
+    table("CREATE INDEX i ON t (lower(b))")
+    assert building(table) == [False]
+
+
 def test_large_rows_make_batches_smaller(run, purging):
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, b TEXT)")
     run.execute_many("INSERT INTO t VALUES (?, ?)", [(k, "x" * 400_000) for k in range(7)])

@@ -1,0 +1,6 @@
+"""The check of stored results that another release or host has computed (docs/internals/index-validity.md).
+
+comparison.py  the comparison of one page of an index or of a table's rows
+steps.py       the transactions that begin, advance and record a check
+schedule.py    the times at which an engine runs them
+"""

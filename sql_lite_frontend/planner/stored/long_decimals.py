@@ -1,0 +1,129 @@
+"""The stored expressions whose results can differ in a release that rounds each decimal result to 38 digits."""
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+from decimal import Decimal
+from math import inf
+from typing import NamedTuple
+
+from argosy.sql.base.arrays import Array
+from argosy.sql.base.datatypes.builtin.fractions import Numeric
+from argosy.sql.base.rows import Rows, Value
+from argosy.sql.base.types import Type
+from argosy.sql.base.values import INTEGER_MAX, SHORT_DIGITS, scale_of
+from argosy.sql.expression.compiler import compile_filter, compile_projection
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, split_conjuncts, walk
+from argosy.sql.planner.plan import table_fields
+from argosy.sql.planner.stored.indexes import bind_index_expressions, bind_index_predicate
+from argosy.sql.storage.descriptors import Index, Table
+
+_CHOICES = ("abs", "case", "coalesce", "greatest", "least", "nullif")  # They return the digits of an argument.
+
+
+class _Size(NamedTuple):
+    """Bounds on the digits of a number before and after its point, and whether its calculation can exceed 38."""
+
+    whole: float
+    scale: float
+    is_long: bool = False
+
+
+def _is_decimal(value: Expression) -> bool:
+    return (value.type.element or value.type) in (Type.NUMERIC, Type.EXACT_REAL)
+
+
+def may_be_long(roots: Iterable[Expression]) -> bool:
+    """Return whether the types of the columns allow a literal or a computed decimal of over 38 digits."""
+    return any(_size(each).is_long for root in roots for each in walk(root) if _is_decimal(each))
+
+
+def _size(value: Expression) -> _Size:
+    if isinstance(value, Constant):
+        if isinstance(value.value, Decimal | int):
+            return _Size(max(Decimal(value.value).adjusted() + 1, 0), scale_of(value.value), _is_long(value.value))
+        return _Size(0, 0) if value.value is None else _Size(inf, inf, _is_long(value.value))
+    if value.type in (Type.INTEGER, Type.BOOLEAN):
+        return _Size(len(str(INTEGER_MAX)), 0)
+    if isinstance(value, Field) and isinstance(kind := value.precision, Numeric):
+        return _Size(kind.digits - kind.scale, kind.scale)
+    return _result_size(value) if isinstance(value, Operation) and _is_decimal(value) else _Size(inf, inf)
+
+
+def _result_size(call: Operation) -> _Size:
+    sizes = list(map(_size, call.arguments))
+    whole = max((each.whole for each in sizes), default=inf)
+    scale = max((each.scale for each in sizes), default=inf)
+    name, *modifiers = call.name.lower().split("_")
+    if name in _CHOICES:
+        return _Size(whole, scale)
+    if name == "/":  # Every release rounds a quotient alike if 38 digits include the places of its operands.
+        whole = sizes[0].whole + sizes[1].scale + 1
+        return _Size(whole, inf, whole + scale > SHORT_DIGITS)
+    if name in ("+", "-"):
+        whole += 1
+    elif name == "*":
+        whole = sum(each.whole for each in sizes)
+        scale = sum(each.scale for each in sizes)
+    elif name in ("round", "trunc", "floor", "ceil", "ceiling", "fit"):
+        whole = sizes[0].whole + 1
+        scale = int(modifiers[-1]) if modifiers else _places(call)
+    elif name not in ("to", "neg", "%"):
+        whole = scale = inf
+    return _Size(whole, scale, whole + scale > SHORT_DIGITS)
+
+
+def _places(rounding: Operation) -> float:
+    if len(rounding.arguments) == 1:
+        return 0
+    places = rounding.arguments[-1]
+    return max(int(places.value or 0), 0) if isinstance(places, Constant) else inf
+
+
+def _is_long(value: Value) -> bool:
+    if isinstance(value, Array):
+        return any(map(_is_long, value.items))
+    return isinstance(value, Decimal) and len(value.as_tuple().digits) > SHORT_DIGITS
+
+
+class _LongDecimal(Exception):
+    """The end of an evaluation at a number of over 38 digits."""
+
+
+def _require_short(value: Value) -> Value:
+    if _is_long(value):
+        raise _LongDecimal
+    return value
+
+
+def _watched(value: Expression) -> Expression:
+    if isinstance(value, Operation):
+        value = replace(value, arguments=tuple(map(_watched, value.arguments)))
+    if _is_decimal(value) and _size(value).is_long:
+        return Operation("short", (value,), value.type, value.nullable, _require_short)
+    return value
+
+
+def long_entry_test(table: Table, index: Index, positions: Sequence[int] = ()) -> Callable[[Rows], bool] | None:
+    """Return a test for the rows whose entries such a release may compute differently, or None if there are none.
+
+    The rows start with the columns at `positions`, or else have all columns.
+    """
+    if index.is_plain or index.is_inert or index.has_long_decimals:
+        return None
+    fields = table_fields(table)
+    keys = bind_index_expressions(index, fields)
+    predicate = bind_index_predicate(index, fields)
+    if not may_be_long((*keys, *split_conjuncts(predicate))):
+        return None
+    inputs = [fields[each] for each in positions] or list(fields)
+    select = compile_filter(_watched(predicate or Constant(True, Type.BOOLEAN)), inputs)
+    project = compile_projection(tuple(map(_watched, keys)), inputs)
+
+    def has_long_entry(rows: Rows) -> bool:
+        try:
+            project(select(rows, ()), ())
+        except _LongDecimal:
+            return True
+        return False
+
+    return has_long_entry

@@ -1,0 +1,145 @@
+"""Tests of the check of indexes and constraints whose results an earlier release has computed."""
+
+from contextlib import contextmanager
+from decimal import Decimal
+
+import pytest
+
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.values import DECIMAL_CONTEXT, SHORT_DIGITS
+from argosy.sql.executor.validity import comparison, schedule
+from argosy.sql.executor.validity.schedule import CheckSchedule
+from argosy.sql.integrity.check import check_databases
+from argosy.sql.shell.describe import _index_state
+from argosy.sql.statements.schema import key_forms
+from argosy.sql.storage.catalog import all_tables
+
+LONG = "1." + "1" * 25  # Its square has 51 digits.
+LISTED = "SELECT indexrelid::regclass::text FROM pg_index WHERE indcheckxmin"
+
+
+def restart(pg):
+    pg.engine.checks = CheckSchedule(pg.engine.database, pg.engine.now)
+    pg.engine.schemas.forget()
+
+
+@contextmanager
+def earlier_release(pg):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(DECIMAL_CONTEXT, "prec", SHORT_DIGITS)
+        patch.setattr(key_forms, "host_data", lambda table, index: ())
+        patch.setattr(schedule, "needs_check", lambda *_: False)
+        pg("CREATE TABLE t (id int PRIMARY KEY, n numeric, price numeric(12, 2), name text)")
+        pg("INSERT INTO t SELECT g, g, g, 'N' || g FROM generate_series(1, 200) g")
+        yield
+    restart(pg)
+
+
+@pytest.fixture
+def state(pg, run):
+    def state_of_index():
+        (table,) = run.wait(run.engine.database.run(all_tables))
+        shown = _index_state(table, *table.indexes)
+        report = run.wait(check_databases(run.engine.database, run.engine.workspace))
+        assert [each.state for each in report.outdated] == [shown] * (shown != "ready")
+        assert pg(LISTED) == [("i",)] * (shown != "ready")
+        return shown
+
+    return state_of_index
+
+
+@pytest.mark.parametrize(
+    ("definition", "clauses"),
+    [
+        ("(lower(name))", "ORDER BY lower(name) LIMIT 1"),
+        ("(trim(lower(name))) WITH (bucket_count = 2)", "WHERE trim(lower(name)) = 'n1'"),
+        ("((n * n))", "WHERE n * n = 1"),
+        ("(n) WHERE name ~ '^N1$'", "WHERE name ~ '^N1$' AND n = 1"),
+        ("USING gin ((ARRAY[upper(name), 'x']))", "WHERE ARRAY[upper(name), 'x'] @> '{N1}'"),
+    ],
+)
+def test_first_statement_checks_a_small_index_and_uses_it(pg, state, definition, clauses):
+    with earlier_release(pg):
+        pg(f"CREATE INDEX i ON t {definition}")
+    assert state() == "unchecked"
+    pg("BEGIN ISOLATION LEVEL SERIALIZABLE")
+    assert "outdated" not in str(pg(f"EXPLAIN SELECT id FROM t {clauses}"))
+    assert pg(f"SELECT id FROM t {clauses}") == [(1,)]
+    pg("ALTER TABLE t ADD note text; COMMIT")
+    assert state() == "ready"
+
+
+@pytest.mark.parametrize(
+    ("key", "expected"),
+    [
+        *((each, "ready") for each in ("price * id", "round(price / 12, 2) + 1", "abs(n)", "n > 0.5", "-price")),
+        *((each, "unchecked") for each in ("price / 12 * 6", "n + 1", "price * id * id", "n > '1e50'")),
+    ],
+)
+def test_index_whose_numbers_are_always_short_needs_no_check(pg, state, key, expected):
+    with earlier_release(pg):
+        pg(f"CREATE INDEX i ON t (({key}))")
+    assert state() == expected
+
+
+@pytest.mark.parametrize("definition", ["((n * n))", "(id) WHERE scale(n * n) < 50"], ids=["missing", "surplus"])
+def test_index_with_rounded_entries_needs_reindex(pg, state, definition):
+    with earlier_release(pg):
+        pg(f"INSERT INTO t VALUES (0, {LONG}); CREATE INDEX i ON t {definition}")
+    query = f"SELECT id FROM t WHERE n * n = {LONG} * {LONG} ORDER BY id"
+    assert pg(query) == [(0,)]
+    assert state() == "needs REINDEX"
+    pg(f"INSERT INTO t VALUES (-1, {LONG})")
+    pg("REINDEX INDEX i")
+    assert state() == "ready"
+    assert pg(query) == [(-1,), (0,)]
+
+
+def test_short_runs_share_a_check_and_repeat_no_page(pg, state, monkeypatch):
+    starts, compare = [], comparison.EntryComparison.compare_page
+    monkeypatch.setattr(comparison.EntryComparison, "compare_page", lambda *at: starts.append(at[2]) or compare(*at))
+    monkeypatch.setattr(comparison, "LOOKUP_KEYS", 60)
+    monkeypatch.setattr(schedule, "FIRST_STEPS", 3)
+    with earlier_release(pg):
+        pg("CREATE INDEX i ON t ((n * n))")
+    for pages in (2, 5, 8, 8):
+        restart(pg)
+        assert pg("SELECT id FROM t WHERE n * n = 4") == [(2,)]
+        assert len(set(starts)) == len(starts) == pages
+    assert state() == "ready"
+
+
+def test_long_entries_and_the_check_wait_for_the_cluster_version(pg, state, at_version):
+    with earlier_release(pg):
+        pg(f"INSERT INTO t VALUES (0, {LONG}); CREATE INDEX i ON t ((n * n))")
+    writes = f"UPDATE t SET n = {LONG} WHERE id = 1", "DELETE FROM t WHERE id = 0"
+    with at_version(15):
+        pg("UPDATE t SET n = 1.5 WHERE id = 1")
+        for each in (*writes, "REINDEX INDEX i", "CREATE INDEX ON t ((n * n))"):
+            with pytest.raises(SqlError, match="over 38 digits needs cluster version 16"):
+                pg(each)
+        pg("ANALYZE t")
+        assert state() == "unchecked"
+    pg("BEGIN; ANALYZE t; ALTER TABLE t ADD note text; COMMIT")
+    assert state() == "needs REINDEX"
+    for each in writes:
+        pg(each)
+
+
+@pytest.mark.parametrize(
+    ("change", "subject"),
+    [
+        ("ADD CONSTRAINT c CHECK (scale(n * n) < 50)", "check constraint c"),
+        ("ADD c numeric GENERATED ALWAYS AS (n * n) STORED", "generated column c"),
+    ],
+)
+def test_rows_with_other_results_are_reported_until_they_are_repaired(pg, change, subject):
+    with earlier_release(pg):
+        pg(f"INSERT INTO t VALUES (0, {LONG}); ALTER TABLE t {change}")
+    assert pg("SELECT n FROM t WHERE id = 0") == [(Decimal(LONG),)]
+    restart(pg)
+    pg("DELETE FROM t WHERE id = 0")
+    pg("ANALYZE t")
+    restart(pg)
+    pg("TABLE t")
+    assert [each.partition(" has")[0] for each in pg.notices()] == [subject] * 2

@@ -35,6 +35,11 @@ def forget_zones():
             each.cache_clear()
 
 
+@pytest.fixture(autouse=True)
+def patience(monkeypatch):
+    monkeypatch.setattr("argosy.sql.executor.validity.schedule.PATIENCE_SECONDS", 60.0)
+
+
 @pytest.fixture
 def install(tmp_path):
     path = tmp_path / "zones" / ZONE

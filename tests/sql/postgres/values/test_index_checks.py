@@ -18,6 +18,11 @@ LONG = "1." + "1" * 25  # Its square has 51 digits.
 LISTED = "SELECT indexrelid::regclass::text FROM pg_index WHERE indcheckxmin"
 
 
+@pytest.fixture(autouse=True)
+def patience(monkeypatch):
+    monkeypatch.setattr("argosy.sql.executor.validity.schedule.PATIENCE_SECONDS", 60.0)
+
+
 def restart(pg):
     pg.engine.checks = CheckSchedule(pg.engine.database, pg.engine.now)
     pg.engine.schemas.forget()

@@ -47,8 +47,7 @@ def execute_explain(
     if explain.analyze:
         if prepared.takes_locks:
             state.allow_row_locks()
-        run = _explain_analyze(prepared, params, estimator, engine, schema, state)
-        lines = yield from with_calls(run, prepared, schema, state)
+        lines = yield from _explain_analyze(prepared, params, estimator, engine, schema, state)
     else:
         range_notes = yield from locate_scans(prepared, engine.database, params)
         lines = format_plan(prepared, _estimates(prepared, estimator), lambda node: range_notes.get(id(node), ""))
@@ -115,12 +114,13 @@ def _explain_analyze(
     estimates = _estimates(prepared, estimator)
     counts_skipped = yield from has_cluster_version(engine.database, PLANS_VERSION)
     profiler = Profiler(_nodes(prepared), engine.now, engine.database if counts_skipped else None)
+    path = yield from state.search_path(schema)
     started = engine.now()
     executable = compile_plan(prepared, profiler.instrument)
-    count = yield from profiler.total.measure(_execute(executable, params, Command(state, schema, prepared)))
+    run = with_calls(_execute(executable, params, Command(state, schema, prepared)), prepared, schema, state)
+    count = yield from profiler.total.measure(run)  # Outside the stack, it also sees the requests of expressions.
     elapsed = engine.now() - started
     yield from profiler.finish()
-    path = yield from state.search_path(schema)
 
     def note(node: plan.Root) -> str:
         return "; ".join(filter(None, (range_notes.get(id(node)), profiler.reads(node), profiler.annotation(node))))

@@ -183,7 +183,9 @@ class SpanEvaluator:
         self._high = None if span.high is None else _compile_bound(span.high, True)
 
     def point_key(self, params: Sequence[Value]) -> bytes | None:
-        """Return the key of a point read, or None if no row can match because a value is NULL."""
+        """Return the key of a point read, or None if no row can match."""
+        if self._is_open is not None and not self._is_open(params):
+            return None
         key = self._prefix
         for (function,) in self._equal:
             value = function(params)
@@ -196,6 +198,8 @@ class SpanEvaluator:
 
     def prefixes(self, params: Sequence[Value]) -> list[bytes]:
         """Return the sorted key prefixes for all combinations of the equality values."""
+        if self._is_open is not None and not self._is_open(params):
+            return []
         prefixes = {self._prefix}
         for functions, lists, nulls in zip(self._equal, self._lists, self._nulls, strict=True):
             values = [value for function in functions if (value := function(params)) is not None]

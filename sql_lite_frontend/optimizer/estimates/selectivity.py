@@ -187,6 +187,8 @@ class Selectivity:
         collection = _unwrapped(collection)
         if collection.type.element:
             return self._knowledge.measure(len, (collection,), lambda array: len(_items(array))) or LIST_VALUES
+        if isinstance(collection, nodes.SubqueryRun):
+            _, collection = collection.arguments
         position = collection.position if isinstance(collection, Parameter) else -1
         return self._knowledge.subquery_rows.get(position, LIST_VALUES)
 

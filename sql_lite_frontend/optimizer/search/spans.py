@@ -22,7 +22,7 @@ from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import InSet, unwrap_subquery_result
-from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter, conjoin, split_conjuncts
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, conjoin, split_conjuncts
 from argosy.sql.optimizer.conditions import as_comparison, is_null, is_pattern_bound, like_bounds, negation
 from argosy.sql.optimizer.filter_pushdown import fold
 from argosy.sql.optimizer.implication import implies
@@ -205,7 +205,7 @@ def _listed_values(test: Operation, field: Field) -> tuple[Expression, ...]:
         case "in", items:
             values = [value for each in items if (value := _coerce_to_field(each, field)) is not None]
             return tuple(values) if len(values) == len(items) else ()
-        case "among", (Parameter() as result,):
+        case "among", (result,) if not nodes.referenced_fields(result):
             return (_subquery_values(result, field),)
         case "= any", (array,) if not nodes.referenced_fields(array):
             return (_array_values(array, field),)
@@ -214,7 +214,7 @@ def _listed_values(test: Operation, field: Field) -> tuple[Expression, ...]:
     return ()
 
 
-def _subquery_values(subquery_result: Parameter, field: Field) -> Expression:
+def _subquery_values(subquery_result: Expression, field: Field) -> Expression:
     """Return an expression for all values of an IN subquery, converted to the type of `field`."""
     nearest = NEAREST_VALUE_CASTS.get(field.type)
 

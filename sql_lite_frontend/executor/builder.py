@@ -60,6 +60,7 @@ from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import to_inner_result, to_result
 from argosy.sql.planner.context import PlanContext, RoutineBinder, StatementPlan, Tables
 from argosy.sql.planner.dml import DmlPlanner
+from argosy.sql.planner.fixed_values import FixedValues
 from argosy.sql.planner.merge import MergePlanner
 from argosy.sql.planner.query.outputs import with_result_types
 from argosy.sql.planner.select import plan_query
@@ -87,8 +88,11 @@ def prepare(
         inferred = list(param_types)  # This plan is discarded, because it may have used a parameter before its type.
         _plan_statement(statement, PlanContext(tables, inferred, param_positions, plan_query, routines), for_client)
         param_types = [TypeInfo(Type.TEXT, True) if each.type is Type.UNKNOWN else each for each in inferred]
-    context = PlanContext(tables, param_types, param_positions, plan_query, routines)
-    query_plan = _plan_statement(statement, context, for_client)
+    for is_steady in (True, False):
+        context = PlanContext(tables, param_types, param_positions, plan_query, routines, FixedValues(is_steady))
+        query_plan = _plan_statement(statement, context, for_client)
+        if not (context.fixed.was_used and _may_change_settings(query_plan.root, context)):
+            break
     # An expression that reaches the session can have effects, so then none that uses the environment is evaluated.
     parameter = context.environment_parameter
     position = parameter.position if parameter and not context.uses_session else None
@@ -130,6 +134,11 @@ def _optimized(
     if context.uses_session:  # Only such a statement has calls that write.
         verify_writing_calls((written.root, *context.init_plans), (root, *init_plans))
     return root, init_plans
+
+
+def _may_change_settings(root: plan.Root, context: PlanContext) -> bool:
+    triggers = (each for table in _written_tables(root, context.init_plans) for each in table.triggers)
+    return context.fixed.is_refuted or any(each.is_before for each in triggers)
 
 
 def _written_tables(root: plan.Root, init_plans: Sequence[plan.InitPlan]) -> tuple[Table, ...]:

@@ -21,6 +21,7 @@ from argosy.sql.executor.recovery import ErrorTest, Recovery, avoidable_errors, 
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.spill.row_index import RowSet, ValueSet
 from argosy.sql.expression.compiler import BatchFunction, InSet, compile_projection
+from argosy.sql.expression.nodes import Operation, Parameter, Slot
 from argosy.sql.expression.quantified import Extremes, InRows
 from argosy.sql.planner import effects, plan
 
@@ -115,7 +116,7 @@ class ApplyOperator:
 
     Results are cached, so the subquery runs once per combination of outer values as long as the cache fits in memory.
     `cache_key` returns the key in the cache for the outer values. It is None if the subquery is volatile.
-    Up to `width` runs share their round trips.
+    Up to `width` runs share their round trips. Lazy runs do so too, as soon as the `awaited` values are computed.
     """
 
     def __init__(
@@ -129,11 +130,13 @@ class ApplyOperator:
         width: int,
         defers: ErrorTest,
         guard: BatchFunction | None,
+        awaited: Sequence[Operation],
     ) -> None:
         self._execution = execution
         self._source = source
         self._kind, self._positions = node.kind, node.positions
         self._is_lazy = node.is_lazy
+        self._awaited = awaited
         self._defers = defers
         self._guard = guard
         self._keys = keys
@@ -143,7 +146,7 @@ class ApplyOperator:
         self._memory = execution.workspace.reserve()
         self._pending: Rows = []
         self._width = max(1, width // execution.runs)
-        self._batch_rows = SUBQUERY_RUNS  # It grows, so that a limit above spares most runs.
+        self._batch_rows = 1 if awaited else SUBQUERY_RUNS  # It grows, so that a limit above spares most runs.
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
@@ -155,6 +158,8 @@ class ApplyOperator:
         if self._cache_key is None or (self._memory.is_full and self._positions):
             self._results = {}
             self._memory.release()
+        if self._awaited and all(_is_computed(each, self._execution.params) for each in self._awaited):
+            self._is_lazy = False
         arguments = self._keys(rows[: self._batch_rows], self._execution.params)
         self._batch_rows = min(4 * self._batch_rows, BATCH_ROWS)
         keys = list(map(self._cache_key, arguments)) if self._cache_key else [(each,) for each in range(len(arguments))]
@@ -196,9 +201,17 @@ class ApplyOperator:
                 return
 
 
+def _is_computed(value: Operation, params: Sequence[Value]) -> bool:
+    environment = value.arguments[0]
+    assert isinstance(environment, Parameter) and isinstance(value.variant, Slot), "the value is fixed"
+    return value.variant.number in params[environment.position].fixed_values
+
+
 def simultaneous_runs(query: plan.Node) -> int:
     """Return how many runs of a correlated subquery may proceed together. An undo must concern only one of them."""
-    can_share = plan.contains(query, plan.Scan) and not effects.has_effect(query) and not effects.runs_statements(query)
+    can_share = (
+        plan.contains(query, plan.Scan) and not effects.has_effect(query) and not effects.repeats_statements(query)
+    )
     return SUBQUERY_RUNS if can_share else 1
 
 
@@ -216,6 +229,7 @@ def build_apply(node: plan.Apply, source: OperatorFactory, query: OperatorFactor
     width = simultaneous_runs(node.query)
     defers = deferred_errors(node)
     guard = None if node.guard is None else compile_projection((node.guard,), node.source.fields)
+    awaited = effects.awaited_values(node)
     return lambda execution: ApplyOperator(
-        execution, source(execution), node, keys, query, cache_key, width, defers, guard
+        execution, source(execution), node, keys, query, cache_key, width, defers, guard, awaited
     )

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass, field, replace
 from itertools import islice
+from typing import NamedTuple
 
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.identity import is_same_value
@@ -126,6 +127,17 @@ class Operation:
         if self.name in ("and", "or"):
             return "(" + f" {self.name} ".join(inner) + ")"
         return f"{self.name}({', '.join(inner)})"
+
+
+class Slot(NamedTuple):
+    """The `variant` of an operation whose first result holds for its whole statement.
+
+    The flags describe that first evaluation, as in sql_lite_frontend/planner/effects.py.
+    """
+
+    number: int
+    runs_statements: bool
+    observes: bool
 
 
 class StoredCall(Operation):

@@ -5,12 +5,20 @@ which also keeps such calls out of constant folding. The simulator supplies its 
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, tzinfo
+from typing import NamedTuple
 from uuid import UUID
 
-from argosy.sql.base.rows import Value
+from argosy.sql.base.rows import Row, Value
 from argosy.sql.functions.limits import check_length
+
+
+class FixedValue(NamedTuple):
+    """A call that its statement need not repeat."""
+
+    arguments: Row
+    result: Value
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,7 +27,7 @@ class Environment:
 
     `transaction_time` is the same for all statements of a transaction. `clock` returns the present time, and
     `random_bytes` returns the given number of random bytes. `session` calls `nextval` and its like by name, if the
-    statement calls any of them. `zone` is the setting TimeZone.
+    statement calls any of them. `zone` is the setting TimeZone. `fixed_values` has the result of each `Slot` so far.
     """
 
     transaction_time: float
@@ -28,6 +36,7 @@ class Environment:
     random_bytes: Callable[[int], bytes]
     session: Callable[..., Value] | None = None
     zone: tzinfo = UTC
+    fixed_values: dict[int, FixedValue] = field(default_factory=dict, compare=False)
 
 
 @dataclass(frozen=True, slots=True)

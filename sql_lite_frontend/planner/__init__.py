@@ -2,6 +2,7 @@
 
 plan.py                the plan node classes
 effects.py             whether an expression or a plan is volatile, may write or may fail
+fixed_values.py        values that are fixed for a statement, and computed at their first use
 binder.py              name resolution and type checking of expressions
 binding/               the type rules of casts, operators and functions
 argosy_rules.py        the implementation of `DialectRules` for Argosy's dialect

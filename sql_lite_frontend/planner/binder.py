@@ -170,6 +170,7 @@ class Binder:
         self._shared: dict[int, Expression] = {}  # the operands of `_bind_sharing`, by the identity of their node
         self.environment = environment
         self.around_choice: Callable[[ast.Call], AbstractContextManager[object]] = nullcontext  # for CHOICES
+        self.after_call: Callable[[Expression], Expression] = lambda call: call
 
     def bind(self, node: ast.Expression) -> Expression:
         """Bind an AST expression. Raises SqlError with the position in the text."""
@@ -229,7 +230,7 @@ class Binder:
             if calls and all(len(each.arguments) == 2 for each in calls):  # A quoted function can have any name.
                 return bind_chain(self.bind(calls[0]), calls[1:], self._bind_step)
         if node.name not in CHOICES:
-            return self._bind_call(node)
+            return self.after_call(self._bind_call(node))
         shared = [each for each in _shared_operands(node) if id(each) not in self._shared]
         with self.around_choice(node):
             return self._bind_sharing(shared, node) if shared else self._bind_call(node)

@@ -18,6 +18,7 @@ from argosy.sql.parser import ast
 from argosy.sql.planner import effects, plan
 from argosy.sql.planner.binder import Binder, Scope
 from argosy.sql.planner.binding.site import Site
+from argosy.sql.planner.fixed_values import FixedValues
 from argosy.sql.storage.catalog import Table
 
 Tables = Mapping[str, Table | None]
@@ -77,6 +78,7 @@ class PlanContext:
     param_positions: Mapping[str, int]
     plan_query: Callable[["PlanContext", ast.Query, "OuterScope | None"], QueryPlan]
     routines: "RoutineBinder | None" = None
+    fixed: FixedValues = field(default_factory=FixedValues)
     init_plans: list[plan.InitPlan] = field(default_factory=list)
     work_tables: list[plan.WorkTable] = field(default_factory=list)
     recursions: dict[int, "Iteration"] = field(default_factory=dict)  # by the position of their work table
@@ -149,6 +151,7 @@ class PlanContext:
         self.may_wait |= session and waits
         if self.environment_parameter is None:
             self.environment_parameter = self.new_parameter(Field("", Type.NULL, False), "environment")
+            self.fixed.parameters.add(self.environment_parameter.position)
         return self.environment_parameter
 
     def hide_rows(self, scan: plan.Scan) -> plan.Values:

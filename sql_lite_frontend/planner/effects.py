@@ -12,6 +12,7 @@ from argosy.sql.expression.nodes import (
     Constant,
     Expression,
     Operation,
+    Slot,
     StoredCall,
     SubqueryRun,
     TableCall,
@@ -70,7 +71,7 @@ def has_own_effect(part: object) -> bool:
 
 def observes(part: object) -> bool:
     """Return whether a part can show what other calls of its statement have done, so that it must not run ahead."""
-    return any(isinstance(each, SubqueryRun) or each.name in _SESSION_READS for each in plan.operations_in(part))
+    return any(map(_observes, plan.operations_in(part)))
 
 
 def may_fail(part: object) -> bool:
@@ -99,13 +100,37 @@ def runs_code(part: object) -> bool:
 
 def runs_statements(part: object) -> bool:
     """Return whether it can start one that uses tables or other functions. Through those, a STABLE one can write."""
-    return any(isinstance(each, TableCall | SubqueryRun) for each in plan.contents(part))
+    return any(map(_runs_statements, plan.operations_in(part)))
+
+
+def repeats_statements(part: object) -> bool:
+    """Return whether it can still do so when its fixed values have been computed."""
+    return any(_runs_statements(each) and not isinstance(each.variant, Slot) for each in plan.operations_in(part))
+
+
+def awaited_values(node: plan.Apply) -> list[Operation]:
+    """Return the fixed values after whose first use a lazy subquery may run ahead, or none if it never may."""
+    if not node.is_lazy or has_effect(node.query) or repeats_statements(node.query):
+        return []
+    return [each for each in plan.operations_in(node.query) if _runs_statements(each) or _observes(each)]
 
 
 def one_time_part(condition: Expression | None) -> Expression | None:
     """Return the conjuncts that pass either all rows or none, and that can be evaluated once more in advance."""
     constant = [each for each in nodes.split_conjuncts(condition) if not nodes.referenced_fields(each)]
     return nodes.conjoin(*[each for each in constant if not (is_volatile(each) or runs_code(each))])
+
+
+def _observes(operation: Operation) -> bool:
+    if isinstance(operation.variant, Slot):
+        return operation.variant.observes
+    return isinstance(operation, SubqueryRun) or (operation.volatile and operation.name in _SESSION_READS)
+
+
+def _runs_statements(operation: Operation) -> bool:
+    if isinstance(operation.variant, Slot):
+        return operation.variant.runs_statements
+    return isinstance(operation, TableCall | SubqueryRun)
 
 
 def _is_volatile(item: object) -> bool:

@@ -64,6 +64,7 @@ class ClauseBinder:
         self._is_in_condition = False
         self.binder = Binder(scope, context.param_types, context.param_positions, self._intercept, context.environment)
         self.binder.around_choice = self._around_choice
+        self.binder.after_call = context.fixed.after_builtin
         self.bind = self.binder.bind
         self.bound_subqueries: dict[int, Expression] = {}
         self.pending_applies: list[plan.Apply] = []
@@ -263,12 +264,13 @@ class ClauseBinder:
         else:
             holder = context.new_parameter(value, name)
             context.init_plans.append(plan.InitPlan(name, kind, root, holder.position, is_lazy))
+            context.fixed.parameters.add(holder.position)
+        context.has_subquery_in_branch |= context.is_in_branch and (is_correlated or not is_lazy)
         if not is_lazy:
-            context.has_subquery_in_branch |= context.is_in_branch
             return holder
         writes = effects.may_write(root)
         is_guarded = context.is_in_choice and not is_conjunct
-        return (WritingSubqueryRun if writes else SubqueryRun if is_guarded else UnguardedSubqueryRun)(
+        run = (WritingSubqueryRun if writes else SubqueryRun if is_guarded else UnguardedSubqueryRun)(
             "run",
             (context.environment(session=True), holder),
             holder.type,
@@ -278,6 +280,10 @@ class ClauseBinder:
             strict=False,
             declared=holder.declared,
         )
+        if writes or is_correlated:
+            return run
+        observes = not context.fixed.is_steady or effects.observes(root)
+        return context.fixed.with_slot(run, effects.runs_statements(root), observes)
 
     def _must_be_reached(self, root: plan.Node, is_correlated: bool) -> bool:
         """Return whether a run of a subquery could be both needless and harmful, or could come too early."""

@@ -18,6 +18,7 @@ from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.generation.restarts import after_restart
 from argosy.sql.executor.privileges import is_limited, limited_access
 from argosy.sql.executor.session_state import LAST_COUNTER
+from argosy.sql.executor.subquery import LazySubquery
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.undo import Effect
 from argosy.sql.functions.session import SESSION_FUNCTIONS
@@ -115,7 +116,8 @@ class SessionCalls:
     def _call(self, name: str, *arguments: Value) -> Value:
         state, stack, calls = self._state, self._stack, self._state.session.calls
         if name == "subquery":
-            return stack.wait(arguments[0].result())
+            (run,) = arguments
+            return stack.wait(run.result()) if isinstance(run, LazySubquery) else run
         if name == "routine":
             assert state.session.code is not None, "a session can run functions"
             function, values = arguments

@@ -86,6 +86,8 @@ def computed_once(array: Expression) -> Expression:
     """Return an array that is the same for all rows in a form that is computed again only if a parameter changes."""
     if not isinstance(array, Operation) or nodes.referenced_fields(array) or effects.has_effect(array):
         return array
+    if isinstance(array.variant, nodes.Slot):
+        return array
     function, used, source = to_function(array, ())
     latest: tuple[Row, Value] | None = None
 

@@ -132,7 +132,7 @@ class CallBinder:
         if function is not None and function.routine.returns_set:
             hint = "call it in FROM or in the select list"
             raise SqlError("0A000", f"set-returning function {node.name} is not allowed here", node.location, hint)
-        return value
+        return context.fixed.stable_call(value) if function is not None and isinstance(value, Operation) else value
 
     def bind_attribute(self, node: ast.Column, binder: Binder, context: PlanContext) -> Expression | None:
         """Bind `table.name` as the call `name(table)`, if the table has no such column and a function fits."""
@@ -182,7 +182,7 @@ class CallBinder:
         )
         try:
             if not any(names):
-                return None, bind_postgres_call(node.name, args, site)
+                return None, context.fixed.after_builtin(bind_postgres_call(node.name, args, site))
         except UnboundCallError:
             pass
         matches = filter(None, (_match(each, names) for each in named))
@@ -206,6 +206,7 @@ class CallBinder:
             raise SqlError("42601", message, node.location)
         function = function if row is None else replace(function, result=row)
         context.calls_routines = True
+        context.fixed.is_refuted |= not self._functions.is_stable(function)
         if self._functions.needs_order(function.program):
             context.calls_table_function |= function.routine.volatility == "volatile"
             context.calls_stable_reader |= function.routine.volatility != "volatile"

@@ -8,6 +8,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.enums import enum_of
 from argosy.sql.base.datatypes.pg_types import TYPES_BY_NAME, pg_type_of, type_of_oid
 from argosy.sql.base.datatypes.user_types import record_type
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.names import parse_name, quote_name
 from argosy.sql.base.system.qualified import SearchPath, bare_name, written_name
@@ -15,6 +16,7 @@ from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import parse_postgres_expression, parse_stored_program, postgres_source
 from argosy.sql.parser.utility.block_ast import Program
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.stored.enums import load_types, references_in, resolve_enums, resolve_types, resolved_type
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.planner.stored.paths import find_uses, uses_in, with_names
@@ -26,6 +28,7 @@ from argosy.sql.storage.routines import Routine, Trigger
 from argosy.txn.client.transaction import KvTransaction
 
 TRIGGER, VOID, ANY_RECORD = (TYPES_BY_NAME[each] for each in ("trigger", "void", "record"))
+_SEQUENCE_READS = frozenset(("currval", "lastval"))
 _LIKE = re.compile(r"(.*?)(?<!\s)\s*+%\s*(type|rowtype)\s*(\[\s*\])?", re.IGNORECASE | re.DOTALL)
 
 
@@ -79,7 +82,27 @@ class Functions:
     def needs_order(self, program: Program) -> bool:
         """Return whether a program may use a table, read a sequence or send a notice, also through its calls."""
         called = set(map(bare_name, program.calls))
-        return program.needs_order or not called.isdisjoint(self.bare_names) or bool(called & {"currval", "lastval"})
+        return program.needs_order or not called.isdisjoint(self.bare_names) or bool(called & _SEQUENCE_READS)
+
+    def is_stable(self, function: Function) -> bool:
+        """Return whether neither a function nor any that it may call is volatile or reads a sequence."""
+        builtins = rules_of(Dialect.POSTGRES).functions
+        pending = [function]
+        seen: set[str] = set()
+        while pending:
+            caller = pending.pop()
+            if caller.routine.volatility == "volatile":
+                return False
+            try:
+                called = set(map(bare_name, caller.program.calls)) - seen
+            except SqlError:  # Only a call reports an invalid body.
+                return False
+            if called & _SEQUENCE_READS or any(map(builtins.is_volatile, called)):
+                return False
+            seen |= called
+            if not called.isdisjoint(self.bare_names):
+                pending += [each for each in self.by_id.values() if bare_name(each.routine.name) in called]
+        return True
 
 
 def load_functions(schema: Schema, transaction: KvTransaction) -> Coro[Functions]:

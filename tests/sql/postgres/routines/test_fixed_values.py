@@ -1,0 +1,63 @@
+"""The reads and the calls of statements with fixed values. fixed_values.txt has their results."""
+
+import re
+
+import pytest
+
+SCHEMA = """
+SET app.account = '7';
+CREATE TABLE item (id int PRIMARY KEY, account int);
+INSERT INTO item SELECT i, i % 10 FROM generate_series(1, 2000) i;
+CREATE FUNCTION me() RETURNS int STABLE LANGUAGE sql AS $$SELECT current_setting('app.account')::int$$;
+CREATE FUNCTION account_of(n int) RETURNS int STABLE LANGUAGE sql AS 'SELECT account FROM item WHERE id = n';
+CREATE FUNCTION mine() RETURNS int[] STABLE LANGUAGE sql AS 'SELECT ARRAY[account_of(7)]';
+CREATE FUNCTION loud() RETURNS int STABLE LANGUAGE plpgsql AS $$BEGIN RAISE NOTICE 'called'; RETURN 7; END$$;
+CREATE FUNCTION chosen() RETURNS SETOF int LANGUAGE sql AS 'VALUES (1998), (1999)'
+"""
+CALLS = ("current_setting('app.account')::int", "me()", "account_of(7)")
+VALUES = (*CALLS, *(f"(SELECT {each})" for each in CALLS))
+
+
+@pytest.fixture(autouse=True)
+def items(pg):
+    pg(SCHEMA)
+    pg("ANALYZE item")
+
+
+def reads(pg, statement):
+    """Return the keys and the round trips in the summary of a second run, for which the catalog is cached."""
+    pg(statement)
+    (summary,) = pg("EXPLAIN ANALYZE " + statement)[-1]
+    return tuple(map(int, re.search(r"(\d+) keys? read in (\d+) round", summary.replace(",", "")).groups()))
+
+
+def test_fixed_value_bounds_an_index(pg):
+    for condition in ("IN (SELECT * FROM chosen())", *(f"= {each}" for each in VALUES)):
+        for statement in ("SELECT EXISTS (SELECT FROM item WHERE id {})", "UPDATE item SET account = 7 WHERE id {}"):
+            keys, _ = reads(pg, statement.format(condition))
+            assert keys < 10, (statement, condition)
+    pg("SET app.account = ''")
+    assert pg(f"SELECT id FROM item WHERE current_setting('app.account') <> '' AND id = {CALLS[0]}") == []
+
+
+def test_lookups_with_a_fixed_value_share_round_trips(pg):
+    for value in (*VALUES, "ANY (mine())"):
+        lookup = f"(SELECT b.id FROM item b WHERE b.id = a.id + 1 AND b.account = {value})"
+        for output in (lookup, f"CASE WHEN account > 0 THEN {lookup} END"):
+            query = f"SELECT count({output}) FROM item a WHERE id <= 100"
+            assert pg(query) == [(10,)]
+            _, round_trips = reads(pg, query)
+            assert round_trips < 15, query
+
+
+def test_stable_call_runs_at_its_first_use(pg):
+    for value in ("loud()", "(SELECT loud())", "(SELECT id + (SELECT loud()) FROM item WHERE id = a.id)"):
+        for last, notices in ((7, []), (20, ["called"])):
+            pg.notices()
+            pg(f"SELECT CASE WHEN id > me() THEN {value} END FROM item a WHERE id <= {last}")
+            assert pg.notices() == notices, value
+
+
+def test_summary_counts_the_round_trips_of_expressions(pg):
+    _, round_trips = reads(pg, "SELECT account_of(g) FROM generate_series(1, 20) g")
+    assert round_trips == 20

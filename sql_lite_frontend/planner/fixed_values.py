@@ -58,11 +58,7 @@ def _is_fixed(part: Expression, internal: Container[int]) -> bool:
 def _first_result(number: int, compute: Callable[..., Value], environment: Environment, *values: Value) -> Value:
     """Return the result in a slot. Arguments can still differ between grouping sets, and in a bulk INSERT."""
     known = environment.fixed_values.get(number)
-    if known is None or not all(map(_is_same, known.arguments, values)):
+    if known is None or not all(map(is_same_value, known.arguments, values)):
         known = FixedValue(values, compute(environment, *values))
         environment.fixed_values[number] = known
     return known.result
-
-
-def _is_same(old: Value, new: Value) -> bool:
-    return old is new or is_same_value(old, new)

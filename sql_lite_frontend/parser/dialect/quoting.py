@@ -6,6 +6,7 @@ from collections.abc import Callable
 from sqlglot.tokenizer_core import Token, TokenType
 
 from argosy.sql.base.lexical import find_quoted
+from argosy.sql.parser.dialect import exponents
 
 SYSTEM_SCHEMA = "pg_catalog"
 _NOT_LINE_BREAK = re.compile(r"[^\r\n]")
@@ -25,7 +26,7 @@ def tokenize(text: str, plain_tokenize: Callable[[str], list[Token]]) -> list[To
         closing = quote + " " if text.startswith(("'", '"', "[", "`"), each.end) and inside else inside[-1:] + quote
         parts += (text[end : each.start], quote, inside[:-1], closing)
         end = each.end
-    tokens = plain_tokenize("".join(parts) + text[end:])
+    tokens = exponents.tokenize("".join(parts) + text[end:], plain_tokenize)
     for token in tokens if quotations else ():
         if (quoted := quotations.get(token.start)) is not None:
             token.text, token.end = quoted.value, quoted.end - 1

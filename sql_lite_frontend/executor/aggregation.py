@@ -4,7 +4,7 @@ Once the table of groups is full, rows of other groups go to partitions, and aft
 partition. Further values of DISTINCT aggregates are set aside too, and are deduplicated at the end.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import islice
 
 from argosy.node.base.coroutine import Coro
@@ -38,7 +38,8 @@ class CompiledAggregation:
     def __init__(self, node: plan.GroupBy) -> None:
         fields = node.source.fields
         self.keys = compile_projection(node.keys, fields) if node.keys else None
-        self.inputs = [compile_aggregate_input(each, fields) for each in node.aggregates]
+        positions = {field: position for position, field in enumerate(fields)}
+        self.inputs = [compile_aggregate_input(each, positions) for each in node.aggregates]
         self.factories = [accumulator_factory(each) for each in node.aggregates]
 
 
@@ -176,9 +177,9 @@ def _all_rows(rows: Rows, _: Sequence[Value]) -> Rows:
     return rows
 
 
-def compile_aggregate_input(aggregate: plan.Aggregate, fields: Sequence[Field]) -> BatchFunction:
+def compile_aggregate_input(aggregate: plan.Aggregate, positions: Mapping[Field, int]) -> BatchFunction:
     """Compile the function that returns the values which an accumulator receives for a batch of rows."""
-    return _all_rows if aggregate.argument is None else compile_non_null_values(aggregate.argument, fields)
+    return _all_rows if aggregate.argument is None else compile_non_null_values(aggregate.argument, positions)
 
 
 def accumulator_factory(aggregate: plan.Aggregate) -> Callable[[], Accumulator]:

@@ -25,6 +25,7 @@ from argosy.sql.expression.nodes import (
     Operation,
     Parameter,
     is_larger,
+    referenced_fields,
     walk,
 )
 from argosy.sql.expression.parts import as_part, in_parts, is_wide
@@ -412,9 +413,9 @@ def compile_filter(condition: Expression, fields: Sequence[Field]) -> BatchFunct
     return _compile_comprehension(codegen, load(ROW_VAR), codegen.is_true(condition))
 
 
-def compile_non_null_values(expression: Expression, fields: Sequence[Field]) -> BatchFunction:
+def compile_non_null_values(expression: Expression, positions: Mapping[Field, int]) -> BatchFunction:
     """Compile a function of (rows, params) that returns the non-NULL values of `expression`."""
-    codegen = row_codegen(fields)
+    codegen = CodeGenerator({each: subscript(load(ROW_VAR), positions[each]) for each in referenced_fields(expression)})
     if not expression.nullable:
         return _compile_comprehension(codegen, codegen.value(expression), None)
     read, test = codegen._null_checked(expression)

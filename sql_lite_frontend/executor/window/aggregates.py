@@ -6,7 +6,7 @@ time. Other aggregates, and frames with EXCLUDE, are recomputed whenever the fra
 """
 
 from collections import Counter, deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from decimal import MAX_EMAX, MAX_PREC, Decimal
 from math import isfinite
 from operator import gt, lt
@@ -131,11 +131,11 @@ def _sliding_factory(aggregate: plan.Aggregate) -> Callable[[], SlidingCount] | 
 
 
 class FrameAggregate:
-    """One aggregate call over the frames of a window, for rows that have `fields`."""
+    """One aggregate call over the frames of a window, for rows whose fields have `positions`."""
 
-    def __init__(self, aggregate: plan.Aggregate, frame: plan.Frame, fields: tuple[Field, ...]) -> None:
+    def __init__(self, aggregate: plan.Aggregate, frame: plan.Frame, positions: Mapping[Field, int]) -> None:
         self._frame = frame
-        self._input = compile_aggregate_input(aggregate, fields)
+        self._input = compile_aggregate_input(aggregate, positions)
         self._new_state = accumulator_factory(aggregate)
         slides = (frame.start.offset is not None or not frame.start.direction) and not frame.exclude
         self._new_sliding = (

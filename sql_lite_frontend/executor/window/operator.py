@@ -1,7 +1,7 @@
 """The window operator, which appends the results of window functions to rows that are sorted for the window."""
 
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import groupby
 from operator import itemgetter
 
@@ -12,6 +12,7 @@ from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFa
 from argosy.sql.executor.spill.spool import Spool
 from argosy.sql.executor.window.aggregates import BUSY, FrameAggregate
 from argosy.sql.executor.window.frames import Partition, frame_parts
+from argosy.sql.expression.nodes import Field
 from argosy.sql.functions.windows import WINDOW_FUNCTIONS, Call, IndexedRows
 from argosy.sql.planner import plan
 
@@ -24,7 +25,7 @@ class CompiledWindow:
         self._positions = {field: position for position, field in enumerate(node.source.fields)}
         self.partition_key = _key_function([self._positions[each] for each in node.partition])
         self._order_key = _key_function([self._positions[each.field] for each in node.order])
-        self._functions = [_compile_call(each, node) for each in node.calls]
+        self._functions = [_compile_call(each, self._positions) for each in node.calls]
 
     def evaluate(self, partitions: Sequence[IndexedRows], params: Sequence[Value]) -> Iterator[Rows]:
         """Yield the rows of the partitions with their results, in batches of bounded work."""
@@ -50,11 +51,12 @@ def _key_function(positions: Sequence[int]) -> Callable[[Row], Value]:
     return itemgetter(*positions) if positions else lambda row: None
 
 
-def _compile_call(call: plan.WindowCall, node: plan.Window) -> Callable[[Partition], Iterator[Value]]:
+def _compile_call(call: plan.WindowCall, positions: Mapping[Field, int]) -> Callable[[Partition], Iterator[Value]]:
     if call.aggregate is not None:
-        return FrameAggregate(call.aggregate, call.frame, node.source.fields)
-    compute, positions = WINDOW_FUNCTIONS[call.name].compute, tuple(map(node.source.fields.index, call.arguments))
-    return lambda partition: compute(partition, Call(positions, frame_parts(partition, call.frame)))
+        return FrameAggregate(call.aggregate, call.frame, positions)
+    compute = WINDOW_FUNCTIONS[call.name].compute
+    arguments = tuple(positions[each] for each in call.arguments)
+    return lambda partition: compute(partition, Call(arguments, frame_parts(partition, call.frame)))
 
 
 class WindowOperator:

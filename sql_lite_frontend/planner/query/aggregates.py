@@ -1,5 +1,6 @@
 """Binding of aggregate calls."""
 
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace
 
@@ -44,6 +45,7 @@ class AggregateBinder:
         self.row_binder = row_binder
         self.repeats_volatile = False
         self.aggregates: dict[plan.Aggregate, Field] = {}
+        self._copies = Counter[plan.Aggregate]()
 
     def bind(self, node: ast.Expression) -> Expression | None:
         """Register an aggregate call and return its result. Returns None for any other node."""
@@ -103,7 +105,8 @@ class AggregateBinder:
     def field(self, aggregate: plan.Aggregate, result: Field) -> Field:
         """Register an aggregate, and return `result` or the field of an equal aggregate."""
         if self.repeats_volatile and aggregate.argument is not None and nodes.is_volatile(aggregate.argument):
-            aggregate = replace(aggregate, copy=sum(replace(each, copy=0) == aggregate for each in self.aggregates))
+            self._copies[aggregate] += 1
+            aggregate = replace(aggregate, copy=self._copies[aggregate] - 1)
         return self.aggregates.setdefault(aggregate, result)
 
     def _with_separator(

@@ -216,6 +216,7 @@ class CursorBase:
     _result: Result | None = None
     _rows = NO_ROWS
     _transaction: SqlTransaction | None = None
+    _may_show_writes = False  # whether the query has read while its transaction had writes
 
     @property
     def description(self) -> tuple[Description, ...] | None:
@@ -246,6 +247,7 @@ class CursorBase:
     def _set_result(self, result: Result) -> None:
         state = self.connection.session.state
         self._transaction = None if state is None else state.transaction
+        self._may_show_writes = state is not None and result.count < 0 and state.transaction.has_writes
         if rows := result.next_nowait():  # `fetchone` can then return the first rows without taking the lock again.
             self._rows = iter(python_rows(rows, result))
         self._result, self.rowcount = result, result.count
@@ -263,6 +265,7 @@ class CursorBase:
         """Return more rows, or none if the batch is empty."""
         if self._transaction is not None:
             self._transaction.read_on()
+            self._may_show_writes |= self._transaction.has_writes
         return python_rows((yield from result.next()) or [], result)
 
     def _fetch_size(self, size: int | None) -> int:
@@ -291,8 +294,9 @@ class CursorBase:
             )
         # A statement with RETURNING has a row count, and its rows outlive the transaction.
         ended = False
-        if transaction is not None and not transaction.is_committed and result.count < 0:
-            ended = transaction.finished or connection._rollback_pending
+        if transaction is not None and result.count < 0:
+            is_over = transaction.reads_on or transaction.finished or connection._rollback_pending
+            ended = is_over and self._is_ended_by(transaction)
         forked = self._is_inherited()
         if (ended or forked) and (length_hint(self._rows) or not result.exhausted):
             if forked:
@@ -301,6 +305,14 @@ class CursorBase:
             message = "cannot fetch rows after their transaction has ended with a rollback or a switch to autocommit"
             raise InternalError(message, "24000", hint="fetch all rows before that, or rerun the query")
         return result
+
+    def _is_ended_by(self, transaction: SqlTransaction) -> bool:
+        """Return whether the way in which the query's transaction has ended makes the unread rows invalid."""
+        if transaction.is_committed:
+            return transaction.has_ended_queries
+        state = self.connection.session.state
+        awaits_rollback = state is not None and state.transaction is transaction
+        return awaits_rollback or self._may_show_writes
 
     def _reset(self) -> None:
         self._result = self._transaction = None

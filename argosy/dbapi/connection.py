@@ -295,9 +295,9 @@ class _JoinedRunner:
 class Cursor(CursorBase):
     """A cursor, which executes statements and returns their rows.
 
-    Rows are fetched in batches as they are read, and at most one batch is held in memory. They outlive a commit,
-    but not a rollback. With autocommit, they come from the statement's own snapshot, which later writes do not
-    affect. RETURNING rows arrive all at once and remain readable.
+    Rows are fetched in batches as they are read, and at most one batch is held in memory. They outlive a commit, and
+    a rollback unless they may show its writes. With autocommit, they come from the statement's own snapshot, which
+    later writes do not affect. RETURNING rows arrive all at once and remain readable.
 
     Any thread may use a cursor. If several threads fetch from it at once, each row goes to one of them.
     """
@@ -394,7 +394,8 @@ class Cursor(CursorBase):
         self._start_statement(script)
         had_autocommit = connection._autocommit
         try:
-            connection._set_autocommit(True)
+            connection._commit()
+            connection._autocommit = True
             for statement in script_statements(script):
                 self._execute(statement, ())
         finally:

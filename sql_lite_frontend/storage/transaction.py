@@ -24,6 +24,8 @@ class SqlTransaction(KvTransaction):
         self.statement_ts = 0  # the snapshot of a view that outlasts the parts of a long READ COMMITTED statement
         self.loading: UnpublishedStorage | None = None
         self.is_committed = False
+        self.has_ended_queries = False
+        self.reads_on = False  # whether it has ended, and is now a snapshot
 
     def set_loading(self, loading: UnpublishedStorage | None) -> None:
         """Replace the unpublished storage, which then follows the savepoints."""
@@ -32,17 +34,18 @@ class SqlTransaction(KvTransaction):
 
     def end_queries(self) -> None:
         """Keep unfinished queries from going on after the commit."""
-        self.is_committed = False
+        self.has_ended_queries = True
 
     def read_on(self) -> None:
-        """Become a snapshot at the commit timestamp, so that an unfinished query can go on after the commit.
+        """Become a snapshot if the transaction has ended, so that an unfinished query can go on.
 
-        The commit has validated all that the query has read so far at that timestamp.
+        A commit has validated all that the query has read so far at the commit timestamp. A rollback keeps `start_ts`.
         """
-        if self.is_committed and self.finished:
-            self.published = self.database.read_at(self.timestamp)
+        if self.finished:
+            self.published = self.database.read_at(self.timestamp if self.is_committed else self.start_ts)
             self.state = self.published.state
             self.set_loading(None)
+            self.reads_on = True
 
     def as_of(self, savepoint: Savepoint) -> "SqlTransaction":
         """Return a view for reading that hides the writes since a savepoint, which must stay open meanwhile."""

@@ -305,9 +305,41 @@ def test_autocommit_cursor_keeps_the_statement_snapshot(connect):
     assert len(cursor.fetchall()) == 8_999
 
 
-def test_unfetched_rows_are_invalid_after_a_rollback(connect):
+@pytest.mark.parametrize("isolation", ["serializable", "read committed"])
+def test_cursor_keeps_its_rows_whichever_row_rolls_back(connect, isolation):
+    connection, other = connect(), connect(autocommit=True)
+    fill(connection, 9_000)
+    connection.execute(f"SET default_transaction_isolation = '{isolation}'")
+    for first_end in (connection.rollback, connection.commit, lambda: connection.executescript("SELECT 1")):
+        cursor = connection.execute("SELECT k FROM t")
+        for end in (first_end, connection.rollback):
+            assert cursor.fetchone()
+            if end == connection.rollback:
+                connection.execute("DELETE FROM t WHERE k = 8500")
+            end()
+        other.execute("INSERT INTO t VALUES (9000, 'late')")
+        assert cursor.fetchall() == list(zip(range(2, 9_000)))
+        other.execute("DELETE FROM t WHERE k = 9000")
+
+
+def test_cursor_outlives_a_conflict_unless_it_has_read_the_lost_writes(connect):
+    connection, other = connect(), connect(autocommit=True)
+    fill(connection, 9_000)
+    early, late = (connection.execute("SELECT k FROM t") for _ in range(2))
+    connection.execute("DELETE FROM t WHERE k = 8500")
+    late.fetchmany(8_000)
+    other.execute("DELETE FROM t WHERE k = 8500")
+    with pytest.raises(dbapi.Aborted):
+        connection.commit()
+    assert early.fetchall() == list(zip(range(9_000)))
+    with pytest.raises(dbapi.InternalError, match="has ended"):
+        late.fetchone()
+
+
+def test_unfetched_rows_are_invalid_after_a_rollback_of_earlier_writes(connect):
     connection = connect()
     fill(connection, 9_000)
+    connection.execute("INSERT INTO t VALUES (9000, 'x')")
     conditions = ("k = 1", "TRUE", "k = 1", "k < 2")
     consumed, started, untouched, partly_read = (
         connection.execute(f"SELECT k FROM t WHERE {each}") for each in conditions

@@ -186,6 +186,7 @@ def connect(
     dialect: DialectName = "argosy",
     read_only: bool = False,
     isolation_level: str | None = "",
+    check_same_thread: bool = False,
 ) -> Connection:
     """Open a connection. Call its `close` method when done. `dsn` is one of these:
 
@@ -201,7 +202,10 @@ def connect(
 
     `shared` and `read_only` are as in `argosy.open`, and `tls_dir`, `reads` and `timeout` as in `argosy.connect`. A
     database passed as `dsn` gives the default `timeout`. Raises `OperationalError` if the connection fails.
+
+    sqlite3's `check_same_thread` has no effect, because any thread may use a connection.
     """
+    del check_same_thread
     target = SqlTarget(database, dialect)
     check_isolation_level(isolation_level)
     nearest = is_nearest(reads)
@@ -235,12 +239,14 @@ def connect_async(
     dialect: DialectName = "argosy",
     read_only: bool = False,
     isolation_level: str | None = "",
+    check_same_thread: bool = False,
 ) -> PendingConnection:
     """Open a connection for asyncio or trio. The arguments are those of `connect`, with an `AsyncDatabase`.
 
     Await the result and call the connection's `close` when done, or write `async with connect_async(...) as
     connection:`, which commits or rolls back, and then closes it.
     """
+    del check_same_thread
     target = SqlTarget(database, dialect)
     check_isolation_level(isolation_level)
     nearest = is_nearest(reads)

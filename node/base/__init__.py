@@ -20,6 +20,7 @@ threads.py        background threads, in which a finalizer must not wait for a d
 interrupts.py     deferral of exceptions from signal handlers
 green.py          support for gevent
 decimals.py       decimal contexts that do not depend on the program's
+dates.py          date classes that freezegun does not replace
 intern.py         deduplication of equal values
 imports.py        imports without the cyclic collector
 spans.py          sets of keys, stored as spans

@@ -16,7 +16,7 @@ in this module, where the fork and signal handlers recognize it (node/base/inter
 
 import os
 from collections.abc import Callable, Sequence
-from datetime import datetime, timedelta
+from datetime import timedelta
 from decimal import Decimal
 from functools import cache, lru_cache
 from math import isfinite
@@ -26,10 +26,13 @@ from typing import Annotated, Any, ClassVar, Literal, Self, TypeVar, Union, get_
 import cbor2
 import msgspec
 
+from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.node.base.decimals import OWN_CONTEXT
 from argosy.node.base.errors import InvalidMessage, Malformed, UnknownMessage
 from argosy.node.base.footprint import NO_FOOTPRINT, Footprint, ScanWindow
 from argosy.node.base.permissions import KeyAccess, Permission
+
+__dir__ = hide_date_classes(globals())
 
 DEPTH_MAX = 12
 LATER_FIELDS_MAX = 16  # The most fields that a request may have beyond those that this release knows.
@@ -430,6 +433,7 @@ def _construct(parts: object, _: bool) -> object:
 
 
 _ENCODERS: dict[type, Callable[..., None]] = {
+    date: cbor2.CBOREncoder.encode_date,  # cbor2 may have taken freezegun's class for the real one.
     datetime: _encode_datetime,
     timedelta: _encode_timedelta,
     Decimal: _encode_decimal,
@@ -441,7 +445,10 @@ def encode_object(value: object, is_ordinary: bool = False) -> bytes:
 
     A value that `is_ordinary` holds none of the types in `_ENCODERS`, whose lookup makes cbor2 up to five times slower.
     """
-    return cbor2.dumps(value) if is_ordinary else cbor2.dumps(value, encoders=_ENCODERS)
+    if is_ordinary:
+        return cbor2.dumps(value)
+    subclasses = dict.fromkeys(datetime.__subclasses__(), _encode_datetime)  # cbor2 looks up the exact class.
+    return cbor2.dumps(value, encoders=_ENCODERS | subclasses)
 
 
 def decode_object(body: bytes, depth_max: int) -> Any:

@@ -3,11 +3,14 @@
 They are no `datetime`, so that code which does not know them fails, and never computes with a substitute.
 """
 
-from datetime import date, datetime, timedelta
+from datetime import timedelta
 from functools import total_ordering
 from typing import ClassVar, NoReturn, Self
 
+from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.sql.base.errors import SqlError
+
+__dir__ = hide_date_classes(globals())
 
 
 @total_ordering

@@ -5,11 +5,14 @@ from a TIMESTAMP without a change of the clock time. The readers raise `ValueErr
 """
 
 import re
-from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
+from datetime import UTC, time, timedelta, timezone, tzinfo
 
+from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.interval import DAY_MICROS, SECOND_MICROS
+
+__dir__ = hide_date_classes(globals())
 
 MONTH_NAMES = (
     "January", "February", "March", "April", "May", "June", "July", "August", "September", "October", "November",

@@ -5,15 +5,18 @@ passes None.
 """
 
 import re
-from datetime import UTC, date, datetime, timedelta
+from datetime import UTC, timedelta
 from decimal import ROUND_HALF_UP, Decimal
 from functools import lru_cache
 from math import isfinite, isnan
 
+from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.node.base.decimals import new_context
 from argosy.sql.base import unicode
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import compile_pattern, paced, paced_sub
+
+__dir__ = hide_date_classes(globals())
 
 INTEGER_MIN, INTEGER_MAX = -(1 << 63), (1 << 63) - 1
 NUMERIC_DIGITS_MAX = 1_000

@@ -2,15 +2,18 @@
 
 import re
 from collections.abc import Callable
-from datetime import date, datetime, time, timedelta
+from datetime import time, timedelta
 from typing import TypeVar
 
+from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.temporal import read_timestamp, to_timestamp
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import EPOCH, MICROSECOND, date_to_days, days_to_date
+
+__dir__ = hide_date_classes(globals())
 
 T = TypeVar("T")
 _EXTRACTORS: dict[str, Callable[[datetime], int]] = {

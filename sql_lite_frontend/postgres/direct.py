@@ -2,13 +2,13 @@
 
 from collections import deque
 from collections.abc import Iterable, Sequence
-from datetime import datetime
 from decimal import Decimal
 from itertools import chain
 from math import inf
 from typing import Final, TypeVar
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.dates import datetime, hide_date_classes
 from argosy.node.base.decimals import call_in_own_context
 from argosy.sql.base.datatypes.definition import Converter
 from argosy.sql.base.datatypes.parameters import check_parameter
@@ -33,6 +33,8 @@ from argosy.sql.session.result import Result
 from argosy.sql.storage.login_settings import LoginSettings
 from argosy.txn.access.editing import read_rules
 from argosy.txn.protocol.errors import PermissionDenied, Unavailable
+
+__dir__ = hide_date_classes(globals())
 
 T = TypeVar("T")
 USER: Final = "argosy"  # There is no login. The nodes enforce the rights of the client's certificate.

@@ -178,6 +178,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/*",
     ),
     "datetime": (
+        "node/base/dates.py",
         "node/base/codec.py",
         "txn/client/reads/past.py",
         "sql_lite_frontend/session/transactions/machine.py",

@@ -6,12 +6,13 @@ once. Those need none of the checks of the type's reader. Any other column goes 
 
 import re
 from collections.abc import Callable, Iterator
-from datetime import date, datetime, tzinfo
+from datetime import tzinfo
 from decimal import Decimal
 from functools import partial
 from itertools import repeat
 from operator import methodcaller
 
+from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.sql.base.datatypes.builtin.boolean import BOOLEAN
 from argosy.sql.base.datatypes.builtin.fractions import REAL, Numeric
 from argosy.sql.base.datatypes.builtin.integers import INT4, INTEGER, SMALLINT
@@ -21,6 +22,8 @@ from argosy.sql.base.datatypes.registry import PLAIN_TYPES
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import DECIMAL_CONTEXT
+
+__dir__ = hide_date_classes(globals())
 
 ColumnReader = Callable[[list[str]], list[Value]]
 _DATE = r"\d{4}-\d\d-\d\d"

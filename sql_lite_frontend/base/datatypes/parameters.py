@@ -1,10 +1,11 @@
 """The checks of the Python values that a program passes as parameters."""
 
-from datetime import date, datetime, time, timedelta
+from datetime import time, timedelta
 from decimal import Decimal
 from operator import index
 from uuid import UUID
 
+from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.sql.base import temporal
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.definition import Converter
@@ -14,6 +15,8 @@ from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.interval import from_timedelta
 from argosy.sql.base.rows import Value
 from argosy.sql.base.values import check_integer, check_real, normalize_numeric
+
+__dir__ = hide_date_classes(globals())
 
 PARAMETER_TYPE_NAMES = "None, bool, int, float, Decimal, str, bytes, date, datetime, time, timedelta, UUID"
 

@@ -2,16 +2,19 @@
 
 import re
 from dataclasses import dataclass
-from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
+from datetime import UTC, time, timedelta, timezone, tzinfo
 from functools import lru_cache
 from typing import cast
 
+from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.sql.base import temporal
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.infinity import INFINITIES, Infinity
 from argosy.sql.base.interval import Interval, parse_interval
 from argosy.sql.base.text_formats.numbers import SPACE, invalid_input
 from argosy.sql.base.text_formats.zones import find_abbreviation
+
+__dir__ = hide_date_classes(globals())
 
 OFFSET_HOURS_MAX = 15
 _CLOCK = r"(?P<hour>\d{1,2}):(?P<minute>\d{1,2})(?::(?P<second>\d{1,2})(?P<fraction>\.\d*)?)?(?: *(?P<half>[ap])m\b)?"

@@ -2,10 +2,13 @@
 
 import re
 from contextlib import suppress
-from datetime import datetime, timedelta
+from datetime import timedelta
 
+from argosy.node.base.dates import datetime, hide_date_classes
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.interval import parse_interval, total_micros
+
+__dir__ = hide_date_classes(globals())
 
 _TIMESTAMP = re.compile(r"[0-9]{1,19}")
 _AGE = re.compile(r"([a-z]|:[0-9.]+)\s*ago$", re.IGNORECASE)  # A number without a unit would count as seconds.

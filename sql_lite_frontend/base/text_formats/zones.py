@@ -1,8 +1,11 @@
 """The abbreviations of time zones that only PostgreSQL's dialect reads, with PostgreSQL's meanings."""
 
-from datetime import datetime, timedelta, timezone, tzinfo
+from datetime import timedelta, timezone, tzinfo
 
+from argosy.node.base.dates import datetime, hide_date_classes
 from argosy.sql.base import temporal
+
+__dir__ = hide_date_classes(globals())
 
 # By hours east of UTC.
 _FIXED = {

@@ -6,16 +6,19 @@ of the work. MessagePack cannot hold a lone surrogate or an integer beyond 64 bi
 
 import json
 from collections.abc import Sequence
-from datetime import date, datetime, time
+from datetime import time
 from decimal import Decimal
 
 from msgspec import msgpack
 
+from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.text import PaddedText, hide_spaces, with_padding
 from argosy.sql.base.datatypes.definition import Converter, DataType
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES, SQL_TYPES
 from argosy.sql.base.rows import Rows, Value
+
+__dir__ = hide_date_classes(globals())
 
 
 def _as_text(kind: DataType) -> tuple[Converter, Converter]:

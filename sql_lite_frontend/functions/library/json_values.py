@@ -5,10 +5,10 @@ is the type ANY (sql_lite_frontend/base/types.py).
 """
 
 from collections.abc import Callable, Iterable, Iterator
-from datetime import datetime
 from decimal import Decimal
 from functools import partial
 
+from argosy.node.base.dates import datetime, hide_date_classes
 from argosy.sql.base import json_text
 from argosy.sql.base.arrays import Array, format_json
 from argosy.sql.base.datatypes.builtin.dynamic import to_any
@@ -22,6 +22,8 @@ from argosy.sql.functions.library import json_paths
 from argosy.sql.functions.library.json_paths import MISSING, Path, TextStep, follow, sqlite_path, text_array
 from argosy.sql.functions.limits import check_text_length
 from argosy.sql.functions.registry import Function, in_argosy, in_both
+
+__dir__ = hide_date_classes(globals())
 
 TEXT, JSON, JSONB = Type.TEXT, Type.JSON, Type.JSONB
 

@@ -1,8 +1,9 @@
 """The time values and modifiers of SQLite's `date`, `time`, `datetime`, `julianday`, `unixepoch` and `strftime`."""
 
 import re
-from datetime import date, datetime, timedelta
+from datetime import timedelta
 
+from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.sql.base import temporal
 from argosy.sql.base.datatypes.registry import CASTS
 from argosy.sql.base.errors import SqlError
@@ -12,6 +13,8 @@ from argosy.sql.base.types import Type
 from argosy.sql.base.values import micros_to_timestamp, timestamp_to_micros
 from argosy.sql.functions import date_time
 from argosy.sql.functions.library.times import in_range
+
+__dir__ = hide_date_classes(globals())
 
 EPOCH_JULIAN_DAY = 2440587.5
 JULIAN_DAY_MAX = 5373484.5

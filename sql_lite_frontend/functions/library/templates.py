@@ -2,10 +2,11 @@
 
 import re
 from collections.abc import Callable, Iterable, Mapping
-from datetime import date, datetime, time
+from datetime import time
 from decimal import ROUND_HALF_UP, Decimal
 from functools import partial
 
+from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.node.base.decimals import new_context
 from argosy.sql.base import temporal
 from argosy.sql.base.errors import SqlError
@@ -13,6 +14,8 @@ from argosy.sql.base.interval import Interval
 from argosy.sql.base.temporal import DAY_NAMES, MONTH_NAMES
 from argosy.sql.base.values import NUMERIC_CHARS_MAX
 from argosy.sql.functions.registry import in_argosy
+
+__dir__ = hide_date_classes(globals())
 
 TEMPLATE_CHARS_MAX = 256
 JULIAN_DAY_OFFSET = 1_721_425  # from the ordinal of a date to its Julian day

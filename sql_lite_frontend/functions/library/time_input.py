@@ -7,15 +7,18 @@ template does, and text after the last pattern is ignored.
 import re
 from calendar import isleap
 from collections.abc import Callable, Mapping
-from datetime import UTC, date, datetime, timedelta, timezone, tzinfo
+from datetime import UTC, timedelta, timezone, tzinfo
 from functools import lru_cache
 from typing import NamedTuple
 
+from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.sql.base import temporal
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.values import PATTERN_CACHE_SIZE
 from argosy.sql.functions.library.templates import JULIAN_DAY_OFFSET, check_template, literal_text, token_pattern
 from argosy.sql.functions.registry import in_argosy
+
+__dir__ = hide_date_classes(globals())
 
 # The field that each numeric pattern sets, and its width if another number follows it.
 _NUMBERS = {

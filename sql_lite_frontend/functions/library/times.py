@@ -3,11 +3,12 @@
 from calendar import monthrange
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from datetime import date, datetime, time, timedelta, tzinfo
+from datetime import time, timedelta, tzinfo
 from decimal import Decimal
 from fractions import Fraction
 from functools import partial
 
+from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.sql.base import interval, temporal
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.infinity import Infinity
@@ -16,6 +17,8 @@ from argosy.sql.base.rows import Value
 from argosy.sql.base.values import micros_to_timestamp, normalize_numeric
 from argosy.sql.functions import date_time
 from argosy.sql.functions.registry import Function, in_argosy
+
+__dir__ = hide_date_classes(globals())
 
 YEAR_DAYS = Decimal("365.25")
 

@@ -1,10 +1,11 @@
 """The fields of dates, times and intervals: `extract`, `date_part` and `date_trunc`."""
 
 from collections.abc import Callable, Iterator
-from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
+from datetime import UTC, time, timedelta, timezone, tzinfo
 from decimal import Decimal
 from functools import partial
 
+from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.sql.base import interval
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.infinity import Infinity
@@ -16,6 +17,8 @@ from argosy.sql.base.values import DECIMAL_CONTEXT, timestamp_to_micros
 from argosy.sql.functions import date_time
 from argosy.sql.functions.pg_library.arithmetic import divide_numeric
 from argosy.sql.functions.registry import Context, Function, in_postgres
+
+__dir__ = hide_date_classes(globals())
 
 JULIAN_OFFSET = 1_721_425  # the Julian day of the ordinal 0
 Number = int | Decimal

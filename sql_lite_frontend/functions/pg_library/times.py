@@ -2,10 +2,11 @@
 
 import math
 from collections.abc import Callable, Iterator
-from datetime import UTC, datetime, timedelta, timezone, tzinfo
+from datetime import UTC, timedelta, timezone, tzinfo
 from functools import partial
 from operator import mul, truediv
 
+from argosy.node.base.dates import datetime, hide_date_classes
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.interval import MONTH_DAYS, SECOND_MICROS, Interval
@@ -18,6 +19,8 @@ from argosy.sql.functions.pg_library.arithmetic import division_by_zero
 from argosy.sql.functions.pg_library.shared import restated, share, shared
 from argosy.sql.functions.pg_library.templates import roman
 from argosy.sql.functions.registry import Context, Function, in_postgres
+
+__dir__ = hide_date_classes(globals())
 
 OVERFLOW = "22008"
 DAY_SECONDS = 86_400

@@ -3,10 +3,11 @@
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
-from datetime import UTC, date, datetime, timedelta
+from datetime import UTC, timedelta
 from functools import partial
 from itertools import chain, compress
 
+from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.sql.base.datatypes.builtin.bits import Bit
 from argosy.sql.base.datatypes.builtin.records import RECORD
@@ -47,6 +48,8 @@ from argosy.sql.planner.pg_rules.ordering import (
     in_sort_order,
 )
 from argosy.sql.planner.pg_rules.resolution import bind_overloaded, bind_postgres_call, undefined_call
+
+__dir__ = hide_date_classes(globals())
 
 BYTE_COMPARISONS = ("~<~", "~<=~", "~>=~", "~>~")
 _TEXT, _BPCHAR, _OID, _FLOAT8 = map(named_type, ("text", "bpchar", "oid", "float8"))

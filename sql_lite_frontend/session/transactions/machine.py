@@ -1,10 +1,10 @@
 """The phases of a session, and the steps between them."""
 
-from datetime import datetime
 from typing import Final, TypeVar
 
 from argosy.node.base.codec import FastStruct
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.dates import datetime, hide_date_classes
 from argosy.sql.base.errors import HeldError, SqlError
 from argosy.sql.base.text_formats.points_in_time import read_point_in_time
 from argosy.sql.executor.session_state import SessionState
@@ -28,6 +28,8 @@ from argosy.txn.protocol.errors import (
     HistoryCollected,
     LockTimeout,
 )
+
+__dir__ = hide_date_classes(globals())
 
 T = TypeVar("T")
 _ROLLBACK_HINT: Final = "run ROLLBACK, then retry the transaction"

@@ -2,9 +2,10 @@
 
 import re
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import timedelta
 from typing import TypeVar
 
+from argosy.node.base.dates import datetime, hide_date_classes
 from argosy.sql.base.types import Type
 from argosy.sql.functions.environment import Environment
 from argosy.sql.parser import ast
@@ -12,6 +13,8 @@ from argosy.sql.parser.utility.trees import find_nodes, rewrite
 from argosy.sql.planner.binding.clock import RELATIVE_DAYS, ClockWord
 from argosy.sql.planner.stored.moments import standard_literal
 from argosy.sql.statements.schema.source_text import replace_whole_names
+
+__dir__ = hide_date_classes(globals())
 
 T = TypeVar("T")
 _ORDERED_DATE = re.compile(r"\b[0-9]{1,2}([-/.])[0-9]{1,2}\1[0-9]")  # DateStyle decides on its order.

@@ -2,10 +2,10 @@
 
 import re
 from collections.abc import Callable
-from datetime import datetime
 from decimal import ROUND_HALF_UP, Decimal
 from functools import partial
 
+from argosy.node.base.dates import datetime, hide_date_classes
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.registry import to_text
 from argosy.sql.base.errors import SqlError
@@ -20,6 +20,8 @@ from argosy.sql.system.context import SystemContext
 from argosy.sql.system.functions.definitions import find_relation
 from argosy.sql.system.objects import DATABASE_OID, Relation
 from argosy.txn.access.privileges import SELECT, USAGE
+
+__dir__ = hide_date_classes(globals())
 
 ENCODINGS = {0: "SQL_ASCII", UTF8: "UTF8", 8: "LATIN1", 16: "LATIN9", 24: "WIN1252"}
 UNITS = ("bytes", "kB", "MB", "GB", "TB", "PB")

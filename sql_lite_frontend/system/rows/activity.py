@@ -2,16 +2,18 @@
 
 from collections import Counter
 from collections.abc import Iterator
-from datetime import datetime
 from decimal import Decimal
 from math import inf, sqrt
 
+from argosy.node.base.dates import datetime, hide_date_classes
 from argosy.sql.base.temporal import epoch_to_timestamptz
 from argosy.sql.storage.databases import DEFAULT_NAMES
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.objects import DATABASE_OID, FIRST_ROLE_OID
 from argosy.sql.system.rows.registry import Lifetime, Row, RowSource
 from argosy.txn.activity.messages import SessionInfo
+
+__dir__ = hide_date_classes(globals())
 
 HIDDEN_QUERY = "<insufficient privilege>"
 

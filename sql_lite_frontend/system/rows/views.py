@@ -1,8 +1,9 @@
 """The views of pg_catalog, and its tables about users and databases."""
 
 from collections.abc import Iterable, Iterator
-from datetime import UTC, datetime
+from datetime import UTC
 
+from argosy.node.base.dates import datetime, hide_date_classes
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.interval import Interval
 from argosy.sql.base.system.named_oid import named_oid
@@ -17,6 +18,8 @@ from argosy.sql.system.rows.registry import KeyedSource, Lifetime, Row, RowSourc
 from argosy.sql.system.rows.relations import sequence_type
 from argosy.sql.system.type_names import format_type
 from argosy.txn.access.privileges import DATABASE, Record
+
+__dir__ = hide_date_classes(globals())
 
 
 def _owner(context: SystemContext, relation: Relation) -> str:

@@ -5,11 +5,11 @@ The stored form names the storage type of each field, so a row can be decoded wi
 
 import re
 from collections.abc import Callable, Iterable, Mapping
-from datetime import datetime
 from functools import partial
 from struct import pack, unpack
 
 from argosy.node.base.codec import decode_plain, encode_plain
+from argosy.node.base.dates import datetime, hide_date_classes
 from argosy.node.protocol.versions import APPLICATIONS_VERSION
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.definition import CatalogEntry, DataType, Writer
@@ -19,6 +19,8 @@ from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import STORAGE_TYPES, Type
+
+__dir__ = hide_date_classes(globals())
 
 RECORD = Type("RECORD")
 TEXT_MAX = 64 << 20  # Each level of nesting doubles the quotes.

@@ -6,11 +6,12 @@ timestamp can also be an `Infinity`.
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, date, datetime, time, timedelta, tzinfo
+from datetime import UTC, time, timedelta, tzinfo
 from functools import partial
 from operator import methodcaller
 from struct import Struct
 
+from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.sql.base import temporal
 from argosy.sql.base.datatypes.definition import (
     CatalogEntry,
@@ -52,6 +53,8 @@ from argosy.sql.base.values import (
     days_to_date,
     timestamp_to_micros,
 )
+
+__dir__ = hide_date_classes(globals())
 
 FRACTION_PLACES_MAX = 6
 _EPOCH = datetime(2000, 1, 1)

@@ -11,10 +11,11 @@ import base64
 import json
 import re
 from collections.abc import Callable, Sequence
-from datetime import date, datetime, time
+from datetime import time
 from decimal import Decimal
 from math import isfinite
 
+from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.sql.base import json_text
 from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
 from argosy.sql.base.datatypes.pg_types import data_type
@@ -30,6 +31,8 @@ from argosy.sql.shell.transfer.columns.formats import ColumnFormat
 from argosy.sql.shell.transfer.columns.numbers import REAL_DIGITS, read_number
 from argosy.sql.shell.transfer.columns.profile import SQL_FORMAT_TYPES, TIME_TYPES
 from argosy.sql.storage.catalog import Column
+
+__dir__ = hide_date_classes(globals())
 
 # Matches Argosy's x'00ff' and PostgreSQL's \x00ff.
 BLOB_PATTERN = re.compile(r"[xX]'((?:[0-9a-fA-F]{2})*)'|\\x((?:[0-9a-fA-F]{2})*)")

@@ -6,11 +6,14 @@ others that show the order of day and month.
 
 import re
 from collections.abc import Sequence
-from datetime import UTC, date, datetime, timedelta, timezone
+from datetime import UTC, timedelta, timezone
 from decimal import Decimal
 from functools import lru_cache
 
+from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.sql.base.values import EPOCH
+
+__dir__ = hide_date_classes(globals())
 
 MONTH_NAMES = "january february march april may june july august september october november december"
 MONTHS = {name[:size]: number for number, name in enumerate(MONTH_NAMES.split(), 1) for size in (3, 9)} | {"sept": 9}

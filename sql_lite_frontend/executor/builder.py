@@ -88,11 +88,8 @@ def prepare(
         inferred = list(param_types)  # This plan is discarded, because it may have used a parameter before its type.
         _plan_statement(statement, PlanContext(tables, inferred, param_positions, plan_query, routines), for_client)
         param_types = [TypeInfo(Type.TEXT, True) if each.type is Type.UNKNOWN else each for each in inferred]
-    for is_steady in (True, False):
-        context = PlanContext(tables, param_types, param_positions, plan_query, routines, FixedValues(is_steady))
-        query_plan = _plan_statement(statement, context, for_client)
-        if not (context.fixed.was_used and _may_change_settings(query_plan.root, context)):
-            break
+    new_context = partial(PlanContext, tables, param_types, param_positions, plan_query, routines)
+    query_plan, context = _bind(statement, new_context, for_client)
     # An expression that reaches the session can have effects, so then none that uses the environment is evaluated.
     parameter = context.environment_parameter
     position = parameter.position if parameter and not context.uses_session else None
@@ -122,6 +119,18 @@ def prepare(
         calls_stable_reader=context.calls_stable_reader,
         measures=tuple(knowledge.measures.values()) if search.has_chosen else (),
     )
+
+
+def _bind(
+    statement: Planned, new_context: Callable[[FixedValues], PlanContext], for_client: bool
+) -> tuple[StatementPlan, PlanContext]:
+    """Plan a statement on the assumption that it changes no setting, and again if that was wrong."""
+    context = new_context(FixedValues(is_steady=True))
+    written = _plan_statement(statement, context, for_client)
+    if context.fixed.was_used and _may_change_settings(written.root, context):
+        context = new_context(FixedValues(is_steady=False))
+        written = _plan_statement(statement, context, for_client)
+    return written, context
 
 
 def _optimized(

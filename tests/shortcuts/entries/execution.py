@@ -1,6 +1,6 @@
 """The shortcuts of SQL's operators, writes and loads."""
 
-from argosy.sql.executor.subquery import _UNNEEDED, evaluate_subquery
+from argosy.sql.executor.subquery import _UNNEEDED, LazySubquery, evaluate_subquery
 from argosy.sql.expression.value_lists import ValueList
 from tests.shortcuts.hooks import Shortcut, always, around, declining, never, replaced, together
 
@@ -22,7 +22,7 @@ def _forget_results(hook, original, operator):
 def _audit_results(hook, original, operator):
     rows = yield from original(operator)
     for *row, result in rows if rows and operator._cache_key else ():
-        if operator._guard and result is operator._results[_UNNEEDED]:
+        if isinstance(result, LazySubquery) or (operator._guard and result is operator._results[_UNNEEDED]):
             continue
         (values,) = operator._keys([tuple(row)], operator._execution.params)
         execution = operator._execution.for_outer_row(operator._positions, values, 1)

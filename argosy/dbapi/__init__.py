@@ -202,7 +202,6 @@ def connect(
 
     `shared` and `read_only` are as in `argosy.open`, and `tls_dir`, `reads` and `timeout` as in `argosy.connect`. A
     database passed as `dsn` gives the default `timeout`. Raises `OperationalError` if the connection fails.
-
     sqlite3's `check_same_thread` has no effect, because any thread may use a connection.
     """
     del check_same_thread

@@ -8,6 +8,7 @@ from typing import Final
 
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.state_machine import Wait
+from argosy.node.protocol.versions import DIVIDED_COMMANDS_VERSION
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -27,6 +28,11 @@ def rewritten_bytes(mvcc: MvccStorage, rows: Iterable[tuple[bytes, bytes]]) -> i
         if size > APPLIED_BYTES_MAX:
             break
     return size
+
+
+def must_divide(machine: RangeStateMachine, key_count: int, size: int) -> bool:
+    """Return whether to answer TOO_MANY_BYTES to a command that copies `size` bytes."""
+    return size > APPLIED_BYTES_MAX and key_count > 1 and machine.cluster_version >= DIVIDED_COMMANDS_VERSION
 
 
 def wait_to_compare(machine: RangeStateMachine, size: int) -> Wait | None:

@@ -22,6 +22,7 @@ from argosy.txn.evaluation.entry_bytes import (
     APPLIED_BYTES_MAX,
     SHARED_VALUE_BYTES_MAX,
     TOO_MANY_BYTES,
+    must_divide,
     rewritten_bytes,
 )
 from argosy.txn.protocol.replies import IntentMissing, RollbackRefused, RolledBack, StartTsTooOld, TxnRecordResponse
@@ -198,8 +199,8 @@ class ResolveIntents(ResolutionCommand, Message, frozen=True, tag=Tag.RESOLVE_IN
         size = count * machine.mvcc.largest_intent
         if size > (SHARED_VALUE_BYTES_MAX if count <= WAITING_KEYS_MAX else APPLIED_BYTES_MAX):
             size = rewritten_bytes(machine.mvcc, [(key, INTENT_SUFFIX) for key in self.keys])
-        if count > 1 and size > APPLIED_BYTES_MAX:
-            return Answer(TOO_MANY_BYTES)
+            if must_divide(machine, count, size):
+                return Answer(TOO_MANY_BYTES)
         outcome = ResolutionCommand.admit(self, machine, request, now)
         if type(outcome) is Proposal and count <= WAITING_KEYS_MAX:
             outcome.can_wait = machine.mvcc.observer is None

@@ -1,17 +1,20 @@
 """Long histories of large values under the simulator, which checks the bytes that each step reads."""
 
 from itertools import islice
+from types import SimpleNamespace
 
 import pytest
 
 import argosy
 import argosy.testing
 from argosy.node.base.coroutine import Gather
+from argosy.node.protocol.versions import DIVIDED_COMMANDS_VERSION
 from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE
 from argosy.ranges.state import mvcc
 from argosy.ranges.state.split import FindSizeSplitKey, SplitKeyResponse
 from argosy.testing.invariants import step_bytes
 from argosy.testing.invariants.convergence import run_full_gc
+from argosy.txn.evaluation.entry_bytes import must_divide
 from argosy.txn.requests.gc import RemoveGarbage
 
 VALUE_BYTES = 128 << 10
@@ -110,3 +113,10 @@ def test_refused_writes_of_a_large_value_take_turns(cluster):
             return error.value
 
     assert db.runner.run(iter(Gather(tuple(refused() for _ in range(COUNT))))) == (value(0),) * COUNT
+
+
+@pytest.mark.parametrize("version", [DIVIDED_COMMANDS_VERSION - 1, DIVIDED_COMMANDS_VERSION])
+def test_only_a_sender_that_divides_a_resolution_is_asked_to(version):
+    machine = SimpleNamespace(cluster_version=version)
+    assert must_divide(machine, 2, 1 << 30) == (version == DIVIDED_COMMANDS_VERSION)
+    assert not must_divide(machine, 1, 1 << 30)

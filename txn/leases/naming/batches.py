@@ -41,7 +41,7 @@ from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.ranges.state.version_rows import TOMBSTONE
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.evaluation.entry_bytes import APPLIED_BYTES_MAX, TOO_MANY_BYTES, rewritten_bytes
+from argosy.txn.evaluation.entry_bytes import TOO_MANY_BYTES, must_divide, rewritten_bytes
 from argosy.txn.evaluation.intents import locked_result, refuse_timestamp
 from argosy.txn.leases.records import LEASE_ID_MAX
 from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS
@@ -177,7 +177,7 @@ def _propose_rewrite(
     machine: RangeStateMachine, request: Request, rows: list[tuple[bytes, bytes]]
 ) -> Proposal | Answer:
     """Propose a command that copies the rows with these keys and suffixes, or answer TOO_MANY_BYTES."""
-    if len(rows) > 1 and rewritten_bytes(machine.mvcc, rows) > APPLIED_BYTES_MAX:
+    if must_divide(machine, len(rows), rewritten_bytes(machine.mvcc, rows)):
         return Answer(TOO_MANY_BYTES)
     return machine.propose(request)
 

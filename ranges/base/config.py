@@ -14,6 +14,7 @@ LEGACY_VALUE_BYTES_MAX: Final = 1 << 20  # the limit below SIZES_VERSION
 SCAN_ROWS_MAX: Final = 4_096  # rows in one reply
 SCAN_BYTES_MAX: Final = 1 << 20  # keys and values in one reply; a larger row is returned alone
 SCAN_KEYS_VISITED_MAX: Final = 8_192  # keys visited for one reply, including deleted ones
+SKIMMED_BYTES_PER_KEY: Final = 2 << 10  # Passing over this many bytes of values takes as long as visiting a key.
 READ_KEYS_MAX: Final = 4_096  # keys in one request
 # A reply may exceed this many bytes of values by one value.
 READ_BYTES_MAX: Final = 4 << 20

@@ -24,7 +24,7 @@ from argosy.node.protocol.state_machine import (
     whole_size,
     whole_value,
 )
-from argosy.ranges.base.config import KEY_BYTES_MAX, TXN_ID_BYTES
+from argosy.ranges.base.config import KEY_BYTES_MAX, SKIMMED_BYTES_PER_KEY, TXN_ID_BYTES
 from argosy.ranges.base.keys import (
     DEADLINE_SUFFIX,
     HEAVY_KEY_BYTES,
@@ -578,6 +578,8 @@ class MvccStorage:
             if keys_scanned >= limit:
                 return RefreshResult(None, changed_key, decode_key(prefix), keys_scanned)
             keys_scanned += 1 if len(prefix) < HEAVY_KEY_BYTES else key_weight(prefix)
+            if is_query:  # A command must stop at the same key on each replica, whichever rows that has cut.
+                keys_scanned += len(row) // SKIMMED_BYTES_PER_KEY
             if suffix[0] == VERSION_KIND and suffix >= start_suffix:
                 continue  # the newest version is at or below start_ts
             if suffix[0] == INTENT_KIND and row[_INTENT_FLAGS] & _FLAG_LARGE and row.startswith(txn_id):

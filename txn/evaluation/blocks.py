@@ -10,13 +10,13 @@ from dataclasses import dataclass
 from itertools import accumulate
 from typing import Final, TypeVar
 
-from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_ROWS_MAX
+from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_ROWS_MAX, SKIMMED_BYTES_PER_KEY
 from argosy.ranges.base.keys import decode_key, encode_key
 from argosy.ranges.state.blocks import Block, BlockRows, Column, ColumnDecoder, memory_of_keys
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.evaluation.read import note_unchanged
 from argosy.txn.evaluation.values import ValueScan, scan_values
-from argosy.txn.protocol.config import SKIMMED_BYTES_MAX, SKIMMED_BYTES_PER_KEY
+from argosy.txn.protocol.config import SKIMMED_BYTES_MAX
 from argosy.txn.protocol.programs import Declined, DecodedSlice
 
 BLOCK_KEYS_MIN: Final = 256  # A shorter scan leaves no block. Large values count as several keys.

@@ -6,7 +6,7 @@ from operator import add
 from typing import Final
 
 from argosy.node.protocol.state_machine import CUT_BYTES, whole_value
-from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SCAN_ROWS_MAX
+from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SCAN_ROWS_MAX, SKIMMED_BYTES_PER_KEY
 from argosy.ranges.base.keys import (
     ESCAPED_ZERO,
     HEAVY_KEY_BYTES,
@@ -91,7 +91,10 @@ class ExportPage:
                     if row[0] == KEPT:
                         self.kept.append((key, commit_ts, version_lease(row)))
                     size += len(prefix) + len(row)
+                else:
+                    keys_scanned += len(row) // SKIMMED_BYTES_PER_KEY
                 continue
+            keys_scanned += len(row) // SKIMMED_BYTES_PER_KEY
             key = decode_key(prefix)
             if suffix[0] == INTENT_KIND and self._mvcc.visible_ts(row, self._read_ts) == BLOCKED:
                 self.intent = self._mvcc.get_intent(key)

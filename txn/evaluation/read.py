@@ -7,7 +7,13 @@ from operator import add
 from typing import Final
 
 from argosy.node.protocol.state_machine import CUT_BYTES, WAIT_FOR_TIMESTAMP, Answer, Request, Wait, whole_value
-from argosy.ranges.base.config import READ_BYTES_MAX, SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SCAN_ROWS_MAX
+from argosy.ranges.base.config import (
+    READ_BYTES_MAX,
+    SCAN_BYTES_MAX,
+    SCAN_KEYS_VISITED_MAX,
+    SCAN_ROWS_MAX,
+    SKIMMED_BYTES_PER_KEY,
+)
 from argosy.ranges.base.keys import (
     ESCAPED_ZERO,
     HEAVY_KEY_BYTES,
@@ -190,6 +196,7 @@ def _scan_each(
                 row = whole_value(mvcc.view, prefix, suffix, row)
             value, is_latest = None if row[0] == TOMBSTONE else row[VALUE_BY_KIND[row[0]]], True
         else:
+            keys_scanned += len(row) // SKIMMED_BYTES_PER_KEY
             intent, value = mvcc.get(prefix, read_ts, result.is_cut)
             if intent is not None:
                 # The timestamp cache must cover the intent's key, so that no newer intent takes its place (R2, R3).

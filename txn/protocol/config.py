@@ -22,7 +22,6 @@ SPANS_MAX = 4_096  # read spans per message
 COUNT_EXCLUDED_KEYS_MAX = 1_024  # keys that one CountRequest may exclude
 # The bytes of values that one step of a count or of `ScanHeads` reads. They stay on the node, so this exceeds a reply.
 SKIMMED_BYTES_MAX = 8 << 20
-SKIMMED_BYTES_PER_KEY = 2 << 10  # Reading this many of those bytes takes about as long as visiting a key.
 HEAD_BYTES_MAX = 256  # of each value in the reply to `ScanHeads`
 CHECK_KEYS_MAX = 1_024  # keys that one request may lock or check
 LOCKS_VERSION = 4  # the cluster version that has locks

@@ -13,7 +13,7 @@ from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, Request, Wait, whole_size
 from argosy.node.protocol.tags import Tag
-from argosy.ranges.base.config import READ_KEYS_MAX, SCAN_BYTES_MAX
+from argosy.ranges.base.config import READ_KEYS_MAX, SCAN_BYTES_MAX, SKIMMED_BYTES_PER_KEY
 from argosy.ranges.base.keys import INTENT_KIND, decode_key, encode_key, is_valid_bound, is_valid_key, key_weight
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.mvcc import RefreshResult, decode_intent, intent_start_ts
@@ -346,7 +346,7 @@ class ScanIntents(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.SCAN_INTE
         for prefix, suffix, row in machine.mvcc.stored.first_rows(first, last, cut=True):
             if visits >= INTENT_SCAN_KEYS_MAX or len(intents) >= self.limit or size >= SCAN_BYTES_MAX:
                 return Answer(ScanIntentsResponse(tuple(intents), decode_key(prefix)))
-            visits += key_weight(prefix)
+            visits += key_weight(prefix) + len(row) // SKIMMED_BYTES_PER_KEY
             if suffix[0] == INTENT_KIND and intent_start_ts(row) <= self.max_start_ts:
                 intents.append(decode_intent(decode_key(prefix), machine.mvcc.intent_header(prefix, row)))
                 size += whole_size(machine.mvcc.view, prefix, suffix, row)  # Its resolution copies the value.

@@ -9,13 +9,13 @@ from argosy.node.base.permissions import Permission
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import LEASE_NAMES_VERSION
-from argosy.ranges.base.config import SCAN_BYTES_MAX, SIZES_VERSION
+from argosy.ranges.base.config import SCAN_BYTES_MAX, SIZES_VERSION, SKIMMED_BYTES_PER_KEY
 from argosy.ranges.base.keys import ATTACHMENT_PREFIX, encode_key
 from argosy.ranges.base.messages import RangeNotReady
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.txn.protocol.config import HEAD_BYTES_MAX, SKIMMED_BYTES_MAX, SKIMMED_BYTES_PER_KEY
+from argosy.txn.protocol.config import HEAD_BYTES_MAX, SKIMMED_BYTES_MAX
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 from argosy.txn.protocol.lease_names import window_of_row
 from argosy.txn.protocol.replies import KeyLeases, ReadResponse, ScanResponse, VersionedResponse

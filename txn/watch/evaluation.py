@@ -3,6 +3,7 @@
 from bisect import bisect_left
 
 from argosy.node.protocol.state_machine import CUT_BYTES
+from argosy.ranges.base.config import SKIMMED_BYTES_PER_KEY
 from argosy.ranges.base.keys import VERSION_KIND, decode_key, encode_key, key_weight, version_suffix
 from argosy.ranges.base.timestamp import LOGICAL_MAX
 from argosy.ranges.state.mvcc import MvccStorage
@@ -16,7 +17,7 @@ from argosy.txn.watch.messages import ChangeRow, ChangesRequest, ChangesResponse
 from argosy.txn.watch.tracker import RangeTrackers, Tracker
 
 # The span's intents are all above the resolved timestamp, so only a stored version can be cut.
-_CUT_VALUE_BYTES_MIN = CUT_BYTES - VERSION_LEASE.stop
+_CUT_VALUE_SIZES = (CUT_BYTES - VERSION_TXN_ID.stop, CUT_BYTES - VERSION_LEASE.stop)
 
 
 def resolve_timestamp(trackers: RangeTrackers, tracker: Tracker, request: ChangesRequest) -> int:
@@ -91,11 +92,11 @@ def changes_from_rows(
     """
     rows: list[ChangeRow] = []
     end, size, visited, unchanged_suffix = request.end, 0, 0, version_suffix(request.after)
-    for prefix, suffix, _ in mvcc.scan_changed(encode_key(request.first), encode_key(end), request.after):
+    for prefix, suffix, first_row in mvcc.scan_changed(encode_key(request.first), encode_key(end), request.after):
         if visited >= limits.page_keys or size >= limits.reply_bytes:
             end = decode_key(prefix)
             break
-        visited += key_weight(prefix)
+        visited += key_weight(prefix) + len(first_row) // SKIMMED_BYTES_PER_KEY
         if suffix[0] == VERSION_KIND and suffix >= unchanged_suffix:
             continue
         found, complete = _key_history(mvcc, prefix, request, resolved, limits.reply_bytes - size)
@@ -140,10 +141,10 @@ def _with_whole_values(mvcc: MvccStorage, prefix: bytes, found: list[ChangeRow],
     """Return the oldest versions of `_key_history`, in ascending order, until their large values fill `bytes_max`."""
     rows: list[ChangeRow] = []
     for commit_ts, key, value, previous, txn_id in reversed(found):
-        if value is not None and len(value) >= _CUT_VALUE_BYTES_MIN:
+        if value is not None and len(value) in _CUT_VALUE_SIZES:
             value = _value_before(mvcc, prefix, commit_ts + 1)
             bytes_max -= len(value or b"")
-        if previous is not None and len(previous) >= _CUT_VALUE_BYTES_MIN:
+        if previous is not None and len(previous) in _CUT_VALUE_SIZES:
             previous = _value_before(mvcc, prefix, commit_ts)
             bytes_max -= len(previous or b"")
         rows.append((commit_ts, key, value, previous, txn_id))

@@ -8,6 +8,7 @@ from typing import Final
 
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.node.raftstore.store import Store
+from argosy.ranges.base.config import SKIMMED_BYTES_PER_KEY
 from argosy.ranges.base.keys import VERSION_KIND, decode_key, encode_key, key_weight, version_commit_ts
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.large_txns import NEVER
@@ -190,11 +191,11 @@ class RangeTrackers(WriteObserver):
         if not tracker.is_single_key and mvcc.statistics.is_unchanged_since(after):
             tracker.base = max(tracker.base, mvcc.statistics.summary().newest_write)
             first = tracker.end
-        for prefix, suffix, _ in mvcc.scan_keys(encode_key(first), encode_key(tracker.end)):
+        for prefix, suffix, first_row in mvcc.scan_keys(encode_key(first), encode_key(tracker.end)):
             if visited >= self._limits.page_keys:
                 tracker.scan_key = decode_key(prefix)
                 break
-            visited += key_weight(prefix)
+            visited += key_weight(prefix) + len(first_row) // SKIMMED_BYTES_PER_KEY
             if suffix[0] == VERSION_KIND:
                 latest_ts = version_commit_ts(suffix)
             else:

@@ -14,8 +14,8 @@ from argosy.node.storage.state.digests import find_segment
 from argosy.node.storage.state.format import CHECKSUM_BYTES, ROWS_TREE, encode_row
 from argosy.node.storage.state.long_keys import LongKeyCursor, entry_keys
 
-CUT_ROW_BYTES_MIN: Final = 32 << 10  # A smaller row is read whole in about the time that cutting it takes.
-BYTES_PER_PROBE: Final = 16 << 10  # Reading this much takes about as long as finding a row's size.
+CUT_ROW_BYTES_MIN: Final = 128 << 10  # A smaller row is read whole in about the time that cutting it takes.
+BYTES_PER_PROBE: Final = 32 << 10  # Reading this much takes about as long as finding a row's size.
 
 
 class CutRow(NamedTuple):

@@ -8,13 +8,14 @@ from argosy.node.base.errors import CorruptionError
 from argosy.node.protocol.state_machine import CUT_BYTES, row_head, whole_size
 from argosy.node.storage.state import format as row_format
 from argosy.node.storage.state import reader
+from argosy.node.storage.state.cut_rows import CUT_ROW_BYTES_MIN
 from argosy.node.storage.state.store import StateStore
 from argosy.ranges.base.keys import encode_key, version_suffix
 from argosy.ranges.state import split_finder
 from argosy.ranges.state.mvcc import MvccStorage
 
 LARGE = 200_000
-SIZES = [0, 10, CUT_BYTES - 1, CUT_BYTES, CUT_BYTES + 1, 32_762, 32_763, LARGE, LARGE]
+SIZES = [0, 10, CUT_BYTES - 1, CUT_BYTES, CUT_BYTES + 1, CUT_ROW_BYTES_MIN - 6, CUT_ROW_BYTES_MIN - 5, LARGE, LARGE]
 SPAN = b"\x10", b"\x11"
 
 

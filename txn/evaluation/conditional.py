@@ -42,7 +42,7 @@ def admit_conditional(
 ) -> Proposal | Answer | Wait:
     """Admit the command as a put, and record a read at its commit_ts, because a refusal leaves no version there."""
     size = machine.mvcc.value_bytes(encode_key(key))
-    if size > SHARED_VALUE_BYTES_MAX and (wait := wait_to_compare(machine, size)):
+    if size > SHARED_VALUE_BYTES_MAX and (wait := wait_to_compare(machine)):
         return wait
     outcome = admit_put(machine, request, created_ts, key, build_batch)
     if isinstance(outcome, Proposal):

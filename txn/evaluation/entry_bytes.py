@@ -35,17 +35,18 @@ def must_divide(machine: RangeStateMachine, key_count: int, size: int) -> bool:
     return size > APPLIED_BYTES_MAX and key_count > 1 and machine.cluster_version >= DIVIDED_COMMANDS_VERSION
 
 
-def wait_to_compare(machine: RangeStateMachine, size: int) -> Wait | None:
-    """Hold back a conditional write of a key whose value has `size` bytes, while others in flight read too much.
+def wait_to_compare(machine: RangeStateMachine) -> Wait | None:
+    """Hold back a conditional write of a large value while others in flight read too much.
 
-    A refusal returns the value, and one step can apply hundreds of them.
+    A refusal returns the value, and one step can apply hundreds of them. The write's own size does not count, or
+    smaller ones would keep overtaking it.
     """
     leader_state = machine.active_leader_state
     latest = leader_state.compared_values
     if latest is None or latest.commit_ts not in leader_state.in_flight.get(latest.key, ()):
         leader_state.compared_values = None
         return None
-    return machine.wait_for_write(latest.key) if latest.size + size > APPLIED_BYTES_MAX else None
+    return machine.wait_for_write(latest.key) if latest.size >= APPLIED_BYTES_MAX else None
 
 
 def note_compared(machine: RangeStateMachine, key: bytes, commit_ts: int, size: int) -> None:

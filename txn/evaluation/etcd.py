@@ -80,7 +80,7 @@ def admit_etcd_write(
     if leader_state.choose_commit_ts(key, request_ts, request_ts, latest_ts) != request_ts:
         return Answer(OnePhaseRejected())
     if command.conditions and (size := machine.mvcc.value_bytes(encode_key(key))) > SHARED_VALUE_BYTES_MAX:
-        if wait := wait_to_compare(machine, size):
+        if wait := wait_to_compare(machine):
             return wait
         note_compared(machine, key, request_ts, size)
     leader_state.register_write(key, request_ts)

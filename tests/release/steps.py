@@ -78,7 +78,7 @@ def checks(is_full: bool = False) -> list[Step]:
         sized("stress", "python -m tests.stress", "--rows 400000", 8),
         # The load is a large transaction, and its distinct values outgrow the memory of an operator at that budget.
         sized("stress-memory", "python -m tests.stress.memory", "--rows 300000", 5),
-        Step("stress-history", "python -m tests.stress.history", planned_minutes=3),
+        sized("stress-history", "python -m tests.stress.history", "--versions 60", 2),
         Step("stress-plans", "python -m tests.stress.plans", planned_minutes=2),
         # Both sizes spill, and memory that grew with the rows would triple.
         sized("stress-large", "python -m tests.stress.large", "--rows 1500000", 4),

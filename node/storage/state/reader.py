@@ -275,12 +275,14 @@ class StateReader(MemtableStack):
         return row.stored
 
     def _cut_items(self, cursor: Any, reverse: bool) -> Iterator[tuple[bytes, bytes]]:
-        """Yield the keys and the unchecked rows from a cursor on. Large ones may be cut."""
+        """Yield the keys and unchecked rows from a cursor on. Large ones may be cut, and shadowed ones omitted."""
         has_row = True
         while has_row:
             if self._probes_left:
                 key = cursor.key()
-                yield key, self._stored_value(cursor, key)
+                # Each entry of a collection passes over the rows that the earlier ones have deleted.
+                if not self._is_buffered(key):
+                    yield key, self._stored_value(cursor, key)
             else:
                 for item in cursor.iterprev() if reverse else cursor.iternext():
                     if len(item[1]) >= CUT_ROW_BYTES_MIN:
@@ -291,6 +293,9 @@ class StateReader(MemtableStack):
                 else:
                     return
             has_row = cursor.prev() if reverse else cursor.next()
+
+    def _is_buffered(self, key: bytes) -> bool:
+        return any(key in memtable.rows for memtable in self._memtables)
 
     def _whole(self, prefix: bytes, suffix: bytes, value: bytes) -> bytes:
         return (self.get(prefix, suffix) or value) if len(value) == CUT_BYTES else value
@@ -336,8 +341,7 @@ class StateReader(MemtableStack):
     def value_size(self, prefix: bytes, suffix: bytes) -> int:
         """Return the size of a row's whole value, or 0 if there is no such row."""
         key = prefix + suffix
-        is_buffered = any(key in memtable.rows for memtable in self._memtables)
-        row = None if is_buffered or self._search is None else read_cut_row(self._search, key)
+        row = None if self._is_buffered(key) or self._search is None else read_cut_row(self._search, key)
         return len(self.get(prefix, suffix) or b"") if row is None else row.value_size
 
     def get_many(self, prefixes: list[bytes], suffix: bytes) -> list[bytes | None]:

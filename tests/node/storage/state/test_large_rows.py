@@ -108,6 +108,16 @@ def test_work_on_keys_reads_few_values(state, checked_sizes):
         assert sum(checked_sizes) < 12 * LARGE
 
 
+def test_collecting_row_by_row_reads_no_deleted_row_again(state, checked_sizes):
+    store_histories(state, {b"\x10history": [LARGE] * 60})
+    costs = []
+    for _ in range(58):
+        checked_sizes.clear()
+        assert MvccStorage(state).collect_garbage(encode_key(b"\x10history"), 100, 1) == (1, False)
+        costs.append(len(checked_sizes))
+    assert costs[-1] <= costs[1]
+
+
 def test_a_damaged_key_of_a_large_neighbour_hides_no_row(state, tmp_path):
     store_histories(state, {b"\x10key %d" % number: [LARGE] for number in range(0, 10, 2)})
     assert len(list(state.scan(*SPAN))) == 5

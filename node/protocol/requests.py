@@ -32,6 +32,8 @@ class CommandRequest(Dispatchable):
     only_deletes: ClassVar[bool] = False
     # Whether a full disk must accept the command, because it resolves a transaction or collects garbage.
     allowed_when_disk_full: ClassVar[bool] = False
+    # Whether the reply may be large. The command is then rejected before its admission if the reply budget is spent.
+    returns_rows: ClassVar[bool] = False
 
 
 class QueryRequest(Dispatchable):

@@ -528,8 +528,8 @@ class Store(StoreContext):
 
     def reject_read_if_over_budget(self, request: Request) -> bool:
         """Answer a read with `OVERLOADED` if its connection has no reply budget left. Returns whether it did."""
-        query: QueryRequest = request.message  # type: ignore[assignment]
-        if not query.returns_rows or self.reply_budget.has_capacity(request.conn_id):
+        message: QueryRequest | CommandRequest = request.message  # type: ignore[assignment]
+        if not message.returns_rows or self.reply_budget.has_capacity(request.conn_id):
             return False
         self.reply(request, OVERLOADED)
         return True

@@ -236,6 +236,8 @@ class Replica:
         if not store.has_ample_room and (refusal := store.refuse_command(request)) is not None:
             store.reply(request, refusal)
             return
+        if store.reply_budget.total and store.reject_read_if_over_budget(request):
+            return
         try:
             outcome = machine.admit(request, store.now)
         except Exception as error:

@@ -79,6 +79,7 @@ class ConditionalPut(ConditionalCommand, Message, frozen=True, tag=Tag.CONDITION
     value: bytes | None
     version: int
     permission: ClassVar[Permission] = "keys"
+    returns_rows: ClassVar[bool] = True  # A refusal has the value.
 
     def check(self) -> None:
         """Validate the fields."""

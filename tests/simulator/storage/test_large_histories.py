@@ -120,3 +120,16 @@ def test_only_a_sender_that_divides_a_resolution_is_asked_to(version):
     machine = SimpleNamespace(cluster_version=version)
     assert must_divide(machine, 2, 1 << 30) == (version == DIVIDED_COMMANDS_VERSION)
     assert not must_divide(machine, 1, 1 << 30)
+
+
+def test_a_conditional_write_is_not_logged_while_its_refusal_could_not_be_sent(cluster):
+    db = cluster.database
+    db.put("state", value(0))
+    store = nodes_of(cluster)[cluster.leader("state") - 1].store
+    log = store.replicas.by_group[1].raft.log
+    last_index = log.last_index
+    store.reply_budget.total += 1
+    store.reply_budget.has_capacity = lambda conn_id: False
+    with pytest.raises((argosy.Unavailable, argosy.Aborted)):
+        db.put("state", "", if_version=1)
+    assert log.last_index == last_index

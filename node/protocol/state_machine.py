@@ -236,6 +236,16 @@ class NotifyObserver:
     """An effect of a rare change that operators want to know about: call the store's `ReplicaObserver`."""
 
 
+@dataclass(frozen=True, slots=True)
+class DeferredReply:
+    """The reply of a command that has changed nothing, if it needs a large value.
+
+    The replica that answers calls `read` before it applies another entry, and only if its reply budget has room.
+    """
+
+    read: Callable[[], Dispatchable]
+
+
 class ApplyResult(FastStruct):
     """The result of applying one entry. The reply and effects are the same on every replica, apart from statistics.
 

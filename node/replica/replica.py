@@ -28,6 +28,7 @@ from argosy.node.protocol.state_machine import (
     WAIT_FOR_TIMESTAMP,
     Answer,
     ApplyResult,
+    DeferredReply,
     GrantReadIndex,
     NotifyObserver,
     Proposal,
@@ -559,6 +560,9 @@ class Replica:
         for each, outcome in split_outcomes(request, applied):
             if outcome.wait is not None:
                 self.park(each, outcome.wait, outcome.reply)
+            elif type(outcome.reply) is DeferredReply:
+                has_room = self.store.reply_budget.has_capacity(each.conn_id)
+                self.store.reply(each, outcome.reply.read() if has_room else OVERLOADED)
             else:
                 self.store.reply(each, outcome.reply)
         self.store.answered_entries += 1

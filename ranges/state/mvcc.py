@@ -455,7 +455,9 @@ class MvccStorage:
     def get_versioned(self, prefix: bytes, read_ts: int, cut: bool = False) -> tuple[bytes | None, int]:
         """Return the committed value at `read_ts` and its timestamp, or (None, 0) if the key is absent (rule K1)."""
         for suffix, row in self.view.rows(prefix, version_suffix(read_ts), cut=True):
-            if not cut and len(row) == CUT_BYTES:
+            if cut:
+                row = row[:CUT_BYTES]  # A memtable's row is whole, and its value would be copied.
+            elif len(row) == CUT_BYTES:
                 row = whole_value(self.view, prefix, suffix, row)
             return (None, 0) if row[0] == TOMBSTONE else (row[VALUE_BY_KIND[row[0]]], version_commit_ts(suffix))
         return None, 0
@@ -735,19 +737,14 @@ class MvccStorage:
             for prefix, value in zip(prefixes, values, strict=True):
                 observer.on_version(prefix, commit_ts, txn_id, value)
 
-    def value_bytes(self, prefix: bytes) -> int:
-        """Return the size of the row with the key's newest value, or 0 if it has none."""
+    def _count_replaced(self, prefix: bytes, commit_ts: int) -> None:
+        """Count the key's value as garbage, if it has one."""
         latest = self.view.first_row(prefix, cut=True)
         if latest is not None and latest[0][0] != VERSION_KIND:
             latest = next(self.view.rows(prefix, VERSION_SUFFIX, cut=True), None)
-        if latest is None or latest[1][0] == TOMBSTONE:
-            return 0
-        return len(prefix) + _VERSION_SUFFIX_BYTES + whole_size(self.view, prefix, latest[0], latest[1])
-
-    def _count_replaced(self, prefix: bytes, commit_ts: int) -> None:
-        """Count the key's value as garbage, if it has one."""
-        if size := self.value_bytes(prefix):
-            self.statistics.add_garbage(size, commit_ts)
+        if latest is not None and latest[1][0] != TOMBSTONE:
+            size = whole_size(self.view, prefix, latest[0], latest[1])
+            self.statistics.add_garbage(len(prefix) + _VERSION_SUFFIX_BYTES + size, commit_ts)
 
     def _count_all_replaced(self, prefixes: list[bytes], heads: list[bytes], commit_ts: int) -> None:
         size = 0

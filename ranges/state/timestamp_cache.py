@@ -7,7 +7,7 @@ L2).
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from argosy.ranges.base.config import TS_CACHE_KEYS_MAX, TS_CACHE_SPANS_MAX
 from argosy.ranges.base.keys import HEAVY_KEY_BYTES, PINNABLE_END, PINNABLE_START, is_pinnable, key_weight, total_weight
@@ -92,14 +92,6 @@ class SpanTimestampCache:
 _EMPTY: dict[bytes, int] = {}  # shared between ranges; never written to
 
 
-class ComparedValues(NamedTuple):
-    """The latest of some conditional writes in flight, and the size of the large values that they all may read."""
-
-    key: bytes
-    commit_ts: int
-    size: int
-
-
 class RangeLeaderState:
     """The in-memory state of one leadership term of a range.
 
@@ -126,7 +118,6 @@ class RangeLeaderState:
         "_older_extra_weight",
         "_recent",
         "_spans",
-        "compared_values",
         "in_flight",
         "live_txns",
         "low_water_mark",
@@ -149,7 +140,6 @@ class RangeLeaderState:
         self.writes_enabled = False
         self.may_have_pins, self.unpinning = True, 0
         self.owed_reads: OwedReads | None = None
-        self.compared_values: ComparedValues | None = None
         self.ttl_leases: object = None
         self.write_gate: WriteGate | None = None
         self.write_pauses: list[tuple[bytes, bytes, int, float]] | None = None  # start, end, priority, time of expiry

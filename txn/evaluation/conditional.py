@@ -11,7 +11,7 @@ from typing import Any, Final
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.txn.evaluation.entry_bytes import SHARED_VALUE_BYTES_MAX, note_compared, wait_to_compare
+from argosy.txn.evaluation.entry_bytes import condition_failed
 from argosy.txn.evaluation.put import admit_put, evaluate_put
 from argosy.txn.protocol.replies import Added, Committed, ConditionFailed, StartTsTooOld
 
@@ -41,14 +41,9 @@ def admit_conditional(
     build_batch: Callable[[Sequence[Any]], tuple[bytes, Any]],
 ) -> Proposal | Answer | Wait:
     """Admit the command as a put, and record a read at its commit_ts, because a refusal leaves no version there."""
-    size = machine.mvcc.value_bytes(encode_key(key))
-    if size > SHARED_VALUE_BYTES_MAX and (wait := wait_to_compare(machine)):
-        return wait
     outcome = admit_put(machine, request, created_ts, key, build_batch)
     if isinstance(outcome, Proposal):
         machine.active_leader_state.record_read(key, proposed_commit_ts(outcome))
-        if size > SHARED_VALUE_BYTES_MAX:
-            note_compared(machine, key, proposed_commit_ts(outcome), size)
     return outcome
 
 
@@ -63,10 +58,10 @@ def apply_conditional_put(
     """Write the value if the key has the expected version."""
     key = command.key
     prefix = encode_key(key)
+    current, version = machine.mvcc.get_versioned(prefix, commit_ts, cut=True)
     refusal = None
-    if machine.mvcc.get_versioned(prefix, commit_ts, cut=True)[1] != command.version:
-        is_unheard = machine.leader_state is None  # Only the leader sends its reply.
-        refusal = ConditionFailed(commit_ts, *machine.mvcc.get_versioned(prefix, commit_ts, cut=is_unheard))
+    if version != command.version:
+        refusal = condition_failed(machine.mvcc, prefix, commit_ts, current, version)
     outcome = evaluate_put(machine, command.txn_id, command.created_ts, key, command.value, commit_ts, writers, refusal)
     if isinstance(outcome, int):
         return ApplyResult(Committed(outcome) if outcome else StartTsTooOld(request_ts))

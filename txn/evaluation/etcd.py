@@ -12,11 +12,14 @@ from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
-from argosy.txn.evaluation.entry_bytes import SHARED_VALUE_BYTES_MAX, note_compared, wait_to_compare
+from argosy.txn.evaluation.entry_bytes import (
+    CUT_VALUE_BYTES_MIN,
+    condition_failed,
+)
 from argosy.txn.evaluation.pauses import wait_for_pauses
 from argosy.txn.evaluation.put import evaluate_put
 from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS
-from argosy.txn.protocol.replies import Committed, ConditionFailed, OnePhaseRejected, StartTsTooOld
+from argosy.txn.protocol.replies import Committed, OnePhaseRejected, StartTsTooOld
 
 # The create revision or 0 for that of this version, the number of puts, the lease, and the revision of the replaced
 # value or 0. The value follows.
@@ -79,10 +82,6 @@ def admit_etcd_write(
         return machine.wait_for_intent(decode_intent(key, row))
     if leader_state.choose_commit_ts(key, request_ts, request_ts, latest_ts) != request_ts:
         return Answer(OnePhaseRejected())
-    if command.conditions and (size := machine.mvcc.value_bytes(encode_key(key))) > SHARED_VALUE_BYTES_MAX:
-        if wait := wait_to_compare(machine):
-            return wait
-        note_compared(machine, key, request_ts, size)
     leader_state.register_write(key, request_ts)
     if command.conditions or command.value is None:  # A refusal is a read (rule K2).
         leader_state.record_read(key, request_ts)
@@ -103,12 +102,17 @@ def apply_etcd_write(
     `refusal` is as in `evaluate_put`.
     """
     key, value = command.key, command.value
-    current, current_ts = machine.mvcc.get_versioned(encode_key(key), commit_ts, cut=not command.conditions)
+    prefix = encode_key(key)
+    cut = True
+    for _, _, _, operand in command.conditions:  # A cut value compares like the whole one with any shorter operand.
+        cut = cut and ENVELOPE_BYTES + len(operand) < CUT_VALUE_BYTES_MIN
+    current, current_ts = machine.mvcc.get_versioned(prefix, commit_ts, cut)
     fields = None if current is None else unpack_fields(current, current_ts)
     is_refused = value is None and fields is None
     for condition in command.conditions:
         is_refused = is_refused or not holds(condition, fields)
-    refusal = ConditionFailed(commit_ts, current, current_ts) if is_refused else refusal
+    if is_refused:
+        refusal = condition_failed(machine.mvcc, prefix, commit_ts, current, current_ts)
     if value is not None:
         version, create_revision, mod_revision = (0, 0, 0) if fields is None else fields[:3]
         value = ENVELOPE.pack(create_revision, next_version(version), lease, mod_revision) + value

@@ -9,6 +9,7 @@ import argosy
 import argosy.testing
 from argosy.node.base.coroutine import Gather
 from argosy.node.protocol.versions import DIVIDED_COMMANDS_VERSION
+from argosy.node.replica import reply_budget
 from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE
 from argosy.ranges.state import mvcc
 from argosy.ranges.state.split import FindSizeSplitKey, SplitKeyResponse
@@ -102,7 +103,8 @@ def test_many_keys_with_large_values(cluster, tmp_path, ending):
     assert collect(cluster) == {1}
 
 
-def test_refused_writes_of_a_large_value_take_turns(cluster):
+def test_refused_writes_read_a_large_value_under_the_reply_budget(cluster, monkeypatch):
+    monkeypatch.setattr(reply_budget, "REPLY_BYTES_PER_CONNECTION_MAX", COUNT * VALUE_BYTES // 4)
     db = cluster.database
     db.put("state", value(0))
 

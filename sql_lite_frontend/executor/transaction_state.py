@@ -28,10 +28,12 @@ from argosy.sql.parser import ast
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.catalog_dependency import CatalogDependency
 from argosy.sql.storage.counters import Counter
+from argosy.sql.storage.draws import Guard
 from argosy.sql.storage.namespaces import RELATIONS, Group, find_name, read_path
 from argosy.sql.storage.notifications import NotificationOutbox
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.locks.locker import PATIENCE_SECONDS
+from argosy.txn.protocol.errors import Aborted
 
 T = TypeVar("T")
 _READ_COMMITTED = ("read committed", "read uncommitted")
@@ -206,9 +208,17 @@ class TransactionState(codec.FastStruct, eq=False):
         if counter.sequence and not (self.session.locker.is_firm and self.session.counters.asks_leader_first(counter)):
             yield from self.transaction.ensure_start_ts()  # A plan that turns out to be outdated must leave no gap.
         take = partial(self.session.counters.take, counter, count, floor)
-        values = yield from after_restart(self.transaction, counter, take)
+        values = yield from self.change_counter(counter, take)
         self._reserved_ts = self.session.counters.reserved_ts
         return values
+
+    def change_counter(self, counter: Counter, change: Callable[[Guard | None], Coro[T]]) -> Coro[T]:
+        """Change a counter, like `after_restart`."""
+        try:
+            return (yield from after_restart(self.transaction, counter, change))
+        except Aborted:
+            self.scope.commits = True  # Outside a block, a query is then retried like a write.
+            raise
 
     def prepare_commit(self) -> None:
         """Make the commit follow the reservations of the values that were drawn, and publish no outdated schema.

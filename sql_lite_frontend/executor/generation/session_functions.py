@@ -15,7 +15,6 @@ from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
 from argosy.sql.base.system.qualified import PUBLIC_PATH, qualified_name
 from argosy.sql.executor.generation.keys import require_sequence
-from argosy.sql.executor.generation.restarts import after_restart
 from argosy.sql.executor.privileges import is_limited, limited_access
 from argosy.sql.executor.session_state import LAST_COUNTER
 from argosy.sql.executor.transaction_state import TransactionState
@@ -153,7 +152,7 @@ class SessionCalls:
         self._put_back(drawn)
         counter = sequence_counter(sequence)
         move = partial(self._state.session.counters.set, counter, value, used)
-        self._stack.wait(after_restart(self._state.transaction, counter, move))
+        self._stack.wait(self._state.change_counter(counter, move))
         if used:
             self._state.undo.put(Effect.DRAWN_VALUES, self._state.session.drawn, sequence.counter_id, value)
         return value

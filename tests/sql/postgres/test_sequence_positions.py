@@ -6,6 +6,8 @@ import pytest
 
 from argosy.node.protocol.versions import WINDOWS_VERSION
 from argosy.sql.base.errors import SqlError
+from argosy.sql.executor import transaction_state
+from argosy.txn.protocol.errors import Aborted
 
 
 @pytest.fixture(params=["leader", "engine"])
@@ -51,3 +53,16 @@ def test_unused_values_do_not_hide_the_last_value_after_setval(pg):
     pg("CREATE SEQUENCE s; SELECT setval('s', 30)")
     pg("SELECT nextval('s') FROM generate_series(1, 6)")
     assert pg("SELECT last_value, is_called FROM s") == [(36, True)]
+
+
+def test_a_lone_query_that_meets_a_restart_is_retried(pg, monkeypatch):
+    pg("CREATE SEQUENCE s")
+    after_restart = transaction_state.after_restart
+
+    def abort_once(*_):
+        monkeypatch.setattr(transaction_state, "after_restart", after_restart)
+        raise Aborted("a concurrent transaction restarted sequence s")
+
+    monkeypatch.setattr(transaction_state, "after_restart", abort_once)
+    assert pg("SELECT nextval('s')") == [(1,)]
+    assert transaction_state.after_restart is after_restart

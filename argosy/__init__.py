@@ -213,7 +213,7 @@ _EXPORTS = {
         "VersionMismatch",
     ),
 }
-# Each of these modules is imported only for its own names, so that a program that does not use it never loads it.
+# Each of these modules is imported only for its own names, because some of them load SQL or the code for backups.
 _FEATURE_EXPORTS = {
     "argosy.api.asynchronous": ("AsyncDatabase", "AsyncTransaction"),
     "argosy.api.decorator": ("transactional",),

@@ -11,7 +11,22 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, cast, ov
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
 from argosy.api.awaiting import call_async, calls_of_reader, checked_at_commit
 from argosy.api.backup_methods import AsyncBackupMethods
+from argosy.api.bulk_sort import sorted_chunks
 from argosy.api.cluster_methods import AsyncClusterMethods
+from argosy.api.coordination.leases import (
+    LeaseBase,
+    LeaseInfo,
+    PendingLease,
+    commit_add,
+    commit_put,
+    keep_put,
+    lease_client,
+    lease_id_of,
+    read_ttl,
+    remove_ttl,
+    set_ttl,
+)
+from argosy.api.coordination.watch import AsyncWatch, new_watch
 from argosy.api.joining import SqlConnection, join_async
 from argosy.api.mapping.asynchronous import AsyncObjectMapping
 from argosy.api.mapping.rows import RowFormat, mapping_names
@@ -29,10 +44,7 @@ from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
 
 if TYPE_CHECKING:
-    from argosy.api.coordination.leases import LeaseBase, LeaseInfo, PendingLease
     from argosy.api.coordination.table_watch import AsyncTableWatch
-    from argosy.api.coordination.watch import AsyncWatch
-
 T = TypeVar("T")
 P = ParamSpec("P")
 Row = tuple[bytes, bytes]
@@ -76,27 +88,19 @@ class AsyncKeyValueBase:
 
     async def ttl(self, key: BytesOrStr) -> float | None:
         """Return the seconds until `key` expires, `math.inf` if it is permanent, or None if it does not exist."""
-        from argosy.api.coordination.leases import read_ttl
-
         return await self._runner.run(read_ttl(self._reader, key))
 
     @checked_at_commit(calls_of_reader)
     async def expire(self, key: BytesOrStr, ttl: Duration) -> bool:
         """Delete `key` after `ttl` seconds, in place of any earlier TTL or lease. Returns whether the key exists."""
-        from argosy.api.coordination.leases import set_ttl
-
         return await self._runner.run(set_ttl(self._reader, key, ttl))
 
     @checked_at_commit(calls_of_reader)
     async def persist(self, key: BytesOrStr) -> bool:
         """Remove any TTL or lease from `key`. Returns whether the key exists."""
-        from argosy.api.coordination.leases import remove_ttl
-
         return await self._runner.run(remove_ttl(self._reader, key))
 
     async def _put_keeping(self, key: bytes, value: bytes, ttl: Duration | None) -> None:
-        from argosy.api.coordination.leases import keep_put
-
         await self._runner.run(keep_put(self._reader, key, value, ttl))
 
     async def get_many(self, keys: Iterable[BytesOrStr]) -> list[bytes | None]:
@@ -230,7 +234,7 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
         value: BytesOrStr,
         *,
         if_version: int | None = None,
-        lease: "LeaseBase | int | None" = None,
+        lease: LeaseBase | int | None = None,
         ttl: Duration | None = None,
         keep_ttl: bool = False,
     ) -> int:
@@ -243,8 +247,6 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
         `keep_ttl`. The two arguments then apply only if the key is new.
         """
         if lease is not None or ttl is not None or keep_ttl:
-            from argosy.api.coordination.leases import commit_put
-
             return await self._runner.run(commit_put(self._core, key, value, lease, ttl, if_version, keep_ttl))
         if if_version is None:
             return await self._runner.run(self._core.put(as_bytes(key), as_bytes(value)))
@@ -270,8 +272,6 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
         TTL. Only a new key gets `ttl`.
         """
         if ttl is not None or keep_ttl:
-            from argosy.api.coordination.leases import commit_add
-
             return await self._runner.run(commit_add(self._core, key, amount, ttl))
         return await self._runner.run(self._core.add(as_bytes(key), amount))
 
@@ -305,15 +305,13 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
         after: int | None = None,
         previous: bool = False,
         progress: bool = False,
-    ) -> "AsyncWatch":
+    ) -> AsyncWatch:
         """Watch `key`, or the span given by `prefix`, `start` and `end`: `async with db.watch(key) as watch:`.
 
         The watch yields one `Batch` of changes for each commit timestamp above `after`, in order and exactly once.
         `after` is the timestamp of a snapshot or of an earlier batch, and defaults to now. With `previous`, each change
         carries the value that it replaced. With `progress`, an idle watch yields an empty batch about once a minute.
         """
-        from argosy.api.coordination.watch import AsyncWatch, new_watch
-
         return AsyncWatch(new_watch(self._core, key, start, end, prefix, after, previous, progress), self._runner)
 
     def watch_table(
@@ -336,26 +334,20 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
 
         return AsyncTableWatch(new_stream(self._core, table, after, snapshot, progress, database), self._runner)
 
-    def lease(self, ttl: Duration, *, keep_alive: bool = True) -> "PendingLease":
+    def lease(self, ttl: Duration, *, keep_alive: bool = True) -> PendingLease:
         """Grant a lease, which expires `ttl` seconds after its last renewal and then deletes the keys attached to it.
 
         It is renewed in the background until it is revoked or the database is closed, unless `keep_alive` is false.
         Await the result, or write `async with db.lease(10) as lease:` to revoke it at the end of the block.
         """
-        from argosy.api.coordination.leases import PendingLease
-
         return PendingLease(self._core, self._runner, ttl, keep_alive)
 
-    async def leases(self) -> "list[LeaseInfo]":
+    async def leases(self) -> list[LeaseInfo]:
         """Return the `id`, `ttl` and `remaining` seconds of the live leases of all clients."""
-        from argosy.api.coordination.leases import lease_client
-
         return await self._runner.run(lease_client(self._core).live_leases())
 
-    async def revoke_lease(self, lease: "LeaseBase | int") -> bool:
+    async def revoke_lease(self, lease: LeaseBase | int) -> bool:
         """End any client's lease and delete its keys. Returns False if it had already ended."""
-        from argosy.api.coordination.leases import lease_client, lease_id_of
-
         return await self._runner.run(lease_client(self._core).revoke(lease_id_of(lease)))
 
     async def outcome(self, ticket: bytes) -> int | None:
@@ -458,8 +450,6 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
         `progress` is called after each chunk with the number of rows written so far. If a key is repeated, its last
         value wins. After an exception some rows may have been written; loading the same rows again is safe.
         """
-        from argosy.api.bulk_sort import sorted_chunks
-
         written = 0
         with sorted_chunks(rows) as chunks:
             for chunk in chunks:

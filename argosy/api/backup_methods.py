@@ -8,6 +8,7 @@ from argosy.api.arguments import BytesOrStr, as_bytes, as_span
 from argosy.api.runners import AsyncRunner, Runner
 from argosy.node.base.clock import Duration, to_seconds
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.reads.past import PointInTime
 from argosy.txn.protocol.errors import BadInput
 
 if TYPE_CHECKING:
@@ -16,8 +17,6 @@ if TYPE_CHECKING:
     from argosy.backup.copies.job import Copy, CopyInfo
     from argosy.backup.manifest import BackupInfo
     from argosy.backup.restore import RestoreInfo
-    from argosy.txn.client.reads.past import PointInTime
-
 # The timestamps that a restored cluster skips. A cluster needs 11 days to allocate them at 10,000 operations a second.
 TIMESTAMP_GAP: Final = 10_000_000_000
 
@@ -100,7 +99,7 @@ class BackupMethods:
         database: str | None = None,
         prefix: BytesOrStr | None = None,
         to: BytesOrStr,
-        at: "PointInTime | None" = None,
+        at: PointInTime | None = None,
         source: str | PathLike[str] | None = None,
         backup: int | None = None,
         passphrase: str | bytes | None = None,
@@ -181,7 +180,7 @@ class AsyncBackupMethods:
         database: str | None = None,
         prefix: BytesOrStr | None = None,
         to: BytesOrStr,
-        at: "PointInTime | None" = None,
+        at: PointInTime | None = None,
         source: str | PathLike[str] | None = None,
         backup: int | None = None,
         passphrase: str | bytes | None = None,

@@ -1,15 +1,22 @@
 """The methods of both databases that ask about the cluster itself."""
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, TypedDict, Unpack
+from typing import TypedDict, Unpack
 
 from argosy.api.arguments import BytesOrStr, as_bytes
+from argosy.api.cluster_info import (
+    ClusterStatus,
+    NodeInfo,
+    RangeInfo,
+    fetch_nodes,
+    fetch_ranges,
+    fetch_status,
+    split_range,
+)
+from argosy.api.placement import PlacementInfo, find_data, list_rules, remove_rule, set_rule
 from argosy.api.runners import AsyncRunner, Runner
+from argosy.txn.client.cluster_version import fetch_cluster_version
 from argosy.txn.client.database import KvDatabase
-
-if TYPE_CHECKING:
-    from argosy.api.cluster_info import ClusterStatus, NodeInfo, RangeInfo
-    from argosy.api.placement import PlacementInfo
 
 
 class RuleData(TypedDict, total=False):
@@ -30,38 +37,26 @@ class ClusterMethods:
 
     def cluster_version(self) -> int:
         """Return the cluster version, which never decreases. An operation of a later one raises `ClusterTooOld`."""
-        from argosy.txn.client.cluster_version import fetch_cluster_version
-
         return self._runner.run(fetch_cluster_version(self._core))
 
-    def status(self) -> "ClusterStatus":
+    def status(self) -> ClusterStatus:
         """Return whether the cluster is healthy, and how many failures it survives."""
-        from argosy.api.cluster_info import fetch_status
-
         return self._runner.run(fetch_status(self._core))
 
-    def nodes(self) -> "list[NodeInfo]":
+    def nodes(self) -> list[NodeInfo]:
         """Return all nodes, ordered by id."""
-        from argosy.api.cluster_info import fetch_nodes
-
         return self._runner.run(fetch_nodes(self._core))
 
-    def ranges(self) -> "list[RangeInfo]":
+    def ranges(self) -> list[RangeInfo]:
         """Return all ranges in key order."""
-        from argosy.api.cluster_info import fetch_ranges
-
         return self._runner.run(fetch_ranges(self._core))
 
     def split(self, key: BytesOrStr) -> None:
         """Make a range start at `key`, unless one does. Small ranges merge again after ten idle minutes."""
-        from argosy.api.cluster_info import split_range
-
         self._runner.run(split_range(self._core, as_bytes(key)))
 
-    def placement_rules(self) -> "list[PlacementInfo]":
+    def placement_rules(self) -> list[PlacementInfo]:
         """Return the placement rules, and whether they are met."""
-        from argosy.api.placement import list_rules
-
         return self._runner.run(list_rules(self._core))
 
     def set_placement(
@@ -72,21 +67,17 @@ class ClusterMethods:
         prefer_leaders: str | Sequence[str] = (),
         dry_run: bool = False,
         **data: Unpack[RuleData],
-    ) -> "PlacementInfo":
+    ) -> PlacementInfo:
         """Create or replace a placement rule, and return the plan.
 
         Name a `prefix`, `etcd_prefix`, `mapping`, `database` or `table`. `require` has labels such as
         "region=eu,disk=ssd". `dry_run` only returns the plan. Raises `BadInput` if the nodes cannot meet the rule.
         """
-        from argosy.api.placement import find_data, set_rule
-
         rule = find_data(self._core, **data)
         return self._runner.run(set_rule(self._core, rule, replicas, require, prefer_leaders, dry_run))
 
-    def remove_placement(self, *, dry_run: bool = False, **data: Unpack[RuleData]) -> "PlacementInfo":
+    def remove_placement(self, *, dry_run: bool = False, **data: Unpack[RuleData]) -> PlacementInfo:
         """Remove the rule that `set_placement` has made for this data. Raises `BadInput` if there is none."""
-        from argosy.api.placement import find_data, remove_rule
-
         return self._runner.run(remove_rule(self._core, find_data(self._core, **data), dry_run))
 
     def wait_for_placement(
@@ -116,38 +107,26 @@ class AsyncClusterMethods:
 
     async def cluster_version(self) -> int:
         """Return the cluster version, as `Database.cluster_version` does."""
-        from argosy.txn.client.cluster_version import fetch_cluster_version
-
         return await self._runner.run(fetch_cluster_version(self._core))
 
-    async def status(self) -> "ClusterStatus":
+    async def status(self) -> ClusterStatus:
         """Return whether the cluster is healthy, and how many failures it survives."""
-        from argosy.api.cluster_info import fetch_status
-
         return await self._runner.run(fetch_status(self._core))
 
-    async def nodes(self) -> "list[NodeInfo]":
+    async def nodes(self) -> list[NodeInfo]:
         """Return all nodes, ordered by id."""
-        from argosy.api.cluster_info import fetch_nodes
-
         return await self._runner.run(fetch_nodes(self._core))
 
-    async def ranges(self) -> "list[RangeInfo]":
+    async def ranges(self) -> list[RangeInfo]:
         """Return all ranges in key order."""
-        from argosy.api.cluster_info import fetch_ranges
-
         return await self._runner.run(fetch_ranges(self._core))
 
     async def split(self, key: BytesOrStr) -> None:
         """Make a range start at `key`, unless one does. Small ranges merge again after ten idle minutes."""
-        from argosy.api.cluster_info import split_range
-
         await self._runner.run(split_range(self._core, as_bytes(key)))
 
-    async def placement_rules(self) -> "list[PlacementInfo]":
+    async def placement_rules(self) -> list[PlacementInfo]:
         """Return the placement rules, and whether they are met."""
-        from argosy.api.placement import list_rules
-
         return await self._runner.run(list_rules(self._core))
 
     async def set_placement(
@@ -158,17 +137,13 @@ class AsyncClusterMethods:
         prefer_leaders: str | Sequence[str] = (),
         dry_run: bool = False,
         **data: Unpack[RuleData],
-    ) -> "PlacementInfo":
+    ) -> PlacementInfo:
         """Create or replace a placement rule, and return the plan, as `Database.set_placement` does."""
-        from argosy.api.placement import find_data, set_rule
-
         rule = find_data(self._core, **data)
         return await self._runner.run(set_rule(self._core, rule, replicas, require, prefer_leaders, dry_run))
 
-    async def remove_placement(self, *, dry_run: bool = False, **data: Unpack[RuleData]) -> "PlacementInfo":
+    async def remove_placement(self, *, dry_run: bool = False, **data: Unpack[RuleData]) -> PlacementInfo:
         """Remove the rule that `set_placement` has made for this data. Raises `BadInput` if there is none."""
-        from argosy.api.placement import find_data, remove_rule
-
         return await self._runner.run(remove_rule(self._core, find_data(self._core, **data), dry_run))
 
     async def wait_for_placement(

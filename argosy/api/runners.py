@@ -1,12 +1,10 @@
 """The interfaces through which the API runs its coroutines. `argosy/runtime/` implements them."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
+from typing import Any, Protocol, TypeVar, cast
 
 from argosy.node.base.coroutine import Coro, Send
-
-if TYPE_CHECKING:
-    from argosy.txn.client.retries.explaining import ReadTrace
+from argosy.txn.client.retries.explaining import ReadTrace
 
 T = TypeVar("T")
 R = TypeVar("R", "Runner", "AsyncRunner")
@@ -47,7 +45,7 @@ class AsyncRunner(Protocol):
 class _TracedRunner:
     """A runner of either kind that passes each coroutine through a trace."""
 
-    def __init__(self, runner: Runner | AsyncRunner, trace: "ReadTrace") -> None:
+    def __init__(self, runner: Runner | AsyncRunner, trace: ReadTrace) -> None:
         self._runner = runner
         self._trace = trace
 
@@ -58,6 +56,6 @@ class _TracedRunner:
         return getattr(self._runner, name)
 
 
-def traced(runner: R, trace: "ReadTrace") -> R:
+def traced(runner: R, trace: ReadTrace) -> R:
     """Return a runner that records where the program reads."""
     return cast(R, _TracedRunner(runner, trace))

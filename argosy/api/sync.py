@@ -12,8 +12,28 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Self, TypeVar, cast, overload
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
+from argosy.api.asynchronous import AsyncDatabase
 from argosy.api.backup_methods import BackupMethods
+from argosy.api.bulk_sort import sorted_chunks
 from argosy.api.cluster_methods import ClusterMethods
+from argosy.api.coordination.leases import (
+    Lease,
+    LeaseBase,
+    LeaseInfo,
+    commit_add,
+    commit_put,
+    keep_put,
+    lease_client,
+    lease_id_of,
+    read_ttl,
+    remove_ttl,
+    set_ttl,
+)
+from argosy.api.coordination.watch import Watch, new_watch
+from argosy.api.joining import SqlConnection, join
+from argosy.api.mapping.rows import RowFormat, mapping_names
+from argosy.api.mapping.sync import ObjectMapping
+from argosy.api.mapping.values import CodecChoice
 from argosy.api.recipe_methods import RecipeMethods
 from argosy.api.runners import Runner, traced
 from argosy.api.transaction_base import Holder, TransactionBase, guard_with
@@ -22,20 +42,16 @@ from argosy.node.base.errors import NodeError
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.range_delete import BatchedDelete, delete_span
+from argosy.txn.client.reads.past import PointInTime, open_snapshot
+from argosy.txn.client.retries.explaining import note_commit, watched_commits
+from argosy.txn.client.retries.loop import RetryLoop
+from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
 from argosy.txn.protocol.replies import ReadResponse
 
 if TYPE_CHECKING:
-    from argosy.api.asynchronous import AsyncDatabase
-    from argosy.api.coordination.leases import Lease, LeaseBase, LeaseInfo
     from argosy.api.coordination.table_watch import TableWatch
-    from argosy.api.coordination.watch import Watch
-    from argosy.api.joining import SqlConnection
-    from argosy.api.mapping.sync import ObjectMapping
-    from argosy.api.mapping.values import CodecChoice
-    from argosy.txn.client.reads.past import PointInTime
-    from argosy.txn.client.transaction import KvTransaction
-
 T = TypeVar("T")
 P = ParamSpec("P")
 Row = tuple[bytes, bytes]
@@ -45,7 +61,7 @@ class KeyValueBase:
     """The reads, the calls on TTLs and the `db[key]` syntax that databases and transactions share."""
 
     _runner: Runner
-    _reader: "KvDatabase | KvTransaction"  # serves point reads
+    _reader: KvDatabase | KvTransaction  # serves point reads
 
     @overload
     def get(self, key: BytesOrStr) -> bytes | None: ...
@@ -65,7 +81,7 @@ class KeyValueBase:
         """Delete `key`. A missing key is not an error."""
         raise NotImplementedError
 
-    def _read_txn(self) -> "KvTransaction":
+    def _read_txn(self) -> KvTransaction:
         """Return the transaction whose snapshot serves a multi-key read."""
         raise NotImplementedError
 
@@ -82,25 +98,17 @@ class KeyValueBase:
 
     def ttl(self, key: BytesOrStr) -> float | None:
         """Return the seconds until `key` expires, `math.inf` if it is permanent, or None if it does not exist."""
-        from argosy.api.coordination.leases import read_ttl
-
         return self._runner.run(read_ttl(self._reader, key))
 
     def expire(self, key: BytesOrStr, ttl: Duration) -> bool:
         """Delete `key` after `ttl` seconds, in place of any earlier TTL or lease. Returns whether the key exists."""
-        from argosy.api.coordination.leases import set_ttl
-
         return self._runner.run(set_ttl(self._reader, key, ttl))
 
     def persist(self, key: BytesOrStr) -> bool:
         """Remove any TTL or lease from `key`. Returns whether the key exists."""
-        from argosy.api.coordination.leases import remove_ttl
-
         return self._runner.run(remove_ttl(self._reader, key))
 
     def _put_keeping(self, key: bytes, value: bytes, ttl: Duration | None) -> None:
-        from argosy.api.coordination.leases import keep_put
-
         self._runner.run(keep_put(self._reader, key, value, ttl))
 
     def get_many(self, keys: Iterable[BytesOrStr]) -> list[bytes | None]:
@@ -143,20 +151,15 @@ class KeyValueBase:
         """
         return self._runner.run(self._read_txn().count(*as_span(start, end, prefix)))
 
-    def mapping(self, name: str, *, codec: "CodecChoice" = "cbor") -> "ObjectMapping":
+    def mapping(self, name: str, *, codec: CodecChoice = "cbor") -> ObjectMapping:
         """Return the mapping of Python objects called `name`. It need not be created first.
 
         `codec` encodes the values. It is "cbor", "json", or an object with `dumps` and `loads`.
         """
-        from argosy.api.mapping.rows import RowFormat
-        from argosy.api.mapping.sync import ObjectMapping
-
         return ObjectMapping(self, RowFormat(name, codec))
 
     def mapping_names(self) -> list[str]:
         """Return the names of the mappings that have items, in order and from one snapshot."""
-        from argosy.api.mapping.rows import mapping_names
-
         return self._runner.run(mapping_names(self._read_txn()))
 
     def __getitem__(self, key: BytesOrStr) -> bytes:
@@ -182,7 +185,7 @@ class Transaction(TransactionBase, KeyValueBase):
 
     _runner: Runner
 
-    def __init__(self, attempt: "KvTransaction", runner: Runner) -> None:
+    def __init__(self, attempt: KvTransaction, runner: Runner) -> None:
         self._txn = self._reader = attempt
         self._runner = runner
 
@@ -208,8 +211,6 @@ class Transaction(TransactionBase, KeyValueBase):
         self, start: BytesOrStr | None = None, end: BytesOrStr | None = None, *, prefix: BytesOrStr | None = None
     ) -> int:
         """Delete the keys that `scan` would yield when the transaction commits, and return their number."""
-        from argosy.txn.client.range_delete import delete_span
-
         return self._runner.run(delete_span(self._txn, *as_delete_span(start, end, prefix)))
 
     def guard(self, holder: Holder) -> None:
@@ -264,7 +265,7 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         """The runner of this node or connection, for other front ends such as SQL."""
         return self._runner
 
-    def _read_txn(self) -> "KvTransaction":
+    def _read_txn(self) -> KvTransaction:
         return self._core.begin()
 
     def _atomically(self, function: Callable[[Transaction], T]) -> T:
@@ -293,7 +294,7 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         value: BytesOrStr,
         *,
         if_version: int | None = None,
-        lease: "LeaseBase | int | None" = None,
+        lease: LeaseBase | int | None = None,
         ttl: Duration | None = None,
         keep_ttl: bool = False,
     ) -> int:
@@ -306,8 +307,6 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         `keep_ttl`. The two arguments then apply only if the key is new.
         """
         if lease is not None or ttl is not None or keep_ttl:
-            from argosy.api.coordination.leases import commit_put
-
             return self._runner.run(commit_put(self._core, key, value, lease, ttl, if_version, keep_ttl))
         if if_version is None:
             return self._runner.run(self._core.put(as_bytes(key), as_bytes(value)))
@@ -331,8 +330,6 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         TTL. Only a new key gets `ttl`.
         """
         if ttl is not None or keep_ttl:
-            from argosy.api.coordination.leases import commit_add
-
             return self._runner.run(commit_add(self._core, key, amount, ttl))
         return self._runner.run(self._core.add(as_bytes(key), amount))
 
@@ -349,8 +346,6 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         Any number of keys is deleted in batches, so the call is not atomic. After an exception, calling it again is
         safe. `progress` is called after each batch with the number of keys deleted so far.
         """
-        from argosy.txn.client.range_delete import BatchedDelete
-
         batches = BatchedDelete(self._core, *as_delete_span(start, end, prefix))
         while not batches.done:
             self._runner.run(batches.step())
@@ -368,15 +363,13 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         after: int | None = None,
         previous: bool = False,
         progress: bool = False,
-    ) -> "Watch":
+    ) -> Watch:
         """Watch `key`, or the span given by `prefix`, `start` and `end`: `with db.watch(key) as watch:`.
 
         The watch yields one `Batch` of changes for each commit timestamp above `after`, in order and exactly once.
         `after` is the timestamp of a snapshot or of an earlier batch, and defaults to now. With `previous`, each change
         carries the value that it replaced. With `progress`, an idle watch yields an empty batch about once a minute.
         """
-        from argosy.api.coordination.watch import Watch, new_watch
-
         return Watch(new_watch(self._core, key, start, end, prefix, after, previous, progress), self._runner)
 
     def watch_table(
@@ -399,26 +392,20 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
 
         return TableWatch(new_stream(self._core, table, after, snapshot, progress, database), self._runner)
 
-    def lease(self, ttl: Duration, *, keep_alive: bool = True) -> "Lease":
+    def lease(self, ttl: Duration, *, keep_alive: bool = True) -> Lease:
         """Grant a lease, which expires `ttl` seconds after its last renewal and then deletes the keys attached to it.
 
         It is renewed in the background until it is revoked or the database is closed, unless `keep_alive` is false.
         `with db.lease(10) as lease:` revokes it at the end of the block.
         """
-        from argosy.api.coordination.leases import Lease, lease_client
-
         return Lease(self._runner.run(lease_client(self._core).grant(ttl, keep_alive)), self._core, self._runner)
 
-    def leases(self) -> "list[LeaseInfo]":
+    def leases(self) -> list[LeaseInfo]:
         """Return the `id`, `ttl` and `remaining` seconds of the live leases of all clients."""
-        from argosy.api.coordination.leases import lease_client
-
         return self._runner.run(lease_client(self._core).live_leases())
 
-    def revoke_lease(self, lease: "LeaseBase | int") -> bool:
+    def revoke_lease(self, lease: LeaseBase | int) -> bool:
         """End any client's lease and delete its keys. Returns False if it had already ended."""
-        from argosy.api.coordination.leases import lease_client, lease_id_of
-
         return self._runner.run(lease_client(self._core).revoke(lease_id_of(lease)))
 
     def outcome(self, ticket: bytes) -> int | None:
@@ -436,8 +423,6 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         The transaction commits at the end of the block, or rolls back if the block raises. A conflict raises `Aborted`,
         and nothing is written. Use `run` to retry automatically.
         """
-        from argosy.txn.client.retries.explaining import note_commit, watched_commits
-
         attempt = self._core.begin()
         try:
             yield Transaction(attempt, self._runner)
@@ -447,23 +432,21 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         finally:
             self._end(attempt)
 
-    def join(self, connection: "SqlConnection") -> Transaction:
+    def join(self, connection: SqlConnection) -> Transaction:
         """Return the transaction of a SQL connection or a SQLAlchemy session, for keys, mappings and guards.
 
         It begins if none is open, and the connection commits it or rolls it back. Savepoints cover these calls too.
         """
-        from argosy.api.joining import join
-
         return cast(Transaction, join(self._core, connection))
 
-    def _end(self, attempt: "KvTransaction") -> None:
+    def _end(self, attempt: KvTransaction) -> None:
         attempt.rollback()
         if attempt.has_locks:
             with suppress(NodeError):  # A closed database must not hide the application's own exception.
                 self._runner.run(attempt.release_locks())
 
     @contextmanager
-    def snapshot(self, at: "PointInTime | None" = None, *, staleness: Duration = 0.0) -> Iterator[Transaction]:
+    def snapshot(self, at: PointInTime | None = None, *, staleness: Duration = 0.0) -> Iterator[Transaction]:
         """Open a read-only snapshot for one block: `with db.snapshot(staleness=10) as past:`.
 
         Pass one of these arguments, or neither to read the present:
@@ -478,8 +461,6 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         Reads go to the nearest replica, and to the leader only if that replica cannot answer. Raises `BadInput` if `at`
         is in the future. A read raises `Aborted` if the snapshot has been idle beyond the retention period.
         """
-        from argosy.txn.client.reads.past import open_snapshot
-
         attempt, time = self._runner.run(open_snapshot(self._core, at, staleness))
         try:
             snapshot = Transaction(attempt, self._runner)
@@ -495,8 +476,6 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         the transaction. `Unavailable` is not retried. If the commit's outcome is unknown, it is looked up as by
         `outcome`, so `OutcomeUnknown` is raised only if the cluster stays unreachable for a second timeout.
         """
-        from argosy.txn.client.retries.loop import RetryLoop
-
         if isgeneratorfunction(function):
             raise TypeError(
                 f"{function} is a generator function, so its body would never run; use return instead of yield"
@@ -538,8 +517,6 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         a key is repeated, its last value wins. After an exception some rows may have been written; loading the same
         rows again is safe.
         """
-        from argosy.api.bulk_sort import sorted_chunks
-
         written = 0
         with sorted_chunks(rows) as chunks:
             for chunk in chunks:

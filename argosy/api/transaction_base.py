@@ -1,26 +1,25 @@
 """The part of a transaction that never waits, and is therefore the same in the sync and the async API."""
 
 from datetime import datetime
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from argosy.api.arguments import BytesOrStr, as_bytes
+from argosy.api.coordination.leases import LeaseBase, buffer_put
 from argosy.api.runners import AsyncRunner, Runner
 from argosy.node.base.clock import Duration
 from argosy.node.base.coroutine import Coro
+from argosy.txn.client.locks.user_keys import get_for_update
+from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import BadType
-
-if TYPE_CHECKING:
-    from argosy.api.coordination.leases import LeaseBase
-    from argosy.txn.client.transaction import KvTransaction
 
 
 class Holder(Protocol):
     """A lock, a permit, a term or a taken queue item."""
 
-    def _guard(self, transaction: "KvTransaction") -> Coro[None]: ...
+    def _guard(self, transaction: KvTransaction) -> Coro[None]: ...
 
 
-def guard_with(transaction: "KvTransaction", holder: Holder) -> Coro[None]:
+def guard_with(transaction: KvTransaction, holder: Holder) -> Coro[None]:
     """Guard a transaction, and return the coroutine that checks the guard at once."""
     if not hasattr(holder, "_guard"):
         raise BadType(f"guard takes a lock, a permit, a term or a taken queue item, not {type(holder).__name__}")
@@ -30,17 +29,15 @@ def guard_with(transaction: "KvTransaction", holder: Holder) -> Coro[None]:
 class TransactionBase:
     """The timestamp and the buffered writes of a `Transaction` or an `AsyncTransaction`."""
 
-    _txn: "KvTransaction"
+    _txn: KvTransaction
     _runner: Runner | AsyncRunner
     _is_async = False
     _time: datetime | None = None
 
-    def _read_txn(self) -> "KvTransaction":
+    def _read_txn(self) -> KvTransaction:
         return self._txn
 
     def _get_for_update(self, key: BytesOrStr) -> Coro[bytes | None]:
-        from argosy.txn.client.locks.user_keys import get_for_update
-
         return get_for_update(self._txn, as_bytes(key))
 
     @property
@@ -58,7 +55,7 @@ class TransactionBase:
         return self._time
 
     def put(
-        self, key: BytesOrStr, value: BytesOrStr, *, lease: "LeaseBase | int | None" = None, ttl: Duration | None = None
+        self, key: BytesOrStr, value: BytesOrStr, *, lease: LeaseBase | int | None = None, ttl: Duration | None = None
     ) -> None:
         """Set `key` to `value` when the transaction commits. Raises `BadInput` if a limit is exceeded.
 
@@ -67,8 +64,6 @@ class TransactionBase:
         if lease is None and ttl is None:
             self._txn.put(as_bytes(key), as_bytes(value))
         else:
-            from argosy.api.coordination.leases import buffer_put
-
             buffer_put(self._txn, key, value, lease, ttl)
 
     def delete(self, key: BytesOrStr) -> None:

@@ -14,7 +14,7 @@
 - `read_only`: the refusal of writes to a read-only directory.
 - `wiring`: assembly of a node's store, state machines and background tasks.
 - `services`: the handlers of a node's service requests.
-- `preload`: the modules that a short run does without.
+- `preload`: all the modules of a node.
 - `addresses`: the addresses of other nodes that a node stores.
 - `memory`: the memory budget of a node.
 - `monitoring`: a node's answers to the queries for its metrics and health.

@@ -20,6 +20,7 @@ from argosy.ranges.routing.router import Background, Router
 from argosy.runtime.closing import open_database
 from argosy.runtime.housekeeping import finish_commits, local_catalog
 from argosy.runtime.local_node import EMBEDDED_SETTINGS, LocalNode, NodeOptions
+from argosy.runtime.read_only import without_writes
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 
@@ -49,8 +50,6 @@ def make_core(node: LocalNode, nearest: bool, timeout: float = OPERATION_TIMEOUT
     core = KvDatabase(router, timeout=timeout, nearest=nearest)
     core.context.on_close += [node.housekeeping.finish, partial(finish_commits, node.store)]
     if node.read_only:
-        from argosy.runtime.read_only import without_writes
-
         leader_state = local_catalog(node.store).leader_state
         assert leader_state is not None, "a read-only node must lead the placement driver"
         core.context.read_only_ts = leader_state.window.inherited_ts

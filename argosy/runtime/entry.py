@@ -1,6 +1,7 @@
 """`argosy.open` and `argosy.connect`, which check their arguments and choose what to open.
 
-The implementations are imported on first use. Importing trio alone takes about a quarter of a command's startup time.
+Importing this loads the whole key-value API, including what import cycles keep out of other modules' headers. `open`
+adds the node, and `async with` the driver for its event loop.
 """
 
 from collections.abc import Callable, Collection, Sequence
@@ -13,6 +14,11 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, get_args
 
+import argosy.api.decorator
+import argosy.txn.client.commit.large
+import argosy.txn.client.locks.barriers
+import argosy.txn.client.locks.committing  # noqa: F401
+from argosy.api.asynchronous import AsyncDatabase
 from argosy.node.base.clock import Duration, to_seconds
 from argosy.node.base.errors import DirectoryError
 from argosy.node.base.imports import import_tree
@@ -20,13 +26,11 @@ from argosy.node.base.interrupts import defer_signals, restore_signals, uninterr
 from argosy.node.transport.address import parse_address_list
 from argosy.ranges.base.locality import NO_LOCALITY, Locality, parse_locality
 from argosy.runtime.handles.handle import ENTERED_MESSAGE, DatabaseHandle, make_handle
+from argosy.runtime.remote import ClusterConnection, connect_blocking
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS, retention_for
 
 if TYPE_CHECKING:
-    from argosy.api.asynchronous import AsyncDatabase
     from argosy.runtime.local_node import NodeOptions
-    from argosy.runtime.remote import ClusterConnection
-
 
 MEMORY_PATH = ":memory:"
 TIMEOUT_SECONDS_MAX = 86_400
@@ -186,8 +190,6 @@ def connect(
     Raises `AddressError` if no node answers or the addresses lead to different clusters, and `Unavailable` if a node
     answers but the placement driver does not, for example after the loss of a quorum.
     """
-    from argosy.runtime.remote import ClusterConnection
-
     nearest, timeout, tls_dir = is_nearest(reads), check_timeout(timeout), _absolute(tls_dir)
     seeds, origin = _join_addresses(addresses), _check_locality(locality)
     if (opener := simulated_opener.get()) is not None:
@@ -215,7 +217,7 @@ def _check_locality(locality: str | None) -> Locality:
 def _embedded_handle(options: "NodeOptions", nearest: bool, timeout: float) -> DatabaseHandle:
     from argosy.runtime.embedded import open_blocking
 
-    def open_async(options: "NodeOptions") -> "AbstractAsyncContextManager[AsyncDatabase]":
+    def open_async(options: "NodeOptions") -> AbstractAsyncContextManager[AsyncDatabase]:
         from argosy.runtime import async_entry
 
         return async_entry.open_async(options, nearest, timeout)
@@ -230,10 +232,8 @@ def _embedded_handle(options: "NodeOptions", nearest: bool, timeout: float) -> D
     )
 
 
-def _client_handle(make_connection: "Callable[[], ClusterConnection]", shared: bool = False) -> DatabaseHandle:
-    from argosy.runtime.remote import connect_blocking
-
-    def open_async() -> "AbstractAsyncContextManager[AsyncDatabase]":
+def _client_handle(make_connection: Callable[[], ClusterConnection], shared: bool = False) -> DatabaseHandle:
+    def open_async() -> AbstractAsyncContextManager[AsyncDatabase]:
         from argosy.runtime import async_entry
 
         return async_entry.connect_async(make_connection, shared)

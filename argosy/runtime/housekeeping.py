@@ -131,8 +131,7 @@ class Housekeeping:
 
     def _advance_and_clear(self, finished: Signal) -> Coro[None]:
         yield from Wait(self.tracker.has_passed)
-        if self.tracker.has_advanced:
-            yield from self.tracker.dropped_tables.finish()
+        yield from self.tracker.dropped_tables.finish()
         finished.set()
 
     def _split_largest(self) -> Coro[None]:

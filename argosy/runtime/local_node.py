@@ -18,12 +18,14 @@ from pathlib import Path
 from argosy.node.base.clock import Clock, boot_name, wall_time
 from argosy.node.base.config import INPUT_BYTES_MAX, NodeSettings
 from argosy.node.base.errors import AddressError, CorruptionError, DirectoryError, DiskError, NodeError
+from argosy.node.base.imports import import_tree
 from argosy.node.base.pinned_path import DataPath, PinnedPath, as_path, pinned
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE, EventLoop
 from argosy.node.protocol.events import Hello, PeerRole, StateFlushed
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.ports import HousekeepingPort, NodeIdentity
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
+from argosy.node.storage.compaction import try_compact_log
 from argosy.node.storage.disk.data_dir import (
     CLUSTER_ID_BYTES,
     DataDir,
@@ -32,18 +34,25 @@ from argosy.node.storage.disk.data_dir import (
     open_stopped_data_dir,
     store_directories,
 )
+from argosy.node.storage.integrity.repair import repair_or_upgrade
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.state.local_writers import InlineWriter, NoWriter
 from argosy.node.storage.state.store import open_state_store
 from argosy.node.storage.state.writer_client import WriterClient
 from argosy.node.transport.address import format_address, is_wildcard, parse_address, parse_address_list
+from argosy.node.transport.handshake import foreign_node_message
+from argosy.node.transport.input_budget import InputBudget
 from argosy.node.transport.resolver import DnsResolver
 from argosy.node.transport.transport import Transport
 from argosy.ranges.placement.protocol.config import JOIN_TOKEN_BYTES, MERGE_IDLE_SECONDS
 from argosy.ranges.placement.protocol.decommission import duplicate_node_message
 from argosy.ranges.placement.protocol.messages import JoinCluster, JoinResponse
 from argosy.ranges.placement.protocol.requests import require_labels
+from argosy.ranges.placement.recovery.quarantine import affected_groups
+from argosy.runtime import remote
 from argosy.runtime.addresses import NodeAddresses, SavedAddresses
+from argosy.runtime.init_request import InitRequest, find_objection
+from argosy.runtime.remote import load_tls
 from argosy.txn.protocol.config import DEFAULT_RETENTION, KEEP_EVERYTHING_SECONDS, Retention
 
 INCOMING_DIAL_WAIT_SECONDS = 1.0  # Other nodes redial a closed port within this period (node/transport/redial.py).
@@ -95,18 +104,12 @@ def validate_options(options: NodeOptions) -> None:
         raise NodeError(str(error)) from error
 
 
-def _import_wiring(settings: NodeSettings) -> None:
+def _import_wiring() -> None:
     """Import the logic of a node. That takes about as long as the start of the writer process, so they overlap."""
-    from argosy.runtime.wiring import import_node_modules
-
-    if not settings.is_embedded:
-        import_node_modules()
+    import_tree("argosy.runtime.preload")
 
 
 def _repair(path: DataPath) -> None:
-    from argosy.node.storage.integrity.repair import repair_or_upgrade
-    from argosy.ranges.placement.recovery.quarantine import affected_groups
-
     repair_or_upgrade(path, affected_groups)
 
 
@@ -188,9 +191,8 @@ class LocalNode:
         validate_options(options)
         contexts = None
         if options.tls_dir is not None:
-            from argosy.runtime.remote import load_tls
-
             contexts = load_tls(options.tls_dir, is_node=True)
+            import_tree("argosy.node.transport.certificates")  # The first client needs it.
         clock, resolver = Clock(), DnsResolver()
         self._closers.append(resolver.close)
         transport = Transport(lambda: self._hello(), contexts, resolver, on_event)
@@ -204,7 +206,7 @@ class LocalNode:
             self.event_loop.notify,
             _repair,
             inspect_first,
-            partial(_import_wiring, settings),
+            _import_wiring,
             settings.memory_scale,
             _writer_class(options, settings),
         )
@@ -245,8 +247,6 @@ class LocalNode:
         """Rewrite a log that a bulk load or the short runs of an earlier release have left large."""
         file = directory.log_path / "data.mdb"
         if file.exists() and file.stat().st_size > BLOATED_LOG_BYTES:
-            from argosy.node.storage.compaction import try_compact_log
-
             try_compact_log(directory.log_path, self._state_store.replica_states())
 
     def _catch_up(self, is_shared: bool) -> None:
@@ -306,8 +306,6 @@ class LocalNode:
             busy_seconds=lambda: self.event_loop.busy_seconds,
             versions=_version_gate(stored, directory),
         )
-        if options.listen is not None or options.shared or options.tls_dir is not None:
-            self.store.hooks.load_services()
         if settings.memory_scale < 1:
             self._limit_input(settings.memory_scale)
         if options.listen is not None or options.shared:
@@ -322,15 +320,12 @@ class LocalNode:
 
     def _limit_input(self, scale: float) -> None:
         """Bound the memory of the snapshots and the requests that are still arriving."""
-        from argosy.node.transport.input_budget import InputBudget
-
         store = self.store
 
         def is_busy() -> bool:
             admission, now = store.admission, store.now
             return admission.is_exhausted(now) or not admission.admit_large_command(store.state.load(), now)
 
-        store.start_serving()
         store.snapshots.new_chunk_list = self._state_store.new_chunk_list
         self.event_loop.transport.input_budget = InputBudget(int(INPUT_BYTES_MAX * scale), is_busy)
 
@@ -411,8 +406,6 @@ class LocalNode:
 
     def _may_create_cluster(self, cluster: bytes, directory: DataDir, seeds: list[str]) -> bool:
         """Return whether `argosy init` has asked for a new cluster, and none of the seeds belongs to one."""
-        from argosy.runtime.init_request import InitRequest, find_objection
-
         request, hello = InitRequest(directory.path), replace(UNINITIALIZED_HELLO, cluster=cluster)
         if not request.is_pending:
             return False
@@ -433,8 +426,6 @@ class LocalNode:
         while transport.foreign_hello is None and clock.now() < deadline:
             transport.poll(clock.now(), deadline - clock.now())
         if transport.foreign_hello is not None:
-            from argosy.node.transport.handshake import foreign_node_message
-
             raise DirectoryError(
                 f"{foreign_node_message(transport.foreign_hello)}, but {directory.path} is empty; check that its "
                 f"disk is mounted. If the disk is lost, start with --join {transport.foreign_hello.address}. To "
@@ -449,8 +440,6 @@ class LocalNode:
         """
         if all(node == stored.node for node, _ in stored.routes):
             return  # A single-node cluster has no peers that could confuse the two.
-        from argosy.runtime import remote
-
         hello = remote.probe_node(stored.address, options.tls_dir, OLD_ADDRESS_PROBE_SECONDS)
         if hello is not None and (hello.cluster, hello.node) == (stored.cluster, stored.node):
             raise DirectoryError(duplicate_node_message(stored.node, stored.address))

@@ -1,4 +1,4 @@
-"""The services of a node, and the tasks that a short run does without. `wiring` decides when they are loaded."""
+"""The services of a node, and the tasks that belong to them."""
 
 from collections.abc import Callable
 from math import inf
@@ -17,7 +17,9 @@ from argosy.ranges.placement.protocol.config import SUSPECT_SECONDS
 from argosy.ranges.placement.protocol.messages import NodeHeartbeatResponse, RelayTimestamps
 from argosy.ranges.placement.protocol.outage import GetKnownRules
 from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
+from argosy.txn.access.authority import NodeAuthority
 from argosy.txn.access.follower import RulesFollower
+from argosy.txn.access.grants_follower import GrantsFollower
 from argosy.txn.activity.relay import GatewayRelay
 from argosy.txn.contention.endpoint import LockEndpoint
 from argosy.txn.coordinator.coordinator import TxnCoordinator
@@ -47,7 +49,6 @@ class NodeServices:
         self._placement_follower: RuleFollower | None = None
         self._locks = LockEndpoint(lambda: store, router.range_cache.nodes)
         parts.lease_keeper.next_observer = self._locks
-        store.start_serving()
         store.hooks.services = self._handlers(parts)
         store.dispatcher.add_services(store.hooks.services)
         store.start_task(store.scrubber.verify_forever())
@@ -111,10 +112,7 @@ class NodeServices:
         yield from self._controller.run(catalog, term, delay)
 
     def start_authority(self) -> Authority:
-        """Start following the access rules. Only a node whose clients can have users imports the checks."""
-        from argosy.txn.access.authority import NodeAuthority
-        from argosy.txn.access.grants_follower import GrantsFollower
-
+        """Start following the access rules."""
         store = self._store
         store.start_task(self._rules.run())
         return NodeAuthority(

@@ -1,21 +1,16 @@
 """Assembly of a node from the node, range and transaction layers.
 
 This module chooses each group's state machine, and starts the node's services and background tasks. Embedded nodes,
-`argosy start` and the simulator all build their store here. An embedded node without peers loads its services only when
-it needs one, or has outlasted a short run (docs/internals/short-runs.md).
+`argosy start` and the simulator all build their store here.
 """
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 from hashlib import blake2b
-from typing import TYPE_CHECKING
 
-from argosy.node.base.codec import message_loaders
 from argosy.node.base.config import PD_GROUP_ID, NodeSettings
-from argosy.node.base.containment import containing
-from argosy.node.base.coroutine import Coro, Signal, Sleep, Spawn, Wait
-from argosy.node.base.imports import OnFirstUse, import_tree
+from argosy.node.base.coroutine import Coro, Spawn
 from argosy.node.protocol.ports import LogStorePort, NodeIdentity, StateStorePort, StoreHooks
 from argosy.node.protocol.state_machine import StateMachine
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
@@ -26,7 +21,6 @@ from argosy.node.replica.lifecycle import initial_replica_state
 from argosy.ranges.base.config import SIZES_VERSION
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE
 from argosy.ranges.base.legacy_limits import oversized_in_request
-from argosy.ranges.base.messages import Intent
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.controller.heartbeat_sender import HeartbeatSender, LocalReplicas
 from argosy.ranges.placement.controller.outage import OutageService
@@ -37,43 +31,38 @@ from argosy.ranges.placement.scheduler.relays import DEFAULT_RELAY_LIMITS, Relay
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.blocks import BlockCache
-from argosy.ranges.state.large_txns import CommitBound, LargeTxnAgent
 from argosy.ranges.state.state_machine import ClusterKnowledge, RangeState, RangeStateMachine
 from argosy.ranges.state.statistics import EMPTY_SUMMARY
 from argosy.runtime.addresses import SavedAddresses
 from argosy.runtime.housekeeping import Housekeeping
+from argosy.runtime.memory.timestamp_caches import limit_timestamp_caches
+from argosy.runtime.services import NodeServices
+from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.collector import NodeCollector
-from argosy.txn.gc.safe_point import GcProgress, SafePointTracker
+from argosy.txn.gc.safe_point import SafePointTracker
+from argosy.txn.gc.worker import GcWorker
 from argosy.txn.leases.checkpoints import LeaseClocks
 from argosy.txn.leases.reaper import LeaseKeeper
 from argosy.txn.protocol.config import DEFAULT_RETENTION, TXN_LIVENESS_SECONDS, Retention
-from argosy.txn.protocol.programs import PROGRAM_LOADERS, ProgramRun
-
-if TYPE_CHECKING:
-    from argosy.runtime.services import NodeServices
-    from argosy.txn.coordinator.intent_resolver import IntentResolver
-    from argosy.txn.gc.worker import GcWorker
-    from argosy.txn.sequences.windows import SequenceWindows
-    from argosy.txn.watch.limits import WatchLimits
+from argosy.txn.protocol.programs import PROGRAM_LOADERS, Declined, ProgramRun
+from argosy.txn.sequences.windows import SequenceWindows
+from argosy.txn.watch.limits import WatchLimits
 
 FIRST_NODE = 1
 FIRST_RANGE = 1
-SHORT_RUN_SECONDS = 1.0
-
-
-def import_node_modules() -> None:
-    """Import the modules and the message classes that a short run does without."""
-    import_tree("argosy.runtime.preload")
+FIRST_ROUND_SECONDS = 1.0  # In an embedded node, an earlier round would compete with the split of the housekeeping.
 
 
 def _load_sql_program(program: bytes, arguments: bytes) -> ProgramRun:
-    from argosy.sql.pushdown.evaluation import load_program  # A node that serves no SQL never loads it.
+    try:
+        from argosy.sql.pushdown.evaluation import load_program  # A node that serves no SQL never loads it.
 
-    return load_program(program, arguments)
+        return load_program(program, arguments)
+    except (ImportError, OSError) as error:  # The client then reads the rows itself.
+        raise Declined(str(error)) from error
 
 
 PROGRAM_LOADERS[SQL_SPACE] = _load_sql_program
-message_loaders.append(import_node_modules)
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,68 +100,16 @@ class NodeParts:
     retention: Retention
     wall_clock: Callable[[], float]
     busy_seconds: Callable[[], float]
-    intent_timeout: float
-    watch_limits: "WatchLimits | None"
-    has_services: Signal = field(default_factory=Signal)
+    resolver: IntentResolver
+    watch_limits: WatchLimits | None
+    gc_worker: GcWorker = field(init=False)
     store: Store = field(init=False)
     lease_keeper: LeaseKeeper = field(init=False)
     tracker: SafePointTracker = field(init=False)
     outage: OutageService = field(init=False)
     collector: NodeCollector = field(init=False)
-
-    @OnFirstUse
-    def sequence_windows(self) -> "SequenceWindows":
-        """The values of sequences that the node has reserved."""
-        from argosy.txn.sequences.windows import SequenceWindows
-
-        windows = SequenceWindows(self.store, self.router)
-        self.store.hooks.before_stop.append(windows.stop)
-        return windows
-
-    @OnFirstUse
-    def resolver(self) -> "IntentResolver":
-        """The resolver of the intents that requests meet."""
-        from argosy.txn.coordinator.intent_resolver import IntentResolver
-
-        return IntentResolver(self.router, self.intent_timeout)
-
-    @OnFirstUse
-    def gc_worker(self) -> "GcWorker":
-        """The worker that raises the safe point."""
-        from argosy.txn.gc.worker import GcWorker
-
-        return GcWorker(self.router, self.resolver)
-
-    @OnFirstUse
-    def services(self) -> "NodeServices":
-        """The node's services, which start on first use."""
-        import_node_modules()
-        from argosy.runtime.services import NodeServices
-
-        services = NodeServices(self)
-        self.has_services.set()
-        return services
-
-
-class _LateAgent(LargeTxnAgent):
-    """A stand-in for the resolver and the GC worker, so that neither is loaded before it has work."""
-
-    def __init__(self, parts: NodeParts) -> None:
-        self._parts = parts
-
-    def push(self, intent: Intent, read_ts: int) -> Coro[CommitBound | None]:
-        return self._parts.resolver.large.push(intent, read_ts)
-
-    def finish(self, primary: bytes, txn_id: bytes, start_ts: int) -> Coro[None]:
-        return self._parts.resolver.large.finish(primary, txn_id, start_ts)
-
-    def sweep(self, txn_id: bytes, start_ts: int, commit_ts: int, spans: tuple[tuple[bytes, bytes], ...]) -> Coro[bool]:
-        return self._parts.resolver.large.sweep(txn_id, start_ts, commit_ts, spans)
-
-    def advance(
-        self, safe_point: int, resume_from: GcProgress, on_progress: Callable[[GcProgress], Coro[None]]
-    ) -> Coro[bool]:
-        return self._parts.gc_worker.advance(safe_point, resume_from, on_progress)
+    sequence_windows: SequenceWindows = field(init=False)
+    services: NodeServices = field(init=False)
 
 
 def build_store(
@@ -188,7 +125,7 @@ def build_store(
     intent_timeout: float = TXN_LIVENESS_SECONDS,
     cold_seconds: float = MERGE_IDLE_SECONDS,
     store_class: type[Store] = Store,
-    watch_limits: "WatchLimits | None" = None,
+    watch_limits: WatchLimits | None = None,
     busy_seconds: Callable[[], float] = float,
     versions: VersionGate | None = None,
     relay_limits: RelayLimits = DEFAULT_RELAY_LIMITS,
@@ -200,9 +137,11 @@ def build_store(
     """
     router = _node_router(identity, addresses, rng, lambda: store.now)
     silent_seconds: dict[int, float] = {}  # how long each node has gone without a heartbeat
-    parts = NodeParts(router, log_store, retention, wall_clock, busy_seconds, intent_timeout, watch_limits)
+    resolver = IntentResolver(router, intent_timeout)
+    parts = NodeParts(router, log_store, retention, wall_clock, busy_seconds, resolver, watch_limits)
+    parts.gc_worker = GcWorker(router, resolver)
     parts.lease_keeper = _lease_keeper(identity, router, settings, now, wall_clock)
-    parts.tracker = SafePointTracker(router, _LateAgent(parts), retention, wall_clock, identity.cluster)
+    parts.tracker = SafePointTracker(router, parts.gc_worker, retention, wall_clock, identity.cluster)
     parts.outage = OutageService(lambda: store, router, retention.max_staleness_seconds)
     parts.collector = NodeCollector(lambda: store, rng, busy_seconds, retention.gc_interval_seconds)
     versions = versions or VersionGate()
@@ -243,10 +182,10 @@ def _range_factory(
     router = parts.router
     return partial(
         RangeStateMachine,
-        resolve_intent=lambda intent: parts.resolver.resolve(intent),
+        resolve_intent=parts.resolver.resolve,
         get_timestamps=router.get_timestamps,
         leader_observer=parts.lease_keeper,
-        large_txn_agent=_LateAgent(parts),
+        large_txn_agent=parts.resolver.large,
         cluster=ClusterKnowledge(
             versions,
             lambda: router.min_start_ts,
@@ -262,7 +201,6 @@ def _store_hooks(
 ) -> StoreHooks:
     """Return the hooks of a store, except for those that need the store itself."""
     hooks = StoreHooks(make_machine, {}, parts.router.get_timestamps, lambda _: None, parts.router.range_cache)
-    hooks.load_services = lambda: parts.services
     hooks.create_authority = lambda: parts.services.start_authority()
     hooks.versions = versions
     hooks.busy_seconds = parts.busy_seconds
@@ -280,41 +218,27 @@ def _start_tasks(parts: NodeParts, addresses: SavedAddresses, silent_seconds: di
     def on_response(response: NodeHeartbeatResponse) -> None:
         parts.collector.on_safe_point(response.safe_point)
         router.timestamp_relay = response.timestamp_relay
-        if parts.has_services.is_set:
-            parts.services.on_heartbeat_response(response)
+        parts.services.on_heartbeat_response(response)
 
     sender = HeartbeatSender(
         replicas, parts.outage.send_heartbeat, parts.busy_seconds, store.hooks.versions, on_response
     )
     store.start_task(sender.run())
-    if store.settings.is_embedded and len(router.range_cache.nodes()) == 1:
-        store.start_task(_load_services_later(parts))
-    else:
-        store.hooks.load_services()
+    parts.sequence_windows = SequenceWindows(store, router)
+    store.hooks.before_stop.append(parts.sequence_windows.stop)
+    parts.services = NodeServices(parts)
     store.start_task(parts.collector.run())
     if store.settings.memory_scale < 1:
-        from argosy.runtime.memory.timestamp_caches import limit_timestamp_caches
-
         store.start_task(limit_timestamp_caches(store))
-
-
-def _load_services_later(parts: NodeParts) -> Coro[None]:
-    """Load the services once the run is no longer short. That fails while the program has no free descriptor."""
-    while not parts.has_services.is_set:
-        yield Sleep(SHORT_RUN_SECONDS)
-        with containing("the start of the node's services"):
-            parts.store.hooks.load_services()
 
 
 def _run_as_leader(parts: NodeParts, catalog: ClusterCatalog, term: int) -> Coro[None]:
     """Advance the safe point and run the controller. A pending merge cannot wait, because it has frozen a range."""
     yield Spawn(parts.tracker.run(lambda: catalog.is_leader_in(term)))
-    first_round_at = parts.store.now
-    if not (parts.has_services.is_set or catalog.merges.pending):
-        first_round_at += SHORT_RUN_SECONDS  # An earlier round would compete with the split of the housekeeping.
-        yield from Wait(parts.has_services)
+    is_alone = parts.store.settings.is_embedded and len(parts.router.range_cache.nodes()) == 1
+    delay = FIRST_ROUND_SECONDS if is_alone and not catalog.merges.pending else 0.0
     if catalog.is_leader_in(term):
-        yield from parts.services.lead(catalog, term, first_round_at - parts.store.now)
+        yield from parts.services.lead(catalog, term, delay)
 
 
 def _node_router(

@@ -21,7 +21,7 @@ interrupts.py     deferral of exceptions from signal handlers
 green.py          support for gevent
 decimals.py       decimal contexts that do not depend on the program's
 intern.py         deduplication of equal values
-imports.py        imports without the cyclic collector
+imports.py        imports without the cyclic collector, and never from another release
 spans.py          sets of keys, stored as spans
 version.py        the lookup of `argosy.__version__`
 terminal.py       formatting of text for terminals

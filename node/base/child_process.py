@@ -16,6 +16,7 @@ from types import ModuleType, SimpleNamespace
 from typing import Any, cast
 
 from argosy.node.base import green
+from argosy.node.base.imports import REPLACED_MESSAGE, is_package_replaced
 
 # The directory that holds the `argosy` package. The path is not resolved, because `argosy/node` is a link in a clone.
 PACKAGE_ROOT = Path(__file__).absolute().parents[3]
@@ -46,6 +47,8 @@ def start_child(module: str, arguments: Sequence[str], descriptors: Sequence[int
     `descriptors`, which must come from `private_descriptor`. Its standard input and output are /dev/null, because a
     `sitecustomize` module or a wrapper script may use them. Raises `OSError`.
     """
+    if is_package_replaced():
+        raise OSError(errno.ESTALE, REPLACED_MESSAGE)
     if not sys.executable:
         raise OSError(errno.ENOENT, f"sys.executable is {sys.executable!r}. {INTERPRETER_ADVICE}")
     if getattr(sys, "frozen", False) and not Path(sys.executable).name.startswith("python"):

@@ -40,8 +40,6 @@ RequestKind = Literal["command", "query", "nearby", "service"]
 _BYTE_STRING, _ARRAY = 0x40, 0x80  # CBOR's major types
 _UNCOPIED_BYTES_MIN = 1 << 20
 _message_classes: list[type["Message"]] = []
-# Functions that import further message classes. They are called before a tag counts as unknown.
-message_loaders: list[Callable[[], None]] = []
 
 
 class Dispatchable:
@@ -151,7 +149,7 @@ class _Decoder:
             tag = _decode_head(body).tag
         except RecursionError as error:
             raise msgspec.DecodeError("the message is nested too deeply") from error
-        cls = _find_class(tag)
+        cls = _classes_by_tag(len(_message_classes)).get(tag)
         if cls is None:
             raise msgspec.DecodeError(f"unknown tag {tag}")
         self._classes = classes = self._classes | {cls}
@@ -228,7 +226,7 @@ def _without_later_fields(body: bytes | memoryview, is_reply: bool, problem: str
     Raises `UnknownMessage` or `msgspec.DecodeError`. Only typed decoders see the input, as on the usual path.
     """
     tag = _decode_head(body).tag
-    cls = _find_class(tag)
+    cls = _classes_by_tag(len(_message_classes)).get(tag)
     if cls is None:
         raise UnknownMessage(problem, f"unknown tag {tag}")
     known_part = _lenient_decoder(cls, False)(body)
@@ -238,14 +236,6 @@ def _without_later_fields(body: bytes | memoryview, is_reply: bool, problem: str
         except msgspec.DecodeError as error:
             raise UnknownMessage(problem, f"{cls.__name__} with an unknown field") from error
     return encode(known_part)
-
-
-def _find_class(tag: int) -> type[Message] | None:
-    if tag not in _classes_by_tag(len(_message_classes)):
-        for load in message_loaders:
-            load()
-        _classes_by_tag.cache_clear()  # Another thread may have been in the middle of defining the class.
-    return _classes_by_tag(len(_message_classes)).get(tag)
 
 
 @lru_cache(1)

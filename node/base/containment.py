@@ -28,24 +28,6 @@ def origin_of(error: BaseException) -> str:
     return " < ".join(f"{'/'.join(Path(frame.f_code.co_filename).parts[-2:])}:{line}" for frame, line in frames[::-1])
 
 
-def is_failed_import(error: BaseException) -> bool:
-    """Return whether Python could not load a module, as without a free descriptor or after a loss of privileges."""
-    if isinstance(error, ImportError):
-        return True
-    frames = traceback.walk_tb(error.__traceback__)
-    return isinstance(error, OSError) and any("importlib._bootstrap" in each.f_code.co_filename for each, _ in frames)
-
-
-@contextmanager
-def skipping_failed_import() -> Iterator[None]:
-    """Leave a block whose code cannot be loaded now. The background task that uses this must try again later."""
-    try:
-        yield
-    except (ImportError, OSError) as error:
-        if not is_failed_import(error):
-            raise
-
-
 def is_storage_failure(error: BaseException) -> bool:
     """Return whether an error comes from the node's files, so that the node must stop."""
     return isinstance(error, NodeError | OSError) or type(error).__module__ == "lmdb"

@@ -1,13 +1,12 @@
-"""Imports of many modules at once, and attributes that put off an import until their first use."""
+"""Imports of many modules at once, and the refusal to load any after Argosy's files have been replaced."""
 
 import gc
-from collections.abc import Callable
+import os
+import sys
 from importlib import import_module
 from types import ModuleType
-from typing import Generic, TypeVar
 
-Owner = TypeVar("Owner")
-T = TypeVar("T")
+REPLACED_MESSAGE = "Argosy was upgraded, removed or made unreadable while this program ran; restart this program"
 
 
 def import_tree(name: str) -> ModuleType:
@@ -21,14 +20,28 @@ def import_tree(name: str) -> ModuleType:
             gc.enable()
 
 
-class OnFirstUse(Generic[Owner, T]):
-    """A `cached_property` that gives all threads the same value, without a lock that a fork could inherit."""
+def _installed_at() -> int | None:
+    """Return the time of this file, which an installer writes anew for each release. It is None in an archive."""
+    try:
+        return os.stat(__file__).st_mtime_ns
+    except OSError:
+        return None
 
-    def __init__(self, build: Callable[[Owner], T]) -> None:
-        self._build = build
 
-    def __get__(self, owner: Owner, _: type) -> T:
-        if owner is None:
-            raise AttributeError(f"only instances have {self._build.__name__}")
-        value: T = vars(owner).setdefault(self._build.__name__, self._build(owner))
-        return value
+_LOADED_INSTALLATION = _installed_at()
+
+
+def is_package_replaced() -> bool:
+    """Return whether further modules or a child process could belong to another release."""
+    return _installed_at() != _LOADED_INSTALLATION
+
+
+class _ReleaseGuard:
+    """An entry of `sys.meta_path` that finds nothing, and only refuses."""
+
+    def find_spec(self, name: str, *_: object, **_named: object) -> None:
+        if name.startswith("argosy.") and is_package_replaced():
+            raise ImportError(f"cannot load {name}: {REPLACED_MESSAGE}", name=name)
+
+
+sys.meta_path.insert(0, _ReleaseGuard())

@@ -3,7 +3,6 @@
 from argosy.node.base.codec import Message, UInt
 from argosy.node.base.containment import (
     contain,
-    is_failed_import,
     is_storage_failure,
 )
 from argosy.node.base.errors import InternalError, PermissionDenied
@@ -43,8 +42,6 @@ class Denied(Message, frozen=True, tag=Tag.DENIED):
 
 def internal_error_reply(place: str, error: BaseException) -> Denied:
     """Contain the error of a request that has had no effect, and return its reply. A failure of storage is raised."""
-    if is_failed_import(error):
-        return Denied("", f"the node cannot load the code for {place}: {error}; try again", is_internal=True)
     if is_storage_failure(error):
         raise error
     if isinstance(error, InternalError):  # The node that met the bug has counted it.

@@ -5,17 +5,15 @@ Asynchronous operations report their completion with the events in node/protocol
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from argosy.node.base.coroutine import Coro, DoneCallback, Send
 from argosy.node.base.footprint import Footprint
+from argosy.node.protocol.access import Authority
 from argosy.node.protocol.events import Effects, LogRecord, RecoveredLog
 from argosy.node.protocol.messages import Incarnations
 from argosy.node.protocol.state_machine import Request, StateMachine, StateView
 from argosy.node.protocol.versions import VersionGate
-
-if TYPE_CHECKING:
-    from argosy.node.protocol.access import Authority
 
 
 class LogStorePort(Protocol):
@@ -239,7 +237,7 @@ class StoreHooks:
 
     `try_timestamps(count)` returns the first of `count` fresh timestamps if they are available within the current step
     (rule O3). If it returns None, the store requests them with `fetch_timestamps`. Without `create_authority`, access
-    control is off. `load_services` completes `services`, which an embedded node puts off.
+    control is off.
     """
 
     create_machine: Callable[[int, bytes, StateStorePort], StateMachine]
@@ -247,9 +245,8 @@ class StoreHooks:
     fetch_timestamps: Callable[[int], Coro[int | None]]
     try_timestamps: Callable[[int], int | None]
     routes: AddressBook
-    create_authority: "Callable[[], Authority] | None" = None
+    create_authority: Callable[[], Authority] | None = None
     versions: VersionGate = field(default_factory=VersionGate)
-    load_services: Callable[[], object] = lambda: None
     busy_seconds: Callable[[], float] = float  # the total time for which the driver has not waited for events
     housekeeping: HousekeepingPort | None = None
     before_stop: list[Callable[[], Coro[None]]] = field(default_factory=list)  # the last writes of a server

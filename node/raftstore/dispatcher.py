@@ -25,14 +25,14 @@ from argosy.node.protocol.requests import CommandRequest, QueryRequest, ServiceR
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.lease import is_sole_voter
 from argosy.node.raftstore.proxy import ProxyRequest, serve_proxy_request
+from argosy.node.replica.admin import handle_admin_request
 from argosy.node.replica.follower_reads import FollowerReads
 from argosy.node.replica.proposal_batch import BatchWindow
+from argosy.node.replica.replica import Replica
+from argosy.node.waves.pacing import Waves
 
 if TYPE_CHECKING:
     from argosy.node.raftstore.store import Store
-    from argosy.node.replica.replica import Replica
-    from argosy.node.waves.pacing import Waves
-
 CLOSED_CONNECTIONS_MAX = 4_096
 WRITTEN_ROW_KEYS = 4  # Writing a row counts as scanning this many keys.
 ORACLE_SILENT_SECONDS = 5.0  # for which requests are refused after a fetch of timestamps has failed
@@ -293,8 +293,6 @@ class Dispatcher(DispatchQueues):
             return
         store.schedule(replica)
         if kind is None:
-            from argosy.node.replica.admin import handle_admin_request
-
             reply = handle_admin_request(replica, request)
             if reply is not None:
                 store.reply(request, reply)
@@ -316,12 +314,6 @@ class Dispatcher(DispatchQueues):
 
     def _run_service(self, request: Request) -> None:
         store = self._store
-        if type(request.message) not in self._services:
-            try:
-                store.hooks.load_services()
-            except (ImportError, OSError, RecursionError) as error:
-                store.reply(request, Busy(f"node {store.identity.node} cannot load its services: {error}"))
-                return
         service = self._services.get(type(request.message))
         if service is None:
             name = type(request.message).__name__
@@ -414,7 +406,7 @@ class Dispatcher(DispatchQueues):
         elif store.now >= self._oracle_silent_until or self._refuse_until_probed(waiting) or shares:
             store.start_task(self._fetch_timestamps(count), on_timestamps)
 
-    def _refuse_until_probed(self, waiting: list[tuple["Replica", Request]]) -> bool:
+    def _refuse_until_probed(self, waiting: list[tuple[Replica, Request]]) -> bool:
         """Refuse requests during an outage of the oracle, and return whether it is time to try that again.
 
         Their senders would otherwise time out, without knowing the cause or whether a write was applied.
@@ -425,7 +417,7 @@ class Dispatcher(DispatchQueues):
         self._next_oracle_probe_at = self._store.now + ORACLE_PROBE_SECONDS
         return True
 
-    def _refuse_without_oracle(self, waiting: list[tuple["Replica", Request]]) -> None:
+    def _refuse_without_oracle(self, waiting: list[tuple[Replica, Request]]) -> None:
         """Refuse the requests and forget them, so that a later timestamp cannot revive them (rule PD4)."""
         for _, request in waiting:
             self._store.reply(request, NO_ORACLE)

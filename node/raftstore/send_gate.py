@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from argosy.node.base.codec import Dispatchable, Message
 from argosy.node.base.errors import Malformed
+from argosy.node.protocol.access import ActAs
 from argosy.node.protocol.events import Connected
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.versions import (
@@ -64,8 +65,6 @@ class SendGate:
         return allowed
 
     def _check(self, row: RequestRow, body: bytes, known_version: int) -> Withheld | None:
-        from argosy.node.protocol.access import ActAs
-
         try:
             message = decode_request(body)
         except Malformed as error:

@@ -22,6 +22,7 @@ from argosy.node.base.config import (
 )
 from argosy.node.base.containment import contain
 from argosy.node.base.coroutine import LARGE_TRANSFER_BYTES, LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
+from argosy.node.protocol.access import Sender
 from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.events import (
     Connected,
@@ -47,9 +48,13 @@ from argosy.node.protocol.requests import CommandRequest, QueryRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import FRAGMENTS_WIRE_VERSION
 from argosy.node.raft.messages import Entry, Tick
+from argosy.node.raftstore.access import AccessControl
 from argosy.node.raftstore.dispatcher import Dispatcher
+from argosy.node.raftstore.inbox import handle_frame
 from argosy.node.raftstore.local_reads import LOCAL_CONNECTION, LocalReader
 from argosy.node.raftstore.outbox import OVERLOADED_BODY, Outbox
+from argosy.node.raftstore.page_waits import PageWaits
+from argosy.node.raftstore.scrub import Scrubber
 from argosy.node.raftstore.send_gate import Withheld
 from argosy.node.replica.context import OutgoingMessages, StoreContext
 from argosy.node.replica.leader_drain import drain_leaders_on_full_disk
@@ -59,8 +64,11 @@ from argosy.node.replica.log_writes import LogWriteBatcher
 from argosy.node.replica.ready import handle_readies
 from argosy.node.replica.replica import Replica, route_messages
 from argosy.node.replica.reply_budget import LARGE_REPLY_BYTES
+from argosy.node.replica.snapshots import SnapshotManager
 from argosy.node.replica.timers import ReplicaTimers
 from argosy.node.storage.disk.space import command_rejection_reason, disk_monitor_of
+from argosy.node.waves.pacing import Waves
+from argosy.node.waves.saturation import SaturationMeter
 
 STEP_ROUNDS_MAX = 10_000
 # The number of rounds in which one step resumes coroutines. In each round, a coroutine may make about 64 local reads.
@@ -75,8 +83,6 @@ class Store(StoreContext):
     1. A step never blocks and never loses an event.
     2. A step hands its log record to the disk before it applies large batches of committed entries. If the step has a
        record, those entries wait in `_apply_queue` for the next step, which follows immediately.
-    3. `snapshots`, `scrubber`, `page_waits` and `access` exist once `is_serving` is set. An embedded node sets it
-       before it has a connection or another member in any group.
     """
 
     def __init__(
@@ -124,24 +130,11 @@ class Store(StoreContext):
         self.log_batcher = LogWriteBatcher(self)
         self._apply_queue: dict[Replica, None] = {}  # The replicas that have committed entries to apply.
         self.timers = ReplicaTimers(self.replicas.by_group.get)
-        self.is_serving = False
-        if not settings.is_embedded:
-            self.start_serving()
+        self._build_helpers()
         self._recover()
 
-    def start_serving(self) -> None:
-        """Build the parts that only connections, cold reads and long runs need, unless they exist (invariant 3)."""
-        from argosy.node.raftstore.access import AccessControl
-        from argosy.node.raftstore.inbox import handle_frame
-        from argosy.node.raftstore.page_waits import PageWaits
-        from argosy.node.raftstore.scrub import Scrubber
-        from argosy.node.replica.snapshots import SnapshotManager
-        from argosy.node.waves.pacing import Waves
-        from argosy.node.waves.saturation import SaturationMeter
-
-        if self.is_serving:
-            return
-        _HANDLERS.setdefault(Frame, handle_frame)
+    def _build_helpers(self) -> None:
+        """Build the parts that work through the replicas and the dispatcher."""
         self.snapshots = SnapshotManager(self, self.outbox, self.replicas, self.state, self.hooks)
         self.scrubber = Scrubber(self)
         meter = SaturationMeter(self.settings, self.hooks.busy_seconds, self.now)
@@ -149,7 +142,6 @@ class Store(StoreContext):
         self.page_waits = PageWaits(self)
         self.access = AccessControl(self, self.hooks.create_authority)
         self.dispatcher.add_services(self.access.services() | self.scrubber.services())
-        self.is_serving = True
 
     def _recover(self) -> None:
         """Load the replicas, and start watching the disks that hold them."""
@@ -277,7 +269,7 @@ class Store(StoreContext):
         if self.liveness.wake_at == inf:
             self._end_waves()
             return
-        if not self.is_serving or self.now < self._waves.meter.next_sample_at:
+        if self.now < self._waves.meter.next_sample_at:
             return
         waves = self._waves
         waves.meter.sample(self.now, self.steps, self.answered_entries, self.entry_seconds)
@@ -409,7 +401,6 @@ class Store(StoreContext):
                 self.dispatcher.dispatch(request)
 
     def _on_connected(self, event: Connected) -> None:
-        self.start_serving()
         self.outbox.is_unused = False
         if event.wire_version < FRAGMENTS_WIRE_VERSION:
             self.outbox.unfragmented.add(event.conn_id)
@@ -418,8 +409,6 @@ class Store(StoreContext):
             self.outbox.on_connected(event.hello.node, event.conn_id)
             self._learn_addresses(event.hello)
         elif event.user:
-            from argosy.node.protocol.access import Sender
-
             self.access.user_by_connection[event.conn_id] = Sender(event.user, event.key_id)
         if event.peer:
             self.access.peer_by_connection[event.conn_id] = event.peer
@@ -463,7 +452,6 @@ class Store(StoreContext):
         self.snapshots.on_exported(event)
 
     def _on_digest(self, event: DigestComputed) -> None:
-        self.start_serving()  # A replayed log may hold a checkpoint.
         self.scrubber.on_digest(event)
 
     def _on_pages_fetched(self, event: PagesFetched) -> None:
@@ -611,6 +599,7 @@ class Store(StoreContext):
 
 
 _HANDLERS: dict[type, Callable[[Store, Any], None]] = {
+    Frame: handle_frame,
     Connected: Store._on_connected,
     Disconnected: Store._on_disconnected,
     PartialFrame: Store._on_partial_frame,

@@ -33,7 +33,24 @@ from argosy.node.protocol.events import (
 )
 from argosy.node.protocol.messages import OVERLOADED
 from argosy.node.transport.address import is_ip_literal
+from argosy.node.transport.connection import TRUST_CHECK_SECONDS, Connection, distrusted
+from argosy.node.transport.descriptor_limits import descriptor_budget
+from argosy.node.transport.frame import encode_frame
+from argosy.node.transport.handshake import (
+    ALREADY_CONNECTED_MESSAGE,
+    NOT_A_NODE_MESSAGE,
+    STARTING_MESSAGE,
+    allowed_kinds,
+    check_handshake,
+    decode_hello,
+    encode_hello,
+    is_misdirected,
+    negotiate,
+    prefer_new_connection,
+)
 from argosy.node.transport.heartbeat import reason_to_close
+from argosy.node.transport.input_budget import InputBudget
+from argosy.node.transport.large_messages import LargeMessageQueue
 from argosy.node.transport.local_socket import LocalListener, connect_local, describe_peer
 from argosy.node.transport.readiness import READ, WRITE
 from argosy.node.transport.sockets import (
@@ -49,8 +66,6 @@ from argosy.node.transport.sockets import (
 )
 
 if TYPE_CHECKING:  # A process without TLS does not load OpenSSL.
-    from argosy.node.transport.connection import Connection
-    from argosy.node.transport.input_budget import InputBudget
     from argosy.node.transport.tls import TlsContexts
 
 RECEIVED_BYTES_MAX: Final = 256 << 10  # The limit of one recv call.
@@ -213,8 +228,6 @@ class Transport:
         self._listeners.append(self._local_listener)
 
     def _accept(self, listener: Listener | None) -> None:
-        from argosy.node.transport.descriptor_limits import descriptor_budget
-
         assert listener is not None, "not listening"
         limit = descriptor_budget().handshakes_max(len(self._clients))
         incoming = deque([conn for conn in self._handshaking.values() if not conn.outbound])
@@ -280,9 +293,7 @@ class Transport:
         for conn in waiting[keep:]:
             self._remove(conn)
 
-    def _new_connection(self, node: int, outbound: bool) -> "Connection":
-        from argosy.node.transport.connection import Connection
-
+    def _new_connection(self, node: int, outbound: bool) -> Connection:
         self._last_conn_id += 1
         conn = Connection(self._last_conn_id, node, outbound, self._now + HANDSHAKE_TIMEOUT_SECONDS)
         self._connections[conn.conn_id] = self._handshaking[conn.conn_id] = conn
@@ -298,7 +309,7 @@ class Transport:
             conn.endpoints = endpoints
             self._connect(conn, "no address")
 
-    def _connect(self, conn: "Connection", reason: str) -> None:
+    def _connect(self, conn: Connection, reason: str) -> None:
         """Dial the next endpoint of a connection. With several endpoints, each gets only a share of the timeout."""
         while conn.endpoints:
             conn.deadline = self._now + HANDSHAKE_TIMEOUT_SECONDS / len(conn.endpoints)
@@ -312,7 +323,7 @@ class Transport:
             return
         self._drop(conn, reason)
 
-    def _on_connected(self, conn: "Connection") -> None:
+    def _on_connected(self, conn: Connection) -> None:
         reason = connect_error(conn.socket)
         if reason:
             self._drop(conn, reason)
@@ -320,8 +331,6 @@ class Transport:
         conn.connecting = False
         self._poller.modify(conn.socket, READ, conn)
         if self.tls is None:
-            from argosy.node.transport.handshake import encode_hello
-
             self._enqueue_frame(conn, FrameKind.HELLO, encode_hello(replace(self._hello(), expected_node=conn.node)))
         else:
             conn.tls = self.tls.new_pipe(server_side=False)
@@ -333,10 +342,8 @@ class Transport:
 
     # -- handshake -------------------------------------------------------------------------------------------------
 
-    def _on_handshake_frame(self, conn: "Connection", kind: int, payload: Any) -> None:
+    def _on_handshake_frame(self, conn: Connection, kind: int, payload: Any) -> None:
         """Handle the first frame of a connection, and establish or refuse it."""
-        from argosy.node.transport.handshake import check_handshake, decode_hello, encode_hello, is_misdirected
-
         if kind == FrameKind.REFUSED:
             self._drop(conn, f"refused: {payload}" if type(payload) is str else "refused")
             return
@@ -358,10 +365,8 @@ class Transport:
             conn.try_flush()
         self._drop(conn, reason)
 
-    def _admit_peer(self, conn: "Connection", local: Hello, remote: Hello) -> str | None:
+    def _admit_peer(self, conn: Connection, local: Hello, remote: Hello) -> str | None:
         """Admit a peer with a valid handshake, in place of its older connection, or return why it is refused."""
-        from argosy.node.transport.handshake import ALREADY_CONNECTED_MESSAGE, NOT_A_NODE_MESSAGE
-
         if remote.role == PeerRole.CLIENT:
             return self._refuse_surplus_client(local.node)
         if not conn.peer_may_be_node():
@@ -372,8 +377,6 @@ class Transport:
 
     def _refuse_surplus_client(self, node: int) -> str | None:
         """Return the reason to refuse one more client, or None if there is room for it."""
-        from argosy.node.transport.descriptor_limits import descriptor_budget
-
         budget = descriptor_budget()
         if len(self._clients) < budget.clients_max:
             return None
@@ -383,10 +386,8 @@ class Transport:
             self._log("client connection refused", why=reason)
         return reason
 
-    def _resolve_duplicate(self, conn: "Connection", local_node: int, remote: Hello) -> bool:
+    def _resolve_duplicate(self, conn: Connection, local_node: int, remote: Hello) -> bool:
         """Return whether to keep a new connection to a node. If so, close any existing connection to that node."""
-        from argosy.node.transport.handshake import prefer_new_connection
-
         old = self._by_node.get(remote.node)
         if old is None or old.hello is None:
             return True
@@ -396,9 +397,7 @@ class Transport:
             self._drop(old, "a newer link took its place")
         return keep_new
 
-    def _establish(self, conn: "Connection", local: Hello, remote: Hello) -> None:
-        from argosy.node.transport.handshake import allowed_kinds, negotiate
-
+    def _establish(self, conn: Connection, local: Hello, remote: Hello) -> None:
         del self._handshaking[conn.conn_id]
         conn.established, conn.hello, conn.established_at = True, remote, self._now
         if remote.role == PeerRole.NODE:
@@ -411,8 +410,6 @@ class Transport:
             conn.decoder.defer_batches = True
         conn.decoder.finish_handshake(allowed_kinds(local, remote))
         if FrameKind.FRAGMENT in conn.decoder.kinds:
-            from argosy.node.transport.large_messages import LargeMessageQueue
-
             conn.large = LargeMessageQueue()
         user = conn.client_user() if remote.role == PeerRole.CLIENT else ""
         key_id = conn.tls.peer_key_id() if user and conn.tls is not None else ""
@@ -421,7 +418,7 @@ class Transport:
 
     # -- receiving -------------------------------------------------------------------------------------------------
 
-    def _receive(self, conn: "Connection") -> None:
+    def _receive(self, conn: Connection) -> None:
         budget = None if conn.node else self.input_budget
         if budget is not None and not self._may_read(conn, budget):
             budget.waiting.add(conn.conn_id)
@@ -443,7 +440,7 @@ class Transport:
         else:
             self._drop(conn, "the other side closed it")
 
-    def _may_read(self, conn: "Connection", budget: "InputBudget") -> bool:
+    def _may_read(self, conn: Connection, budget: InputBudget) -> bool:
         """Return whether a client may be read now. Skip its large request if there is no room for that."""
         if not budget.fits(conn.conn_id):
             self._drop_stalled(budget)
@@ -452,19 +449,19 @@ class Transport:
             decoder.skip_request()
         return fits or decoder.skipping is not None
 
-    def _drop_stalled(self, budget: "InputBudget") -> None:
+    def _drop_stalled(self, budget: InputBudget) -> None:
         stalled = budget.stalled(self._now)
         if stalled is not None:
             self._drop(self._connections[stalled], "its incomplete request has held up those of other clients")
 
-    def _resume_input(self, budget: "InputBudget") -> None:
+    def _resume_input(self, budget: InputBudget) -> None:
         """Read the clients again whose turn has come."""
         self._drop_stalled(budget)
         for conn_id in budget.take_resumed():
             conn = self._connections[conn_id]
             self._watch(conn, conn.write_events, False)
 
-    def _watch(self, conn: "Connection", write_events: int, is_paused: bool) -> None:
+    def _watch(self, conn: Connection, write_events: int, is_paused: bool) -> None:
         """Change the events for which the selector watches a connected socket."""
         before = _events_of(conn)
         conn.write_events, conn.is_paused = write_events, is_paused
@@ -476,7 +473,7 @@ class Transport:
         elif before:
             self._poller.unregister(conn.socket)
 
-    def _on_data(self, conn: "Connection", received: bytes | memoryview) -> None:
+    def _on_data(self, conn: Connection, received: bytes | memoryview) -> None:
         """Decode received bytes into events, and close the connection if they are malformed."""
         try:
             if conn.established:
@@ -491,7 +488,7 @@ class Transport:
         except Malformed as error:
             self._drop(conn, str(error))
 
-    def _on_handshake_data(self, conn: "Connection", received: bytes | memoryview) -> None:
+    def _on_handshake_data(self, conn: Connection, received: bytes | memoryview) -> None:
         """Handle bytes received during the handshake. Ordinary frames may directly follow its last frame."""
         tls = conn.tls
         was_established = tls is None or tls.established
@@ -501,8 +498,6 @@ class Transport:
             if tls is not None:  # TLS has its own handshake bytes to send, or an alert after a failure.
                 conn.try_flush()
         if tls is not None and conn.outbound and tls.established and not was_established:
-            from argosy.node.transport.handshake import encode_hello
-
             self._enqueue_frame(conn, FrameKind.HELLO, encode_hello(replace(self._hello(), expected_node=conn.node)))
         for kind, payload in frames:
             self._on_handshake_frame(conn, kind, payload)
@@ -533,7 +528,7 @@ class Transport:
         self._dirty[conn] = None
         return True
 
-    def _should_discard(self, conn: "Connection", kind: int) -> bool:
+    def _should_discard(self, conn: Connection, kind: int) -> bool:
         """Return whether a full connection drops this frame.
 
         Raft frames are dropped, because Raft sends them again. If the peer has stopped reading, the connection is
@@ -561,13 +556,11 @@ class Transport:
         if (conn := self._connections.get(conn_id)) is not None:
             self._drop(conn, "closed by this side")
 
-    def _enqueue_frame(self, conn: "Connection", kind: int, payload: Any) -> None:
-        from argosy.node.transport.frame import encode_frame
-
+    def _enqueue_frame(self, conn: Connection, kind: int, payload: Any) -> None:
         conn.enqueue(encode_frame(kind, payload))
         self._dirty[conn] = None
 
-    def _write(self, conn: "Connection") -> None:
+    def _write(self, conn: Connection) -> None:
         """Write once, and wait for the socket to become writable if bytes remain."""
         if conn.outbox_bytes > RECEIVED_BYTES_MAX or (conn.large is not None and conn.large.size):
             self.large_frame_at = self._now
@@ -582,7 +575,7 @@ class Transport:
                 self._watch(conn, write_events, conn.is_paused)
             self._report_unsent(conn)
 
-    def _report_unsent(self, conn: "Connection") -> None:
+    def _report_unsent(self, conn: Connection) -> None:
         size = conn.unsent_bytes()
         if conn.established and (size or conn.reported_backlog):
             conn.reported_backlog = size
@@ -591,13 +584,11 @@ class Transport:
     # -- closing -----------------------------------------------------------------------------------------------------
 
     def _drop_distrusted(self, contexts: "TlsContexts") -> None:
-        from argosy.node.transport.connection import TRUST_CHECK_SECONDS, distrusted
-
         self._trust_check_at = self._now + TRUST_CHECK_SECONDS
         for conn in distrusted(self._connections.values(), contexts):
             self._drop(conn, "the authority of the peer's certificate was removed from ca.crt")
 
-    def _drop(self, conn: "Connection", reason: str) -> None:
+    def _drop(self, conn: Connection, reason: str) -> None:
         """Close a connection and report it. A failed dial continues with its next endpoint, if it has one."""
         conn_id, node, up, self.last_error = conn.conn_id, conn.node, conn.established, reason
         self._log("link closed", link=conn_id, node=node, up=up, why=reason)
@@ -605,20 +596,16 @@ class Transport:
         if up:
             self._events.append(Disconnected(conn_id, node))
         elif conn.endpoints and node not in self._by_node:
-            from argosy.node.transport.connection import Connection
-
             retry = self._connections[conn_id] = self._handshaking[conn_id] = Connection(conn_id, node, True, 0.0)
             retry.address, retry.endpoints = conn.address, conn.endpoints
             self._connect(retry, reason)
         elif conn.outbound and node not in self._by_node:
-            from argosy.node.transport.handshake import STARTING_MESSAGE
-
             # A node that is starting will soon serve a client, but it is not the peer that another node has dialed.
             is_early = reason.endswith(STARTING_MESSAGE) and self._hello().role == PeerRole.CLIENT
             rejected = not conn.connecting and self._now < conn.deadline and not is_early
             self._events.append(Disconnected(-1, node, rejected))
 
-    def _remove(self, conn: "Connection") -> None:
+    def _remove(self, conn: Connection) -> None:
         sock, conn.socket, conn.established = conn.socket, None, False
         self._connections.pop(conn.conn_id, None)
         self._handshaking.pop(conn.conn_id, None)
@@ -633,6 +620,6 @@ class Transport:
             sock.close()
 
 
-def _events_of(conn: "Connection") -> int:
+def _events_of(conn: Connection) -> int:
     """Return the events that a connected socket waits for. With 0, it is not registered with the selector."""
     return conn.write_events & WRITE if conn.is_paused else conn.write_events or READ

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Sequence
 from struct import Struct
 from typing import Final
 
+from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.config import KEY_BYTES_MAX, LEGACY_KEY_BYTES_MAX
 from argosy.ranges.base.sql_layout import (
     CATALOG_END,
@@ -155,8 +156,6 @@ def version_commit_ts(suffix: bytes) -> int:
 
 def format_key(key: bytes) -> str:
     """Format a user key as text if it is UTF-8, and otherwise as hexadecimal after "0x"."""
-    from argosy.node.base.terminal import escape_control_chars
-
     try:
         return escape_control_chars(key.decode("utf-8"))
     except UnicodeDecodeError:

@@ -13,7 +13,7 @@ from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from itertools import chain, compress, islice
 from struct import Struct
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.protocol.state_machine import (
@@ -49,6 +49,7 @@ from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.blocks import BlockCache, RangeBlocks
 from argosy.ranges.state.endings import EndedView, Ending, ending_txn_id
 from argosy.ranges.state.large_txns import REMEMBERED_TXNS_MAX, CommitBound
+from argosy.ranges.state.observer import WriteObserver
 from argosy.ranges.state.span_cache import CachedSpan, SpanCache
 from argosy.ranges.state.statistics import NEVER, RangeStatistics
 from argosy.ranges.state.version_rows import (
@@ -62,9 +63,6 @@ from argosy.ranges.state.version_rows import (
     version_value,
     with_lease,
 )
-
-if TYPE_CHECKING:
-    from argosy.ranges.state.observer import WriteObserver
 
 # Transaction id, start_ts, priority, commit_ts, flags, length of the primary key, and number of write keys. The primary
 # key, the length-prefixed write keys and the value follow.
@@ -175,7 +173,7 @@ def _is_expired_record(suffix: bytes, row: bytes, safe_point: int) -> bool:
     return suffix[0] == RECORD_KIND and record_start_ts(row) <= safe_point
 
 
-def _report_intent(observer: "WriteObserver", key: bytes, sample: Intent) -> None:
+def _report_intent(observer: WriteObserver, key: bytes, sample: Intent) -> None:
     if sample.is_large:
         observer.on_large_intent(key, sample)
     else:

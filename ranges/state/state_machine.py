@@ -45,6 +45,7 @@ from argosy.ranges.base.messages import EpochNotMatch, Intent, RangeNotReady
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state.blocks import BlockCache, RangeBlocks
 from argosy.ranges.state.endings import unpack_endings
+from argosy.ranges.state.footprints import row_footprint
 from argosy.ranges.state.large_txns import NO_AGENT, LargeTxnAgent
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.ranges.state.owed_reads import OwedReads
@@ -469,16 +470,12 @@ class RangeStateMachine:
 
     def request_footprint(self, request: Request) -> Footprint:
         """Return the rows that `admit` or `read` is expected to read."""
-        from argosy.ranges.state.footprints import row_footprint
-
         message = request.message
         footprint = message.next_footprint(self, request) if isinstance(message, RangeQuery) else message.footprint()
         return row_footprint(footprint, self.start, self.end)
 
     def entry_footprint(self, body: bytes, request: Request | None) -> Footprint:
         """Return the rows that `apply` is expected to read."""
-        from argosy.ranges.state.footprints import row_footprint
-
         offset = _ENTRY_HEADER.size + 8 * _ENTRY_HEADER.unpack_from(body)[3]
         command = decode_trusted(body[offset:]) if request is None else request.message
         return row_footprint(command.footprint(), self.start, self.end)

@@ -7,16 +7,14 @@ L2).
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from argosy.ranges.base.config import TS_CACHE_KEYS_MAX, TS_CACHE_SPANS_MAX
 from argosy.ranges.base.keys import HEAVY_KEY_BYTES, PINNABLE_END, PINNABLE_START, is_pinnable, key_weight, total_weight
 from argosy.ranges.base.timestamp import LOGICAL_MAX
 from argosy.ranges.state.large_txns import Liveness
+from argosy.ranges.state.observer import WriteGate
 from argosy.ranges.state.owed_reads import OwedReads
-
-if TYPE_CHECKING:
-    from argosy.ranges.state.observer import WriteGate
 
 
 class SpanTimestampCache:

@@ -24,8 +24,8 @@ from argosy.sql.storage.descriptors import Sequence, Table
 from argosy.sql.storage.draws import Guard, draw, read_position
 from argosy.sql.storage.key_encoding import VERSION_KEY, row_counter_key, sequence_counter_key, sequence_key, table_key
 from argosy.txn.client.cluster_version import has_cluster_version
+from argosy.txn.client.commit.committer import TxnIdGenerator
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.parts import TxnIdGenerator
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 from argosy.txn.sequences.messages import DRAWN_VALUES_MAX, DrawValues

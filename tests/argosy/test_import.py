@@ -94,7 +94,7 @@ def test_embedded_use_and_scripts_do_not_import_what_they_do_not_need(tmp_path):
     code = f"""import argosy, sys
 with argosy.open({path!r}) as db:
     db["key"] = "value"
-print([name for name in ("ssl", "shutil", "tempfile", "argosy.sql", "argosy.runtime.join") if name in sys.modules])
+print([name for name in ("ssl", "tempfile", "argosy.sql", "argosy.runtime.join") if name in sys.modules])
 from argosy.cli import main
 main(["sql", "--data", {path!r}, "-c", "SELECT 1"], standalone_mode=False)
 print([name for name in ("ssl", "trio", "rich.console", "prompt_toolkit") if name in sys.modules])"""

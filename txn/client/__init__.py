@@ -1,7 +1,6 @@
 """The client side of transactions, written as I/O-free coroutines that run in clients and on nodes.
 
 - `database`: `KvDatabase`, with autocommit operations, snapshots and bulk loading.
-- `parts`: the objects that a database builds on first use.
 - `dropped_spans`: stops the late writers of a dropped table.
 - `range_delete`: deletion of a span, in one transaction or in batches.
 - `transaction`: `KvTransaction`, the operations of one attempt on one keyspace.

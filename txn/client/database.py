@@ -7,7 +7,7 @@ fast path of a single `Send`, and falls back to the router's retry loop.
 from collections.abc import Callable, Generator, Iterable
 from copy import copy
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import Any, TypeVar, cast
 
 from mypy_extensions import mypyc_attr
 
@@ -17,19 +17,24 @@ from argosy.node.protocol.versions import Unsupported
 from argosy.ranges.base.config import READ_KEYS_MAX
 from argosy.ranges.base.keys import USER_SPACE, total_weight
 from argosy.ranges.routing.router import LOOKUP_PREFETCH_RANGES, MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
+from argosy.txn.client.commit.autocommit import AutocommitWriter, check_amount, check_version
+from argosy.txn.client.commit.committer import TxnCommitter, TxnIdGenerator, read_error
+from argosy.txn.client.commit.outcome import find_outcome, resolve_unknown
 from argosy.txn.client.context import DEFAULT_LIMITS, ConnectionContext
 from argosy.txn.client.keyspace import Keyspace, check_value
-from argosy.txn.client.parts import ClientParts
+from argosy.txn.client.reads.holds import HoldClient
+from argosy.txn.client.reads.replica_selector import ReplicaSelector
+from argosy.txn.client.reads.snapshot_time import SnapshotTimestamps
+from argosy.txn.client.retries.hints import ContentionHints
+from argosy.txn.client.retries.loop import RetryLoop
+from argosy.txn.client.transaction import KvTransaction, Row
+from argosy.txn.client.txn_state import SendQuery, TxnState
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, QUORUM_HINT, Aborted, BadInput, OutcomeUnknown, Unavailable
 from argosy.txn.protocol.replies import BelowSafePoint, Committed, ReadResponse, VersionedResponse
 from argosy.txn.requests.get import GetRequest
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest
-
-if TYPE_CHECKING:
-    from argosy.txn.client.transaction import KvTransaction, Row
-    from argosy.txn.client.txn_state import SendQuery
 
 BULK_BATCH_BYTES = 256 << 10  # keys and values per message of a bulk load
 BULK_BATCH_ROWS = 2_000  # rows per message of a bulk load
@@ -58,11 +63,18 @@ class KvDatabase:
         self.keyspace = Keyspace(space)
         self.timeout = timeout
         self.context = ConnectionContext(router.now)
-        self.parts = ClientParts(router)
+        self.holds = HoldClient(router)
+        self.contention_hints = ContentionHints()
+        self._txn_ids = TxnIdGenerator(router.rng)
+        self._committer = TxnCommitter(router, self._txn_ids)
+        self._writer = AutocommitWriter(router, self._txn_ids, self._committer)
+        self._fresh_selector = ReplicaSelector(router, stale_read=False)
+        self._stale_selector = ReplicaSelector(router, stale_read=True)
+        self._snapshot_times = SnapshotTimestamps(router)
         self.limits = DEFAULT_LIMITS
         self._nearest = nearest
         self._gets_refused_until = 0.0
-        self._call: SendQuery = self.parts.fresh_selector.call if nearest else router.call
+        self._call: SendQuery = self._fresh_selector.call if nearest else router.call
 
     def group_ids_for_span(self, start: bytes, end: bytes) -> Coro[list[int]]:
         """Return the group ids of the ranges that cover [start, end). Raises Unavailable."""
@@ -89,7 +101,7 @@ class KvDatabase:
     @property
     def is_committing(self) -> bool:
         """Whether a transaction's commit is in progress."""
-        return self.parts.committer.in_flight > 0
+        return self._committer.in_flight > 0
 
     # -- Autocommit operations ---------------------------------------------------------------------------------------
 
@@ -142,8 +154,6 @@ class KvDatabase:
                 router.observe_timestamp(reply.read_ts)
                 return reply
             if reply is not MOVED and type(reply) is not BelowSafePoint:
-                from argosy.txn.client.commit.committer import read_error
-
                 raise read_error(result)
 
     def get_versioned(self, key: bytes) -> Coro[tuple[bytes | None, int]]:
@@ -186,7 +196,7 @@ class KvDatabase:
         router = self.router
         if router.is_timestamp_stale and (yield from router.get_timestamps(1, self.timeout)) is None:
             raise Unavailable(NO_TIMESTAMP_MESSAGE)
-        txn_id, created_ts = self.parts.txn_ids.next(), router.latest_ts
+        txn_id, created_ts = self._txn_ids.next(), router.latest_ts
         message = Put(txn_id, created_ts, key, value)
         descriptor = router.range_cache.find(key)
         node = None if descriptor is None else router.range_cache.leaders.get(descriptor.group_id)
@@ -205,7 +215,7 @@ class KvDatabase:
 
     def _put_with_retry(self, message: Put, result: SendResult) -> Coro[int]:
         """Send an autocommit put with retries (rule C2a), after the fast path failed or did not apply."""
-        reply: Committed = yield from self.parts.writer.send_with_retry(message, result, self.timeout)
+        reply: Committed = yield from self._writer.send_with_retry(message, result, self.timeout)
         return reply.commit_ts
 
     def put_if(self, key: bytes, value: bytes | None, version: object) -> Coro[int]:
@@ -213,75 +223,60 @@ class KvDatabase:
 
         Returns the commit timestamp. Raises VersionMismatch, and otherwise like `run`.
         """
-        from argosy.txn.client.commit.autocommit import check_version
-
         if value is not None:
             check_value(value)
-        return self.parts.writer.put_if(self.keyspace.range_key(key), value, check_version(version), self.timeout)
+        return self._writer.put_if(self.keyspace.range_key(key), value, check_version(version), self.timeout)
 
     def add(self, key: bytes, amount: object = 1) -> Coro[int]:
         """Add to a counter and return its new value. Raises NotACounter, and otherwise like `run`."""
-        from argosy.txn.client.commit.autocommit import check_amount
-
-        return self.parts.writer.add(self.keyspace.range_key(key), check_amount(amount), self.timeout)
+        return self._writer.add(self.keyspace.range_key(key), check_amount(amount), self.timeout)
 
     def write_conditionally(self, make_command: Callable[[bytes, int], Any]) -> Coro[Any]:
         """Send the `ConditionalCommand` that is made from an id and a `created_ts`, and return its final reply."""
-        return self.parts.writer.write(make_command, self.timeout)
+        return self._writer.write(make_command, self.timeout)
 
     def outcome(self, ticket: object) -> Coro[int | None]:
         """Return the commit timestamp of the write that a ticket names, or None if it never happened and never will.
 
         Raises BadInput, Unavailable or HistoryCollected.
         """
-        from argosy.txn.client.commit.outcome import find_outcome
-
         return find_outcome(self.router, ticket, self.timeout)
 
     # -- Multi-key operations ----------------------------------------------------------------------------------------
 
-    def begin(self, priority: int = 0) -> "KvTransaction":
+    def begin(self, priority: int = 0) -> KvTransaction:
         """Begin a transaction. A retry passes the `priority` of the previous attempt."""
-        from argosy.txn.client.transaction import KvTransaction
-        from argosy.txn.client.txn_state import TxnState
+        selector = self._fresh_selector if self._nearest else None
+        state = TxnState(self.router, self.holds, self.timeout, priority, 0, selector, self.limits)
+        return KvTransaction(state, self._committer, self.keyspace, self)
 
-        selector = self.parts.fresh_selector if self._nearest else None
-        state = TxnState(self.router, self.parts.holds, self.timeout, priority, 0, selector, self.limits)
-        return KvTransaction(state, self.parts.committer, self.keyspace, self)
-
-    def snapshot(self, read_ts: object = None, staleness: object = 0.0) -> "Coro[KvTransaction]":
+    def snapshot(self, read_ts: object = None, staleness: object = 0.0) -> Coro[KvTransaction]:
         """Begin a read-only transaction that reads from the nearest replica (`txn/client/reads/replica_selector.py`).
 
         The snapshot is at `read_ts`, rounded up to the end of its physical part. Without `read_ts`, it includes every
         write that was acknowledged more than `staleness` seconds ago. Raises BadInput, including for a future
         timestamp, or Unavailable.
         """
-        from argosy.txn.client.transaction import KvTransaction
-        from argosy.txn.client.txn_state import TxnState
-
         if read_ts is None:
-            snapshot_ts = yield from self.parts.snapshot_times.for_staleness(staleness, self.timeout)
+            snapshot_ts = yield from self._snapshot_times.for_staleness(staleness, self.timeout)
         elif staleness:
             raise BadInput("a snapshot takes either `at` or `staleness`, not both")
         else:
-            snapshot_ts = yield from self.parts.snapshot_times.for_timestamp(read_ts, self.timeout)
-        selector = self.parts.fresh_selector if read_ts is None and not staleness else self.parts.stale_selector
-        state = TxnState(self.router, self.parts.holds, self.timeout, 0, snapshot_ts, selector)
+            snapshot_ts = yield from self._snapshot_times.for_timestamp(read_ts, self.timeout)
+        selector = self._fresh_selector if read_ts is None and not staleness else self._stale_selector
+        state = TxnState(self.router, self.holds, self.timeout, 0, snapshot_ts, selector)
         state.activity.is_historical = read_ts is not None
-        return KvTransaction(state, self.parts.committer, self.keyspace, self)
+        return KvTransaction(state, self._committer, self.keyspace, self)
 
-    def read_at(self, read_ts: int, part_of: "KvTransaction | None" = None) -> "KvTransaction":
+    def read_at(self, read_ts: int, part_of: KvTransaction | None = None) -> KvTransaction:
         """Begin a read-only transaction that reads from the leaders, at a timestamp that is known to be in the past.
 
         If it is `part_of` a transaction that is at least as old, the two share one hold, which ends with either.
         """
-        from argosy.txn.client.transaction import KvTransaction
-        from argosy.txn.client.txn_state import TxnState
-
-        state = TxnState(self.router, self.parts.holds, self.timeout, 0, read_ts)
+        state = TxnState(self.router, self.holds, self.timeout, 0, read_ts)
         if part_of is not None:
             state.activity = part_of.state.activity
-        return KvTransaction(state, self.parts.committer, self.keyspace, self)
+        return KvTransaction(state, self._committer, self.keyspace, self)
 
     def get_many(self, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
         """Return the values of `keys` in the same order, from one snapshot."""
@@ -301,7 +296,7 @@ class KvDatabase:
 
     def scan(
         self, start: bytes = b"", end: bytes | None = None, limit: int | None = None, reverse: bool = False
-    ) -> "Coro[list[Row]]":
+    ) -> Coro[list[Row]]:
         """Return up to `limit` rows with start <= key < end, from one snapshot. An `end` of None is unbounded."""
         return self.begin().scan(start, end, limit, reverse)
 
@@ -309,14 +304,12 @@ class KvDatabase:
         """Return the number of keys with start <= key < end, in one snapshot. An `end` of None is unbounded."""
         return self.begin().count(start, end)
 
-    def commit_resolving(self, transaction: "KvTransaction", find_conflict: bool = False) -> Coro[int]:
+    def commit_resolving(self, transaction: KvTransaction, find_conflict: bool = False) -> Coro[int]:
         """Commit, and spend up to one more timeout on looking up an unknown outcome (rule U3).
 
         Raises like `KvTransaction.commit`. If the lookup shows that nothing was written, the error is an Aborted for
         which `followed_unknown_outcome` is true.
         """
-        from argosy.txn.client.commit.outcome import resolve_unknown
-
         try:
             return (yield from transaction.commit(find_conflict))
         except OutcomeUnknown as error:
@@ -330,13 +323,11 @@ class KvDatabase:
         finally:
             del unknown  # The error's traceback refers to this frame.
 
-    def run(self, body: "Callable[[KvTransaction], Coro[T]]", timeout: float | None = None) -> Coro[T]:
+    def run(self, body: Callable[[KvTransaction], Coro[T]], timeout: float | None = None) -> Coro[T]:
         """Run `body` in a transaction and commit. Aborted is retried, with the original priority.
 
         OutcomeUnknown is raised only if the outcome cannot be looked up either (rule U3).
         """
-        from argosy.txn.client.retries.loop import RetryLoop
-
         seconds = self.timeout if timeout is None else timeout
         retries = RetryLoop(self, None, seconds, self.router.now() + seconds)
         try:
@@ -359,7 +350,7 @@ class KvDatabase:
         finally:
             del failure  # Its traceback refers to this frame, and the cycle would keep the transaction's memory.
 
-    def bulk_load(self, rows: "Iterable[Row]") -> Coro[int]:
+    def bulk_load(self, rows: Iterable[Row]) -> Coro[int]:
         """Write many rows in parallel batches and return their number. Rows in key order load fastest.
 
         Each transaction of the load is atomic, but the load as a whole is not. After OutcomeUnknown or Unavailable some
@@ -392,12 +383,12 @@ class KvDatabase:
             yield from self.run(partial(_put_all, {key[1:]: rows[key[1:]] for key in group}))
 
 
-def _put_all(rows: dict[bytes, bytes], transaction: "KvTransaction") -> Coro[None]:
+def _put_all(rows: dict[bytes, bytes], transaction: KvTransaction) -> Coro[None]:
     transaction.write_many(rows)
     yield from ()
 
 
-def _batch_rows(rows: "Iterable[Row]") -> Generator[dict[bytes, bytes], None, None]:
+def _batch_rows(rows: Iterable[Row]) -> Generator[dict[bytes, bytes], None, None]:
     """Split rows into batches of at most BULK_BATCH_ROWS rows and about BULK_BATCH_BYTES bytes."""
     batch: dict[bytes, bytes] = {}
     size = 0

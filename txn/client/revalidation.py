@@ -1,6 +1,6 @@
 """The moves of a transaction to a newer snapshot, and the commits that repeat on one (rules C8, N7, N9 and N16).
 
-The code for locks is imported where it is needed. It depends on `KvTransaction`, and most programs never load it.
+The code for locks is imported where it is needed, because it depends on `KvTransaction`.
 """
 
 from typing import TYPE_CHECKING, Final

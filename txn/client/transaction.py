@@ -544,7 +544,7 @@ class KvTransaction:
         return ReadSet(reads.ts, unwritten | dict.fromkeys(written), spans, reads.rows + count - len(unwritten))
 
     def _commit_large(self, reads: ReadSet, writes: SpilledWrites) -> Coro[int]:
-        from argosy.txn.client.commit import large  # A program without large transactions never loads it.
+        from argosy.txn.client.commit import large  # It depends on this module.
 
         state = self.state
         assert not state.copied_bytes, "only a coordinator can fill in a value"

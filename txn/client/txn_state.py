@@ -22,9 +22,12 @@ from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, Sen
 from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.context import DEFAULT_LIMITS, CommitGuard, CommitHook, MemoryLimits, Revalidation
 from argosy.txn.client.keyspace import Keyspace
+from argosy.txn.client.locks.locker import Locker
+from argosy.txn.client.reads import read_ahead
 from argosy.txn.client.reads.activity import Activity
 from argosy.txn.client.reads.holds import HoldClient
 from argosy.txn.client.reads.position import ReadPosition
+from argosy.txn.client.reads.read_ahead import ReadAhead
 from argosy.txn.client.reads.replica_selector import ReplicaSelector
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.spill.reads import KeySpans, spill_reads
@@ -41,9 +44,6 @@ from argosy.txn.requests.read import ReadRequest
 
 if TYPE_CHECKING:
     from argosy.txn.client.locks.held import HeldLocks
-    from argosy.txn.client.locks.locker import Locker
-    from argosy.txn.client.reads.read_ahead import ReadAhead
-
 OPEN_SCANS_MAX: Final = 4  # scans of one transaction that read ahead at the same time
 
 BeforeSnapshot = Callable[[bytes | None], Coro[ReadResponse | None]]
@@ -392,12 +392,10 @@ class TxnState:
         self.key_spans += reads.key_spans
         self.scanned_rows += reads.rows
 
-    def continue_scan(self, ahead: "ReadAhead | None", scan: ScanKey, rows_left: int | None) -> Coro[None]:
+    def continue_scan(self, ahead: ReadAhead | None, scan: ScanKey, rows_left: int | None) -> Coro[None]:
         """Remember a scan that may continue, and let it read ahead. `ahead` is None after its first page."""
         first, last, reverse, versioned = scan
         if ahead is None:
-            from argosy.txn.client.reads import read_ahead  # A program without long scans never loads it.
-
             bound = first if reverse else last
             ahead = read_ahead.ReadAhead(self._router, self._selector, self.start_ts, bound, reverse, versioned)
         scans = self.scans = self.scans or {}

@@ -16,7 +16,7 @@ client's side is in `txn/client/locks/` and `txn/client/retries/`.
 - `handover`: the passing of locks to a range's new leader.
 - `wait_graph`: the detection of deadlocks.
 - `service`: the handlers of all requests.
-- `endpoint`: the registration of that service, which loads it on first use.
+- `endpoint`: the registration of that service, which starts it on first use.
 - `rivals`: the clients behind recent writes.
 - `ranking`: a node's most contended keys.
 """

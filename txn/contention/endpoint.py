@@ -1,12 +1,13 @@
-"""The lock service as a node registers it. A node without locks or contention never loads the rest."""
+"""The lock service as a node registers it. A node without locks or contention never starts it."""
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.store import Store
 from argosy.ranges.state.state_machine import LeaderObserver, RangeStateMachine
+from argosy.txn.contention import service
 from argosy.txn.contention.lock_messages import (
     ListLocks,
     ListLockWaits,
@@ -18,10 +19,8 @@ from argosy.txn.contention.lock_messages import (
     UnlockKeys,
 )
 from argosy.txn.contention.messages import AwaitTurn, EndTurn, GetContendedKeys, GetRival
-
-if TYPE_CHECKING:
-    from argosy.txn.contention.room import LockLimits
-    from argosy.txn.contention.service import LockService
+from argosy.txn.contention.room import LockLimits
+from argosy.txn.contention.service import LockService
 
 
 class LockEndpoint(LeaderObserver):
@@ -49,7 +48,5 @@ class LockEndpoint(LeaderObserver):
     def __call__(self, request: Request) -> Coro[Any]:
         """Serve a request."""
         if self.service is None:
-            from argosy.txn.contention import service
-
             self.service = service.LockService(self._store(), self._nodes, self.limits)
         return self.service.handlers.get(type(request.message), self.service.serve_at_once)(request)

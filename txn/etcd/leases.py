@@ -8,8 +8,8 @@ from typing import Final, TypeVar
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.denials import LeaseIdDenied
 from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE
+from argosy.txn.client.commit.committer import TxnIdGenerator
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.parts import TxnIdGenerator
 from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.etcd.errors import LeaseExists, LeaseNotFound, LeaseTtlTooLarge
 from argosy.txn.etcd.model import LeaseLeasesResponse, LeaseResponse, LeaseTimeToLiveResponse

@@ -10,6 +10,7 @@ from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
+from argosy.txn.evaluation.intents import locked_result, refuse_timestamp
 from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS
 from argosy.txn.protocol.replies import Committed, StartTsTooOld, TimestampPushed, TxnAborted
 
@@ -38,8 +39,6 @@ def admit_put(
         return delay
     commit_ts = leader_state.choose_commit_ts(key, request_ts, request_ts, latest_ts)
     if not commit_ts:
-        from argosy.txn.evaluation.intents import refuse_timestamp
-
         return refuse_timestamp(machine, key)
     leader_state.register_write(key, commit_ts)
     return Proposal(pack_entry_header(request.range_version, commit_ts, request_ts), build_batch)
@@ -132,8 +131,6 @@ def evaluate_put(
     if rolled_back:
         return ApplyResult(TxnAborted())
     if row is not None:
-        from argosy.txn.evaluation.intents import locked_result
-
         return locked_result(machine, decode_intent(key, row))
     if latest_ts >= commit_ts:
         return ApplyResult(TimestampPushed())

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from math import inf
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Signal, Sleep, Wait
 from argosy.node.protocol.disk_messages import DiskFull
@@ -13,11 +13,10 @@ from argosy.node.raftstore.store import Store
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.statistics import RangeSummary
+from argosy.txn.gc.survey import Survey, random_prefix
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 from argosy.txn.protocol.replies import GcResponse, SurveyBegun
-
-if TYPE_CHECKING:
-    from argosy.txn.requests.gc import GcCommand
+from argosy.txn.requests.gc import BeginSurvey, EndSurvey, ForgetEndings, GcCommand, RemoveGarbage
 
 CHECK_SECONDS: Final = 5.0  # between two looks at the summaries, unless the safe point rises
 SMALL_RANGE_BYTES: Final = 1 << 20  # A range up to this size is scanned for any garbage, and for nothing else.
@@ -98,8 +97,6 @@ class NodeCollector:
 
     def run(self) -> Coro[None]:
         """Collect for as long as the node runs. Below SUMMARIES_VERSION, the placement driver's leader does that."""
-        from argosy.txn.gc.survey import random_prefix
-
         is_first_round = True
         while True:
             yield from Wait(self._has_risen, CHECK_SECONDS)
@@ -228,11 +225,6 @@ class NodeCollector:
 
         A scan from the encoded key `first` only removes garbage, and leaves the summary as it is.
         """
-        try:
-            from argosy.txn.gc.survey import Survey
-            from argosy.txn.requests.gc import BeginSurvey, EndSurvey, ForgetEndings
-        except (ImportError, OSError):  # The program may have no free descriptor, or no privileges.
-            return
         statistics = machine.mvcc.statistics  # A split, a merge or a snapshot replaces it.
         survey_id = 1 + int(self._rng() * (1 << 53))
         begun = yield from _propose(machine, BeginSurvey(survey_id, self.safe_point))
@@ -263,8 +255,6 @@ class NodeCollector:
 
     def _remove(self, machine: RangeStateMachine, keys: list[bytes], waiting: _Backlog) -> Coro[bool]:
         """Remove all expired rows of the keys of one page, and return whether that has succeeded."""
-        from argosy.txn.requests.gc import RemoveGarbage
-
         limit = REMOVED_ROWS_MAX
         while keys:
             count = min(len(keys), limit)
@@ -307,7 +297,7 @@ def led_ranges(store: Store) -> Iterator[RangeStateMachine]:
             yield replica.machine
 
 
-def _propose(machine: RangeStateMachine, command: "GcCommand") -> Coro[object]:
+def _propose(machine: RangeStateMachine, command: GcCommand) -> Coro[object]:
     """Send a command to the local replica. Only a definite refusal is retried, so it is applied at most once."""
     for _ in range(BUSY_ATTEMPTS):
         reply = yield Send(LOCAL_NODE, machine.group_id, machine.range_version, command, OPERATION_TIMEOUT_SECONDS)

@@ -9,46 +9,24 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import NamedTuple
 
 from argosy.node.base.codec import decode_plain, encode_plain
-from argosy.node.base.containment import skipping_failed_import
 from argosy.node.base.coroutine import Coro, Signal, Sleep, Spawn
-from argosy.node.base.imports import OnFirstUse
-from argosy.ranges.base.keys import MIN_KEY, SQL_SPACE, SYSTEM_SPACE
+from argosy.ranges.base.keys import SQL_SPACE, SYSTEM_SPACE
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.gc.dropped_tables import DroppedTableCleaner
+from argosy.txn.gc.holds import HoldMonitor
+from argosy.txn.gc.worker import GC_START, GcProgress, GcWorker
 from argosy.txn.protocol.config import Retention
 from argosy.txn.protocol.errors import OPERATION_ERRORS
-
-if TYPE_CHECKING:
-    from argosy.txn.gc.dropped_tables import DroppedTableCleaner
-    from argosy.txn.gc.holds import HoldMonitor
 
 SAMPLES_KEY = b"samples"  # the key of the samples in the system keyspace
 # The approximate number of samples per retention period. Each one rewrites the row, whose old versions are retained
 # like any others.
 SAMPLES_PER_RETENTION = 12
 CHECKPOINT_SECONDS = 0.25  # how often the position of a pass is persisted
-
-
-class GcProgress(NamedTuple):
-    """The position of a pass: the index of a step, and the key up to which that is complete."""
-
-    step: int
-    key: bytes
-
-
-GC_START = GcProgress(step=0, key=MIN_KEY)
-
-
-class PassRunner(Protocol):
-    """The part of `GcWorker` that the tracker uses."""
-
-    def advance(
-        self, safe_point: int, resume_from: GcProgress, on_progress: Callable[[GcProgress], Coro[None]]
-    ) -> Coro[bool]:
-        """Run a pass up to `safe_point`, and return whether it has finished."""
 
 
 class GcSample(NamedTuple):
@@ -115,7 +93,7 @@ class SafePointTracker:
     def __init__(
         self,
         router: Router,
-        worker: PassRunner,
+        worker: GcWorker,
         retention: Retention,
         wall_clock: Callable[[], float],
         cluster: bytes = b"",
@@ -128,25 +106,13 @@ class SafePointTracker:
         self._database = KvDatabase(router, SYSTEM_SPACE)
         self.has_passed = Signal()  # set after the first pass
         self.has_checkpoint = Signal()  # set once a pass has stored its position
-        self.has_advanced = False  # whether a pass has started the cleaner of dropped tables
-
-    @OnFirstUse
-    def _holds(self) -> "HoldMonitor":
-        from argosy.txn.gc.holds import HoldMonitor
-
-        return HoldMonitor(self._database, self._wall_clock)
-
-    @OnFirstUse
-    def dropped_tables(self) -> "DroppedTableCleaner":
-        """The cleaner of the tables that were dropped below the safe point."""
-        from argosy.txn.gc.dropped_tables import DroppedTableCleaner
-
-        return DroppedTableCleaner(self._database.with_keyspace(SQL_SPACE))
+        self._holds = HoldMonitor(self._database, wall_clock)
+        self.dropped_tables = DroppedTableCleaner(self._database.with_keyspace(SQL_SPACE))
 
     def run(self, is_leader: Callable[[], bool]) -> Coro[None]:
         """Run a pass at every GC interval for as long as `is_leader()` is true."""
         while is_leader():
-            with suppress(*OPERATION_ERRORS), skipping_failed_import():  # The next pass tries again.
+            with suppress(*OPERATION_ERRORS):  # The next pass tries again.
                 yield from self._run_pass()
             self.has_passed.set()
             yield Sleep(self._retention.gc_interval_seconds)
@@ -159,7 +125,6 @@ class SafePointTracker:
             if (yield from self._worker.advance(target.timestamp, target.progress, on_progress)):
                 gc_pass.target = None
                 yield Spawn(self.dropped_tables.resume(target.timestamp))
-                self.has_advanced = True
         interval = self._retention.seconds / SAMPLES_PER_RETENTION
         if not gc_pass.retained or gc_pass.retained[-1].time + interval <= self._wall_clock():
             timestamp = yield from self._router.get_timestamps()

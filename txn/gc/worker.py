@@ -7,7 +7,7 @@ Two workers at once would be harmless, because `min_start_ts` and the safe point
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.base.errors import ClusterTooOld
@@ -17,7 +17,6 @@ from argosy.ranges.base.keys import MAX_KEY, MIN_KEY
 from argosy.ranges.placement.protocol.messages import RaiseGcBounds
 from argosy.ranges.routing.router import Router
 from argosy.txn.coordinator.intent_resolver import RESOLVE_TIMEOUT_SECONDS, IntentResolver
-from argosy.txn.gc.safe_point import GC_START, GcProgress
 from argosy.txn.protocol.config import GC_BATCH_ROWS
 from argosy.txn.protocol.replies import GcResponse, ScanIntentsResponse
 from argosy.txn.requests.gc import CollectGarbage, FindGarbage, RaiseMinStartTs, RaiseSafePoint, RaiseWriteFloor
@@ -30,6 +29,14 @@ RANGE_ATTEMPTS = 16  # attempts for one range that keeps changing
 PAGE_PAUSE_SECONDS = 0.02
 
 
+class GcProgress(NamedTuple):
+    """The position of a pass: the index of a step, and the key up to which that is complete."""
+
+    step: int
+    key: bytes
+
+
+GC_START = GcProgress(step=0, key=MIN_KEY)
 Throttle = Callable[[bytes], Coro[None]]  # called between pages, with the key up to which the step is complete
 Step = Callable[[bytes, int, Throttle], Coro[bool]]  # called with a key of the range and the safe point
 OnProgress = Callable[[GcProgress], Coro[None]]

@@ -5,11 +5,9 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import chain, islice
 from math import inf
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from argosy.node.base.containment import skipping_failed_import
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
-from argosy.node.base.imports import OnFirstUse, import_tree
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.keys import COORDINATION_SPACE, decode_key, encode_key
@@ -19,22 +17,16 @@ from argosy.ranges.state.endings import ENDED_LEASES_MAX
 from argosy.ranges.state.state_machine import NO_OBSERVER, LeaderObserver, RangeStateMachine
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.checkpoints import LeaseClocks
+from argosy.txn.leases.cleanup import Pacer, clean_up, read_versions
+from argosy.txn.leases.naming import earlier_clients
+from argosy.txn.leases.naming.conversion import convert_page
+from argosy.txn.leases.naming.ending import end_leases, is_worth_an_ending
 from argosy.txn.leases.records import LEASES_PER_MESSAGE_MAX, RECORDS_END, RECORDS_START, LeaseRecord, record_id
+from argosy.txn.leases.requests import ExpireLeases, StoreDeadlines, send_to
 from argosy.txn.leases.table import CHECKPOINT_SECONDS, LeaseCounters, LeaseEntry, LeaseTable, stored_record
 from argosy.txn.protocol.config import TTL_SECONDS_MIN
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 
-if TYPE_CHECKING:
-    from argosy.txn.leases.cleanup import Pacer
-
-# A reaper loads these at its start, so that keys also expire in a program that has since lost access to the code.
-EXPIRY_MODULES: Final = (
-    "leases.requests",
-    "leases.cleanup",
-    "client.retries.loop",
-    "client.retries.hints",
-    "client.commit.outcome",
-)
 SCAN_PAGE_KEYS: Final = 1_000  # records that a new leader reads in one step
 # The shortest sleep of a reaper. Leases that become due within it share one step and one log entry.
 REAP_INTERVAL_SECONDS: Final = 0.05
@@ -60,17 +52,11 @@ class LeaseKeeper(LeaderObserver):
         self._rate_error = rate_error
         self.is_held = False  # No cleanup begins, because an open may give the leases an ending instead.
         self._database: KvDatabase | None = None
+        self.pacer = Pacer()
         self.next_observer = NO_OBSERVER  # It learns of each leadership after this keeper.
         self._is_converting = False
         self._is_converted = False
         self._tables: list[LeaseTable] = []
-
-    @OnFirstUse
-    def pacer(self) -> "Pacer":
-        """The turns of the node's sweeps."""
-        from argosy.txn.leases.cleanup import Pacer
-
-        return Pacer()
 
     @property
     def lease_count(self) -> int:
@@ -105,9 +91,6 @@ class LeaseKeeper(LeaderObserver):
         self, ended: dict[LeaseTable, list[int]], led_ranges: Callable[[], Iterable[RangeStateMachine]]
     ) -> Coro[None]:
         """Do a share of the conversion. If that is complete, and the leases have many keys, give them an ending."""
-        from argosy.txn.leases.naming.conversion import convert_page
-        from argosy.txn.leases.naming.ending import end_leases, is_worth_an_ending
-
         for _ in range(CONVERTED_PAGES_AT_OPEN):
             self._is_converted = self._is_converted or (yield from convert_page(self.database))
         lease_ids = sorted(chain.from_iterable(ended.values()))[:ENDED_LEASES_MAX]
@@ -128,9 +111,7 @@ class LeaseKeeper(LeaderObserver):
     def _convert(self) -> Coro[None]:
         while not self._is_converted:
             pause = CONVERSION_RETRY_SECONDS
-            with suppress(*OPERATION_ERRORS), skipping_failed_import():
-                from argosy.txn.leases.naming.conversion import convert_page
-
+            with suppress(*OPERATION_ERRORS):
                 self._is_converted = yield from convert_page(self.database)
                 pause = CONVERSION_PAUSE_SECONDS
             yield Sleep(pause)
@@ -141,8 +122,6 @@ class LeaseKeeper(LeaderObserver):
 
     def fetch_leases(self, keys: Sequence[bytes], read_ts: int) -> Coro[list[tuple[int, int]]]:
         """Read the keys through the node's own client. Raises Aborted or Unavailable."""
-        from argosy.txn.leases.cleanup import read_versions
-
         snapshot = self.database.read_at(read_ts)
         try:
             return (yield from read_versions(snapshot, keys))
@@ -151,8 +130,6 @@ class LeaseKeeper(LeaderObserver):
 
     def serve_earlier_client(self, request: Request, message: object) -> Coro[None]:
         """Do the work through the node's own client."""
-        from argosy.txn.leases.naming import earlier_clients  # Most nodes never need it.
-
         try:
             request.progress = yield from earlier_clients.serve(self.database, message)
         except OPERATION_ERRORS:
@@ -205,12 +182,9 @@ def _store_checkpoints(table: LeaseTable) -> Coro[list[int]]:
             ended.append(lease_id)
         elif entry.stored_until == inf or entry.checkpoint_at <= now:
             unstored.append(lease_id)
-    if unstored:
-        from argosy.txn.leases.requests import StoreDeadlines, send_to
-
-        while unstored and table.machine.cluster_version >= StoreDeadlines.since:
-            yield send_to(table.machine, StoreDeadlines(tuple(unstored[:LEASES_PER_MESSAGE_MAX])))
-            del unstored[:LEASES_PER_MESSAGE_MAX]
+    while unstored and table.machine.cluster_version >= StoreDeadlines.since:
+        yield send_to(table.machine, StoreDeadlines(tuple(unstored[:LEASES_PER_MESSAGE_MAX])))
+        del unstored[:LEASES_PER_MESSAGE_MAX]
     return ended
 
 
@@ -263,9 +237,6 @@ class Reaper:
 
     def run(self) -> Coro[None]:
         """Handle each lease when it is due."""
-        with skipping_failed_import():
-            for name in EXPIRY_MODULES:
-                import_tree(f"argosy.txn.{name}")
         table = self._table
         yield from self._keeper.start_conversion(table.machine)
         while table.is_current and table.entries:
@@ -274,8 +245,7 @@ class Reaper:
             for _ in range(min(len(self._awaiting_cleanup), CLEANUPS_MAX - self._cleaner_count)):
                 yield Spawn(self._clean())
             if versions:
-                with skipping_failed_import():
-                    yield from self._expire_or_store(versions)
+                yield from self._expire_or_store(versions)
             if due or table.is_loading:
                 yield Sleep(0.0)
             else:  # A lease that is granted meanwhile cannot be due before the shortest TTL has passed.
@@ -308,8 +278,6 @@ class Reaper:
 
         Those for which that fails are due again after RETRY_SECONDS.
         """
-        from argosy.txn.leases.requests import ExpireLeases, StoreDeadlines, send_to
-
         table, now = self._table, self._table.now()
         ended = tuple(sorted([lease_id for lease_id in versions if table.entries[lease_id].deadline <= now]))
         others = tuple(sorted(versions.keys() - ended))
@@ -329,9 +297,7 @@ class Reaper:
         while self._awaiting_cleanup and table.is_current:
             lease_id, entry = self._awaiting_cleanup.popleft()
             if stored_record(table.machine, lease_id)[0] is not None:
-                with suppress(*OPERATION_ERRORS), skipping_failed_import():
-                    from argosy.txn.leases.cleanup import clean_up
-
+                with suppress(*OPERATION_ERRORS):
                     yield from clean_up(self._keeper.database, lease_id, self._keeper.pacer)
             if not table.is_current or table.entries.get(lease_id) is not entry:
                 continue

@@ -12,6 +12,7 @@ from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.evaluation.read import evaluate_get
 from argosy.txn.requests.shapes import PointRead
+from argosy.txn.requests.versioned import with_versions
 
 
 class GetRequest(PointRead, Message, frozen=True, tag=Tag.GET_REQUEST):
@@ -45,7 +46,5 @@ class GetRequest(PointRead, Message, frozen=True, tag=Tag.GET_REQUEST):
         """Read the keys on the leader, and look up their versions in the same step."""
         outcome = evaluate_get(machine, request, self.keys, now)
         if self.is_versioned and isinstance(outcome, Answer):
-            from argosy.txn.requests.versioned import with_versions
-
             return Answer(with_versions(machine, self, outcome.reply))
         return outcome

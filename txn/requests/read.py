@@ -20,6 +20,7 @@ from argosy.ranges.state.mvcc import RefreshResult, decode_intent, intent_start_
 from argosy.ranges.state.requests import RangeQuery, RangeWide
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.txn.evaluation.intents import wait_or_die
 from argosy.txn.evaluation.read import ScanResult, evaluate_read, read_values, scan_span
 from argosy.txn.protocol.config import INTENT_SCAN_KEYS_MAX, REFRESH_SPAN_KEYS_MAX, TXN_LIVENESS_SECONDS_MAX
 from argosy.txn.protocol.replies import (
@@ -35,6 +36,7 @@ from argosy.txn.protocol.replies import (
 )
 from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, are_valid_spans, is_valid_txn_id, require
 from argosy.txn.requests.shapes import SHORT_READ_KEYS_MAX, AtKey, PointRead, SnapshotQuery
+from argosy.txn.requests.write import refresh_read_set
 
 
 class ReadRequest(PointRead, Message, frozen=True, tag=Tag.READ_REQUEST):
@@ -214,8 +216,6 @@ class Refresh(RangeQuery, Message, frozen=True, tag=Tag.REFRESH):
         if result.intent is not None and result.intent.is_large:
             return machine.wait_to_read(result.intent, read_ts)
         if result.intent is not None:
-            from argosy.txn.evaluation.intents import wait_or_die
-
             return wait_or_die(machine, result.intent, self.priority, self.txn_id, request, now)
         if result.changed_key is not None:
             return Answer(ReadConflict(result.changed_key))
@@ -223,8 +223,6 @@ class Refresh(RangeQuery, Message, frozen=True, tag=Tag.REFRESH):
 
     def find_changes(self, machine: RangeStateMachine) -> RefreshResult:
         """Look for a blocking intent or a changed key, in a bounded part of each span."""
-        from argosy.txn.requests.write import refresh_read_set
-
         return refresh_read_set(
             machine, self.reads, self.spans, self.start_ts, self.commit_ts, self.txn_id, REFRESH_SPAN_KEYS_MAX, True
         )

@@ -1,4 +1,4 @@
-"""The tasks of a node for size limits. They import the rest on demand, which keeps the start of a node short."""
+"""The tasks of a node for size limits."""
 
 from contextlib import suppress
 from typing import Final
@@ -12,6 +12,7 @@ from argosy.ranges.placement.protocol.messages import FullDatabase
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import ArgosyError
+from argosy.txn.size_limits.enforcement import FullTables, find_full_databases
 
 MEASURE_SECONDS: Final = 10.0
 
@@ -19,8 +20,6 @@ MEASURE_SECONDS: Final = 10.0
 def monitor_sizes(router: Router, catalog: ClusterCatalog, term: int) -> Coro[None]:
     """Measure for one term of the placement driver. This takes no timestamp, so an idle cluster stays idle."""
     yield Sleep(MEASURE_SECONDS)
-    from argosy.txn.size_limits.enforcement import find_full_databases
-
     database = KvDatabase(router, SQL_SPACE)
     # A write can arrive just after the measurement at its timestamp, so each timestamp gets a second one.
     measured_ts = confirmed_ts = 0
@@ -41,8 +40,6 @@ def monitor_sizes(router: Router, catalog: ClusterCatalog, term: int) -> Coro[No
 def enforce_sizes(admission: DiskAdmission, full: tuple[FullDatabase, ...] | None) -> None:
     """Apply the reply to a heartbeat. None comes from a leader that has not measured yet, and changes nothing."""
     if full:
-        from argosy.txn.size_limits.enforcement import FullTables
-
         admission.set_size_check(FullTables(full).refusal)
     elif full is not None:
         admission.set_size_check(None)

@@ -18,7 +18,7 @@ In the client:
 
 On the node:
 
-- `endpoint`: the registered service. It loads the following modules on first use.
+- `endpoint`: the registered service, which starts on first use.
 - `service`: subscriptions and their waiting requests.
 - `evaluation`: the answer to one request.
 - `tracker`: the recent versions and the intents of a watched span.

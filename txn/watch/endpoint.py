@@ -1,4 +1,4 @@
-"""The entry point of the watch service, which loads the other modules at the first request."""
+"""The entry point of the watch service, which starts at the first request."""
 
 from collections.abc import Callable
 from typing import Any
@@ -8,6 +8,7 @@ from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.store import Store
 from argosy.ranges.base.messages import Intent
 from argosy.txn.watch.limits import WatchCounters, WatchLimits
+from argosy.txn.watch.service import WatchService
 
 
 class WatchEndpoint:
@@ -23,7 +24,5 @@ class WatchEndpoint:
     def __call__(self, request: Request) -> Coro[Any]:
         """Serve a poll."""
         if self._poll is None:
-            from argosy.txn.watch.service import WatchService
-
             self._poll = WatchService(self._store(), self._resolve_intent, self._limits, self.counters).poll
         return self._poll(request)

@@ -1,4 +1,4 @@
-"""The public objects for coordination between processes. Each module is imported when its feature is first used.
+"""The public objects for coordination between processes.
 
 - `watch`: `Watch` and `AsyncWatch`.
 - `table_watch`: `TableWatch` and `AsyncTableWatch`.

@@ -7,12 +7,11 @@ from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar, cast, overloa
 from argosy.api.awaiting import calls_of_reader, checked_at_commit
 from argosy.api.mapping.keys import Key
 from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, K, RowFormat, V
+from argosy.api.mapping.watch import AsyncMappingWatch, prepare_watch
 from argosy.node.base.clock import Duration
 
 if TYPE_CHECKING:
     from argosy.api.asynchronous import AsyncKeyValueBase, AsyncTransaction
-    from argosy.api.mapping.watch import AsyncMappingWatch
-
 T = TypeVar("T")
 
 
@@ -88,13 +87,11 @@ class AsyncObjectMapping(Generic[K, V]):
         after: int | None = None,
         previous: bool = False,
         progress: bool = False,
-    ) -> "AsyncMappingWatch":
+    ) -> AsyncMappingWatch:
         """Watch all items, or `key`, or the items that `scan` would yield: `async with mapping.watch() as watch:`.
 
         The other arguments are those of a database's `watch`. The changes have decoded keys and values.
         """
-        from argosy.api.mapping.watch import AsyncMappingWatch, prepare_watch
-
         owner, span = self._owner, (start, end, prefix)
         return AsyncMappingWatch(
             owner._runner, *prepare_watch(self._reader, self._format, key, span, after, previous, progress)

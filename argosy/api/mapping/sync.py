@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
 from argosy.api.mapping.keys import Key
 from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, K, RowFormat, V
+from argosy.api.mapping.watch import MappingWatch, prepare_watch
 from argosy.node.base.clock import Duration
 
 if TYPE_CHECKING:
-    from argosy.api.mapping.watch import MappingWatch
     from argosy.api.sync import KeyValueBase, Transaction
 
 T = TypeVar("T")
@@ -78,13 +78,11 @@ class ObjectMapping(MutableMapping[K, V]):
         after: int | None = None,
         previous: bool = False,
         progress: bool = False,
-    ) -> "MappingWatch":
+    ) -> MappingWatch:
         """Watch all items, or `key`, or the items that `scan` would yield: `with mapping.watch() as watch:`.
 
         The other arguments are those of a database's `watch`. The changes have decoded keys and values.
         """
-        from argosy.api.mapping.watch import MappingWatch, prepare_watch
-
         owner, span = self._owner, (start, end, prefix)
         return MappingWatch(
             owner._runner, *prepare_watch(owner._reader, self._format, key, span, after, previous, progress)

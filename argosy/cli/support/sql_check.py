@@ -31,7 +31,7 @@ def run_sql_check(target: Target, as_json: bool) -> bool:
 
 def _check(database: Database) -> Report:
     core = KvDatabase(database.router)
-    core.parts.holds.name = "`argosy check --sql`"
+    core.holds.name = "`argosy check --sql`"
     with stage_progress("{:,}".format) as show:
 
         def progress(stage: str, rows: int) -> Coro[None]:

@@ -296,7 +296,7 @@ class _Server:
             engine = PostgresEngine(database.router, database_id)
             engine.workspace, engine.database.context.clock = self._workspace, database.context.clock
             engine.checks_privileges = bool(role_id)
-            holds = engine.database.parts.holds
+            holds = engine.database.holds
             holds.name = "a PostgreSQL session" + ("" if user is None else f" of user {user.name}")
             holds.user = 0 if user is None or user.is_admin else user.number
         self._engines[key] = engine

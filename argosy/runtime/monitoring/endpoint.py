@@ -1,4 +1,4 @@
-"""The entry point of the monitoring service. Until its first request, a node loads and times nothing for it."""
+"""The entry point of the monitoring service. Until its first request, a node times nothing for it."""
 
 from collections import Counter, deque
 from collections.abc import Callable, Mapping
@@ -93,7 +93,6 @@ class MonitoringEndpoint:
 
 def monitoring_of(store: Store) -> MonitoringEndpoint:
     """Return the endpoint that a store has registered."""
-    store.hooks.load_services()
     endpoint = store.hooks.services[GetNodeMetrics]
     assert isinstance(endpoint, MonitoringEndpoint), "every node registers a monitoring endpoint"
     return endpoint

@@ -43,7 +43,7 @@ class _LongWork(HoldClient):
         self.held_until = -inf
         self.began_at = clock()
         database = KvDatabase(router)
-        database.parts.holds = self
+        database.holds = self
         self.transaction = database.begin()
 
     def send(self, message: RenewHold | ReleaseHold) -> Coro[bool]:

@@ -20,10 +20,8 @@ from argosy.node.drivers.event_loop import EventLoop
 KEYS = tuple(b"account/%d" % number for number in range(25))
 ENTRY_POINTS = {"Database.get": "caller", "Database.put": "caller"}
 TICK_SECONDS = 1e-7
-# The run counts as a short one, however slow the machine is.
 SHORT_PROGRAM = """
-import sys, argosy.runtime.wiring
-argosy.runtime.wiring.SHORT_RUN_SECONDS = 3600.0
+import sys, argosy
 with argosy.open(sys.argv[1]) as db:
     db.put("key", "value")
 print(sum(name.partition(".")[0] == "argosy" for name in sys.modules))

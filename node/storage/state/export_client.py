@@ -4,12 +4,14 @@ Starting an interpreter costs as much as exporting 30 MiB, and snapshots come in
 ranges are balanced. The process therefore serves one export after another, until it has been idle for a while.
 """
 
+import logging
 import os
 import socket
 import subprocess
 from contextlib import suppress
 
 from argosy.node.base.child_process import private_descriptor, start_child
+from argosy.node.base.imports import REPLACED_MESSAGE, is_package_replaced
 from argosy.node.base.pinned_path import DataPath, for_child
 
 IDLE_SECONDS_MAX = 10.0
@@ -42,6 +44,8 @@ class ExportClient:
             socket.send_fds(control, [job], [output])
 
     def _start(self) -> socket.socket:
+        if is_package_replaced():  # The store takes a failed start for a passing shortage, and says nothing.
+            logging.getLogger("argosy").warning("cannot send a large snapshot: %s", REPLACED_MESSAGE)
         ours, theirs = socket.socketpair()
         with ours, theirs, socket.socket(fileno=private_descriptor(theirs.detach())) as inherited:
             path, directory = for_child(self._path)

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from itertools import filterfalse
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from mypy_extensions import mypyc_attr
 
@@ -35,14 +35,18 @@ from argosy.node.storage.disk.lmdb_search import SEARCH_ERRORS
 from argosy.node.storage.disk.page_cache import CachedFile, NotCached, disable_read_ahead
 from argosy.node.storage.disk.space import PAGE_BYTES, DiskSpaceMonitor, LmdbUsage, unwritten_disk
 from argosy.node.storage.disk.suspect_marker import is_suspect, mark_suspect
+from argosy.node.storage.state.chunk_file import ChunkFile, new_chunk_list
 from argosy.node.storage.state.cold.clean_stop import leave_note, take_note
 from argosy.node.storage.state.cold.fetcher import MissRate, PageFetcher
+from argosy.node.storage.state.cold.first_pass import FirstPass
 from argosy.node.storage.state.cold.quick_verify import IntactSpan
 from argosy.node.storage.state.cold.read_ahead import HUGE_ROW_BYTES, ReadAhead, major_faults
+from argosy.node.storage.state.cold.residency import leaf_end, touch_key, touch_window
 from argosy.node.storage.state.export_client import ExportClient
 from argosy.node.storage.state.format import corruption_error
 from argosy.node.storage.state.memtable import NO_LOOKUP, ROW_MEMORY_BYTES
 from argosy.node.storage.state.reader import CORRUPTION_ERRORS, StateReader
+from argosy.node.storage.state.snapshot_export import EMPTY_EXPORT, SnapshotExport, export_inline
 from argosy.node.storage.state.verify import StateVerifier
 from argosy.node.storage.state.writer_client import WriterClient
 from argosy.node.storage.state.writer_process import (
@@ -52,11 +56,6 @@ from argosy.node.storage.state.writer_process import (
     encode_pipe_frame,
     rows_per_commit,
 )
-
-if TYPE_CHECKING:
-    from argosy.node.storage.state.chunk_file import ChunkFile
-    from argosy.node.storage.state.cold.first_pass import FirstPass
-    from argosy.node.storage.state.snapshot_export import SnapshotExport
 
 FLUSH_ROWS = 100_000  # A memtable with this many rows is flushed, unless the previous flush is still running.
 # Large rows are flushed at a quarter of a full WAL, so that their log entries are compacted before a checkpoint has to
@@ -414,10 +413,8 @@ class StateStore(StateReader):
 
     # -- snapshots ----------------------------------------------------------------------------------------------
 
-    def new_chunk_list(self) -> "list[bytes] | ChunkFile":
+    def new_chunk_list(self) -> list[bytes] | ChunkFile:
         """Return an empty list for the chunks of a snapshot that arrives."""
-        from argosy.node.storage.state.chunk_file import new_chunk_list
-
         return new_chunk_list(self._path, self._memory_scale)
 
     def restore(
@@ -425,8 +422,6 @@ class StateStore(StateReader):
         tombstones: Sequence[tuple[int, bytes]] = (),
     ) -> None:  # fmt: skip
         """Replace a span's rows and a group's replica state, and write the `tombstones`, all in one commit."""
-        from argosy.node.storage.state.chunk_file import ChunkFile
-
         if self._empty_spans is not None and self._empty_spans.intersection(start, end):
             self._empty_spans = None
         self._flush_active()
@@ -465,8 +460,6 @@ class StateStore(StateReader):
 
         A small span is exported immediately. Larger ones run in a child process, one at a time.
         """
-        from argosy.node.storage.state.snapshot_export import SnapshotExport, export_inline
-
         try:
             if self._transaction is None:
                 self._begin_read()
@@ -484,8 +477,6 @@ class StateStore(StateReader):
 
     def _start_export(self) -> None:
         """Start the next queued export. One that cannot start for lack of resources is reported as empty."""
-        from argosy.node.storage.state.snapshot_export import EMPTY_EXPORT
-
         while self._exports:
             try:
                 self._exports[0].start()
@@ -494,8 +485,6 @@ class StateStore(StateReader):
                 self._notify(SnapshotExported(self._exports.popleft().export_id, *EMPTY_EXPORT))
 
     def _poll_exports(self, events: list[Any]) -> None:
-        from argosy.node.storage.state.snapshot_export import EMPTY_EXPORT
-
         try:
             result = self._exports[0].poll()
         except OSError:  # The child was killed and could not be restarted.
@@ -542,8 +531,6 @@ class StateStore(StateReader):
 
     def _missing_extents(self, footprint: Footprint) -> list[Extent]:
         """Return the pages that are known to be missing. Damage is left to the read that follows."""
-        from argosy.node.storage.state.cold.residency import leaf_end, touch_key, touch_window
-
         self._probed_keys += min(len(footprint.keys), COUNTED_KEYS_MAX) + len(footprint.windows)
         # The keys that were written a moment ago are answered from memory.
         keys = list(filterfalse(self._active.first_suffix_below.__contains__, footprint.keys[:PROBED_KEYS_MAX]))
@@ -615,8 +602,6 @@ class StateStore(StateReader):
         """Start the first pass, or take its results (see `StateStorePort`)."""
         process = self._first_pass
         if process is None and self.is_warming():
-            from argosy.node.storage.state.cold.first_pass import FirstPass
-
             self._first_pass_starts_left -= 1
             with suppress(OSError):
                 self._first_pass = FirstPass(self._path, self._verified_until())

@@ -29,6 +29,7 @@ from argosy.node.base.pinned_path import DataPath, PinnedPath, as_path
 from argosy.node.storage.disk.integrity import check_environment, ensure_environment_id, write_environment_id
 from argosy.node.storage.disk.lmdb_environment import convert_format, describe_error
 from argosy.node.storage.disk.space import DiskFullGuard, disk_full_message
+from argosy.node.storage.state.chunk_file import new_chunk_list
 from argosy.node.storage.state.digests import EMPTY_DIGEST, DigestingRowWriter, encode_digest
 from argosy.node.storage.state.format import (
     FORMAT_KEY,
@@ -312,8 +313,6 @@ class StateCommitter:
         return [(WriterResponse.COMMITTED, sequence)]
 
     def _on_restore(self, *fields: Any) -> list[tuple[Any, ...]]:
-        from argosy.node.storage.state.chunk_file import new_chunk_list
-
         assert not self._restoring, "another restore is in progress"
         assert not self.has_uncommitted, "the node must flush its memtable before a restore"
         self._restoring = [fields, new_chunk_list(as_path(self.trees.path), self._memory_scale)]

@@ -6,7 +6,6 @@ of suspect nodes carries over to the next leader.
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING
 
 from argosy.node.base.intern import Interner
 from argosy.node.base.pauses import PauseMeter
@@ -30,9 +29,7 @@ from argosy.ranges.placement.protocol.config import (
 from argosy.ranges.placement.protocol.messages import FullDatabase, NodeHeartbeat
 from argosy.ranges.placement.protocol.timeline import StoreIdlePeriod
 from argosy.ranges.placement.scheduler.connectivity import Connectivity
-
-if TYPE_CHECKING:
-    from argosy.ranges.placement.scheduler.nodes.view import NodeView
+from argosy.ranges.placement.scheduler.nodes.view import NodeView
 
 # Called with (group id, node, replica id). Returns whether the catalog confirms that the replica was removed.
 IsRemoved = Callable[[int, int, int], bool]
@@ -173,10 +170,8 @@ class CatalogLeaderState:
             self.timestamp_samples.record(now, self.window.next)
         return self.window.allocate(count, reserve)
 
-    def node_view(self, row: NodeRecord, now: float, linked: bool) -> "NodeView":
+    def node_view(self, row: NodeRecord, now: float, linked: bool) -> NodeView:
         """Return the scheduler's current view of a node."""
-        from argosy.ranges.placement.scheduler.nodes.view import NodeView
-
         node, first_store = row.node, row.label(FIRST_STORE_LABEL)
         return NodeView(
             node,

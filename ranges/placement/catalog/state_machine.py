@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import islice
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from argosy.node.base.codec import decode_trusted
 from argosy.node.base.config import PD_GROUP_ID
@@ -31,6 +31,8 @@ from argosy.node.raft.messages import Configuration
 from argosy.ranges.placement.catalog.access import AccessCatalog
 from argosy.ranges.placement.catalog.heartbeats import new_descriptors, propose_update, record_range_stats
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
+from argosy.ranges.placement.catalog.restore import apply_restore_marker
+from argosy.ranges.placement.catalog.rules import RuleCatalog
 from argosy.ranges.placement.catalog.timeline import (
     AMBIGUOUS_TIME_MESSAGE,
     STORE_INTERVAL_SECONDS,
@@ -87,16 +89,14 @@ from argosy.ranges.placement.protocol.messages import (
     TimestampsResponse,
 )
 from argosy.ranges.placement.protocol.requests import RuleCommand
+from argosy.ranges.placement.protocol.rules import PlacementRule
 from argosy.ranges.placement.protocol.timeline import TIMELINE_VERSION, GetPastTimestamp, PastTimestamp, StoreIdlePeriod
 from argosy.ranges.placement.protocol.upgrade import FinalizeUpgrade, GetClusterVersion, HoldUpgrade, PutNodeVersions
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
+from argosy.ranges.placement.scheduler.health import cluster_status, list_nodes, list_ranges, machine_drain_progress
+from argosy.ranges.placement.scheduler.nodes.distance import Distances
 from argosy.ranges.placement.scheduler.range_info import RangeStats
 from argosy.ranges.placement.scheduler.relays import DEFAULT_RELAY_LIMITS, assign_relays
-
-if TYPE_CHECKING:
-    from argosy.ranges.placement.catalog.rules import RuleCatalog
-    from argosy.ranges.placement.protocol.rules import PlacementRule
-    from argosy.ranges.placement.scheduler.nodes.distance import Distances
 
 WINDOW_TOKEN = ("window",)  # parks timestamp requests until the window is extended
 NODES_CHANGED = (NotifyObserver(),)  # the effects of a command that writes node records
@@ -293,16 +293,14 @@ class ClusterCatalog:
         }
         return self.cluster_view
 
-    def load_rules(self) -> "RuleCatalog":
-        """Return the placement rules. A short run without any never imports their code."""
+    def load_rules(self) -> RuleCatalog:
+        """Return the placement rules."""
         if self._rules is None:
-            from argosy.ranges.placement.catalog.rules import RuleCatalog
-
             self._rules = RuleCatalog(self._storage, self.range_index, self.cluster_view)
         return self._rules
 
     @property
-    def placement_rules(self) -> "Mapping[bytes, PlacementRule]":
+    def placement_rules(self) -> Mapping[bytes, PlacementRule]:
         """The placement rules by subject."""
         return {} if self._rules is None else self._rules.map.rules
 
@@ -333,7 +331,7 @@ class ClusterCatalog:
         sick = [node for node, each in view.sick_list.restricted.items() if each.age < SICK_SECONDS]
         self.leader_state.avoided = {node for node in sick if not view.index.counts.leaders[node]}
 
-    def examine_distances(self, distances: "Distances") -> None:
+    def examine_distances(self, distances: Distances) -> None:
         """Find the nodes that are far from this leader, and a region that is nearer to the demand for timestamps."""
         state, view = self.leader_state, self.cluster_view
         assert state is not None, "only the leader judges nodes"
@@ -497,8 +495,6 @@ class ClusterCatalog:
         return bool(self._storage.restore_marker())
 
     def _apply_restore_marker(self, message: SetRestoreMarker) -> ApplyResult:
-        from argosy.ranges.placement.catalog.restore import apply_restore_marker
-
         return ApplyResult(apply_restore_marker(message, self._storage, self.leader_state))
 
     def _apply_recovery(self, message: UnsafeRecoverCluster) -> ApplyResult:
@@ -646,20 +642,14 @@ class ClusterCatalog:
         return Answer(routes.replace(localities=topology.localities, localities_digest=digest))
 
     def _list_nodes(self, _: ListNodes) -> Answer:
-        from argosy.ranges.placement.scheduler.health import list_nodes
-
         return Answer(list_nodes(self.refresh_view(), self.nodes))
 
     def _list_ranges(self, message: ListRanges) -> Answer:
-        from argosy.ranges.placement.scheduler.health import list_ranges
-
         if not self.placement_rules:
             return Answer(list_ranges(self.cluster_view, self.range_index, message))
         return Answer(list_ranges(self.refresh_view(), self.range_index, message, self.load_rules().map))
 
     def _cluster_status(self, _: GetClusterStatus) -> Answer:
-        from argosy.ranges.placement.scheduler.health import cluster_status
-
         assert self.leader_state is not None, "only the leader serves queries"
         replaced = tuple([(group_id, node) for group_id, node, _ in self.leader_state.replaced])
         broken = self.leader_state.connectivity.broken_links(self.now)
@@ -678,8 +668,6 @@ class ClusterCatalog:
         return Answer(status.replace(healthy=status.healthy and not marker and not problems))
 
     def _get_drain_progress(self, message: GetDrainProgress) -> Answer:
-        from argosy.ranges.placement.scheduler.health import machine_drain_progress
-
         row = self.nodes.get(message.node)
         if row is None:
             return Answer(Refused(f"node {message.node} does not exist"))

@@ -100,7 +100,7 @@ class LocalReplicas:
     def write_stall_reason(self) -> str:
         """Return the reason why the node rejects writes, or an empty string."""
         store = self._store
-        return store.write_stall_reason() or (store.snapshots.shortage() if store.is_serving else "")
+        return store.write_stall_reason() or store.snapshots.shortage()
 
     def gateway_problems(self) -> tuple[str, ...]:
         """Return a sentence for each gateway process that does not serve, or keeps stopping."""
@@ -120,7 +120,7 @@ class LocalReplicas:
 
     def inconsistent(self) -> list[int]:
         """Return the groups whose replicas differ without a majority."""
-        return self._store.scrubber.inconsistent_groups() if self._store.is_serving else []
+        return self._store.scrubber.inconsistent_groups()
 
     def unreachable(self) -> tuple[int, ...]:
         """Return the nodes to which this one has had no link for BROKEN_LINK_SECONDS."""
@@ -172,8 +172,7 @@ class LocalReplicas:
             replica.machine.timeline.clock.latest(self._store.now)
             if replica.machine.leader_state is None:
                 replica.machine.cluster_view.sick_list.inherit(reply.sicknesses, self._store.now)
-        if self._store.is_serving:
-            self._store.snapshots.rate = reply.snapshot_rate
+        self._store.snapshots.rate = reply.snapshot_rate
         if reply.wants_sync:
             self._store.log_batcher.probe()
 

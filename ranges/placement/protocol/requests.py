@@ -27,7 +27,7 @@ class PdCommand(PdRequest, CommandRequest):
 
 
 class RuleCommand(PdCommand):
-    """A command that changes a placement rule. The catalog imports their code only when it meets one."""
+    """A command that changes a placement rule."""
 
     __slots__ = ()
 

@@ -7,7 +7,7 @@ scheduling round therefore depends on the work to do, not on the number of range
 from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
 from math import inf
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from sortedcontainers import SortedSet
 
@@ -31,16 +31,14 @@ from argosy.ranges.placement.protocol.config import (
 from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.placement.scheduler.load.view import LoadView, RangeLoad
 from argosy.ranges.placement.scheduler.merge_candidates import MergeCandidates
+from argosy.ranges.placement.scheduler.nodes.condition import Condition, condition_of
 from argosy.ranges.placement.scheduler.nodes.room import Room, SpaceView, size_changes
 from argosy.ranges.placement.scheduler.nodes.sickness import SickList
+from argosy.ranges.placement.scheduler.nodes.view import NodeView
+from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MoveByLoad, Operator
 from argosy.ranges.placement.scheduler.placement_index import Placement, PlacementIndex
 from argosy.ranges.placement.scheduler.range_info import UNKNOWN_STATS, RangeInfo, RangeStats
 from argosy.ranges.placement.scheduler.topology import DEFAULT_POLICY, Policy, Topology
-
-if TYPE_CHECKING:
-    from argosy.ranges.placement.scheduler.nodes.condition import Condition
-    from argosy.ranges.placement.scheduler.nodes.view import NodeView
-    from argosy.ranges.placement.scheduler.operators import Operator
 
 
 class ClusterView:
@@ -118,7 +116,7 @@ class ClusterView:
         view = self.nodes.get(node)
         return node if view is None else view.machine
 
-    def stores_of(self, node: int) -> "list[NodeView]":
+    def stores_of(self, node: int) -> list[NodeView]:
         """Return the nodes that a drain or decommission of a known node covers: its further stores, and then itself."""
         further = [view for view in self.nodes.values() if view.first_store == node != view.node]
         return [*[view for view in further if view.state != "removed"], self.nodes[node]]
@@ -142,14 +140,12 @@ class ClusterView:
         ranges = len(self._ranges) - (PD_GROUP_ID in self._ranges)
         return max(0, ranges - self.index.counts.leaders.total() - len(self.target_placements))
 
-    def is_dead(self, view: "NodeView") -> bool:
+    def is_dead(self, view: NodeView) -> bool:
         """Return whether the node has been silent for the cluster's dead-node timeout."""
         return view.silent_seconds * 1000 >= self.settings.dead_milliseconds
 
-    def conditions(self, rooms: Mapping[int, Room] | None = None) -> "dict[int, Condition]":
+    def conditions(self, rooms: Mapping[int, Room] | None = None) -> dict[int, Condition]:
         """Return the condition of each node, ordered by id. A caller that has the `rooms` can pass them."""
-        from argosy.ranges.placement.scheduler.nodes.condition import condition_of
-
         rooms = rooms or self.space.rooms(self.nodes)
         sick = self.sick_list.restricted
         return {
@@ -246,7 +242,7 @@ class ClusterView:
 
     # -- updates from the catalog and from heartbeats ----------------------------------------------------------------
 
-    def update_nodes(self, nodes: "dict[int, NodeView]", now: float) -> None:
+    def update_nodes(self, nodes: dict[int, NodeView], now: float) -> None:
         """Replace the node views and advance the view's clock."""
         self.nodes = nodes
         self.now = now
@@ -364,7 +360,7 @@ class ClusterView:
             info.stats, info.idle_since = UNKNOWN_STATS, 0.0
             self._reindex(group_id, info, self.placement(group_id))
 
-    def hypothetical(self, nodes: "dict[int, NodeView]") -> "ClusterView":
+    def hypothetical(self, nodes: dict[int, NodeView]) -> "ClusterView":
         """Return a copy of the view with the given nodes, in which all running operators have completed.
 
         The copy has no neighbor links, and must not be used to plan splits or merges.
@@ -387,13 +383,11 @@ class ClusterView:
 
     # -- running operators -------------------------------------------------------------------------------------------
 
-    def begin_operator(self, group_id: int, target: Placement | None, operator: "Operator | None" = None) -> None:
+    def begin_operator(self, group_id: int, target: Placement | None, operator: Operator | None = None) -> None:
         """Reserve the group for an operator, and index it under the target placement as if the operator were done.
 
         Operators on one group must never overlap, because each assumes the span and members that it was planned for.
         """
-        from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MoveByLoad
-
         assert group_id not in self.target_placements, f"group {group_id} already has an operator"
         self.target_placements[group_id] = target or self.placement(group_id) or Placement(())
         if target is not None and (actual := self.placement(group_id)) is not None:

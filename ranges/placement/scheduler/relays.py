@@ -3,13 +3,10 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import groupby
-from typing import TYPE_CHECKING
 
 from argosy.ranges.placement.protocol.config import RELAY_WEIGHT
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
-
-if TYPE_CHECKING:
-    from argosy.ranges.placement.scheduler.nodes.view import NodeView
+from argosy.ranges.placement.scheduler.nodes.view import NodeView
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +41,7 @@ def assign_relays(cluster_view: ClusterView, oracle_node: int, limits: RelayLimi
     return relays
 
 
-def _pools(members: "list[NodeView]", size: int) -> "Iterator[list[NodeView]]":
+def _pools(members: list[NodeView], size: int) -> Iterator[list[NodeView]]:
     """Divide the nodes into pools of neighbors. No pool spans two regions."""
     ordered = sorted(members, key=lambda view: (view.locality, view.machine, view.node))
     for _, views in groupby(ordered, key=lambda view: view.locality.region):

@@ -42,7 +42,7 @@ def test_error_names_the_command_that_finds_the_outcome(db, monkeypatch):
     def put_and_lose_reply(self, key, value):
         version = yield from put(self, key, value)
         error = argosy.OutcomeUnknown("unknown")
-        txn_id = self.parts.txn_ids._prefix + self.parts.txn_ids._count.to_bytes(6, "big")
+        txn_id = self._txn_ids._prefix + self._txn_ids._count.to_bytes(6, "big")
         error.ticket = Ticket(self.router.cluster, txn_id, self.keyspace.range_key(key), version).pack()
         raise error
 

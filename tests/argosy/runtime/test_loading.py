@@ -1,12 +1,18 @@
-"""An embedded node loads what a short run has left out. Each program runs in a new process."""
+"""An open loads the node and the key-value API, and no other release follows. Each program runs in a new process."""
+
+import re
 
 import pytest
 
 from tests.argosy.import_support import ROOT, run_python
 
+# Beside the extras, this names what only another kind of open needs.
+LOADED_LATER = re.compile(
+    r"argosy\.(sql\.|backup\.|api.coordination.table_watch|node.transport.tls"
+    r"|runtime\.(async_entry|handles.memory|join|shared))"
+)
 PROLOGUE = """
-import os, subprocess, sys, threading, time, argosy.runtime.wiring
-argosy.runtime.wiring.SHORT_RUN_SECONDS = {seconds}
+import os, sys, threading, argosy
 path = {path!r}
 db = argosy.open(path)
 db.put("key", "value")
@@ -16,71 +22,54 @@ os.chdir("/")
 
 @pytest.fixture
 def run(tmp_path):
-    def run_program(code, seconds=3600):
-        result = run_python("-c", PROLOGUE.format(path=str(tmp_path / "data"), seconds=seconds) + code, path=str(ROOT))
+    def run_program(code):
+        result = run_python("-c", PROLOGUE.format(path=str(tmp_path / "data")) + code, path=str(tmp_path))
         assert result.stderr == ""
         return result.stdout.split()
 
+    (tmp_path / "argosy").symlink_to(ROOT / "argosy")
     return run_program
 
 
-def test_first_request_for_a_service_starts_the_controller(run):
-    code = "print('argosy.runtime.services' in sys.modules); db.split('m'); print(len(db.ranges()))"
-    assert run(code) == ["False", "2"]
-
-
-def test_longer_run_loads_every_request_by_itself(run):
+def test_open_loads_every_request(run):
     code = """
 from argosy.node.base.codec import message_tags
 from argosy.node.protocol.tags import Tag
-while not db.runner.loop._store.is_serving:
-    time.sleep(0.01)
 print(*[name for name, tag in vars(Tag).items() if name.isupper() and tag not in message_tags()])"""
     recovery_files = "RECOVERY_REPLICA_INFO RECOVERY_CATALOG_INFO RECOVERY_NODE_INFO GROUP_DECISION RECOVERY_PLAN"
-    assert run(code, seconds=0.01) == ["LOG_REWRITE", "DATA_DIR_CHANGE", *recovery_files.split()]
+    assert run(code) == ["LOG_REWRITE", "DATA_DIR_CHANGE", *recovery_files.split()]
 
 
-def test_log_with_commands_that_are_not_loaded_is_replayed(run):
-    run("db.add('count', 7); os._exit(0)")
-    assert run("print(db.get('count'))") == ["b'7'"]
-
-
-def test_another_process_is_served_during_a_short_run(run):
-    code = "subprocess.run([sys.executable, '-m', 'argosy', 'get', '--data', path, 'key'], check=True)"
-    assert run(code) == ["value"]
-
-
-def test_node_survives_imports_that_find_no_free_descriptor(run):
-    run("db.put('brief', '', ttl=3600)")
+def test_functions_import_only_extras_or_what_is_loaded(run):
     code = """
-import contextlib, logging, resource
-logging.disable()
-(table,) = db.runner.loop._store.hooks.housekeeping.leases._tables
-((lease_id, entry),) = table.entries.items()
-del sys.modules["argosy.txn.requests.versioned"]
-limits = resource.getrlimit(resource.RLIMIT_NOFILE)
-resource.setrlimit(resource.RLIMIT_NOFILE, (3, limits[1]))
-with contextlib.suppress(argosy.ArgosyError):
-    db.get_versioned("key")
-sys.modules["argosy.txn.requests.versioned"] = argosy.txn.requests.versioned
-entry.deadline = 0.0
-table.schedule(lease_id, entry, 0.0)
-while "brief" in db:
-    time.sleep(0.01)
-print(db.get("key"))
-resource.setrlimit(resource.RLIMIT_NOFILE, limits)"""
-    assert run(code) == ["b'value'"]
+import pathlib, re
+for each in [module for name, module in sys.modules.items() if name.startswith("argosy.")]:
+    source = pathlib.Path(each.__file__).read_text("utf-8") if each.__file__.endswith(".py") else ""
+    for module, name in re.findall(r"  from (argosy\\S+) import (\\w*)", source.partition("def ")[2]):
+        if module not in sys.modules or name and not hasattr(sys.modules[module], name):
+            print(f"{module}.{name}")"""
+    assert [each for each in run(code) if not LOADED_LATER.match(each)] == []
 
 
-def test_node_survives_a_pass_of_collection_whose_code_is_missing(run):
-    code = """
-db.close()
-sys.modules["argosy.txn.gc.worker"] = None
-argosy.runtime.local_node.wall_time = lambda: time.time() + 86400
-with argosy.open(path) as db:
-    db.runner.run(db.runner.loop._store.hooks.housekeeping.finish())
-    print(db.get("key"))"""
-    assert run(code) == ["b'value'"]
+@pytest.mark.parametrize("change", ["pass", "os.makedirs(os.path.dirname(marker)); open(marker, 'w').close()"])
+def test_program_survives_a_removal_or_an_upgrade(run, change):
+    code = f"""
+import logging
+logging.basicConfig(stream=sys.stdout)
+marker = argosy.node.base.imports.__file__
+os.unlink(argosy.__path__[0])
+{change}
+with db.lock("lock"), db.watch("brief") as watch:
+    db.put("brief", "", ttl=60)
+    next(watch)
+db.mapping("mapping")[1] = 2
+db.batch((str(number), bytes(100_000)) for number in range(200))
+try:
+    db.backup(path + "-backup")
+except ImportError as error:
+    print(error)"""
+    expected = r"no writer process: .* restart this program cannot load argosy.backup: .* restart this program$"
+    assert re.search(expected, " ".join(run(code)))
 
 
 def test_fork_waits_for_an_import_in_another_thread(run, tmp_path):

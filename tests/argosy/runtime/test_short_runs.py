@@ -389,7 +389,7 @@ def test_ctrl_c_ends_an_open_that_waits_for_a_cleanup(next_run, monkeypatch):
     try:
         with monkeypatch.context() as patch:
             patch.setattr(event_loop, "UNINTERRUPTED_SECONDS", 0.0)
-            patch.setattr("argosy.txn.leases.cleanup.clean_up", interrupt_and_wait)
+            patch.setattr("argosy.txn.leases.reaper.clean_up", interrupt_and_wait)
             with pytest.raises(KeyboardInterrupt), next_run():
                 pass
     finally:

@@ -49,7 +49,7 @@ EMBEDDED_BUDGETS = {
     "embedded-get": EmbeddedCost(calls=23),
     "reader-first-get": EmbeddedCost(calls=30),
     "reader-get": EmbeddedCost(calls=23),
-    "open-put-close": StartCost(modules=251),
+    "open-put-close": StartCost(modules=560),
 }
 
 

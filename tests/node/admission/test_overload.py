@@ -212,7 +212,7 @@ def test_clients_get_file_descriptors_beyond_a_reserve(limit: int, clients: int)
 def test_connection_limit_refuses_clients_but_accepts_peers(
     network: LoopbackNetwork, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("argosy.node.transport.descriptor_limits.descriptor_budget", lambda: DescriptorBudget(16))
+    monkeypatch.setattr("argosy.node.transport.transport.descriptor_budget", lambda: DescriptorBudget(16))
     node, clients, surplus = (
         network.add_endpoint(node_hello(1)),
         network.add_endpoint(client_hello()),

@@ -19,7 +19,7 @@ def test_interpreter_startup_output_does_not_break_child_processes(tmp_path: Pat
     (tmp_path / "sitecustomize.py").write_text("import sys\nprint('hello')\nsys.stdin.read()\n")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     monkeypatch.setenv("PYTHONUNBUFFERED", "1")
-    monkeypatch.setattr("argosy.node.storage.state.snapshot_export.export_inline", no_inline_export)
+    monkeypatch.setattr("argosy.node.storage.state.store.export_inline", no_inline_export)
     state = StateStore(tmp_path / "state", print)
     apply_entry(state, 1, b"mark")
     state.wait_flushed()

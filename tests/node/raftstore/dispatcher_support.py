@@ -54,7 +54,6 @@ class DispatcherStore(FakeStore):
         self.stall_seconds = 0.0
         self.delivered: list[tuple[Any, ...]] = []
         self.by_group: dict[int, Any] = {group_id: FakeReplica(group_id, self.delivered) for group_id in (0, 5, 6)}
-        self.load_services = lambda: None
         self.replicas = self.hooks = self.routes = self.outbox = self.liveness = self.table = self
         self.members: tuple[tuple[int, str], ...] = ((1, "n1"), (3, "n3"), (4, "n4"))
         self.service_signal, self.versions = Signal(), VersionGate()

@@ -290,7 +290,7 @@ def test_export_on_full_disk_is_empty_and_the_next_runs(state: StateStore, monke
     write_large_row(state, 1)
     state.wait_flushed()
     start = SnapshotExport.start
-    monkeypatch.setattr("argosy.node.storage.state.snapshot_export.export_inline", no_inline_export)
+    monkeypatch.setattr("argosy.node.storage.state.store.export_inline", no_inline_export)
 
     def start_on_full_disk(export: SnapshotExport) -> None:
         with disk_full(LARGE // 2):  # The child process inherits the limit.
@@ -314,7 +314,7 @@ def test_export_that_cannot_start_is_reported_as_empty(path: Path, monkeypatch: 
     def start(export: SnapshotExport) -> None:
         raise OSError(errno.ENOSPC, "no space left")
 
-    monkeypatch.setattr("argosy.node.storage.state.snapshot_export.export_inline", no_inline_export)
+    monkeypatch.setattr("argosy.node.storage.state.store.export_inline", no_inline_export)
     monkeypatch.setattr(SnapshotExport, "start", start)
     state.export_snapshot(7, 1, *FULL_SPAN)
     assert events == [SnapshotExported(7, 0, b"", ())]
@@ -326,7 +326,7 @@ def test_other_export_failure_stops_the_node(state: StateStore, monkeypatch: pyt
     apply_entry(state, 1)
     state.wait_flushed()
     start = SnapshotExport.start
-    monkeypatch.setattr("argosy.node.storage.state.snapshot_export.export_inline", no_inline_export)
+    monkeypatch.setattr("argosy.node.storage.state.store.export_inline", no_inline_export)
 
     def start_with_wrong_path(export: SnapshotExport) -> None:
         export._client._path = Path("/nowhere")

@@ -108,7 +108,7 @@ def test_outage_is_a_serialization_failure_only_if_nothing_was_written(pg, monke
         raise failure
 
     monkeypatch.setattr(TxnCommitter, "commit", fail)
-    monkeypatch.setattr("argosy.txn.client.commit.outcome.resolve_unknown", fail)
+    monkeypatch.setattr("argosy.txn.client.database.resolve_unknown", fail)
     assert (pg.error(text).state, pg.session.status) == (state, "I")
 
 

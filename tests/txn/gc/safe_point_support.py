@@ -1,7 +1,8 @@
 """The helpers that test_safe_point.py shares with other tests."""
 
 from argosy.node.base.coroutine import Sleep
-from argosy.txn.gc.safe_point import CHECKPOINT_SECONDS, GC_START
+from argosy.txn.gc.safe_point import CHECKPOINT_SECONDS
+from argosy.txn.gc.worker import GC_START
 
 
 class FakeGcWorker:

@@ -4,7 +4,8 @@ import pytest
 
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.gc.holds import HoldMonitor
-from argosy.txn.gc.safe_point import GC_START, GcProgress, GcSample, SafePointTracker
+from argosy.txn.gc.safe_point import GcSample, SafePointTracker
+from argosy.txn.gc.worker import GC_START, GcProgress
 from argosy.txn.protocol.config import Retention
 from argosy.txn.protocol.errors import Unavailable
 from tests.txn.gc.safe_point_support import FakeGcWorker

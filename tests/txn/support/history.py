@@ -13,8 +13,8 @@ from argosy.ranges.routing.router import Router
 from argosy.ranges.state.version_rows import (
     VERSION_TXN_ID,
 )
+from argosy.txn.client.commit.committer import TxnIdGenerator
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.parts import TxnIdGenerator
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 from tests.txn.support.in_memory_cluster import FaultRates, HistoryView, InMemoryClient, InMemoryCluster
 
@@ -193,7 +193,7 @@ def start_operation(cluster: InMemoryCluster, client: InMemoryClient, operation:
     router = Router(shared.range_cache, shared.rng, shared.now)
     database = KvDatabase(router, timeout=4.0)
     txn_ids = TxnIdGenerator(cluster.rng.random)
-    database.parts.txn_ids = database.parts.committer._txn_ids = database.parts.writer._txn_ids = txn_ids
+    database._txn_ids = database._committer._txn_ids = database._writer._txn_ids = txn_ids
     operation.txn_id_prefix = txn_ids.next()[:10]
 
     def run() -> Coro[None]:

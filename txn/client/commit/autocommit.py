@@ -7,9 +7,8 @@ from typing import Any
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router, SendResult
-from argosy.txn.client.commit.committer import TxnCommitter, denial_error, is_last_chance, write_error
+from argosy.txn.client.commit.committer import TxnCommitter, TxnIdGenerator, denial_error, is_last_chance, write_error
 from argosy.txn.client.commit.outcome import resolve_unknown
-from argosy.txn.client.parts import TxnIdGenerator
 from argosy.txn.evaluation.conditional import COUNTER_MAX, COUNTER_MIN, parse_counter
 from argosy.txn.protocol.errors import (
     NO_TIMESTAMP_MESSAGE,

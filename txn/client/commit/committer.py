@@ -8,7 +8,7 @@ A caller may abandon a commit at any point, which is equivalent to a client cras
 and a coordinator finishes a two-phase commit on its own.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -20,7 +20,8 @@ from argosy.ranges.base.keys import ETCD_SPACE
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
 from argosy.ranges.routing.router import MOVED, REJECTIONS, RPC_TIMEOUT_SECONDS, Router, SendResult, write_timeout
-from argosy.txn.client.parts import TxnIdGenerator
+from argosy.txn.coordinator.commit_state import CommitState
+from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.protocol.commit_request import (
     CHUNK_BYTES_MAX,
@@ -160,6 +161,21 @@ class CommitSet:
         return request
 
 
+class TxnIdGenerator:
+    """A generator of unique transaction ids: 80 random bits per client, followed by a counter."""
+
+    __slots__ = ("_count", "_prefix")
+
+    def __init__(self, rng: Callable[[], float]) -> None:
+        self._prefix = b"".join(int(rng() * (1 << 40)).to_bytes(5, "big") for _ in range(2))
+        self._count = 0
+
+    def next(self) -> bytes:
+        """Return a new 16-byte id."""
+        self._count += 1
+        return self._prefix + self._count.to_bytes(6, "big")
+
+
 class TxnCommitter:
     """The client-side driver of commits.
 
@@ -225,9 +241,6 @@ class TxnCommitter:
     def validate_reads(self, commit_set: CommitSet, timeout: float) -> Coro[None]:
         """Raise Aborted unless the read set is unchanged at `min_commit_ts`. Raises Unavailable."""
         # Imported here because no other operation runs the coordinator's code in a client.
-        from argosy.txn.coordinator.commit_state import CommitState
-        from argosy.txn.coordinator.coordinator import TxnCoordinator
-
         # The transaction holds no intents, so it may wait for any other, as one with priority 0 does (rule C6).
         txn_id, deadline, reads = self._txn_ids.next(), self._router.now() + timeout, frozenset(commit_set.reads)
         txn = CommitState(txn_id, commit_set.start_ts, 0, deadline, (), (), reads, commit_set.spans, False)

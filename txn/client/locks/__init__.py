@@ -1,4 +1,4 @@
-"""The client's side of locks (rules N1 to N10 and N13 to N16). A program that takes none never loads this package.
+"""The client's side of locks (rules N1 to N10 and N13 to N16).
 
 - `locker`: a session's identity among the lock holders, and how long it waits.
 - `records`: the record of one lock, and the terms and the result of a request.

@@ -16,6 +16,7 @@ from argosy.node.base.errors import RequestRejected
 from argosy.node.base.spans import Span
 from argosy.node.base.terminal import escape_control_chars
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.contention.messages import GetRival, RivalResponse
 
 T = TypeVar("T")
 SITES_MAX: Final = 10_000  # for keys, and likewise for spans
@@ -123,8 +124,6 @@ class ReadTrace:
         return ""
 
     def _remote_rival(self, range_key: bytes) -> Coro[str]:
-        from argosy.txn.contention.messages import GetRival, RivalResponse
-
         with suppress(RequestRejected):  # The cluster is too old, or the user may not read the key.
             query = GetRival(range_key, self.attempt.start_ts)
             result = yield from self.attempt.database.router.call(range_key, query, RIVAL_SECONDS)

@@ -8,14 +8,14 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
+from argosy.txn.client.retries import turns
 from argosy.txn.client.retries.explaining import ReadTrace, function_name, noting_commit, watched_commits
+from argosy.txn.client.retries.turns import Turns
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown
 
 if TYPE_CHECKING:
     from argosy.txn.client.database import KvDatabase
-    from argosy.txn.client.retries.turns import Turns
-
 BACKOFF_SECONDS_MIN = 0.005
 BACKOFF_SECONDS_MAX = 0.5
 # After more failures than this the queue evidently does not help, as against plain puts, and retries also back off.
@@ -63,13 +63,13 @@ class RetryLoop:
         attempt = self._database.begin(self._priority)
         if self._failures and self._function is not None:
             self.trace = ReadTrace(attempt)
-        if self._turns is not None or self._database.parts.contention_hints.by_key:
+        if self._turns is not None or self._database.contention_hints.by_key:
             self._ensure_turns().attach(attempt.state)
         return attempt
 
     def heed_hints(self) -> None:
         """Let the commit of an attempt that `begin` did not create give way to those who wait for its keys."""
-        if self._database.parts.contention_hints.by_key:
+        if self._database.contention_hints.by_key:
             self._ensure_turns()
 
     def commit(self, attempt: KvTransaction, may_defer: bool = True) -> Coro[int]:
@@ -82,7 +82,7 @@ class RetryLoop:
             return noting_commit(commit, attempt, self._function)
         return commit
 
-    def _commit_in_turn(self, attempt: KvTransaction, turns: "Turns", may_defer: bool) -> Coro[int]:
+    def _commit_in_turn(self, attempt: KvTransaction, turns: Turns, may_defer: bool) -> Coro[int]:
         has_time = self._deadline is None or self._database.router.now() < self._deadline
         if may_defer and has_time and not attempt.finished and turns.should_defer(attempt.state):
             self._deferred = True
@@ -132,11 +132,9 @@ class RetryLoop:
         if self._turns is not None and self._turns.is_queued:
             yield Spawn(self._turns.leave_queues())
 
-    def _ensure_turns(self) -> "Turns":
+    def _ensure_turns(self) -> Turns:
         if self._turns is None:
-            from argosy.txn.client.retries import turns  # A program without conflicts never loads it.
-
             code = getattr(self._function, "__code__", None)
-            self._turns = turns.Turns(self._database.router, self._database.parts.contention_hints, code)
+            self._turns = turns.Turns(self._database.router, self._database.contention_hints, code)
         self._turns.deadline = self._deadline or 0.0
         return self._turns

@@ -4,7 +4,6 @@ They run in the process that registered the instance, each in a short-lived thre
 client could then make it connect to any address.
 """
 
-import http.client
 import socket
 from contextlib import closing
 from urllib.parse import urlsplit
@@ -48,6 +47,8 @@ class Http(Check):
         self._target = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
 
     def _failure(self) -> str:
+        import http.client  # It loads OpenSSL.
+
         connect = http.client.HTTPSConnection if self._secure else http.client.HTTPConnection
         with closing(connect(self._host, self._port, timeout=self.timeout)) as connection:
             connection.request("GET", self._target, headers={"Connection": "close", "User-Agent": "argosy"})
@@ -134,6 +135,8 @@ class ThreadProbe(Probe):
         return self._result
 
     def _run(self) -> None:
+        import http.client
+
         try:
             self._result = self._check._failure()
         except (OSError, ValueError, http.client.HTTPException) as error:

@@ -8,7 +8,6 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from math import exp, inf
 from statistics import median_low
-from typing import TYPE_CHECKING
 
 from argosy.node.storage.disk.space import UNLIMITED_BYTES
 from argosy.ranges.placement.protocol.config import (
@@ -18,9 +17,7 @@ from argosy.ranges.placement.protocol.config import (
     GROWTH_HORIZON_SECONDS,
     REPAIR_FILL,
 )
-
-if TYPE_CHECKING:
-    from argosy.ranges.placement.scheduler.nodes.view import NodeView
+from argosy.ranges.placement.scheduler.nodes.view import NodeView
 
 
 @dataclass(slots=True)
@@ -96,7 +93,7 @@ class SpaceView:
         self._now = now
         self._written = {node: size * weight for node, size in self._written.items() if abs(size) >= 1}
 
-    def rooms(self, nodes: "Mapping[int, NodeView]") -> dict[int, Room]:
+    def rooms(self, nodes: Mapping[int, NodeView]) -> dict[int, Room]:
         """Return the room of every node, for the caller to plan with."""
         rooms = {node: Room() for node in nodes}
         reports = {node: view.vitals for node, view in nodes.items() if view.vitals and view.vitals.capacity}

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from statistics import median_high, median_low
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from argosy.node.liveness.delays import MICROSECONDS, Delay
 from argosy.ranges.placement.protocol.conditions import NodeVitals, Sickness
@@ -21,9 +21,7 @@ from argosy.ranges.placement.protocol.config import (
     SLOW_LINK_SECONDS,
     SLOW_SYNC_SECONDS,
 )
-
-if TYPE_CHECKING:
-    from argosy.ranges.placement.scheduler.nodes.view import NodeView
+from argosy.ranges.placement.scheduler.nodes.view import NodeView
 
 
 class _Reading(NamedTuple):
@@ -58,7 +56,7 @@ class SickList:
         self._first_seen = {}
         self._now = now
 
-    def examine(self, nodes: "Mapping[int, NodeView]", now: float) -> None:
+    def examine(self, nodes: Mapping[int, NodeView], now: float) -> None:
         """Age the records, and add the symptoms that have lasted for CONFIRM_SECONDS."""
         aged = [each._replace(age=each.age + now - self._now) for each in self.records.values()]
         self.records = {each.node: each for each in aged if each.age < SICKNESS_MEMORY_SECONDS}
@@ -75,7 +73,7 @@ class SickList:
                 self.records[node] = symptom._replace(relapses=relapses)
         self._restrict_minority(nodes, {view.machine for view in live.values()})
 
-    def _restrict_minority(self, nodes: "Mapping[int, NodeView]", live_machines: set[int]) -> None:
+    def _restrict_minority(self, nodes: Mapping[int, NodeView], live_machines: set[int]) -> None:
         """Restrict the nodes with the latest symptoms (rule SN3), even while their heartbeats are late."""
         machines: set[int] = set()
         self.restricted = {}
@@ -87,7 +85,7 @@ class SickList:
                     self.restricted[each.node] = each
 
 
-def _symptoms(nodes: "Mapping[int, NodeView]") -> Iterator[Sickness]:
+def _symptoms(nodes: Mapping[int, NodeView]) -> Iterator[Sickness]:
     reports = {node: view.vitals for node, view in nodes.items() if view.vitals is not None}
     for node, figures in _outliers(nodes, _link_readings(nodes, reports), SLOW_LINK_SECONDS):
         yield Sickness(node, "slow link", f"round trips to it take up to {figures}; check its network")
@@ -106,7 +104,7 @@ def _reading(delay: Delay, subject: NodeVitals, distance: float = 0.0) -> _Readi
     )
 
 
-def _link_readings(nodes: "Mapping[int, NodeView]", reports: Mapping[int, NodeVitals]) -> dict[int, _Reading]:
+def _link_readings(nodes: Mapping[int, NodeView], reports: Mapping[int, NodeVitals]) -> dict[int, _Reading]:
     """Return for each node the round trip that most of the other machines measure to it (rule SN2)."""
     readings: defaultdict[int, dict[int, _Reading]] = defaultdict(dict)
     for reporter, vitals in reports.items():
@@ -123,7 +121,7 @@ def _link_readings(nodes: "Mapping[int, NodeView]", reports: Mapping[int, NodeVi
 
 
 def _outliers(
-    nodes: "Mapping[int, NodeView]", readings: Mapping[int, _Reading], floor: float
+    nodes: Mapping[int, NodeView], readings: Mapping[int, _Reading], floor: float
 ) -> Iterator[tuple[int, str]]:
     """Yield the nodes that are far slower than the median machine, with both figures (rule SN1)."""
     by_machine = {nodes[node].machine: each for node, each in sorted(readings.items(), key=lambda item: item[1])}

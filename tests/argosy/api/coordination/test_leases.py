@@ -10,7 +10,6 @@ import argosy
 import argosy.testing
 from argosy.txn.leases.client import lease_client
 from tests.argosy.event_loops import on_each_loop
-from tests.argosy.import_support import ROOT, run_python
 
 
 def test_a_lease_block_deletes_its_keys(opener):
@@ -112,11 +111,3 @@ def test_a_connection_gets_a_thread_only_for_keep_alives(served_node):
         with db.lease(60), db.lease(30):
             assert len(set(threading.enumerate()) - before) == 1
     assert set(threading.enumerate()) <= before
-
-
-def test_a_client_without_leases_does_not_import_them(served_node):
-    code = (
-        f"import argosy, sys; argosy.connect({served_node[0]!r}).put('a', '1'); "
-        "print([name for name in sys.modules if '.leases' in name])"
-    )
-    assert run_python("-c", code, path=str(ROOT)).stdout == "[]\n"

@@ -128,7 +128,7 @@ def test_scrub_finds_damage_in_previously_verified_rows(path, open_store, damage
 
 
 def test_large_snapshot_with_a_lost_row_is_not_exported(path, open_store, monkeypatch):
-    monkeypatch.setattr("argosy.node.storage.state.snapshot_export.export_inline", no_inline_export)
+    monkeypatch.setattr("argosy.node.storage.state.store.export_inline", no_inline_export)
     corruption.lose_row(path, VICTIM)
     state = open_store()
     state.export_snapshot(1, 1, *FULL_SPAN)

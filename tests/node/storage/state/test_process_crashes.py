@@ -98,7 +98,7 @@ def test_crashes_of_idle_writers_do_not_count_toward_the_limit(state: StateStore
 
 
 def test_export_process_is_reused_until_it_is_idle(state: StateStore, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("argosy.node.storage.state.snapshot_export.export_inline", no_inline_export)
+    monkeypatch.setattr("argosy.node.storage.state.store.export_inline", no_inline_export)
     client, children = state._export_client, []
     for index in (1, 2, 3):
         state.put(b"k", b"%d" % index, b"v")
@@ -118,7 +118,7 @@ def test_export_process_is_reused_until_it_is_idle(state: StateStore, monkeypatc
 
 
 def test_killed_snapshot_export_is_restarted(state: StateStore, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("argosy.node.storage.state.snapshot_export.export_inline", no_inline_export)
+    monkeypatch.setattr("argosy.node.storage.state.store.export_inline", no_inline_export)
     apply_entry(state, 1, b"m")
     state.wait_flushed()
     state.export_snapshot(1, 1, *FULL_SPAN)

@@ -238,7 +238,7 @@ def test_snapshot_holds_durable_rows_and_restores_into_another_store(
     state: StateStore, reported: list[Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, large: bool
 ) -> None:
     if large:
-        monkeypatch.setattr("argosy.node.storage.state.snapshot_export.export_inline", no_inline_export)
+        monkeypatch.setattr("argosy.node.storage.state.store.export_inline", no_inline_export)
     for index in range(1, 6):
         apply_entry(state, index, b"mark%d" % index)
     state.put(b"zzz", b"\1", b"outside")

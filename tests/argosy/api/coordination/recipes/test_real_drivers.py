@@ -1,8 +1,6 @@
 """The recipes under threads, asyncio and trio, embedded and remote, and their argument checks."""
 
 import signal
-import subprocess
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -109,8 +107,3 @@ BAD_CALLS = {
 def test_bad_argument_is_explained(served_node, message):
     with pytest.raises(argosy.BadInput, match=message):
         BAD_CALLS[message](served_node[1])
-
-
-def test_program_without_recipes_does_not_import_them():
-    code = "import argosy, sys; argosy.Database; print([name for name in sys.modules if '.recipes' in name])"
-    assert subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout == "[]\n"

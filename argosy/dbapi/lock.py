@@ -11,7 +11,7 @@ from types import FrameType
 from typing import Any, TypeVar, TypeVarTuple
 
 from argosy.node.base.fork import fork_registry, holds_fork_lock, notice_fork
-from argosy.node.base.interrupts import find_frame
+from argosy.node.base.interrupts import deferred_errors, find_frame, raise_deferred
 from argosy.node.base.threads import in_own_thread
 from argosy.node.drivers.blocking import REENTRANT_CALL_MESSAGE, NestedCall
 
@@ -50,6 +50,8 @@ class CallLock:
                 lock.release()
             except RuntimeError:  # The lock was not acquired.
                 pass
+            if deferred_errors:
+                raise_deferred()
 
     def release_after_fork(self) -> None:
         """Replace the lock in a forked child, where its holder does not exist."""

@@ -6,11 +6,13 @@ of SIGINT handler are left unwrapped, because event loops check that their own i
 `functools.partial`, which asyncio uses.
 
 Uninterruptible methods are recognized by inspecting the stack when a signal arrives, so they cost nothing otherwise.
+An exception that finds no call to cancel is raised when the entry point ends. Elsewhere, a timer repeats the signal.
 """
 
 import ctypes
 import os
 import signal
+import sys
 import threading
 from collections.abc import Callable
 from functools import partial
@@ -52,6 +54,7 @@ class Cancellable(Protocol):
 
 
 running_calls: dict[int, Cancellable] = {}  # the innermost call of each thread, by the thread's id
+deferred_errors: "dict[DeferredHandler, BaseException]" = {}  # the exceptions that the main thread has yet to raise
 
 
 def cancel_call(thread: int, error: BaseException) -> bool:
@@ -87,16 +90,18 @@ class DeferredHandler:
 
     def __init__(self, wrapped: Callable[[int, FrameType | None], Any]) -> None:
         self.wrapped = wrapped
-        self.pending: BaseException | None = None
+        self._is_repeating = False
 
     def __call__(self, signum: int, frame: FrameType | None) -> None:
         """Run the wrapped handler, or raise the exception that was deferred earlier."""
         inner = find_frame(frame, _swallows_exceptions) or find_frame(frame)
-        pending, self.pending = self.pending, None
+        pending = deferred_errors.pop(self, None)
+        is_repeat, self._is_repeating = self._is_repeating, False
         try:
             if pending is not None:
                 raise pending
-            self.wrapped(signum, frame)
+            if not is_repeat:  # Otherwise its exception was raised while the signal was under way.
+                self.wrapped(signum, frame)
         except BaseException as error:
             # Under gevent, a handler can run in a background thread, or in the call of any greenlet.
             if green.is_active() and (inner is not None or green.is_own_greenlet()):
@@ -106,7 +111,7 @@ class DeferredHandler:
                 raise
             if cancel_call(threading.get_ident(), error):
                 return
-            self.pending = error
+            deferred_errors[self] = error
             threading.Timer(REDELIVERY_SECONDS, self._redeliver, (threading.get_ident(), signum)).start()
 
     def _redeliver(self, thread: int, signum: int) -> None:
@@ -114,12 +119,14 @@ class DeferredHandler:
 
         Such a signal would reach an unrelated handler or terminate the program.
         """
-        if self.pending is None:  # The exception has been raised meanwhile.
+        is_installed = _get_handler(signum) is self
+        if self not in deferred_errors:  # The exception has been raised meanwhile.
             return
-        if signum not in TIMER_SIGNALS or _get_handler(signum) is self:
+        self._is_repeating = is_installed
+        if not is_installed:
+            del deferred_errors[self]
+        if is_installed or signum not in TIMER_SIGNALS:
             signal.pthread_kill(thread, signum)
-        else:
-            self.pending = None
 
 
 _deferred_int_handler = DeferredHandler(DEFAULT_INT_HANDLER)
@@ -131,10 +138,19 @@ _settled_handlers: list[object] = []
 
 def raise_deferred_interrupt() -> None:
     """Raise a Ctrl-C that is being deferred. Long uninterruptible work calls this where it can stop safely."""
-    error = _deferred_int_handler.pending
-    if error is not None and _is_main_thread():
-        _deferred_int_handler.pending = None
-        raise error
+    if _is_main_thread() and _deferred_int_handler in deferred_errors:
+        raise deferred_errors.pop(_deferred_int_handler)
+
+
+def raise_deferred() -> None:
+    """Raise a deferred exception at the end of an entry point, unless that runs inside other uninterruptible code.
+
+    Hot paths test `deferred_errors` first. No call may follow, since Python would run signal handlers there.
+    """
+    outer = sys._getframe(1).f_back
+    is_safe = _is_main_thread() and not find_frame(outer) and not find_frame(outer, _swallows_exceptions)
+    if is_safe and deferred_errors:
+        raise deferred_errors.popitem()[1]
 
 
 def defer_signals() -> None:
@@ -161,7 +177,7 @@ def restore_signals() -> None:
     _swap_int_handler(_deferred_int_handler, DEFAULT_INT_HANDLER)
     for signum in DEFERRED_SIGNALS:
         handler = _get_handler(signum)
-        if type(handler) is DeferredHandler and handler.pending is None and _is_main_thread():
+        if type(handler) is DeferredHandler and handler not in deferred_errors and _is_main_thread():
             _replace_handler(signum, handler.wrapped)
     if signal.default_int_handler is _deferred_int_handler and _is_main_thread():  # The program has set its own since.
         vars(signal)["default_int_handler"] = DEFAULT_INT_HANDLER

@@ -25,7 +25,15 @@ from argosy.node.base.codec import FastStruct
 from argosy.node.base.coroutine import Coro, DoneCallback, Send
 from argosy.node.base.errors import NodeError
 from argosy.node.base.fork import fork_registry, notice_fork
-from argosy.node.base.interrupts import cancel_call, defer_signals, find_frame, running_calls, uninterruptible
+from argosy.node.base.interrupts import (
+    cancel_call,
+    defer_signals,
+    deferred_errors,
+    find_frame,
+    raise_deferred,
+    running_calls,
+    uninterruptible,
+)
 from argosy.node.base.threads import new_thread, own_threads
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
 from argosy.node.transport.transport import Transport
@@ -207,6 +215,8 @@ class BlockingDriver:
                 del running_calls[caller]
             else:
                 running_calls[caller] = outer_call
+            if deferred_errors:
+                raise_deferred()
         try:
             if call.cancel_error is not None:
                 raise call.cancel_error
@@ -234,6 +244,8 @@ class BlockingDriver:
         self._lock.release()
         if self._incoming:
             self._serve_latecomers()
+        if deferred_errors:
+            raise_deferred()
         return reply
 
     def _enqueue(self, call: _Call) -> None:

@@ -8,6 +8,7 @@ from argosy.api.arguments import as_bytes, as_span
 from argosy.api.mapping.keys import Key, pack, pack_prefix, unpack
 from argosy.api.mapping.values import CodecChoice, choose_codec
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.interrupts import deferred_errors, raise_deferred
 from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.keys import USER_SPACE
@@ -109,6 +110,9 @@ class RowFormat:
                 f"cannot decode the value of {self._describe(key)}: {_reason(error)}; open the mapping with the codec "
                 "that wrote it, or overwrite or delete the key"
             ) from error
+        finally:
+            if deferred_errors:
+                raise_deferred()
 
     def decode_item(self, row: tuple[bytes, bytes]) -> tuple[Any, Any]:
         """Return the key and the value of a row. Raises DecodeError."""

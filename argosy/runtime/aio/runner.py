@@ -7,7 +7,7 @@ from typing import Any, TypeVar
 from argosy.node.base.coroutine import Coro, DoneCallback, Send
 from argosy.node.base.errors import AddressError, NodeError
 from argosy.node.base.fork import fork_registry, notice_fork
-from argosy.node.base.interrupts import uninterruptible
+from argosy.node.base.interrupts import deferred_errors, raise_deferred, uninterruptible
 from argosy.node.base.terminal import escape_control_chars
 from argosy.node.drivers.blocking import FORKED_MESSAGE, Drivable
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
@@ -76,7 +76,10 @@ class TaskRunner:
             self._checkpoint_at = now + LOCAL_READS_SECONDS
         if now >= self._checkpoint_at or not self._host.is_current():
             return None
-        return self._loop.try_read(now, instruction)
+        reply = self._loop.try_read(now, instruction)
+        if deferred_errors:
+            raise_deferred()
+        return reply
 
     async def run_in_thread(self, function: Callable[[], T]) -> T:
         """Call a function in a worker thread, and return its result. A cancellation waits for it."""

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NoReturn, Self
 from argosy.api.sync import Database
 from argosy.node.base.errors import DirectoryInUse, NodeError
 from argosy.node.base.fork import fork_registry, notice_fork
-from argosy.node.base.interrupts import defer_signals, restore_signals, uninterruptible
+from argosy.node.base.interrupts import defer_signals, raise_deferred, restore_signals, uninterruptible
 from argosy.node.base.threads import in_own_thread
 from argosy.node.drivers.blocking import OWN_THREAD_MESSAGE, NestedCall
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
@@ -61,6 +61,11 @@ class DatabaseHandle(Database):
         fork_registry.add(self)
         if eager:
             self._ensure_open()
+        try:
+            raise_deferred()
+        except BaseException:
+            self.close()
+            raise
 
     @uninterruptible
     def _ensure_open(self) -> Database:
@@ -107,6 +112,7 @@ class DatabaseHandle(Database):
                 opened[0].close()
         finally:
             restore_signals()
+            raise_deferred()
 
     def release_after_fork(self) -> None:
         """Forget the parent's connection in a forked child, so that the next use makes a new one."""
@@ -133,6 +139,11 @@ class DatabaseHandle(Database):
         self._check_can_enter()
         self._bind()
         self._entered = True
+        try:
+            raise_deferred()
+        except BaseException:
+            self.close()
+            raise
         return self
 
     @uninterruptible
@@ -140,6 +151,7 @@ class DatabaseHandle(Database):
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         self.close()
+        raise_deferred()
 
     async def __aenter__(self) -> "AsyncDatabase":
         self._check_can_enter()

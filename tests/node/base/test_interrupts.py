@@ -14,7 +14,13 @@ import trio
 from argosy.node.base.codec import encode_plain
 from argosy.node.base.coroutine import DoneCallback
 from argosy.node.base.errors import NodeError
-from argosy.node.base.interrupts import DEFAULT_INT_HANDLER, defer_signals, restore_signals
+from argosy.node.base.interrupts import (
+    DEFAULT_INT_HANDLER,
+    defer_signals,
+    deferred_errors,
+    restore_signals,
+    uninterruptible,
+)
 from tests.node.support.caller_threads import TIMEOUT_SECONDS, BlockedCoroutine, CallerThreads
 from tests.node.support.fake_node import DURABLE, PLAIN, request_frame
 
@@ -79,29 +85,48 @@ def test_signal_handler_exception_cancels_call_but_not_node(callers: CallerThrea
         signal.signal(signum, before)
 
 
-def test_late_timer_signal_is_not_redelivered_to_another_handler(
+def raise_timeout(*_: object) -> None:
+    raise TimeoutError
+
+
+@uninterruptible
+def raise_alarm(*_: object) -> None:
+    defer_signals()
+    signal.raise_signal(signal.SIGALRM)
+
+
+def join_timers() -> None:
+    for timer in threading.enumerate():
+        if isinstance(timer, threading.Timer):
+            timer.join()
+
+
+def test_local_read_raises_the_exception_itself_and_once(
     callers: CallerThreads, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The program may have set its next timeout by then, or restored the default action, which terminates it."""
-
-    def raise_timeout(*_: Any) -> None:
-        raise TimeoutError
-
-    def raise_alarm(*_: Any) -> None:
-        signal.raise_signal(signal.SIGALRM)
-
     assert callers.call(PLAIN)
     callers.driver._next_poll_at = float("inf")
     monkeypatch.setattr(callers.node.event_loop, "try_read", raise_alarm)
     before = signal.signal(signal.SIGALRM, raise_timeout)
     try:
-        callers.driver.try_read(PLAIN)  # type: ignore[arg-type]
+        with pytest.raises(TimeoutError):
+            while True:  # The daemon may hold the lock.
+                callers.driver.try_read(PLAIN)  # type: ignore[arg-type]
+                assert not deferred_errors
+        join_timers()
+    finally:
+        signal.signal(signal.SIGALRM, before)
+
+
+def test_late_timer_signal_is_not_redelivered_to_another_handler(callers: CallerThreads) -> None:
+    """The program may have set its next timeout by then, or restored the default action, which terminates it."""
+    before = signal.signal(signal.SIGALRM, raise_timeout)
+    try:
+        raise_alarm()
         signal.signal(signal.SIGALRM, raise_timeout)
-        for timer in threading.enumerate():
-            if isinstance(timer, threading.Timer):
-                timer.join()
+        join_timers()
         with pytest.raises(TimeoutError):  # The handler is still installed when the database is closed.
-            callers.driver.try_read(PLAIN)  # type: ignore[arg-type]
+            raise_alarm()
             restore_signals()
             threading.Event().wait(TIMEOUT_SECONDS)
     finally:
@@ -130,16 +155,6 @@ def test_interrupt_cancels_call_of_waiting_thread(callers: CallerThreads) -> Non
     blocked.finish()
     callers.join()
     assert callers.errors == []
-
-
-def test_try_read_returns_before_interrupt_is_raised(callers: CallerThreads, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert callers.call(PLAIN)
-    callers.driver._next_poll_at = float("inf")
-    try_read = callers.node.event_loop.try_read
-    monkeypatch.setattr(callers.node.event_loop, "try_read", lambda *args: send_sigint() or try_read(*args))  # type: ignore[func-returns-value]
-    assert callers.driver.try_read(PLAIN) == PLAIN  # type: ignore[arg-type]
-    with pytest.raises(KeyboardInterrupt):
-        threading.Event().wait(TIMEOUT_SECONDS)
 
 
 def test_interrupt_outside_call_is_immediate(callers: CallerThreads) -> None:

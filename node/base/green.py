@@ -15,6 +15,7 @@ from typing import Final, TypeVar
 
 T = TypeVar("T")
 SHIELD_NAME: Final = "argosy call"
+YIELD_SECONDS: Final = 1e-9  # After `sleep(0)`, gevent looks at its timers and sockets only now and then.
 _parked: list[object] = []  # Collecting a greenlet would run its `finally` blocks.
 
 
@@ -49,7 +50,7 @@ def stay_in_process(pid: int) -> None:
 def wait_readable(descriptor: int, timeout: float | None) -> None:
     """Let other greenlets run until a descriptor is readable, or at most for `timeout`."""
     if timeout == 0:
-        sys.modules["gevent"].sleep(0)
+        sys.modules["gevent"].sleep(YIELD_SECONDS)
         return
     with suppress(TimeoutError):
         import_module("gevent.socket").wait_read(descriptor, timeout)

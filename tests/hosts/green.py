@@ -3,11 +3,12 @@
 import os
 import signal
 import socket
-from contextlib import suppress
+from contextlib import closing, suppress
 
 import gevent
 
 import argosy
+from argosy.node.transport.readiness import new_readiness
 from tests.hosts.checks import check_api, expect, increment
 
 
@@ -44,6 +45,14 @@ def check_interrupts(db):
     expect(db["after"], b"interrupts")
 
 
+def check_timers():
+    with closing(new_readiness()) as readiness:
+        due = gevent.spawn_later(0, int)
+        readiness.poll(0.0, 1)
+        readiness.poll(0.0, 1)
+    expect(due.ready(), True)
+
+
 def check_fork():
     with argosy.open("forked", shared=True) as db:
         db["counter"] = "0"
@@ -66,4 +75,5 @@ def run():
             check_api(db)
             check_waits(db)
             check_interrupts(db)
+    check_timers()
     check_fork()

@@ -12,7 +12,7 @@ import subprocess
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from types import ModuleType, SimpleNamespace
+from types import SimpleNamespace
 from typing import Any, cast
 
 from argosy.node.base import green
@@ -71,12 +71,9 @@ def _popen_class() -> type[subprocess.Popen[bytes]]:
 
     gevent's class runs the fork handlers, which close the descriptors that the child is to inherit.
     """
-    spec = subprocess.__spec__
-    if "gevent.monkey" not in sys.modules or spec is None or spec.loader is None:
+    copy = green.private_copy(subprocess)
+    if copy is subprocess:
         return subprocess.Popen
-    copy = ModuleType(spec.name)
-    copy.__spec__ = spec
-    spec.loader.exec_module(copy)
     vars(copy).update(TimeoutExpired=subprocess.TimeoutExpired, os=SimpleNamespace(**vars(os) | {"close": green.close}))
     return cast(type[subprocess.Popen[bytes]], copy.Popen)
 

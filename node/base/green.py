@@ -4,13 +4,14 @@ The background threads of a database are then greenlets too. A program may patch
 imported Argosy, so locks and queues must be looked up in their modules when they are created.
 """
 
+import builtins
 import os
 import sys
 import threading
 from collections.abc import Callable
 from contextlib import suppress
 from importlib import import_module
-from types import ModuleType
+from types import ModuleType, SimpleNamespace
 from typing import Final, TypeVar
 
 T = TypeVar("T")
@@ -32,6 +33,24 @@ def original(module: ModuleType, name: str, current: Callable[[], T]) -> T:
         return current()
     member: T = monkey.get_original(module.__name__, name)
     return member
+
+
+def private_copy(module: ModuleType, unpatched: str = "") -> ModuleType:
+    """Run a standard module again, out of gevent's reach. It sees the module named `unpatched` without any patches."""
+
+    def import_original(name: str, *arguments: object) -> object:
+        imported = import_any(name, *arguments)
+        originals = sys.modules["gevent.monkey"].saved.get(name, {})
+        return SimpleNamespace(**vars(imported) | originals) if name == unpatched else imported
+
+    spec = module.__spec__
+    if "gevent.monkey" not in sys.modules or spec is None or spec.loader is None:
+        return module
+    import_any: Callable[..., ModuleType] = builtins.__import__
+    copy = ModuleType(spec.name)
+    vars(copy).update(__spec__=spec, __builtins__=vars(builtins) | {"__import__": import_original})
+    spec.loader.exec_module(copy)
+    return copy
 
 
 def close(descriptor: int) -> None:

@@ -46,7 +46,8 @@ class PortableReadiness(Readiness):
     """The implementation for systems without epoll, over the standard library's selector."""
 
     def __init__(self) -> None:
-        self._selector = selectors.DefaultSelector()
+        # gevent's own selector has no descriptor, and gevent removes the calls that the original one needs.
+        self._selector = green.private_copy(selectors, unpatched="select").DefaultSelector()
 
     def register(self, descriptor: int, events: int, /) -> None:
         """Add a descriptor."""
@@ -111,7 +112,9 @@ class GreenReadiness(Readiness):
 
 def new_readiness() -> Readiness:
     """Return an empty set of descriptors."""
+    inner: Readiness
     if sys.platform == "linux":
-        epoll = green.original(select, "epoll", lambda: select.epoll)()
-        return GreenReadiness(epoll) if green.is_active() else epoll
-    return PortableReadiness()
+        inner = green.original(select, "epoll", lambda: select.epoll)()
+    else:
+        inner = PortableReadiness()
+    return GreenReadiness(inner) if green.is_active() else inner

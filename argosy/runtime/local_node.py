@@ -364,7 +364,7 @@ class LocalNode:
             if options.shared:
                 raise DirectoryError(
                     f"cannot create the socket through which {directory.path} is shared: {error}; use a directory "
-                    "with a shorter path on a local disk"
+                    "on a local disk"
                 ) from error
 
     def _load_identity(self, directory: DataDir, options: NodeOptions) -> StoredIdentity:

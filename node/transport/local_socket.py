@@ -1,9 +1,9 @@
 """The Unix socket through which processes on the same machine reach the node of a data directory.
 
 A node of a shared directory listens on the file SOCKET_FILE inside it, which also works between containers that mount
-the directory. Any other node must leave no socket file behind, because tools such as `shutil.copytree` fail on one. On
-Linux it listens on an abstract socket instead, which is named after the directory's device and inode. A client tries
-both.
+the directory. On Linux, any other node listens on an abstract socket, which is named after the directory's device and
+inode, because tools such as `shutil.copytree` fail on a socket file. A client tries both. Other systems have only the
+file.
 
 An abstract socket has no permissions, and any user can bind its name. Both sides therefore check the peer's user id.
 """
@@ -84,9 +84,7 @@ def _listen(directory: os.PathLike[str], as_file: bool) -> Socket:
     sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
         sock.setblocking(False)
-        if not (as_file and _bind_file(sock, directory)):
-            if not _IS_LINUX:
-                raise OSError(errno.EAFNOSUPPORT, "only Linux has abstract sockets")
+        if not ((as_file or not _IS_LINUX) and _bind_file(sock, directory)):
             sock.bind(_abstract_address(os.stat(directory)))
         sock.listen(BACKLOG)
     except BaseException:
@@ -111,10 +109,18 @@ def _bind_file(sock: Socket, directory: os.PathLike[str]) -> bool:
 
 
 def _with_file_address(directory: os.PathLike[str], use: Callable[[bytes], None]) -> None:
-    """Call `use` with an address of the socket file. On Linux, a descriptor of the directory shortens a long path."""
+    """Call `use` with an address of the socket file. A link to the directory shortens a long path."""
     address = os.fsencode(Path(directory, SOCKET_FILE))
-    if len(address) <= SOCKET_PATH_BYTES_MAX or not _IS_LINUX:
+    if len(address) <= SOCKET_PATH_BYTES_MAX:
         use(address)
+        return
+    if not _IS_LINUX:
+        import tempfile
+
+        with tempfile.TemporaryDirectory(prefix="argosy-", dir="/tmp") as private:  # TMPDIR may be too long itself.
+            link = Path(private, "data")
+            link.symlink_to(Path(directory).absolute())
+            use(os.fsencode(link / SOCKET_FILE))
         return
     descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:

@@ -60,6 +60,8 @@ def _find_preadv2() -> Callable[..., int] | None:
 
 def missing_features(data_file: os.PathLike[str]) -> list[str]:
     """Return a warning for each feature that a node must do without. `data_file` is on its file system."""
+    if sys.platform != "linux":  # These are Linux's features, so no other build of Python would help.
+        return []
     warnings = [
         f"this Python has no {module.__name__}.{name}, so {consequence}"
         for module, name, consequence in _OPTIONAL_NAMES

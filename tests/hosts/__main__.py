@@ -22,6 +22,7 @@ ROOT = Path(__file__).parents[2]
 SCRIPTS = ROOT / "tests/sql/logictest/scripts"
 SECONDS_MAX = 1200
 HOSTS = ("settings", "optimized", "gevent", "gevent-late", "gunicorn", "uwsgi", "frozen", "lowest")
+HOSTS += ("other-unix", "gevent-other-unix")
 FLAGS = {"settings": ("-W", "error", "-bb", "-X", "utf8=0"), "optimized": ("-OO",)}
 USERS = 90
 FORK_HOOKS = "--py-call-uwsgi-fork-hooks"
@@ -46,13 +47,14 @@ def readme_example():
     return re.search(r"```python\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)[1]
 
 
-def variables():
-    return os.environ | {"PYTHONPATH": str(ROOT), "LC_ALL": "C"}
+def variables(host=""):
+    path = f"{ROOT}:{ROOT}/tests/hosts/other_unix" if host.endswith("other-unix") else str(ROOT)
+    return os.environ | {"PYTHONPATH": path, "LC_ALL": "C"}
 
 
-def output_of(*command):
+def output_of(*command, host=""):
     with tempfile.TemporaryDirectory() as folder:
-        return subprocess.check_output(command, cwd=folder, env=variables(), text=True, timeout=SECONDS_MAX)
+        return subprocess.check_output(command, cwd=folder, env=variables(host), text=True, timeout=SECONDS_MAX)
 
 
 def answers(listener, count):
@@ -106,7 +108,8 @@ class Hosts:
         else:
             python = self._servers if "gevent" in host else self._lowest if host == "lowest" else sys.executable
             command = [python if host in HOSTS else host, *FLAGS.get(host, ()), "-m", "tests.hosts.program"]
-        for actual, expected in zip(output_of(*command, host, SCRIPTS).splitlines(), self._expected, strict=True):
+        output = output_of(*command, host, SCRIPTS, host=host)
+        for actual, expected in zip(output.splitlines(), self._expected, strict=True):
             assert actual == expected, f"got {actual}, expected {expected}"
 
     def _freeze(self):

@@ -26,6 +26,8 @@ def main(host, scripts):
     if host.startswith("gevent"):
         importlib.import_module("gevent.monkey").patch_all()
         importlib.import_module("tests.hosts.green").run()
+    if host == "other-unix":
+        importlib.import_module("tests.hosts.portable").run()
     if host == "settings":
         change_settings()
     from tests.hosts import checks

@@ -69,6 +69,8 @@ def main() -> None:
       argosy bench kv --write --peer etcd --json > new.json
       argosy bench compare old.json new.json --fail
     """
+    if sys.platform != "linux" and click.get_current_context().invoked_subcommand not in ("report", "compare"):
+        raise click.ClickException("the benchmarks need Linux, because they read /proc; run them in a Linux container")
     if not Path(os.environ.get("ARGOSY_BENCH_DIR") or ".").is_dir():
         raise click.ClickException(f"ARGOSY_BENCH_DIR is not a directory: {os.environ['ARGOSY_BENCH_DIR']}")
 

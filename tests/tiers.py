@@ -1,6 +1,12 @@
-"""The option `--tier`. A test is in the tier that its closest marker names, or else in that of its folder."""
+"""The option `--tier`. A test is in the tier that its closest marker names, or else in that of its folder.
 
+Other systems than Linux skip the tests that have the marker `linux` or whose path starts with one of LINUX_PATHS.
+"""
+
+import sys
 from pathlib import Path
+
+import pytest
 
 TESTS = Path(__file__).parent
 QUICK_FOLDERS = (
@@ -8,6 +14,15 @@ QUICK_FOLDERS = (
     *("sql/base", "sql/functions", "sql/integrity", "sql/planner", "sql/pushdown", "sql/session", "sql/watch"),
     *("sql/postgres/locks", "sql/postgres/values"),
 )
+LINUX_PATHS = (
+    *("bench/", "live/test_bench", "live/postgres/test_bench", "live/test_cpu_cap", "stress/"),
+    *("live/test_full_disk", "node/storage/test_full_disk", "live/test_gateway_processes"),
+)
+
+
+def needs_linux(item):
+    prefixes = tuple(f"{TESTS}/{each}" for each in LINUX_PATHS)
+    return item.get_closest_marker("linux") is not None or item.path.as_posix().startswith(prefixes)
 
 
 def tier_of_folder(path):
@@ -30,6 +45,9 @@ def pytest_ignore_collect(collection_path, config):
 
 
 def pytest_collection_modifyitems(config, items):
+    if sys.platform != "linux":
+        for each in filter(needs_linux, items):
+            each.add_marker(pytest.mark.skip(reason="this test needs Linux"))
     if tiers := config.getoption("--tier"):
         config.hook.pytest_deselected(items=[each for each in items if tier_of(each) not in tiers])
         items[:] = [each for each in items if tier_of(each) in tiers]

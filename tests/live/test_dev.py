@@ -58,6 +58,7 @@ def test_cluster_survives_a_dead_node_and_keeps_its_data_across_a_restart(start,
 
 
 @pytest.mark.parametrize(("number", "moment"), [(signal.SIGINT, "Starting"), (signal.SIGTERM, "node 1 .* serving")])
+@pytest.mark.linux
 def test_signal_during_startup_leaves_nothing_behind(start, number, moment):
     dev = start()
     dev.expect(moment)

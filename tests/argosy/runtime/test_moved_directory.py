@@ -155,6 +155,7 @@ def test_errors_show_the_path_of_the_user(data, name):
 
 
 @pytest.mark.parametrize("options", [{}, {"shared": True}, {"read_only": True}], ids=str)
+@pytest.mark.linux
 def test_closing_releases_the_directory(data, options):
     def is_held():
         return any(os.path.realpath(f"/proc/self/fd/{each}") == str(data) for each in os.listdir("/proc/self/fd"))

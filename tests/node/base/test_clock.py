@@ -92,6 +92,7 @@ print(anonymous_mib() - before)
 
 
 @pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="only glibc's malloc is tuned")
+@pytest.mark.linux
 def test_memory_of_allocation_burst_returns_to_system() -> None:
     retained_mib = subprocess.run(
         [sys.executable, "-c", ALLOCATION_BURST_SCRIPT], capture_output=True, check=True

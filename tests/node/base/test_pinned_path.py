@@ -23,6 +23,7 @@ def test_argument_for_a_child_keeps_the_pin_and_the_name(root, tmp_path):
     assert str(inherited) == str(tmp_path / "a:b" / "file")
 
 
+@pytest.mark.linux
 def test_without_proc_the_path_never_leads_to_another_directory(root, tmp_path, monkeypatch):
     monkeypatch.setattr(pinned_path, "DESCRIPTOR_LINKS", "/missing")
     assert (root / "file").read_bytes() == b"ours"

@@ -231,6 +231,7 @@ def test_partial_temporary_identity_file_is_ignored(path: Path) -> None:
     directory.close()
 
 
+@pytest.mark.linux
 def test_identity_is_synced_before_and_after_its_rename(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     directory = open_data_dir(path)
     calls: list[str] = []

@@ -190,6 +190,7 @@ def guard(tmp_path: Path) -> DiskFullGuard:
 
 
 @pytest.mark.parametrize("code", [errno.ENOSPC, errno.EDQUOT, errno.EFBIG])
+@pytest.mark.linux
 def test_disk_full_errors_are_retryable(guard: DiskFullGuard, code: int) -> None:
     assert guard.is_retryable(OSError(code, "full"))
 
@@ -199,12 +200,14 @@ def test_other_errors_are_not_retryable(guard: DiskFullGuard, error: Exception) 
     assert not guard.is_retryable(error)
 
 
+@pytest.mark.linux
 def test_short_write_is_retryable_only_if_file_cannot_grow(guard: DiskFullGuard) -> None:
     with disk_full(8192):
         assert guard.is_retryable(OSError(errno.EIO, "short"))
     assert not guard.is_retryable(OSError(errno.EIO, "short"))
 
 
+@pytest.mark.linux
 def test_disk_full_is_not_retryable_after_a_writeback_error(
     guard: DiskFullGuard, monkeypatch: pytest.MonkeyPatch
 ) -> None:

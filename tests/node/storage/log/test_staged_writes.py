@@ -161,6 +161,7 @@ def test_full_wal_hands_record_to_background_thread(harness: StagingHarness, mon
     assert harness.recovered_bodies() == [b"1", b"2", b"3"]
 
 
+@pytest.mark.linux
 def test_full_disk_is_retried_by_the_background_thread(harness: StagingHarness) -> None:
     harness.error_before = OSError(28, "full")
     assert harness.log_store.stage(record(1))

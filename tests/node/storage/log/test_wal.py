@@ -204,6 +204,7 @@ def test_wal_grows_and_survives_an_interrupted_growth(tmp_path: Path) -> None:
     wal.close()
 
 
+@pytest.mark.linux
 def test_wal_keeps_its_size_on_a_full_disk(tmp_path: Path) -> None:
     file = write_three_batches(tmp_path)
     wal = open_wal(tmp_path)

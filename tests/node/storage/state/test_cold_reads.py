@@ -267,6 +267,7 @@ def test_only_work_for_the_writer_needs_a_pump(state):
 
 
 @pytest.mark.parametrize("is_portable_python", [False, True])
+@pytest.mark.linux
 def test_a_page_that_the_kernel_has_evicted_is_not_read_in_place(tmp_path, monkeypatch, is_portable_python):
     content = os.urandom(64 * PAGE_BYTES)
     path = tmp_path / "file"
@@ -295,6 +296,7 @@ def test_a_page_that_the_kernel_has_evicted_is_not_read_in_place(tmp_path, monke
         wait_for("a hit", lambda: path.read_bytes()[offset:] == read_cached())
 
 
+@pytest.mark.linux
 def test_missing_features_are_named(path, monkeypatch):
     monkeypatch.delattr(os, "RWF_NOWAIT", raising=False)
     monkeypatch.delattr(os, "posix_fadvise")

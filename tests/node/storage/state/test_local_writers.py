@@ -2,11 +2,14 @@
 
 import sys
 
+import pytest
+
 from argosy.node.protocol.events import StateFlushed
 from argosy.node.storage.state import local_writers, store
 from tests.node.support.full_disk import disk_full
 
 
+@pytest.mark.linux
 def test_a_blocked_commit_runs_once_after_the_process_has_failed_to_start(tmp_path, monkeypatch):
     monkeypatch.setattr(store, "DISK_FULL_RETRY_SECONDS", 0.0)
     value = bytes(1_000_000)

@@ -49,6 +49,7 @@ def test_killed_writer_is_restarted_and_frames_are_resent(state: StateStore) -> 
         assert scan_all(state) == expected_rows(index)
 
 
+@pytest.mark.linux
 def test_writer_does_not_inherit_blocked_signals(path: Path) -> None:
     """The writer needs its timer signal. Without it, the writer would buffer rows indefinitely."""
     before = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
@@ -197,6 +198,7 @@ def adopt_orphans() -> Iterator[None]:
     prctl(PR_SET_CHILD_SUBREAPER, 0, 0, 0, 0)
 
 
+@pytest.mark.linux
 def test_open_waits_until_the_old_writer_has_exited(
     path: Path, monkeypatch: pytest.MonkeyPatch, adopt_orphans: None
 ) -> None:

@@ -272,7 +272,7 @@ def test_reentrant_call_on_daemon_thread_is_rejected(callers: CallerThreads) -> 
     step, rejected = callers.node.store.step, threading.Event()
 
     def step_with_finalizer(now: float, events: Any) -> Any:
-        with pytest.raises(RuntimeError, match="during another of its calls"):
+        with pytest.raises(RuntimeError, match="own threads"):
             callers.call(PLAIN)
         rejected.set()
         return step(now, events)

@@ -208,12 +208,12 @@ class TransactionState(codec.FastStruct, eq=False):
         if counter.sequence and not (self.session.locker.is_firm and self.session.counters.asks_leader_first(counter)):
             yield from self.transaction.ensure_start_ts()  # A plan that turns out to be outdated must leave no gap.
         take = partial(self.session.counters.take, counter, count, floor)
-        values = yield from self.change_counter(counter, take)
+        values = yield from self.change_counter(counter, take) if counter.sequence else take(None)
         self._reserved_ts = self.session.counters.reserved_ts
         return values
 
     def change_counter(self, counter: Counter, change: Callable[[Guard | None], Coro[T]]) -> Coro[T]:
-        """Change a counter, like `after_restart`."""
+        """Change the counter of a sequence, like `after_restart`."""
         try:
             return (yield from after_restart(self.transaction, counter, change))
         except Aborted:

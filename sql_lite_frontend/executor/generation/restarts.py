@@ -33,8 +33,6 @@ def lock_restarted_counters(transaction: KvTransaction) -> Coro[None]:
 
 def after_restart(transaction: KvTransaction, counter: Counter, change: Callable[[Guard | None], Coro[T]]) -> Coro[T]:
     """Change a counter once no restart of its sequence is open. Raises Restart or Aborted after one."""
-    if not counter.sequence:
-        return (yield from change(None))
     locker = transaction.state.locker
     if locker is None or not locker.is_firm:
         yield from transaction.ensure_start_ts()

@@ -22,7 +22,7 @@ green.py          support for gevent
 decimals.py       decimal contexts that do not depend on the program's
 dates.py          date classes that freezegun does not replace
 intern.py         deduplication of equal values
-imports.py        imports without the cyclic collector
+imports.py        imports without the cyclic collector, and never from another release
 spans.py          sets of keys, stored as spans
 version.py        the lookup of `argosy.__version__`
 terminal.py       formatting of text for terminals

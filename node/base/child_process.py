@@ -12,10 +12,11 @@ import subprocess
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from types import ModuleType, SimpleNamespace
+from types import SimpleNamespace
 from typing import Any, cast
 
 from argosy.node.base import green
+from argosy.node.base.imports import REPLACED_MESSAGE, is_package_replaced
 
 # The directory that holds the `argosy` package. The path is not resolved, because `argosy/node` is a link in a clone.
 PACKAGE_ROOT = Path(__file__).absolute().parents[3]
@@ -46,6 +47,8 @@ def start_child(module: str, arguments: Sequence[str], descriptors: Sequence[int
     `descriptors`, which must come from `private_descriptor`. Its standard input and output are /dev/null, because a
     `sitecustomize` module or a wrapper script may use them. Raises `OSError`.
     """
+    if is_package_replaced():
+        raise OSError(errno.ESTALE, REPLACED_MESSAGE)
     if not sys.executable:
         raise OSError(errno.ENOENT, f"sys.executable is {sys.executable!r}. {INTERPRETER_ADVICE}")
     if getattr(sys, "frozen", False) and not Path(sys.executable).name.startswith("python"):
@@ -68,12 +71,9 @@ def _popen_class() -> type[subprocess.Popen[bytes]]:
 
     gevent's class runs the fork handlers, which close the descriptors that the child is to inherit.
     """
-    spec = subprocess.__spec__
-    if "gevent.monkey" not in sys.modules or spec is None or spec.loader is None:
+    copy = green.private_copy(subprocess)
+    if copy is subprocess:
         return subprocess.Popen
-    copy = ModuleType(spec.name)
-    copy.__spec__ = spec
-    spec.loader.exec_module(copy)
     vars(copy).update(TimeoutExpired=subprocess.TimeoutExpired, os=SimpleNamespace(**vars(os) | {"close": green.close}))
     return cast(type[subprocess.Popen[bytes]], copy.Popen)
 

@@ -13,7 +13,7 @@ from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from itertools import chain, compress, islice
 from struct import Struct
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.protocol.state_machine import (
@@ -24,7 +24,7 @@ from argosy.node.protocol.state_machine import (
     whole_size,
     whole_value,
 )
-from argosy.ranges.base.config import KEY_BYTES_MAX, TXN_ID_BYTES
+from argosy.ranges.base.config import KEY_BYTES_MAX, SKIMMED_BYTES_PER_KEY, TXN_ID_BYTES
 from argosy.ranges.base.keys import (
     DEADLINE_SUFFIX,
     HEAVY_KEY_BYTES,
@@ -49,6 +49,7 @@ from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.blocks import BlockCache, RangeBlocks
 from argosy.ranges.state.endings import EndedView, Ending, ending_txn_id
 from argosy.ranges.state.large_txns import REMEMBERED_TXNS_MAX, CommitBound
+from argosy.ranges.state.observer import WriteObserver
 from argosy.ranges.state.span_cache import CachedSpan, SpanCache
 from argosy.ranges.state.statistics import NEVER, RangeStatistics
 from argosy.ranges.state.version_rows import (
@@ -62,9 +63,6 @@ from argosy.ranges.state.version_rows import (
     version_value,
     with_lease,
 )
-
-if TYPE_CHECKING:
-    from argosy.ranges.state.observer import WriteObserver
 
 # Transaction id, start_ts, priority, commit_ts, flags, length of the primary key, and number of write keys. The primary
 # key, the length-prefixed write keys and the value follow.
@@ -175,7 +173,7 @@ def _is_expired_record(suffix: bytes, row: bytes, safe_point: int) -> bool:
     return suffix[0] == RECORD_KIND and record_start_ts(row) <= safe_point
 
 
-def _report_intent(observer: "WriteObserver", key: bytes, sample: Intent) -> None:
+def _report_intent(observer: WriteObserver, key: bytes, sample: Intent) -> None:
     if sample.is_large:
         observer.on_large_intent(key, sample)
     else:
@@ -455,7 +453,9 @@ class MvccStorage:
     def get_versioned(self, prefix: bytes, read_ts: int, cut: bool = False) -> tuple[bytes | None, int]:
         """Return the committed value at `read_ts` and its timestamp, or (None, 0) if the key is absent (rule K1)."""
         for suffix, row in self.view.rows(prefix, version_suffix(read_ts), cut=True):
-            if not cut and len(row) == CUT_BYTES:
+            if cut:
+                row = row[:CUT_BYTES]  # A memtable's row is whole, and its value would be copied.
+            elif len(row) == CUT_BYTES:
                 row = whole_value(self.view, prefix, suffix, row)
             return (None, 0) if row[0] == TOMBSTONE else (row[VALUE_BY_KIND[row[0]]], version_commit_ts(suffix))
         return None, 0
@@ -578,6 +578,8 @@ class MvccStorage:
             if keys_scanned >= limit:
                 return RefreshResult(None, changed_key, decode_key(prefix), keys_scanned)
             keys_scanned += 1 if len(prefix) < HEAVY_KEY_BYTES else key_weight(prefix)
+            if is_query:  # A command must stop at the same key on each replica, whichever rows that has cut.
+                keys_scanned += len(row) // SKIMMED_BYTES_PER_KEY
             if suffix[0] == VERSION_KIND and suffix >= start_suffix:
                 continue  # the newest version is at or below start_ts
             if suffix[0] == INTENT_KIND and row[_INTENT_FLAGS] & _FLAG_LARGE and row.startswith(txn_id):
@@ -733,19 +735,14 @@ class MvccStorage:
             for prefix, value in zip(prefixes, values, strict=True):
                 observer.on_version(prefix, commit_ts, txn_id, value)
 
-    def value_bytes(self, prefix: bytes) -> int:
-        """Return the size of the row with the key's newest value, or 0 if it has none."""
+    def _count_replaced(self, prefix: bytes, commit_ts: int) -> None:
+        """Count the key's value as garbage, if it has one."""
         latest = self.view.first_row(prefix, cut=True)
         if latest is not None and latest[0][0] != VERSION_KIND:
             latest = next(self.view.rows(prefix, VERSION_SUFFIX, cut=True), None)
-        if latest is None or latest[1][0] == TOMBSTONE:
-            return 0
-        return len(prefix) + _VERSION_SUFFIX_BYTES + whole_size(self.view, prefix, latest[0], latest[1])
-
-    def _count_replaced(self, prefix: bytes, commit_ts: int) -> None:
-        """Count the key's value as garbage, if it has one."""
-        if size := self.value_bytes(prefix):
-            self.statistics.add_garbage(size, commit_ts)
+        if latest is not None and latest[1][0] != TOMBSTONE:
+            size = whole_size(self.view, prefix, latest[0], latest[1])
+            self.statistics.add_garbage(len(prefix) + _VERSION_SUFFIX_BYTES + size, commit_ts)
 
     def _count_all_replaced(self, prefixes: list[bytes], heads: list[bytes], commit_ts: int) -> None:
         size = 0

@@ -1,17 +1,21 @@
 """Long histories of large values under the simulator, which checks the bytes that each step reads."""
 
 from itertools import islice
+from types import SimpleNamespace
 
 import pytest
 
 import argosy
 import argosy.testing
 from argosy.node.base.coroutine import Gather
+from argosy.node.protocol.versions import DIVIDED_COMMANDS_VERSION
+from argosy.node.replica import reply_budget
 from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE
 from argosy.ranges.state import mvcc
 from argosy.ranges.state.split import FindSizeSplitKey, SplitKeyResponse
 from argosy.testing.invariants import step_bytes
 from argosy.testing.invariants.convergence import run_full_gc
+from argosy.txn.evaluation.entry_bytes import must_divide
 from argosy.txn.requests.gc import RemoveGarbage
 
 VALUE_BYTES = 128 << 10
@@ -99,7 +103,8 @@ def test_many_keys_with_large_values(cluster, tmp_path, ending):
     assert collect(cluster) == {1}
 
 
-def test_refused_writes_of_a_large_value_take_turns(cluster):
+def test_refused_writes_read_a_large_value_under_the_reply_budget(cluster, monkeypatch):
+    monkeypatch.setattr(reply_budget, "REPLY_BYTES_PER_CONNECTION_MAX", COUNT * VALUE_BYTES // 4)
     db = cluster.database
     db.put("state", value(0))
 
@@ -110,3 +115,23 @@ def test_refused_writes_of_a_large_value_take_turns(cluster):
             return error.value
 
     assert db.runner.run(iter(Gather(tuple(refused() for _ in range(COUNT))))) == (value(0),) * COUNT
+
+
+@pytest.mark.parametrize("version", [DIVIDED_COMMANDS_VERSION - 1, DIVIDED_COMMANDS_VERSION])
+def test_only_a_sender_that_divides_a_resolution_is_asked_to(version):
+    machine = SimpleNamespace(cluster_version=version)
+    assert must_divide(machine, 2, 1 << 30) == (version == DIVIDED_COMMANDS_VERSION)
+    assert not must_divide(machine, 1, 1 << 30)
+
+
+def test_a_conditional_write_is_not_logged_while_its_refusal_could_not_be_sent(cluster):
+    db = cluster.database
+    db.put("state", value(0))
+    store = nodes_of(cluster)[cluster.leader("state") - 1].store
+    log = store.replicas.by_group[1].raft.log
+    last_index = log.last_index
+    store.reply_budget.total += 1
+    store.reply_budget.has_capacity = lambda conn_id: False
+    with pytest.raises((argosy.Unavailable, argosy.Aborted)):
+        db.put("state", "", if_version=1)
+    assert log.last_index == last_index

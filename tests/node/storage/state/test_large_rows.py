@@ -8,13 +8,14 @@ from argosy.node.base.errors import CorruptionError
 from argosy.node.protocol.state_machine import CUT_BYTES, row_head, whole_size
 from argosy.node.storage.state import format as row_format
 from argosy.node.storage.state import reader
+from argosy.node.storage.state.cut_rows import CUT_ROW_BYTES_MIN
 from argosy.node.storage.state.store import StateStore
 from argosy.ranges.base.keys import encode_key, version_suffix
 from argosy.ranges.state import split_finder
 from argosy.ranges.state.mvcc import MvccStorage
 
 LARGE = 200_000
-SIZES = [0, 10, CUT_BYTES - 1, CUT_BYTES, CUT_BYTES + 1, 32_762, 32_763, LARGE, LARGE]
+SIZES = [0, 10, CUT_BYTES - 1, CUT_BYTES, CUT_BYTES + 1, CUT_ROW_BYTES_MIN - 6, CUT_ROW_BYTES_MIN - 5, LARGE, LARGE]
 SPAN = b"\x10", b"\x11"
 
 
@@ -105,6 +106,16 @@ def test_work_on_keys_reads_few_values(state, checked_sizes):
         checked_sizes.clear()
         assert work() == expected
         assert sum(checked_sizes) < 12 * LARGE
+
+
+def test_collecting_row_by_row_reads_no_deleted_row_again(state, checked_sizes):
+    store_histories(state, {b"\x10history": [LARGE] * 60})
+    costs = []
+    for _ in range(58):
+        checked_sizes.clear()
+        assert MvccStorage(state).collect_garbage(encode_key(b"\x10history"), 100, 1) == (1, False)
+        costs.append(len(checked_sizes))
+    assert costs[-1] <= costs[1]
 
 
 def test_a_damaged_key_of_a_large_neighbour_hides_no_row(state, tmp_path):

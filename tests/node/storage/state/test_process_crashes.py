@@ -49,6 +49,7 @@ def test_killed_writer_is_restarted_and_frames_are_resent(state: StateStore) -> 
         assert scan_all(state) == expected_rows(index)
 
 
+@pytest.mark.linux
 def test_writer_does_not_inherit_blocked_signals(path: Path) -> None:
     """The writer needs its timer signal. Without it, the writer would buffer rows indefinitely."""
     before = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
@@ -98,7 +99,7 @@ def test_crashes_of_idle_writers_do_not_count_toward_the_limit(state: StateStore
 
 
 def test_export_process_is_reused_until_it_is_idle(state: StateStore, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("argosy.node.storage.state.snapshot_export.export_inline", no_inline_export)
+    monkeypatch.setattr("argosy.node.storage.state.store.export_inline", no_inline_export)
     client, children = state._export_client, []
     for index in (1, 2, 3):
         state.put(b"k", b"%d" % index, b"v")
@@ -118,7 +119,7 @@ def test_export_process_is_reused_until_it_is_idle(state: StateStore, monkeypatc
 
 
 def test_killed_snapshot_export_is_restarted(state: StateStore, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("argosy.node.storage.state.snapshot_export.export_inline", no_inline_export)
+    monkeypatch.setattr("argosy.node.storage.state.store.export_inline", no_inline_export)
     apply_entry(state, 1, b"m")
     state.wait_flushed()
     state.export_snapshot(1, 1, *FULL_SPAN)
@@ -197,6 +198,7 @@ def adopt_orphans() -> Iterator[None]:
     prctl(PR_SET_CHILD_SUBREAPER, 0, 0, 0, 0)
 
 
+@pytest.mark.linux
 def test_open_waits_until_the_old_writer_has_exited(
     path: Path, monkeypatch: pytest.MonkeyPatch, adopt_orphans: None
 ) -> None:

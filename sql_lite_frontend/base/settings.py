@@ -200,6 +200,11 @@ class Settings:
         return seconds_of(self.value("lock_timeout")) or inf
 
     @cached_property
+    def statement_timeout(self) -> float:
+        """The seconds that a statement may take, or 0 for no limit."""
+        return 0.0
+
+    @cached_property
     def enforces_foreign_keys(self) -> bool:
         """Whether foreign keys are turned on."""
         return self.value("foreign_keys") == "on" and self.value("session_replication_role").lower() != "replica"

@@ -134,7 +134,7 @@ class TransactionState(codec.FastStruct, eq=False):
         """Schedule the checks that tables need. A first statement begins them, and starts again to use the result."""
         may_begin = self.is_first_statement
         self.is_first_statement = False  # Later calls come from stored code, or follow effects.
-        if self.checks.note(tables) and may_begin and (yield from self.checks.advance(self.session.warn)):
+        if self.checks.note(tables) and may_begin and (yield from self.checks.advance(self.session)):
             raise Restart(StaleSnapshot())
 
     def search_path(self, schema: Schema) -> Coro[SearchPath]:

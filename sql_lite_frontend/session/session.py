@@ -199,7 +199,7 @@ class Session(Transactions):
             yield from self.commit()
         if action == "begin" or statement.chain:
             if self._engine.checks.pending and self.state is None:
-                yield from self._engine.checks.advance(self.session_state.warn)
+                yield from self._engine.checks.advance(self.session_state)
             self.begin()
             assert self.state is not None, "begin() must open a transaction"
             self.set_access_mode(read_only)

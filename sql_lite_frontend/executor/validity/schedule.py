@@ -10,6 +10,7 @@ from weakref import WeakValueDictionary
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import EXACT_RECORDS_VERSION
 from argosy.sql.base.errors import SqlError
+from argosy.sql.executor.session_state import SessionState
 from argosy.sql.executor.statistics.cache import PATIENCE_SECONDS, RETRY_SECONDS
 from argosy.sql.executor.validity.comparison import IndexVerification, RowComparison
 from argosy.sql.executor.validity.steps import Step, forget_differing_rows, next_step, unchecked_indexes
@@ -21,6 +22,7 @@ from argosy.txn.protocol.errors import OPERATION_ERRORS
 FIRST_STEPS = 96  # These finish a small table at once, and let a short run make progress on a large one.
 LATER_STEPS = 4
 PAUSE_FACTOR = 4  # the time between two rounds of steps, as a multiple of their duration
+TIMEOUT_SHARE = 0.25  # the part of `statement_timeout` after which a round ends
 Warn = Callable[[str], None]
 
 
@@ -56,13 +58,14 @@ class CheckSchedule:
                     self.pending[table.name] = None
         return len(self.pending) > count
 
-    def advance(self, warn: Warn) -> Coro[bool]:
+    def advance(self, session: SessionState) -> Coro[bool]:
         """Run the steps that are due, and return whether they have changed the catalog. A failure only delays them."""
         started_at = self._now()
         if not self.pending or started_at < self._due_at:
             return False
+        seconds = TIMEOUT_SHARE * session.settings.statement_timeout or inf
         database = copy(self._database)
-        database.timeout = min(database.timeout, PATIENCE_SECONDS)
+        database.timeout = min(database.timeout, PATIENCE_SECONDS, seconds)
         self._due_at = inf
         self._failures += 1  # The statement's timeout and a user who may only read count too.
         pause = RETRY_SECONDS * self._failures
@@ -70,9 +73,9 @@ class CheckSchedule:
         try:
             with suppress(*OPERATION_ERRORS):
                 if (yield from has_cluster_version(database, EXACT_RECORDS_VERSION, 0.0)):
-                    while self.pending and len(steps) < self._steps:
+                    while self.pending and len(steps) < self._steps and self._now() - started_at < seconds:
                         name = next(iter(self.pending))
-                        steps.append((yield from self._step(database, name, self._is_embedded, warn)))
+                        steps.append((yield from self._step(database, name, self._is_embedded, session.warn)))
                     pause = PAUSE_FACTOR * (self._now() - started_at) if self.pending else 0.0
                 self._failures = 0
         finally:

@@ -75,7 +75,7 @@ class Transaction:
             work.storage or self.attempt.state.start_ts or self.state.catalog.version_ts
         )
         if engine.checks.pending and self.state.is_first_statement:
-            yield from engine.checks.advance(session.warn)
+            yield from engine.checks.advance(session)
         start = session.undo.open(Position()) if may_retry else None
         try:
             while True:

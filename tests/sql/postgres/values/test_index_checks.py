@@ -114,6 +114,19 @@ def test_short_runs_share_a_check_and_repeat_no_page(pg, state, monkeypatch):
     assert state() == "ready"
 
 
+def test_check_leaves_a_statement_most_of_its_timeout(pg, state, monkeypatch):
+    pages, compare = [], comparison.EntryComparison.compare_page
+    monkeypatch.setattr(comparison.EntryComparison, "compare_page", lambda *at: pages.append(at) or compare(*at))
+    monkeypatch.setattr(comparison, "LOOKUP_KEYS", 10)
+    with earlier_release(pg):
+        pg("CREATE INDEX i ON t ((n * n))")
+    pg.engine.checks = CheckSchedule(pg.engine.database, lambda: 60.0 * len(pages))
+    pg("SET statement_timeout = '20min'")
+    assert pg("SELECT id FROM t WHERE id = 2") == [(2,)]
+    assert len(pages) == 5
+    assert state() == "unchecked"
+
+
 def test_long_entries_and_the_check_wait_for_the_cluster_version(pg, state, at_version):
     with earlier_release(pg):
         pg(f"INSERT INTO t VALUES (0, {LONG}); CREATE INDEX i ON t ((n * n))")

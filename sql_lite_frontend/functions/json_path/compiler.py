@@ -30,6 +30,7 @@ class Path(NamedTuple):
 
     mode: Mode
     evaluate: Expression
+    has_arithmetic: bool
 
 
 class _Test(NamedTuple):
@@ -74,6 +75,7 @@ class _Parser:
     def __init__(self, tokens: list[str]) -> None:
         self._tokens = ["", *reversed(tokens)]
         self._enclosing: list[str] = []
+        self._has_arithmetic = False
         is_lax = self._take("lax", "strict") != "strict"
         self._mode = Mode(is_lax, is_lax)
 
@@ -81,7 +83,7 @@ class _Parser:
         term = self._disjunction()
         if self._tokens[-1]:
             raise self._syntax_error()
-        return Path(self._mode, _as_items(term))
+        return Path(self._mode, _as_items(term), self._has_arithmetic)
 
     def _take(self, *wanted: str) -> str:
         return self._tokens.pop().lower() if self._tokens[-1].lower() in wanted else ""
@@ -173,6 +175,7 @@ class _Parser:
     def _calculated(self, symbols: tuple[str, ...], parse: Callable[[], _Term]) -> _Term:
         term = parse()
         while symbol := self._take(*symbols):
+            self._has_arithmetic = True
             term = partial(items.calculate, self._mode, symbol, self._expression(term), self._expression(parse()))
         return term
 

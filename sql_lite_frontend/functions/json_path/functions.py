@@ -1,6 +1,8 @@
 """The SQL functions and operators that take a JSON path, which they read from text."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from decimal import Decimal
 from functools import partial
 
 from argosy.sql.base.errors import SqlError
@@ -59,7 +61,7 @@ def _query_first(*arguments: Value) -> str | None:
 
 
 def _exists(document: str, path: str, variables: str = "{}", silent: bool = False) -> bool | None:
-    (mode, evaluate), scope = compile_path(path), _scope(document, variables)
+    (mode, evaluate, _), scope = compile_path(path), _scope(document, variables)
     return items.exists(mode, evaluate, scope) if silent else items.has_items(mode, evaluate(scope))
 
 
@@ -70,6 +72,23 @@ def _match(document: str, path: str, variables: str = "{}", silent: bool = False
     if silent:
         return None
     raise SqlError("22038", "single boolean result is expected")
+
+
+def has_arithmetic(path: str) -> bool:
+    """Return whether a text is a valid path that computes numbers."""
+    with suppress(SqlError):
+        return compile_path(path).has_arithmetic
+    return False
+
+
+def watch_results(on_result: Callable[[Decimal], object], document: str, path: str, variables: str = "{}") -> None:
+    """Call a function with each number that a path computes before its first error."""
+    scope = _scope(document, variables)._replace(on_result=on_result)
+    try:
+        _first_of(iter(compile_path(path).evaluate(scope)))
+    except SqlError as error:
+        if not items.is_data_error(error):
+            raise
 
 
 FUNCTIONS = (

@@ -15,12 +15,13 @@ from argosy.sql.functions.pg_library.arithmetic import divide_numeric
 
 
 class Scope(NamedTuple):
-    """The values of `$`, of the variables, of `@` and of `last`."""
+    """The values of `$`, of the variables, of `@` and of `last`. `on_result` sees each computed number."""
 
     root: Value
     variables: Mapping[str, Value]
     current: Value = None
     last: int = 0
+    on_result: Callable[[Decimal], object] | None = None
 
 
 class Mode(NamedTuple):
@@ -182,7 +183,10 @@ def calculate(mode: Mode, symbol: str, left: Expression, right: Expression, scop
     """Evaluate an arithmetic operator."""
     operands = [list(unwrapped(mode, each(scope))) for each in (left, right)]
     numbers = [_only_number(each, "22038", f"an operand of jsonpath operator {symbol}") for each in operands]
-    return (_OPERATORS[symbol](*numbers),)
+    result = _OPERATORS[symbol](*numbers)
+    if scope.on_result:
+        scope.on_result(result)
+    return (result,)
 
 
 def compare(symbol: str, left: Value, right: Value) -> bool | None:

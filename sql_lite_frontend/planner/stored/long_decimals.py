@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from decimal import Decimal
+from functools import partial
 from math import inf
 from typing import NamedTuple
 
@@ -34,7 +35,20 @@ def _is_decimal(value: Expression) -> bool:
 
 def may_be_long(roots: Iterable[Expression]) -> bool:
     """Return whether the types of the columns allow a literal or a computed decimal of over 38 digits."""
-    return any(_size(each).is_long for root in roots for each in walk(root) if _is_decimal(each))
+    parts = (each for root in roots for each in walk(root))
+    return any(_size(each).is_long if _is_decimal(each) else _computes_in_path(each) for each in parts)
+
+
+def _computes_in_path(call: Expression) -> bool:
+    """Return whether an expression applies a JSON path that may have arithmetic."""
+    if not isinstance(call, Operation) or not call.name.startswith(("jsonb_path_", "@?", "@@")):
+        return False
+    if call.arguments[0].type is not Type.JSONB:  # `@@` also searches texts.
+        return False
+    from argosy.sql.functions.json_path.functions import has_arithmetic
+
+    path = call.arguments[1]
+    return not isinstance(path, Constant) or has_arithmetic(path.value or "")
 
 
 def _size(value: Expression) -> _Size:
@@ -95,9 +109,18 @@ def _require_short(value: Value) -> Value:
     return value
 
 
+def _apply_short_path(apply: Callable[..., Value], *arguments: Value) -> Value:
+    from argosy.sql.functions.json_path.functions import watch_results
+
+    watch_results(_require_short, *arguments[:3])
+    return apply(*arguments)
+
+
 def _watched(value: Expression) -> Expression:
     if isinstance(value, Operation):
         value = replace(value, arguments=tuple(map(_watched, value.arguments)))
+        if value.function and _computes_in_path(value):
+            return replace(value, function=partial(_apply_short_path, value.function))
     if _is_decimal(value) and _size(value).is_long:
         return Operation("short", (value,), value.type, value.nullable, _require_short)
     return value

@@ -79,6 +79,7 @@ def test_first_statement_checks_a_small_index_and_uses_it(pg, state, definition,
     [
         *((each, "ready") for each in ("price * id", "round(price / 12, 2) + 1", "abs(n)", "n > 0.5", "-price")),
         *((each, "unchecked") for each in ("price / 12 * 6", "n + 1", "price * id * id", "n > '1e50'")),
+        ("to_jsonb(n) @@ '$[*] > -1'", "ready"),
     ],
 )
 def test_index_whose_numbers_are_always_short_needs_no_check(pg, state, key, expected):
@@ -98,6 +99,19 @@ def test_index_with_rounded_entries_needs_reindex(pg, state, definition):
     pg("REINDEX INDEX i")
     assert state() == "ready"
     assert pg(query) == [(-1,), (0,)]
+
+
+@pytest.mark.parametrize("test", ["to_jsonb(n) @@ '$ + 1 > $'", "jsonb_path_exists(to_jsonb(n), '$ ? (@ + 1 > @)')"])
+def test_arithmetic_in_a_json_path_is_checked(pg, state, at_version, test):
+    with earlier_release(pg):
+        pg(f"INSERT INTO t VALUES (0, 1e50, 0); CREATE INDEX i ON t (price) WHERE {test}")
+    with at_version(15):
+        pg("UPDATE t SET n = 1.5 WHERE id = 1")
+        with pytest.raises(SqlError, match="over 38 digits needs cluster version 16"):
+            pg("UPDATE t SET n = 1e50 WHERE id = 1")
+    restart(pg)
+    assert pg(f"SELECT id FROM t WHERE price = 0 AND {test}") == [(0,)]
+    assert state() == "needs REINDEX"
 
 
 def test_short_runs_share_a_check_and_repeat_no_page(pg, state, monkeypatch):

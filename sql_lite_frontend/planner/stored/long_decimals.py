@@ -29,6 +29,9 @@ class _Size(NamedTuple):
     is_long: bool = False
 
 
+_TIME_FIELD = _Size(whole=16, scale=6)  # The largest is the epoch of an interval.
+
+
 def _is_decimal(value: Expression) -> bool:
     return (value.type.element or value.type) in (Type.NUMERIC, Type.EXACT_REAL)
 
@@ -70,6 +73,8 @@ def _result_size(call: Operation) -> _Size:
     name, *modifiers = call.name.lower().split("_")
     if name in _CHOICES:
         return _Size(whole, scale)
+    if name == "extract" and isinstance(unit := call.arguments[0], Constant) and str(unit.value).lower() != "julian":
+        return _TIME_FIELD
     if name == "/":  # Every release rounds a quotient alike if 38 digits include the places of its operands.
         whole = sizes[0].whole + sizes[1].scale + 1
         return _Size(whole, inf, whole + scale > SHORT_DIGITS)

@@ -80,6 +80,9 @@ def test_first_statement_checks_a_small_index_and_uses_it(pg, state, definition,
         *((each, "ready") for each in ("price * id", "round(price / 12, 2) + 1", "abs(n)", "n > 0.5", "-price")),
         *((each, "unchecked") for each in ("price / 12 * 6", "n + 1", "price * id * id", "n > '1e50'")),
         ("to_jsonb(n) @@ '$[*] > -1'", "ready"),
+        ("extract(year FROM DATE '2020-01-01' + id) * 100", "ready"),
+        ("floor(extract(epoch FROM id * INTERVAL '1 day') / 3600)", "ready"),
+        ("extract(julian FROM TIMESTAMP '2020-01-01' + id * INTERVAL '1 second') * price", "unchecked"),
     ],
 )
 def test_index_whose_numbers_are_always_short_needs_no_check(pg, state, key, expected):

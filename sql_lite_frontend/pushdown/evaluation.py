@@ -9,7 +9,6 @@ evaluates the same rows itself, so a statement's errors are those that it has wi
 import math
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
-from decimal import Decimal
 from functools import lru_cache
 from itertools import compress
 from operator import itemgetter
@@ -32,7 +31,7 @@ from argosy.sql.pushdown.program import (
     decode_program,
 )
 from argosy.sql.pushdown.ranking import contenders, first_positions
-from argosy.sql.pushdown.values import DECIMAL_CHARS_MAX, STRING_TYPES, decode_arguments, encode_rows
+from argosy.sql.pushdown.values import STRING_TYPES, decode_arguments, encode_rows
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout
 from argosy.txn.protocol.programs import Declined, DecodedSlice, ProgramRun, declining
@@ -179,7 +178,7 @@ class _Projection(_Run):
     @declining
     def result(self) -> bytes:
         """Return the encoded rows."""
-        return encode_rows(self._compiled.checked.result_types, self._rows)
+        return encode_rows(self._compiled.checked.result_types, self._rows, self._compiled.program.version)
 
 
 class _Top(_Run):
@@ -215,7 +214,7 @@ class _Top(_Run):
         """Return the encoded rows."""
         compiled = self._compiled
         batch = self._as_batch(compiled.decode_outputs(as_pairs(self._stored), ()), compiled.output_fields)
-        return encode_rows(compiled.checked.result_types, self._project(batch))
+        return encode_rows(compiled.checked.result_types, self._project(batch), compiled.program.version)
 
 
 class _Aggregation(_Run):
@@ -282,9 +281,7 @@ class _Aggregation(_Run):
                 rows.append((*key, *residuals))
         if any(type(each) is int and not -INTEGER_MAX - 1 <= each <= INTEGER_MAX for row in rows for each in row):
             raise Declined("a partial sum exceeds 64 bits")
-        if any(type(each) is Decimal and len(str(each)) > DECIMAL_CHARS_MAX for row in rows for each in row):
-            raise Declined("a partial aggregate has too many digits")
-        return encode_rows(self._compiled.checked.result_types, rows)
+        return encode_rows(self._compiled.checked.result_types, rows, self._compiled.program.version)
 
 
 def _pick(columns: list[Values], positions: Sequence[int]) -> list[Values]:

@@ -5,6 +5,7 @@ MessagePack carries integers, floats, booleans, text and bytes as they are. Othe
 
 from collections.abc import Sequence
 from decimal import Decimal
+from functools import partial
 from itertools import islice
 
 from argosy.node.base.codec import encode, typed_decoder
@@ -13,12 +14,13 @@ from argosy.sql.base.datatypes.registry import PLAIN_TYPES
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import JSON_TYPES, Type
 from argosy.sql.base.values import NUMERIC_PLACES_MAX, check_integer, check_real
-from argosy.sql.pushdown.program import SINGLE, Slot
+from argosy.sql.pushdown.program import PROGRAM_VERSION, SINGLE, Slot
 from argosy.sql.storage.row_encoding import VALUE_DECODERS, VALUE_ENCODERS
 
 DECIMAL_TYPES = (Type.NUMERIC, Type.EXACT_REAL)
 STRING_TYPES = (Type.TEXT, Type.BLOB, *JSON_TYPES)  # the types whose values have no fixed limit on their size
 DECIMAL_CHARS_MAX = 100  # The client computes with longer numbers itself.
+SHORT_DECIMAL_CHARS_MAX = 54  # Some clients that send the first version of a program read no longer result.
 
 
 def read_decimal(text: str) -> Decimal:
@@ -82,9 +84,17 @@ def _decode_argument(slot: Slot, encoded: Value) -> Value:
     return encoded if convert is None else convert(encoded)
 
 
-def encode_rows(types: Sequence[Type], rows: Rows) -> bytes:
-    """Encode result rows whose columns have these types."""
-    return encode(_convert_rows(rows, [_ENCODERS.get(each) for each in types]))
+def _write_decimal(chars_max: int, value: Decimal) -> str:
+    text = str(value)
+    if len(text) > chars_max:
+        raise ValueError("a result has too many digits")
+    return text
+
+
+def encode_rows(types: Sequence[Type], rows: Rows, version: int) -> bytes:
+    """Encode result rows whose columns have these types. Raises ValueError if a program's client cannot read them."""
+    write = partial(_write_decimal, SHORT_DECIMAL_CHARS_MAX if version == PROGRAM_VERSION else DECIMAL_CHARS_MAX)
+    return encode(_convert_rows(rows, [write if each in DECIMAL_TYPES else _ENCODERS.get(each) for each in types]))
 
 
 def decode_rows(types: Sequence[Type], body: bytes) -> Rows:

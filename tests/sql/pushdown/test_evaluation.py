@@ -66,6 +66,15 @@ def test_invalid_arguments_are_declined(program, arguments):
         load_program(encode_program(program), encode(arguments))
 
 
+@pytest.mark.parametrize("aggregates", [None, ("max",)])
+def test_first_version_returns_only_decimals_that_every_client_reads(aggregates):
+    nodes = (Node(COLUMN, 1, Type.NUMERIC),)
+    program = PLAIN._replace(column_types=(INT, Type.NUMERIC), nodes=nodes, aggregates=aggregates)
+    assert decode_rows((Type.NUMERIC,), evaluate(program, [1], stored((1, "9" * 54)))) == [(10**54 - 1,)]
+    with pytest.raises(Declined, match="too many digits"):
+        evaluate(program, [1], stored((1, "9" * 55)))
+
+
 def test_invalid_stored_rows_are_declined():
     with pytest.raises(Declined):
         evaluate(VALID, [1], [b"short"])

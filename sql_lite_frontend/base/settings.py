@@ -199,7 +199,7 @@ class Settings:
         """The longest wait for a lock."""
         return seconds_of(self.value("lock_timeout")) or inf
 
-    @cached_property
+    @property
     def statement_timeout(self) -> float:
         """The seconds that a statement may take, or 0 for no limit."""
         return 0.0

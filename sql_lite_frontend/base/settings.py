@@ -199,6 +199,11 @@ class Settings:
         """The longest wait for a lock."""
         return seconds_of(self.value("lock_timeout")) or inf
 
+    @property
+    def statement_timeout(self) -> float:
+        """The seconds that a statement may take, or 0 for no limit."""
+        return 0.0
+
     @cached_property
     def enforces_foreign_keys(self) -> bool:
         """Whether foreign keys are turned on."""

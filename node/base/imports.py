@@ -21,7 +21,7 @@ def import_tree(name: str) -> ModuleType:
 
 
 def _installed_at() -> int | None:
-    """Return the time of this file, which an installer writes anew for each release. It is None in an archive."""
+    """Return the time of this file, which an installer rewrites for each release. It is None in an archive."""
     try:
         return os.stat(__file__).st_mtime_ns
     except OSError:

@@ -65,7 +65,7 @@ _PICTOGRAPHS: Final = re.compile("[\U0001f300-\U0001faff]+")  # They are letters
 
 
 class Validity(StrEnum):
-    """What a process knows about the entries of an index. Records store the last two texts."""
+    """The state of an index's entries, as a process sees it. Records store the last two texts."""
 
     READY = "ready"
     UNCHECKED = "unchecked"

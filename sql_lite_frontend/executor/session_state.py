@@ -122,6 +122,7 @@ class SessionState:
         self.savepoint: Savepoint | None = None
         self.drawn: dict[int | str, int] = {}
         self.last_row_id = 0
+        self.unsteady_calls = 0  # Each may have changed a setting or read a sequence, and outdates the fixed values.
         self.described_schema: Schema | None = None
         self.calls: ConnectionCalls | None = None
         self.results: OpenResults | None = None

@@ -15,9 +15,10 @@ from argosy.sql.functions.limits import check_length
 
 
 class FixedValue(NamedTuple):
-    """A call that its statement need not repeat."""
+    """A call that its statement need not repeat while the session's count of `unsteady_calls` stays the same."""
 
     arguments: Row
+    unsteady_calls: int
     result: Value
 
 

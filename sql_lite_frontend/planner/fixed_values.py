@@ -9,6 +9,7 @@ from argosy.sql.base.rows import Value
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field, Operation, Parameter, Slot
 from argosy.sql.functions.environment import Environment, FixedValue
+from argosy.sql.planner.binding.session import call_session
 
 
 class FixedValues:
@@ -58,7 +59,8 @@ def _is_fixed(part: Expression, internal: Container[int]) -> bool:
 def _first_result(number: int, compute: Callable[..., Value], environment: Environment, *values: Value) -> Value:
     """Return the result in a slot. Arguments can still differ between grouping sets, and in a bulk INSERT."""
     known = environment.fixed_values.get(number)
-    if known is None or not all(map(is_same_value, known.arguments, values)):
-        known = FixedValue(values, compute(environment, *values))
+    unsteady_calls = call_session("unsteady_calls", environment)
+    if known is None or known.unsteady_calls != unsteady_calls or not all(map(is_same_value, known.arguments, values)):
+        known = FixedValue(values, unsteady_calls, compute(environment, *values))
         environment.fixed_values[number] = known
     return known.result

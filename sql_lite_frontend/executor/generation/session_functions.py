@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 SINGLE_DRAWS = 4  # A statement draws this many values of a sequence one by one, before it draws ahead.
+_UNSTEADY = frozenset(("set_config", "currval", "lastval"))
 
 
 @dataclass(slots=True)
@@ -114,13 +115,19 @@ class SessionCalls:
 
     def _call(self, name: str, *arguments: Value) -> Value:
         state, stack, calls = self._state, self._stack, self._state.session.calls
+        if name == "unsteady_calls":
+            return state.session.unsteady_calls
         if name == "subquery":
             (run,) = arguments
             return stack.wait(run.result()) if isinstance(run, LazySubquery) else run
         if name == "routine":
             assert state.session.code is not None, "a session can run functions"
             function, values = arguments
+            if function.routine.volatility == "volatile":
+                state.session.unsteady_calls += 1
             return stack.wait(state.session.code.call(function, values, self._schema, state))
+        if name in _UNSTEADY:
+            state.session.unsteady_calls += 1
         if arguments == ("pg_trigger_depth",) and name == "system_function":
             return state.statement.trigger_depth
         if calls is not None and (result := calls.call(name, arguments, state, stack)) is not NotImplemented:

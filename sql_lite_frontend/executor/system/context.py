@@ -105,6 +105,7 @@ class StatementContext(SystemContext):
 
     def position(self, sequence: Relation) -> Position:
         """Return the position of a sequence. The caller checks the privileges."""
+        self._state.session.unsteady_calls += 1
         return self._once(self._read_position, sequence)
 
     def created_databases(self) -> dict[str, int]:

@@ -16,6 +16,7 @@ import sys
 import threading
 from collections.abc import Callable
 from functools import partial
+from traceback import walk_tb
 from types import CodeType, FrameType
 from typing import Any, Protocol, TypeVar
 from weakref import WeakSet
@@ -151,6 +152,11 @@ def raise_deferred() -> None:
     is_safe = _is_main_thread() and not find_frame(outer) and not find_frame(outer, _swallows_exceptions)
     if is_safe and deferred_errors:
         raise deferred_errors.popitem()[1]
+
+
+def is_from_handler(error: BaseException) -> bool:
+    """Return whether a wrapped signal handler has raised an exception, which must then reach the program as it is."""
+    return any(frame.f_code is DeferredHandler.__call__.__code__ for frame, _ in walk_tb(error.__traceback__))
 
 
 def defer_signals() -> None:

@@ -237,7 +237,10 @@ def tokenize(text: str, depth_max: int = DEPTH_MAX) -> list[Token]:
     check_text(text)
     try:
         tokens: list[Token] = quoting.tokenize(text, _dialect.tokenize)
-    except TokenError:
+    except TokenError as error:
+        cause = error.__cause__
+        if cause is not None and not isinstance(cause, TokenError | LookupError | ValueError | RecursionError):
+            raise cause from None  # sqlglot also wraps the exception of a signal handler.
         terminated = _TERMINATED_PREFIX.match(text)
         raise unterminated(terminated.end() if terminated else 0) from None
     words = ((_syntax_text(token), token.token_type in parser.Parser.TYPE_TOKENS, token.start) for token in tokens)

@@ -8,7 +8,7 @@ from argosy.api.arguments import as_bytes, as_span
 from argosy.api.mapping.keys import Key, pack, pack_prefix, unpack
 from argosy.api.mapping.values import CodecChoice, choose_codec
 from argosy.node.base.coroutine import Coro
-from argosy.node.base.interrupts import deferred_errors, raise_deferred
+from argosy.node.base.interrupts import deferred_errors, is_from_handler, raise_deferred
 from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.keys import USER_SPACE
@@ -97,6 +97,8 @@ class RowFormat:
             data = as_bytes(self._codec.dumps(value))
             check_value(data)
         except Exception as error:  # A caller's codec may raise anything.
+            if is_from_handler(error):
+                raise
             error_class = BadType if isinstance(error, TypeError) else BadInput
             raise error_class(f"cannot store the value for {self._describe(key)}: {_reason(error)}") from error
         return data
@@ -106,6 +108,8 @@ class RowFormat:
         try:
             return self._codec.loads(data)
         except Exception as error:
+            if is_from_handler(error):
+                raise
             raise DecodeError(
                 f"cannot decode the value of {self._describe(key)}: {_reason(error)}; open the mapping with the codec "
                 "that wrote it, or overwrite or delete the key"

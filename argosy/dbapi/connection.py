@@ -22,6 +22,7 @@ from argosy.dbapi.lock import CallLock
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.base.errors import ArgosyError, NodeError
 from argosy.node.base.fork import notice_fork
+from argosy.node.base.interrupts import like_finalizer, raise_deferred
 from argosy.node.drivers.blocking import NestedCall
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.runtime.sql_target import DEFAULT_TARGET, SqlTarget
@@ -130,7 +131,15 @@ class Connection(ConnectionBase):
                 with suppress(NestedCall, ArgosyError):
                     self._lock.call(self._runner.run, self._postgres.close())
         finally:
+            self._leave_database()
+
+    @like_finalizer
+    def _leave_database(self) -> None:
+        """Run the finalizer to its end, because nothing can repeat it."""
+        try:
             self._finalizer()
+        finally:
+            raise_deferred()
 
     def __enter__(self) -> "Connection":
         self.require_open()

@@ -42,6 +42,7 @@ CODEC_FUNCTIONS = frozenset(
 Method = TypeVar("Method", bound=Callable[..., Any])
 _WEAKSET_CALLBACK: CodeType = vars(WeakSet())["_remove"].__code__  # Python calls this when a member is collected.
 _uninterruptible_code: set[CodeType] = set()
+_cleanup_code: set[CodeType] = {_WEAKSET_CALLBACK}
 _sigaction = ctypes.CDLL(None).sigaction
 # The public `signal.getsignal` takes ten times as long.
 _get_handler: Callable[[int], Any] = vars(signal)["_signal"].getsignal
@@ -72,6 +73,12 @@ def uninterruptible(method: Method) -> Method:
     return method
 
 
+def like_finalizer(method: Method) -> Method:
+    """Mark a cleanup for which a handler's exception waits. Unlike an uninterruptible method, it may make calls."""
+    _cleanup_code.add(method.__code__)
+    return method
+
+
 def find_frame(
     frame: FrameType | None, matches: Callable[[CodeType], bool] = _uninterruptible_code.__contains__
 ) -> FrameType | None:
@@ -83,7 +90,7 @@ def find_frame(
 
 def _swallows_exceptions(code: CodeType) -> bool:
     """Return whether an exception raised inside this code may be lost, as in cbor2 or a finalizer."""
-    return code in CODEC_FUNCTIONS or code is _WEAKSET_CALLBACK or code.co_name == "__del__"
+    return code in CODEC_FUNCTIONS or code in _cleanup_code or code.co_name == "__del__"
 
 
 class DeferredHandler:

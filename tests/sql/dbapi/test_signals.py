@@ -59,3 +59,11 @@ def test_timeout_is_not_an_invalid_value(interrupt):
         interrupt(json.JSONDecoder, "decode")
         with pytest.raises(TimeoutError):
             mapping.get(1)
+
+
+def test_interrupted_close_releases_the_directory(interrupt, tmp_path):
+    connection = dbapi.connect(tmp_path)
+    interrupt(directories, "is_nested")
+    with pytest.raises(TimeoutError):
+        connection.close()
+    argosy.open(tmp_path).close()

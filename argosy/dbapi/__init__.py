@@ -118,7 +118,6 @@ from argosy.dbapi.type_objects import (
 )
 from argosy.node.base.clock import Clock, Duration
 from argosy.node.base.errors import ArgosyError
-from argosy.node.base.interrupts import is_from_handler
 from argosy.runtime.entry import MEMORY_PATH, ReadMode, check_timeout, is_address, is_nearest
 from argosy.runtime.handles.handle import DatabaseHandle
 from argosy.runtime.sql_target import DialectName, SqlTarget
@@ -224,8 +223,6 @@ def connect(
             connection = Connection(opened, make_engine, stack.pop_all().close, autocommit, target)
             return _configured(connection, read_only, isolation_level)
         except (ArgosyError, OSError) as error:
-            if is_from_handler(error):
-                raise
             raise translate_connect_error(error) from error
 
 

@@ -1,6 +1,7 @@
 """The PEP 249 exception classes, and the mapping from SQLSTATE codes to them."""
 
 from argosy.node.base.errors import ArgosyError, NodeError
+from argosy.node.base.interrupts import is_from_handler
 from argosy.sql.base.errors import SqlError
 from argosy.txn.protocol.errors import Unavailable as KvUnavailable
 
@@ -131,6 +132,8 @@ def translate_error(error: SqlError | NodeError) -> Error:
 
 def translate_connect_error(error: ArgosyError | OSError) -> OperationalError:
     """Convert a failure to connect to the matching DB-API exception."""
+    if is_from_handler(error):  # TimeoutError is an OSError.
+        raise error
     if isinstance(error, KvUnavailable):
         return Unavailable(str(error), "08001")
     return OperationalError(str(error), error.state if isinstance(error, SqlError) else "08001")

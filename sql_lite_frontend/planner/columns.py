@@ -7,6 +7,7 @@ from argosy.sql.base.datatypes.builtin.fractions import precision_of
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
@@ -17,7 +18,8 @@ from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.check_constraints import plan_checks
 from argosy.sql.storage.catalog import Column, Index, Table
-from argosy.sql.storage.row_decoder import decode_constant
+from argosy.sql.storage.row_decoder import decode_constant, encode_constant
+from argosy.sql.storage.wide_numerics import zero_restorer, zero_trimmer
 
 
 def plan_row_update(
@@ -101,7 +103,13 @@ def null_violation(column: Column) -> SqlError:
 
 def column_default(column: Column) -> Constant:
     """Return the column's default value, or NULL if it has none."""
-    return Constant(decode_constant(column.type, column.default), column.type)
+    stored = decode_constant(column.type, column.default)
+    return Constant(zero_restorer(column)(stored), column.type)
+
+
+def stored_default(column: Column, value: Value) -> bytes:
+    """Encode a value as the column's default."""
+    return encode_constant(column.type, zero_trimmer(column)(value))
 
 
 def output_fields(row: Sequence[Expression]) -> tuple[Field, ...]:

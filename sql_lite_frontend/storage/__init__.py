@@ -23,6 +23,7 @@ key_owners.py           the tables and indexes that stored keys belong to
 buckets.py              the keys and merged scans of hash-sharded indexes
 row_encoding.py         the format of row values
 padding.py              the trailing spaces of `bpchar` in a row
+wide_numerics.py        the trailing zeros of a NUMERIC with over 38 digits
 row_decoder.py          generated functions that decode and filter stored rows
 index_entries.py        the keys and values of secondary index entries
 terms.py                the operator classes of GIN indexes

@@ -39,6 +39,7 @@ from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_keys, encod
 from argosy.sql.storage.padding import padded_positions
 from argosy.sql.storage.routines import Trigger
 from argosy.sql.storage.row_encoding import OlderRows, RowLayout, row_layout
+from argosy.sql.storage.wide_numerics import wide_columns
 
 # In `Index.columns`, the position of the index's first expression. It is above every column position.
 FIRST_EXPRESSION = 1 << 12
@@ -353,7 +354,7 @@ class Table:
         for past in self.past_layouts:
             positions = {column_id: position for position, column_id in enumerate(past.column_ids)}
             older.append(OlderRows(past.types, tuple(positions.get(each.id, -1) for each in self.columns), missing))
-        return row_layout(types, tuple(older), padded_positions(self.columns))
+        return row_layout(types, tuple(older), padded_positions(self.columns), wide_columns(self.columns))
 
     @cached_property
     def prefix(self) -> bytes:

@@ -29,6 +29,7 @@ from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN, stored_key
 from argosy.sql.storage.padding import padded_positions
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout, row_layout
+from argosy.sql.storage.wide_numerics import wide_columns
 
 SHOWN_CHARS_MAX = 40  # characters of a value that an error message shows
 
@@ -53,7 +54,7 @@ def entry_layout(table: Table, index: Index) -> RowLayout:
     if index.is_primary:
         return table.layout
     columns = [table.key_column(index, position) for position in table.stored_columns(index)]
-    return row_layout(tuple([each.type for each in columns]), (), padded_positions(columns))
+    return row_layout(tuple([each.type for each in columns]), (), padded_positions(columns), wide_columns(columns))
 
 
 def row_keys_of(table: Table, index: Index, entries: KeyValues) -> list[bytes]:

@@ -97,6 +97,8 @@ def _compile_version(
                 code = _decode_column(codegen, layout, each, source, parts[source], names)
                 if each.position in current.padded:
                     code = call(codegen.add_global(layout.with_padding), load(VALUE_VAR), ast.Constant(source), code)
+            if each.position in current.restorers:
+                code = call(codegen.add_global(current.restorers[each.position]), code)
             body.append(_assign(f"c{each.position}", code))
 
     read(condition_fields)

@@ -28,6 +28,7 @@ from argosy.sql.base.limits import COLUMN_ROWS_MIN
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import Type
 from argosy.sql.storage.padding import lengths_of, with_lengths
+from argosy.sql.storage.wide_numerics import WideColumns, zero_restorer, zero_trimmer
 
 FIRST_VERSION_BYTE = 1
 LAYOUT_VERSIONS_MAX = 32  # A table that would need more is rewritten.
@@ -59,13 +60,21 @@ class OlderRows(NamedTuple):
 class RowLayout:
     """The storage layout for rows with given column types. `older` describes each earlier version.
 
-    Only the columns at the `padded` positions use the trailer.
+    Only the columns at the `padded` positions use the trailer. `restorers` has a function for each `wide` column.
     """
 
-    def __init__(self, types: Sequence[Type], older: tuple[OlderRows, ...] = (), padded: tuple[int, ...] = ()) -> None:
+    def __init__(
+        self,
+        types: Sequence[Type],
+        older: tuple[OlderRows, ...] = (),
+        padded: tuple[int, ...] = (),
+        wide: WideColumns = (),
+    ) -> None:
         self.types = tuple(types)
         self.older = older
         self.padded = padded
+        self.restorers = {position: zero_restorer(kind) for position, kind in wide}
+        self._trimmers = [(position, zero_trimmer(kind)) for position, kind in wide]
         self._version_byte = bytes((FIRST_VERSION_BYTE + len(older),))
         self.header_size = 1 + (len(self.types) + 7) // 8
         self.no_nulls_header = self._version_byte + bytes(self.header_size - 1)
@@ -84,6 +93,8 @@ class RowLayout:
     def encode(self, row: Sequence[Value]) -> bytes:
         """Encode a row whose values already have the types of their columns."""
         parts, header = list(row), self.no_nulls_header
+        for position, trim in self._trimmers:
+            parts[position] = trim(parts[position])
         if None in parts:
             nulls = 0
             for position, value in enumerate(row):
@@ -117,6 +128,8 @@ class RowLayout:
         if self.padded or count < COLUMN_ROWS_MIN:
             return list(map(self.encode, rows))
         parts = [list(map(itemgetter(position), rows)) for position in range(len(self.types))]
+        for position, trim in self._trimmers:
+            parts[position] = list(map(trim, parts[position]))
         nulls: dict[int, int] = {}
         for position, column in enumerate(parts):
             if any(map(is_, column, repeat(None))):
@@ -169,6 +182,8 @@ class RowLayout:
 
 
 @lru_cache(512)
-def row_layout(types: tuple[Type, ...], older: tuple[OlderRows, ...] = (), padded: tuple[int, ...] = ()) -> RowLayout:
+def row_layout(
+    types: tuple[Type, ...], older: tuple[OlderRows, ...] = (), padded: tuple[int, ...] = (), wide: WideColumns = ()
+) -> RowLayout:
     """Return the cached layout for these column types."""
-    return RowLayout(types, older, padded)
+    return RowLayout(types, older, padded, wide)

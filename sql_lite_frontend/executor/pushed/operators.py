@@ -13,7 +13,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.sql.base.rows import Rows, Value
-from argosy.sql.base.types import Type
+from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.aggregation import CompiledAggregation, HashAggregate
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
 from argosy.sql.executor.pushed.buckets import MergedBuckets, UnorderedBuckets
@@ -37,6 +37,7 @@ from argosy.sql.pushdown.program import LIST_VALUES_MAX, TOP_ROWS_MAX
 from argosy.sql.pushdown.values import decode_rows, encode_arguments
 from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder
+from argosy.sql.storage.wide_numerics import is_wide, zero_restorer
 from argosy.txn.client.cluster_version import try_refresh_cluster_version
 from argosy.txn.client.reads.compute import SpanComputation
 from argosy.txn.client.transaction import KvTransaction
@@ -273,7 +274,9 @@ def _build_projection(
         keyed = replace(scan, fields=(*scan.fields, *missing))
         source = _build_projection(keyed, pushdown, callers, join_key)
         return build_map(source, compile_projection(scan.fields, keyed.fields))
-    finish = [] if pushdown.residual is None else [compile_filter(pushdown.residual, pushdown.fields)]
+    finish = _restore_zeros(pushdown.fields)
+    if pushdown.residual is not None:
+        finish.append(compile_filter(pushdown.residual, pushdown.fields))
     if pushdown.fields != scan.fields:
         finish.append(compile_projection(scan.fields, pushdown.fields))
     return PushedPlan(scan, pushdown, callers, finish, lambda: ScanDecoder(scan).decode_entries, False, join_key)
@@ -283,10 +286,10 @@ def build_partial_scan(node: plan.GroupBy, pushdown: Pushdown) -> OperatorFactor
     """Return the factory of the operator that produces the keys and partial aggregates of a GroupBy node."""
     scan = node.source
     assert isinstance(scan, plan.Scan), "only an aggregation over a scan is pushed down"
+    totals = [_total_of_one_row(*each) for each in partial_aggregates(node)]
 
     def make_decoder() -> RowDecoder:
         decode = ScanDecoder(scan).decode_entries
-        totals = [_total_of_one_row(*each) for each in partial_aggregates(node)]
         project = compile_projection((*node.keys, *totals), node.source.fields)
 
         def decode_partials(pairs: KeyValues, params: Sequence[Value]) -> Rows:
@@ -295,7 +298,19 @@ def build_partial_scan(node: plan.GroupBy, pushdown: Pushdown) -> OperatorFactor
 
         return decode_partials
 
-    return PushedPlan(scan, pushdown, [_Caller(pushdown)], (), make_decoder, True)
+    return PushedPlan(scan, pushdown, [_Caller(pushdown)], _restore_zeros((*node.keys, *totals)), make_decoder, True)
+
+
+def _restore_zeros(sources: Sequence[Expression]) -> list[BatchFunction]:
+    """Return the step that gives the results from wide columns their scale, if there are any."""
+    fields = tuple(Field("", each.type, True) for each in sources)
+    results: list[Expression] = list(fields)
+    for at, each in enumerate(sources):
+        declared = (each.precision if isinstance(each, Field) else None) or each.declared
+        if is_wide(declared):
+            restore = zero_restorer(TypeInfo(each.type, True, declared))
+            results[at] = Operation("restore_zeros", (fields[at],), each.type, True, restore)
+    return [] if tuple(results) == fields else [compile_projection(tuple(results), fields)]
 
 
 def _total_of_one_row(name: str, argument: Expression | None) -> Expression:

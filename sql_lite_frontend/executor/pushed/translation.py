@@ -7,6 +7,7 @@ from math import prod
 
 from argosy.node.protocol.versions import EXACT_DECIMALS_VERSION, FIRST_VERSION, PLANES_VERSION
 from argosy.sql.base.arrays import Array
+from argosy.sql.base.datatypes.builtin.fractions import Numeric
 from argosy.sql.base.datatypes.builtin.uuid import Uuid
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Value
@@ -31,9 +32,10 @@ from argosy.sql.pushdown.program import (
     Slot,
     encode_program,
 )
-from argosy.sql.pushdown.values import STRING_TYPES
+from argosy.sql.pushdown.values import DECIMAL_TYPES, STRING_TYPES
 from argosy.sql.storage.index_entries import entry_layout
 from argosy.sql.storage.padding import can_have_padding
+from argosy.sql.storage.wide_numerics import is_wide, zero_of
 from argosy.txn.protocol.config import PROGRAM_BYTES_MAX
 from argosy.txn.protocol.programs import Declined
 
@@ -334,7 +336,15 @@ class _NodeWriter:
             expression = _portable(expression)
             for each in expression.arguments:
                 self.write(each)
+                if expression.type in DECIMAL_TYPES and isinstance(each, Field):
+                    self._restore_zeros(each)
             self.nodes.append(Node(program_name(expression), len(expression.arguments), expression.type))
+
+    def _restore_zeros(self, operand: Field) -> None:
+        """Give the column that was just written its scale, which a node does not know."""
+        if isinstance(operand.precision, Numeric) and is_wide(operand.precision):
+            self.write(Constant(zero_of(operand.precision), Type.NUMERIC))
+            self.nodes.append(Node("+", 2, Type.NUMERIC))
 
     def _write_argument(self, expression: Expression, slot: Slot) -> None:
         self.nodes.append(Node(ARGUMENT, len(self.slots), slot.type))

@@ -1,6 +1,6 @@
 """The stored expressions whose results can differ in a release that rounds each decimal result to 38 digits."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from decimal import Decimal
 from functools import partial
@@ -12,13 +12,15 @@ from argosy.sql.base.datatypes.builtin.fractions import Numeric
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, SHORT_DIGITS, scale_of
-from argosy.sql.expression.compiler import compile_filter, compile_projection
+from argosy.sql.expression.compiler import COMPARISON_OPS, compile_filter, compile_projection
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, split_conjuncts, walk
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.indexes import bind_index_expressions, bind_index_predicate
 from argosy.sql.storage.descriptors import Index, Table
+from argosy.sql.storage.wide_numerics import is_wide
 
 _CHOICES = ("abs", "case", "coalesce", "greatest", "least", "nullif")  # They return the digits of an argument.
+_COMPARISONS = (*COMPARISON_OPS, "distinct_from", "in", "is_null")  # They ignore zeros at the end.
 
 
 class _Size(NamedTuple):
@@ -36,9 +38,18 @@ def _is_decimal(value: Expression) -> bool:
     return (value.type.element or value.type) in (Type.NUMERIC, Type.EXACT_REAL)
 
 
-def may_be_long(roots: Iterable[Expression]) -> bool:
-    """Return whether the types of the columns allow a literal or a computed decimal of over 38 digits."""
-    parts = (each for root in roots for each in walk(root))
+def _is_wide_column(value: Expression) -> bool:
+    """Return whether an expression is a column that such a release reads without the zeros after 38 digits."""
+    return isinstance(value, Field) and is_wide(value.precision or value.declared)
+
+
+def may_be_long(roots: Sequence[Expression]) -> bool:
+    """Return whether the types of the columns allow a literal, stored or computed decimal of over 38 digits."""
+    parts = [each for root in roots for each in walk(root)]
+    calls = (each for each in parts if isinstance(each, Operation) and each.name not in _COMPARISONS)
+    operands = (each for call in calls for each in call.arguments)
+    if any(map(_is_wide_column, (*roots, *operands))):
+        return True
     return any(_size(each).is_long if _is_decimal(each) else _computes_in_path(each) for each in parts)
 
 
@@ -99,8 +110,8 @@ def _places(rounding: Operation) -> float:
 
 
 def _is_long(value: Value) -> bool:
-    if isinstance(value, Array):
-        return any(map(_is_long, value.items))
+    if isinstance(value, Array | tuple):
+        return any(map(_is_long, value.items if isinstance(value, Array) else value))
     return isinstance(value, Decimal) and len(value.as_tuple().digits) > SHORT_DIGITS
 
 
@@ -121,12 +132,14 @@ def _apply_short_path(apply: Callable[..., Value], *arguments: Value) -> Value:
     return apply(*arguments)
 
 
-def _watched(value: Expression) -> Expression:
+def _watched(value: Expression, is_compared: bool = False) -> Expression:
     if isinstance(value, Operation):
-        value = replace(value, arguments=tuple(map(_watched, value.arguments)))
+        value = replace(
+            value, arguments=tuple([_watched(each, value.name in _COMPARISONS) for each in value.arguments])
+        )
         if value.function and _computes_in_path(value):
             return replace(value, function=partial(_apply_short_path, value.function))
-    if _is_decimal(value) and _size(value).is_long:
+    if (_is_decimal(value) and _size(value).is_long) or (_is_wide_column(value) and not is_compared):
         return Operation("short", (value,), value.type, value.nullable, _require_short)
     return value
 

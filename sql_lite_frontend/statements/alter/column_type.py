@@ -33,6 +33,7 @@ from argosy.sql.statements.types.uses import require_type_unnamed
 from argosy.sql.storage.catalog import Column, Index, Table
 from argosy.sql.storage.descriptors import Reference
 from argosy.sql.storage.padding import can_have_padding
+from argosy.sql.storage.wide_numerics import is_wide
 
 
 def set_types(context: SchemaContext, table: Table, actions: Sequence[SetType]) -> Coro[None]:
@@ -100,6 +101,8 @@ def _is_widening(old: Column, new: Column) -> bool:
         return False
     if can_have_padding(old.declared):  # Any other type drops the stored spaces.
         return new.declared == old.declared
+    if is_wide(old.declared) and new.declared is None:  # The stored values can lack zeros that only the type implies.
+        return False
     if old.declared is None or new.declared is None:
         # A type with an order of its own gives stored expressions another meaning than its storage type does.
         return new.declared is None and (old.declared is None or old.declared.sort_key() is None)

@@ -25,6 +25,7 @@ from argosy.sql.parser.stored import embed_postgres, postgres_source, stored_dia
 from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.binder import Scope
 from argosy.sql.planner.binding.rules import rules_of
+from argosy.sql.planner.columns import stored_default
 from argosy.sql.planner.context import PlanContext, RoutineBinder
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.routines.calls import load_binder
@@ -39,7 +40,6 @@ from argosy.sql.statements.definition.sequences import create_owned_sequence
 from argosy.sql.statements.schema.clock_words import with_clock_words, with_fixed_clock
 from argosy.sql.storage.catalog import Column, Schema, Table
 from argosy.sql.storage.catalog_writes import Rng
-from argosy.sql.storage.row_decoder import encode_constant
 from argosy.sql.storage.versions import require_infinite_times
 from argosy.txn.client.cluster_version import has_cluster_version
 
@@ -130,7 +130,7 @@ def _qualified_regclass(literal: ast.Constant, state: TransactionState) -> Coro[
 def encode_default(column: Column, value: Value, state: TransactionState) -> Coro[bytes]:
     """Encode a value for a column's descriptor. Raises 0A000 if the cluster version does not allow it."""
     infinities = Infinity.times_stored
-    constant = encode_constant(column.type, value)
+    constant = stored_default(column, value)
     if infinities != Infinity.times_stored:
         yield from require_infinite_times(state.transaction)
     return constant

@@ -11,7 +11,7 @@ from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.enums_and_extensions import AlterEnum, AttributeChange
 from argosy.sql.planner.binding.composites import RESHAPE
-from argosy.sql.planner.columns import column_default
+from argosy.sql.planner.columns import column_default, stored_default
 from argosy.sql.planner.stored.enums import references_in
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.statements.alter.rewrite import rewrite_table
@@ -25,7 +25,6 @@ from argosy.sql.statements.types.dependents import Users, users_of
 from argosy.sql.statements.types.enums import find_user_type, put_type
 from argosy.sql.statements.types.uses import contains_type, table_texts, updated_table, updated_type
 from argosy.sql.storage.descriptors import Table
-from argosy.sql.storage.row_decoder import encode_constant
 
 
 def alter_attributes(context: SchemaContext, statement: AlterEnum) -> Coro[None]:
@@ -106,6 +105,6 @@ def _reshape_rows(context: SchemaContext, old: Table, new: Table) -> Coro[Table]
         arguments = ast.Column("", before.name), ast.Constant(None, after.type, declared=after.declared)
         values[before.name] = ast.Call(RESHAPE, arguments, dialect=Dialect.POSTGRES)
         if before.default:
-            default = encode_constant(after.type, reshaper(before, after)(column_default(before).value))
+            default = stored_default(after, reshaper(before, after)(column_default(before).value))
             new = with_column(new, position, replace(after, default=default, default_source=""))
     return rewrite_table(context, old, new, values)

@@ -16,7 +16,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.enums_and_extensions import AddLabel, AlterEnum, CreateEnum, DropEnum, RenameLabel
-from argosy.sql.planner.columns import column_default
+from argosy.sql.planner.columns import column_default, stored_default
 from argosy.sql.planner.stored.enums import NamedType, find_enum, load_types
 from argosy.sql.statements.alter.rewrite import rewrite_table
 from argosy.sql.statements.schema.comments import COMMENT_BYTES_MAX
@@ -35,7 +35,6 @@ from argosy.sql.storage.catalog_searches import views_reading
 from argosy.sql.storage.catalog_writes import allocate_id, bump_catalog_version, put_view
 from argosy.sql.storage.descriptor_encoding import encode_descriptor, spell_declared
 from argosy.sql.storage.key_encoding import enum_key, user_type_key
-from argosy.sql.storage.row_decoder import encode_constant
 
 DEFINITION_BYTES_MAX = 32 << 10  # Each column of the type holds a copy of the definition.
 NESTING_MAX = 8
@@ -161,7 +160,7 @@ def _relabel_rows(context: SchemaContext, old: Table, new: Table, enum: NamedTyp
         if not column.default or not has_type(column, enum):
             return column
         rename = elementwise(lambda each: action.label if each == action.old else each, column.type)
-        return replace(column, default=encode_constant(column.type, rename(column_default(column).value)))
+        return replace(column, default=stored_default(column, rename(column_default(column).value)))
 
     values = {each.name: _relabeled(each, action) for each in new.columns if has_type(each, enum)}
     return rewrite_table(context, old, replace(new, columns=tuple(map(with_default, new.columns))), values)

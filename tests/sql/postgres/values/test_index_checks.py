@@ -178,3 +178,23 @@ def test_rows_with_other_results_are_reported_until_they_are_repaired(pg, change
     restart(pg)
     pg("TABLE t")
     assert [each.partition(" has")[0] for each in pg.notices()] == [subject] * 2
+
+
+@pytest.mark.parametrize(
+    ("definition", "expected"),
+    [
+        *((each, "ready") for each in ("(w)", "(w) WHERE w > 0", "(id) WHERE w IS NOT NULL")),
+        *((each, "needs REINDEX") for each in ("((w::text))", "((w::numeric), abs(id))", "(id) WHERE scale(w) = 30")),
+    ],
+)
+def test_index_that_shows_the_zeros_of_a_wide_column_is_checked(pg, state, at_version, definition, expected):
+    with earlier_release(pg):
+        pg("ALTER TABLE t ADD w numeric(65, 30); UPDATE t SET w = 1e10 WHERE id = 1")
+        pg(f"CREATE INDEX i ON t {definition}")
+    with at_version(15):
+        pg("UPDATE t SET w = 1 WHERE id = 2")
+        if expected != "ready":
+            assert pg.error("DELETE FROM t WHERE id = 1").state == "0A000"
+    restart(pg)
+    assert pg(f"SELECT id FROM t WHERE w::text = '{10**10:.30f}' AND scale(w) = 30") == [(1,)]
+    assert state() == expected

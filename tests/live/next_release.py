@@ -36,7 +36,7 @@ def build(directory: Path) -> Path:
         )
     data_dir = directory / "node/storage/disk/data_dir.py"
     _replace(data_dir, "^FORMAT_VERSION = .*", f"FORMAT_VERSION = {FORMAT_VERSION + 1}")
-    _replace(data_dir, "^EARLIER_FORMATS = .*", f"EARLIER_FORMATS = {EARLIER_FORMATS | {CURRENT: FORMAT_VERSION}}")
+    _replace(data_dir, "^EARLIER_FORMATS = [^}]*}", f"EARLIER_FORMATS = {EARLIER_FORMATS | {CURRENT: FORMAT_VERSION}}")
     _replace(directory / "node/transport/handshake.py", r"^    \)\n+def negotiate", r'"more", \g<0>')
     messages = directory / "ranges/placement/protocol/messages.py"
     _replace(messages, r"\Z", NEW_COMMAND)

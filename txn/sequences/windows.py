@@ -2,6 +2,7 @@
 
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather, Signal, Sleep
@@ -58,11 +59,16 @@ class SequenceWindows:
 
     def __init__(self, store: Store, router: Router) -> None:
         self._store = store
-        self._database = KvDatabase(router, SQL_SPACE)
+        self._router = router
         self._windows: dict[bytes, _Window] = {}
         self._replies: dict[tuple[bytes, bytes], DrawnValues | Refused] = {}  # by key and draw id
         # A program may end without closing its embedded node, and must leave no gap even then.
         self._values_ahead = 0 if store.settings.is_embedded else VALUES_AHEAD
+
+    @cached_property
+    def _database(self) -> KvDatabase:
+        """The client that writes counters. Its id takes random numbers, on whose order the recorded seeds depend."""
+        return KvDatabase(self._router, SQL_SPACE)
 
     def draw(self, machine: RangeStateMachine, request: DrawValues, read_ts: int, version: int) -> Answer | Wait:
         """Hand out values of a counter whose newest version is `version`, or wait for a reservation."""

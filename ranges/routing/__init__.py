@@ -3,5 +3,5 @@
 - `range_cache`: cached descriptors, leaders and node addresses.
 - `router`: sending with retries, which repairs the cache from routing errors.
 - `retry`: the choice of the next replica, timeouts and backoff.
-- `batching`: division of multi-key work into bounded per-range batches.
+- `fanout`: work on many keys or spans, in bounded batches and in several ranges at once.
 """

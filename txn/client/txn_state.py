@@ -16,7 +16,7 @@ from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.config import READ_KEYS_MAX
 from argosy.ranges.base.keys import MAX_KEY, key_weight, total_weight
 from argosy.ranges.base.messages import EpochNotMatch
-from argosy.ranges.routing.batching import send_to_leaders
+from argosy.ranges.routing.fanout import send_to_leaders
 from argosy.ranges.routing.range_cache import KeyRoute
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
 from argosy.txn.client.commit.committer import read_error

@@ -7,7 +7,7 @@ from operator import itemgetter
 from typing import Any
 
 from argosy.node.base.coroutine import Signal
-from argosy.ranges.routing.batching import BATCH_BYTES_MAX, KEY_COST_BYTES
+from argosy.ranges.routing.fanout import BATCH_BYTES_MAX, KEY_COST_BYTES
 from argosy.txn.protocol.commit_request import CommitChunk, CommitRequest, ExactCommitRequest
 from argosy.txn.protocol.replies import Locked, ReadConflict, TxnAborted
 from argosy.txn.requests.large import LargeNamingPrewrite, LargePrewrite, LargeRefresh

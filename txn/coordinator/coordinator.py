@@ -26,7 +26,7 @@ from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import LEASE_NAMES_VERSION, VersionGate
 from argosy.ranges.base.keys import ATTACHMENT_PREFIX, key_weight
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.routing.batching import batch_timeout, run_in_batches
+from argosy.ranges.routing.fanout import Resume, batch_timeout, for_keys, for_spans
 from argosy.ranges.routing.range_cache import KeyRoute
 from argosy.ranges.routing.retry import RETRY_DELAY_SECONDS_MIN
 from argosy.ranges.routing.router import MOVED, ROUTING_ERRORS, RPC_TIMEOUT_SECONDS, Router
@@ -66,7 +66,6 @@ from argosy.txn.requests.read import CheckTxnStatus, ReadRequest, Refresh
 from argosy.txn.requests.resolve import PutTxnRecord
 
 REFRESH_KEYS_MAX = 4_096  # keys per Refresh request
-REFRESH_CONCURRENCY = 64  # concurrent Refresh requests per transaction
 RESOLVE_ATTEMPTS = 8  # After this many attempts, the intents are left to the requests that meet them.
 RESOLVE_WORKERS_MAX = 2  # While all workers are busy, transactions queue up and are then resolved together.
 RESOLVE_BATCH_TXNS = 256  # transactions per batch
@@ -217,7 +216,7 @@ class TxnCoordinator:
         yield from self._prewrite_batch(txn, writes, reply)
 
     def _prewrite_in_batches(self, txn: CommitState, writes: PrewriteItems) -> Coro[Any]:
-        return run_in_batches(self._router, writes, write_key, write_size, partial(self._prewrite_batch, txn))
+        return for_keys(self._router, writes, write_key, write_size, partial(self._prewrite_batch, txn))
 
     def _prewrite_batch(self, txn: CommitState, writes: PrewriteItems, reply: Any = None) -> Coro[None]:
         """Send one Prewrite until it succeeds or the commit fails (rules F1 and F2). Rebatch it if the range changes.
@@ -299,45 +298,28 @@ class TxnCoordinator:
 
     def _refresh(self, txn: CommitState, commit_ts: int) -> Coro[Any]:
         """Refresh the reads that are outside the write set. Returns Done, or the first failure."""
-        reads = sorted(txn.reads.difference(txn.keys))
-        batches = yield from self._router.batch_by_range(reads, bytes, key_weight, REFRESH_KEYS_MAX)
-        coroutines = [self._refresh_keys(txn, commit_ts, each) for each in batches]
-        coroutines += [self._refresh_span(txn, commit_ts, start, end) for start, end in txn.spans]
-        for index in range(0, len(coroutines), REFRESH_CONCURRENCY):
-            replies = yield from Gather(tuple(coroutines[index : index + REFRESH_CONCURRENCY]))
-            for reply in replies:
-                if type(reply) is not Done:
-                    return reply
-        return Done()
+        failures: list[object] = []
 
-    def _refresh_keys(self, txn: CommitState, commit_ts: int, keys: tuple[bytes, ...]) -> Coro[Any]:
-        message = txn.refresh(commit_ts, keys, ())
-        reply = yield from self._send_refresh(txn, keys[0], message)
-        if reply is not MOVED:
+        def send(key: bytes, message: Refresh) -> Coro[object]:
+            reply = failures[0] if failures else (yield from self._send_refresh(txn, key, message))
+            if type(reply) is RefreshResume:
+                return Resume(reply.resume_key)
+            if type(reply) is not Done and reply is not MOVED:
+                failures.append(reply)
             return reply
-        batches = yield from self._router.batch_by_range(keys, bytes, key_weight, REFRESH_KEYS_MAX)
-        replies = yield from Gather(tuple(self._refresh_keys(txn, commit_ts, each) for each in batches))
-        return next((each for each in replies if type(each) is not Done), Done())
 
-    def _refresh_span(self, txn: CommitState, commit_ts: int, start: bytes, end: bytes) -> Coro[Any]:
-        """Refresh a span range by range, in steps of bounded size."""
+        def refresh_keys(keys: tuple[bytes, ...]) -> Coro[object]:
+            return send(keys[0], txn.refresh(commit_ts, keys, ()))
+
+        def refresh_span(start: bytes, end: bytes) -> Coro[object]:
+            return send(start, txn.refresh(commit_ts, (), ((start, end),)))
+
         router = self._router
-        while start < end:
-            descriptor = router.range_cache.find(start)
-            if descriptor is None:
-                descriptor = yield from router.locate(start, txn.deadline - router.now())
-            if descriptor is None:
-                return None
-            last = min(end, descriptor.end)
-            message = txn.refresh(commit_ts, (), ((start, last),))
-            reply = yield from self._send_refresh(txn, start, message)
-            if type(reply) is Done:
-                start = last
-            elif type(reply) is RefreshResume:
-                start = reply.resume_key
-            elif reply is not MOVED:
-                return reply
-        return Done()
+        reads = sorted(txn.reads.difference(txn.keys))
+        of_keys = for_keys(router, reads, bytes, key_weight, refresh_keys, REFRESH_KEYS_MAX)
+        of_spans = for_spans(router, txn.spans, refresh_span, txn.deadline - router.now())
+        key_replies, span_replies = yield from Gather((of_keys, of_spans))
+        return next((reply for reply in key_replies + span_replies if type(reply) is not Done), Done())
 
     def _send_refresh(self, txn: CommitState, key: bytes, message: Refresh) -> Coro[Any]:
         router = self._router

@@ -22,7 +22,7 @@ from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Done
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.routing.batching import KEY_COST_BYTES, batch_timeout, run_in_batches
+from argosy.ranges.routing.fanout import KEY_COST_BYTES, batch_timeout, for_keys
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router
 from argosy.txn.coordinator.large_resolver import LargeTxnResolver
 from argosy.txn.evaluation.entry_bytes import TOO_MANY_BYTES
@@ -211,7 +211,7 @@ class IntentResolver:
         """Resolve the items, and return the ids of the transactions for which that failed."""
         items.sort(key=itemgetter(0))
         resolve_batch = partial(self._resolve_batch, rpc_timeout=batch_timeout(len(items)))
-        failed = yield from run_in_batches(self._router, items, itemgetter(0), _item_size, resolve_batch)
+        failed = yield from for_keys(self._router, items, itemgetter(0), _item_size, resolve_batch)
         return [txn_id for each in failed for txn_id in each]
 
     def _resolve_batch(self, items: Sequence[ResolveItem], rpc_timeout: float) -> Coro[list[bytes]]:

@@ -10,7 +10,7 @@ from argosy.node.protocol.events import FrameKind
 from argosy.node.protocol.messages import Busy, Done, Refused
 from argosy.node.transport.frame import encode_payload
 from argosy.ranges.base.config import VALUE_BYTES_MAX
-from argosy.ranges.routing.batching import BATCH_BYTES_MAX
+from argosy.ranges.routing.fanout import BATCH_BYTES_MAX
 from argosy.txn.coordinator import chunk_buffer
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.intent_resolver import IntentResolver

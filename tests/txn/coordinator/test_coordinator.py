@@ -4,7 +4,7 @@ import pytest
 
 from argosy.node.protocol.messages import Done
 from argosy.ranges.base.messages import EpochNotMatch, Intent
-from argosy.ranges.routing.batching import FIRST_BATCH_DELAY_SECONDS, KEYS_IN_FLIGHT
+from argosy.ranges.routing.fanout import FIRST_BATCH_DELAY_SECONDS, KEYS_IN_FLIGHT
 from argosy.txn.coordinator import coordinator
 from argosy.txn.coordinator.intent_resolver import QUERY_INTENT_CONCURRENCY
 from argosy.txn.protocol.commit_request import AmbiguousCommit, GetConflictKey

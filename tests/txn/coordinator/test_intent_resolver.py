@@ -5,7 +5,7 @@ import pytest
 from argosy.node.base.coroutine import CoroutineRunner, Gather, Send
 from argosy.node.protocol.messages import Done
 from argosy.ranges.base.messages import EpochNotMatch, Intent
-from argosy.ranges.routing.batching import KEYS_IN_FLIGHT
+from argosy.ranges.routing.fanout import KEYS_IN_FLIGHT
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.coordinator import intent_resolver
 from argosy.txn.coordinator.intent_resolver import (

@@ -361,6 +361,7 @@ class Tag:
 
     # txn/requests/versioned.py
     SCAN_HEADS: Final = 600
+    PROBE_SCAN: Final = 1_020
 
     # txn/requests/large.py
     BEGIN_LARGE_TXN: Final = 640

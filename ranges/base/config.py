@@ -43,6 +43,7 @@ LOAD_SPLIT_PARTS_MAX: Final = 16
 
 # The estimated CPU cost of requests, for balancing by load. The unit is the cost of scanning one key.
 REQUEST_WORK: Final = 15  # for the leader to receive and answer any request
+EMPTY_RANGE_BYTES: Final = 4_096  # A scan that passes through a smaller range is no load, so that the range can merge.
 WORK_PER_GET: Final = REQUEST_WORK + 1
 COMMAND_WORK: Final = 8  # for each replica to log a command
 ROW_WORK: Final = 4  # for each replica to write a row

@@ -69,6 +69,11 @@ class RangeCache:
                 return descriptor
         return None
 
+    def is_boundary(self, key: bytes) -> bool:
+        """Return whether a cached range starts or ends at the key."""
+        index = bisect_right(self.starts, key) - 1
+        return index >= 0 and key in (self.starts[index], self.descriptors[index].end)
+
     def route_keys(self, keys: Sequence[bytes]) -> list[KeyRoute]:
         """Partition sorted keys by range. Returns an empty list unless every range and its leader are cached."""
         routes: list[KeyRoute] = []

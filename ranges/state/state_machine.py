@@ -32,6 +32,7 @@ from argosy.node.raft.messages import Configuration
 from argosy.ranges.base.config import (
     COMMAND_BYTES_PER_WORK,
     COMMAND_WORK,
+    EMPTY_RANGE_BYTES,
     IN_FLIGHT_WAIT_SECONDS,
     INTENT_WAIT_SECONDS,
     PIN_TIMESTAMPS,
@@ -40,7 +41,7 @@ from argosy.ranges.base.config import (
     TIMESTAMP_RETRY_SECONDS,
 )
 from argosy.ranges.base.descriptor import RangeDescriptor, replica_descriptors
-from argosy.ranges.base.keys import PINNABLE_END, PINNABLE_START, encode_key
+from argosy.ranges.base.keys import MIN_KEY, PINNABLE_END, PINNABLE_START, encode_key
 from argosy.ranges.base.messages import EpochNotMatch, Intent, RangeNotReady
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state.blocks import BlockCache, RangeBlocks
@@ -460,13 +461,18 @@ class RangeStateMachine:
             return Answer(self.routing_error(request.range_version))
         if self.frozen_merge_id:
             return Answer(RangeNotReady())
-        self.request_count += 1
         owed = self.leader_state and self.leader_state.owed_reads
         if (request.ts and owed and not owed.is_empty) or self._load_finder is not None:
             self._record_request(request)
         outcome = query.read(self, request, now)
-        self.keys_read += request.keys_scanned
+        if self.start == MIN_KEY or self.size >= EMPTY_RANGE_BYTES or not self._is_covered_by(query):
+            self.request_count += 1
+            self.keys_read += request.keys_scanned
         return outcome
+
+    def _is_covered_by(self, query: RangeQuery) -> bool:
+        access = query.key_access()
+        return access is not None and any(start <= self.start and self.end <= end for start, end in access.spans)
 
     def request_footprint(self, request: Request) -> Footprint:
         """Return the rows that `admit` or `read` is expected to read."""

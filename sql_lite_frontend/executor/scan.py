@@ -288,6 +288,7 @@ class SpanScan:
         self._decode = decode
         self._reverse = reverse
         self._page_sizes = page_sizes(execution.workspace, limit_hint)
+        self._unused_limit: int | None = None  # Empty ranges do not make the next page larger.
         self._encoder = span.encoder
         self._buckets = span.buckets
         self._spans = span.bounds(execution.params)
@@ -311,7 +312,9 @@ class SpanScan:
             start, end = span = self._spans.pop()
             page = self._first_pages.pop(span, None)
             if page is None:
-                page = yield from execution.scan_page(span, self._buckets, next(self._page_sizes), self._reverse)
+                limit = self._unused_limit or next(self._page_sizes)
+                page = yield from execution.scan_page(span, self._buckets, limit, self._reverse)
+                self._unused_limit = None if page.rows else limit
             if self._encoder is not None:
                 page = yield from in_full_key_order(
                     execution, self._buckets, page, span, self._reverse, self._encoder.full_keys

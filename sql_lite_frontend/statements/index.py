@@ -70,7 +70,7 @@ from argosy.txn.client.transaction import KvTransaction, ScanPage
 from argosy.txn.contention.modes import PREFIX_EXCLUSIVE
 from argosy.txn.protocol.errors import Aborted, LockTimeout, OutcomeUnknown, Unavailable
 
-# Most rows per batch. A batch is one scan page, which is also bounded by bytes and by keys visited: 2,000 large rows
+# Most rows per batch. A batch is also bounded by bytes and by keys visited: 2,000 large rows
 # could take gigabytes.
 BACKFILL_BATCH_ROWS = 2_000
 BACKFILL_BATCH_TERMS = 8_000  # A batch of a GIN index ends with the row that reaches this many entries.
@@ -257,7 +257,7 @@ def _read_batch(table: Table, index: Index, transaction: KvTransaction, limit: i
     decode_rows = compile_decoder(table.layout, [fields[each] for each in index.source_columns], None)
     stored = yield from transaction.get(backfill_key(table.storage_id, index.id))
     rows_done, start = (0, table.prefix) if stored is None else decode_plain(stored)
-    page = yield from transaction.scan_page(start, prefix_end(table.prefix), limit)
+    page = yield from transaction.scan_batch(start, prefix_end(table.prefix), limit)
     has_long_entry = long_entry_test(table, index, index.source_columns)
     if has_long_entry and has_long_entry(decode_rows(page.rows, ())):
         yield from require_long_entries(transaction, index.name)

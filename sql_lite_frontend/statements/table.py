@@ -144,7 +144,7 @@ def _purge_batch(
     first_rows: list[object] = []
 
     def remove(transaction: KvTransaction) -> Coro[tuple[int, bytes | None]]:
-        page = yield from transaction.scan_page(start, prefix_end(prefix), PURGE_BATCH_ROWS)
+        page = yield from transaction.scan_batch(start, prefix_end(prefix), PURGE_BATCH_ROWS)
         first_rows.append(page.rows[:1])
         if first_rows[-1] != first_rows[0]:
             return 0, None

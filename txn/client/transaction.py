@@ -5,18 +5,17 @@ Keys in this interface have no keyspace prefix. Every method that may wait is a 
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from functools import partial
 from operator import index
-from typing import TYPE_CHECKING, Any, Final, SupportsIndex, TypeVar
+from typing import TYPE_CHECKING, Final, SupportsIndex, TypeVar
 
 from argosy.node.base.coroutine import Coro
-from argosy.ranges.base.config import KEY_BYTES_MAX, SCAN_ROWS_MAX
-from argosy.ranges.routing.range_cache import key_before
+from argosy.ranges.base.config import KEY_BYTES_MAX, SCAN_BYTES_MAX
 from argosy.txn.client.commit.committer import CommitSet, KeyWrite, TxnCommitter
 from argosy.txn.client.context import CommitGuard, CommitHook
 from argosy.txn.client.keyspace import Keyspace, check_value, checked_size
-from argosy.txn.client.reads.count import SpanCount
+from argosy.txn.client.reads.count import count_span
 from argosy.txn.client.reads.earlier_writes import EarlierWrites
+from argosy.txn.client.reads.read_ahead import scan_of
 from argosy.txn.client.revalidation import ALL_KEYS, commit_revalidating, move_to_present, next_snapshot
 from argosy.txn.client.savepoint import Savepoint, SavepointFollower
 from argosy.txn.client.spill.reads import cover_unwritten, find_listed, listed_keys, unlisted_spans
@@ -27,7 +26,7 @@ from argosy.txn.client.txn_state import ReadSet, TxnState
 from argosy.txn.protocol.config import READ_SET_KEY_BYTES_MAX, TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
 from argosy.txn.protocol.errors import Aborted, BadInput
 from argosy.txn.protocol.replies import ScanResponse
-from argosy.txn.requests.read import ReadRequest, ScanRequest
+from argosy.txn.requests.read import ReadRequest
 from argosy.txn.requests.versioned import VersionedRead
 
 if TYPE_CHECKING:
@@ -38,6 +37,7 @@ _Span = tuple[bytes, bytes]
 Row = tuple[bytes, bytes]
 # The version of a transaction's own write, whose real version is the commit timestamp. No stored version equals it.
 UNCOMMITTED_VERSION: Final = -1
+BATCH_RANGES_MAX: Final = 128
 
 
 @dataclass(frozen=True, slots=True)
@@ -346,7 +346,7 @@ class KvTransaction:
     ) -> Coro[ScanPage]:
         """Return one page of a scan. A page may be empty even though more rows follow.
 
-        If calls keep continuing at `resume_key`, with no limit or one of several pages, later pages are fetched early.
+        If calls keep continuing at `resume_key`, and the pages fall short of the limit, later pages are fetched early.
         """
         return self._scan_page(start, end, limit, reverse, None)
 
@@ -366,23 +366,29 @@ class KvTransaction:
         first, last = self.keyspace.range_bound(start), self.keyspace.range_bound(end)
         if first >= last:
             return ScanPage([], None)
-        backwards, versioned = bool(reverse), versions is not None
-        ahead = state.scans.pop((first, last, backwards, versioned), None) if state.scans else None
-        reply = None if ahead is None else (yield from ahead.take(last if backwards else first))
-        if reply is None:
-            max_rows = min(max(wanted, 2 * state.masked_rows) if wanted else 0, SCAN_ROWS_MAX)
-            make_query = partial(_scan_query, first, last, max_rows, backwards, versioned)
-            reply = yield from state.query(key_before(last) if backwards else first, make_query)
-        if versions is not None:
-            versions.update(self._stored_versions(reply.response.rows, reply.versions))
-            reply = reply.response
-        page = self.accept_page(reply, (first, last), wanted, backwards, tracked)
-        rows_left = None if wanted is None else wanted - len(page.rows)
-        if page.resume_key is not None and (rows_left is None or rows_left >= SCAN_ROWS_MAX):
-            rest = _split_span((first, last), first[:1] + page.resume_key, backwards)[1]
-            if rest[0] < rest[1]:
-                yield from state.continue_scan(ahead, (rest[0], rest[1], backwards, versioned), rows_left)
-        return page
+        backwards = bool(reverse)
+        max_rows = max(wanted, 2 * state.masked_rows) if wanted else 0
+        reply = yield from state.scan(first, last, max_rows, backwards, None if versions is None else VersionedRead)
+        if isinstance(reply, ScanResponse):
+            return self.accept_page(reply, (first, last), wanted, backwards, tracked)
+        assert versions is not None, "only a versioned scan has this reply"
+        versions.update(self._stored_versions(scan_of(reply).rows, reply.versions))
+        return self.accept_page(scan_of(reply), (first, last), wanted, backwards, tracked)
+
+    def scan_batch(self, start: bytes, end: bytes, limit: int) -> Coro[ScanPage]:
+        """Return a page like `scan_page`, but fill it from further ranges, for work that commits each page."""
+        rows: list[Row] = []
+        size = 0
+        for _ in range(BATCH_RANGES_MAX):
+            page = yield from self.scan_page(start, end, limit - len(rows))
+            rows += page.rows
+            if page.resume_key is None or len(rows) >= limit:
+                break
+            start = page.resume_key
+            size += sum([len(key) + len(value) for key, value in page.rows])
+            if size >= SCAN_BYTES_MAX or not self.database.router.range_cache.is_boundary(self.range_bound(start)):
+                break
+        return ScanPage(rows, page.resume_key)
 
     def accept_page(
         self, reply: ScanResponse, span: _Span, limit: int | None, reverse: bool, tracked: bool = True
@@ -430,7 +436,7 @@ class KvTransaction:
         state = self.state
         state.require_open()
         first, last = self.keyspace.range_bound(start), self.keyspace.range_bound(end)
-        total, range_cache = 0, self.database.router.range_cache
+        total = 0
         while first < last:
             written: dict[bytes, bytes | None] = {}
             end = last
@@ -439,7 +445,7 @@ class KvTransaction:
             elif state.writes:
                 written = state.find_writes(state.written_keys(first, last))
             total += len(written) - list(written.values()).count(None)
-            total += yield from SpanCount(state, range_cache, first, end, sorted(written)).run()
+            total += yield from count_span(state, self.database.router, first, end, sorted(written))
             first = end
         return total
 
@@ -628,8 +634,3 @@ def _split_span(span: _Span, resume_key: bytes | None, reverse: bool) -> tuple[_
         return span, (b"", b"")
     below, above = (span[0], resume_key), (resume_key, span[1])
     return (above, below) if reverse else (below, above)
-
-
-def _scan_query(first: bytes, last: bytes, max_rows: int, reverse: bool, versioned: bool, read_ts: int) -> Any:
-    scan = ScanRequest(first, last, read_ts, max_rows, 0, reverse)
-    return VersionedRead(scan) if versioned else scan

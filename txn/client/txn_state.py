@@ -6,18 +6,18 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, cast
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from sortedcontainers import SortedDict
 
-from argosy.node.base.coroutine import Coro, Gather, Send
+from argosy.node.base.coroutine import Coro, Send
 from argosy.node.base.spans import after_prefix
 from argosy.node.protocol.messages import Refused
-from argosy.ranges.base.config import READ_KEYS_MAX
+from argosy.ranges.base.config import READ_KEYS_MAX, SCAN_ROWS_MAX
 from argosy.ranges.base.keys import MAX_KEY, key_weight, total_weight
 from argosy.ranges.base.messages import EpochNotMatch
-from argosy.ranges.routing.fanout import send_to_leaders
-from argosy.ranges.routing.range_cache import KeyRoute
+from argosy.ranges.routing.fanout import for_keys, send_to_leaders
+from argosy.ranges.routing.range_cache import KeyRoute, key_before
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
 from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.context import DEFAULT_LIMITS, CommitGuard, CommitHook, MemoryLimits, Revalidation
@@ -27,7 +27,7 @@ from argosy.txn.client.reads import read_ahead
 from argosy.txn.client.reads.activity import Activity
 from argosy.txn.client.reads.holds import HoldClient
 from argosy.txn.client.reads.position import ReadPosition
-from argosy.txn.client.reads.read_ahead import ReadAhead
+from argosy.txn.client.reads.read_ahead import PagedRead, ReadAhead, scan_of
 from argosy.txn.client.reads.replica_selector import ReplicaSelector
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.spill.reads import KeySpans, spill_reads
@@ -39,15 +39,19 @@ from argosy.txn.protocol.replies import (
     READ_RESPONSES,
     BelowSafePoint,
     ReadResponse,
+    ScanResponse,
+    VersionedResponse,
 )
-from argosy.txn.requests.read import ReadRequest
+from argosy.txn.requests.read import ReadRequest, ScanRequest
+from argosy.txn.requests.versioned import VersionedRead
 
 if TYPE_CHECKING:
     from argosy.txn.client.locks.held import HeldLocks
 OPEN_SCANS_MAX: Final = 4  # scans of one transaction that read ahead at the same time
 
 BeforeSnapshot = Callable[[bytes | None], Coro[ReadResponse | None]]
-ScanKey = tuple[bytes, bytes, bool, bool]  # the remaining span, and whether the scan is reverse and versioned
+WrapScan = Callable[[ScanRequest], VersionedRead]
+ScanKey = tuple[bytes, bytes, bool, WrapScan | None]  # the remaining span, whether the scan is reverse, and its form
 
 
 class ReadSet(NamedTuple):
@@ -258,8 +262,8 @@ class TxnState:
             if read_ts and type(reply) is BelowSafePoint:
                 raise self.too_old()
             router.record_failure(descriptor, node, reply)
-        values = yield from self._read((range_key,), skip_fast_path=True)
-        return self._record_values([range_key], values)
+        reply = yield from self.query(range_key, partial(ReadRequest, (range_key,)), skip_fast_path=True)
+        return self._record_values([range_key], reply.values)
 
     def _run_before_snapshot(self, key: bytes | None) -> Coro[ReadResponse | None]:
         hook, self.before_snapshot = self.before_snapshot, None
@@ -298,15 +302,13 @@ class TxnState:
             missing = self._record_replies(
                 missing, routes, (yield send_to_leaders(routes, messages, RPC_TIMEOUT_SECONDS)), value_by_key
             )
-        batches = yield from self._router.batch_by_range(missing, bytes, key_weight, READ_KEYS_MAX)
-        values: tuple[tuple[bytes | None, ...], ...] = ()
-        if len(batches) == 1:
-            values = ((yield from self._read(batches[0])),)
-        elif batches:
-            yield from self.ensure_start_ts()
-            values = yield from Gather(tuple([self._read(batch) for batch in batches]))
-        for batch, part in zip(batches, values, strict=True):
-            value_by_key.update(zip(batch, part, strict=True))
+        if missing:
+            if not self.start_ts and not routes:
+                batches = yield from self._router.batch_by_range(missing, bytes, key_weight, READ_KEYS_MAX)
+                if len(batches) > 1:
+                    yield from self.ensure_start_ts()
+            read = partial(self._read, value_by_key)
+            yield from for_keys(self._router, missing, bytes, key_weight, read, READ_KEYS_MAX)
         if tracked and stored:
             self.record_keys(stored)
         return [value_by_key[key] for key in range_keys]
@@ -392,17 +394,46 @@ class TxnState:
         self.key_spans += reads.key_spans
         self.scanned_rows += reads.rows
 
-    def continue_scan(self, ahead: ReadAhead | None, scan: ScanKey, rows_left: int | None) -> Coro[None]:
-        """Remember a scan that may continue, and let it read ahead. `ahead` is None after its first page."""
-        first, last, reverse, versioned = scan
+    def read_ahead(self, read: PagedRead) -> ReadAhead:
+        """Return the means to fetch the pages of a read early."""
+        return ReadAhead(self._router, self._selector, read)
+
+    def scan(
+        self, first: bytes, last: bytes, limit: int, reverse: bool, wrap: WrapScan | None, pages_max: int = 0
+    ) -> Coro[ScanResponse | VersionedResponse]:
+        """Return a range's page of a span, without adding it to the read set. A `limit` of 0 stands for none.
+
+        If the scan may continue, up to `pages_max` further pages are fetched early, and by default PAGES_AHEAD_MAX.
+        """
+        ahead = self.scans.pop((first, last, reverse, wrap), None) if self.scans else None
+        reply = None if ahead is None else (yield from ahead.take(last if reverse else first, limit))
+        if reply is None:
+            make_query = partial(_scan_query, wrap, min(limit, SCAN_ROWS_MAX), reverse, first, last)
+            reply = yield from self.query(key_before(last) if reverse else first, make_query)
+        assert isinstance(reply, ScanResponse | VersionedResponse), "the request was a scan"
+        page = reply if type(reply) is ScanResponse else scan_of(reply)
+        if page.resume_key is None or len(page.rows) == limit > 0:
+            if ahead is not None:
+                ahead.close()
+            return reply
         if ahead is None:
-            bound = first if reverse else last
-            ahead = read_ahead.ReadAhead(self._router, self._selector, self.start_ts, bound, reverse, versioned)
+            read = PagedRead(
+                make_query=partial(_scan_query, wrap, 0, reverse),
+                bound=first if reverse else last,
+                read_ts=self.start_ts,
+                pages_max=pages_max or read_ahead.PAGES_AHEAD_MAX,
+                requests_max=read_ahead.REQUESTS_MAX,
+                reverse=reverse,
+                is_versioned=wrap is not None,
+            )
+            ahead = self.read_ahead(read)
+        first, last = (first, page.resume_key) if reverse else (page.resume_key, last)
         scans = self.scans = self.scans or {}
-        scans[scan] = ahead
+        scans[first, last, reverse, wrap] = ahead
         if len(scans) > OPEN_SCANS_MAX:
             scans.pop(next(iter(scans))).close()
-        yield from ahead.advance(last if reverse else first, rows_left)
+        yield from ahead.advance(reply, limit - len(page.rows) if limit else None)
+        return reply
 
     def ensure_start_ts(self) -> Coro[None]:
         """Fetch `start_ts` from the oracle, unless a read has already assigned it."""
@@ -442,21 +473,16 @@ class TxnState:
         self._prefetched[range_key] = value
         self.reads[range_key] = None
 
-    def _read(self, keys: tuple[bytes, ...], skip_fast_path: bool = False) -> Coro[tuple[bytes | None, ...]]:
-        """Read keys that are believed to be in one range."""
-        fetched: tuple[bytes | None, ...] = ()
-        remaining = keys
-        while reply := (
-            yield from self.query(remaining[0], partial(ReadRequest, remaining), len(remaining) == 1, skip_fast_path)
-        ):
-            fetched += cast(tuple[bytes | None, ...], reply.values)
-            remaining = keys[len(fetched) :]
-            if not remaining:  # Keys remain if their values did not fit in the reply.
-                return fetched
-        yield from self.ensure_start_ts()
-        batches = yield from self._router.batch_by_range(keys, bytes, key_weight, READ_KEYS_MAX)
-        values = yield from Gather(tuple(self._read(batch) for batch in batches))
-        return tuple(value for batch_values in values for value in batch_values)
+    def _read(self, values: dict[bytes, bytes | None], keys: tuple[bytes, ...]) -> Coro[EpochNotMatch | None]:
+        """Read keys that are believed to be in one range into `values`."""
+        while keys:  # Keys remain if their values did not fit in the reply.
+            reply = yield from self.query(keys[0], partial(ReadRequest, keys), len(keys) == 1)
+            if reply is None:
+                yield from self.ensure_start_ts()  # The parts will be read in parallel.
+                return MOVED
+            values.update(zip(keys, reply.values, strict=False))
+            keys = keys[len(reply.values) :]
+        return None
 
     def query(
         self,
@@ -515,3 +541,10 @@ class TxnState:
             else:
                 if self.accept_read_ts(reply.read_ts):
                     return reply
+
+
+def _scan_query(
+    wrap: WrapScan | None, limit: int, reverse: bool, first: bytes, last: bytes, read_ts: int
+) -> ScanRequest | VersionedRead:
+    scan = ScanRequest(first, last, read_ts, limit, 0, reverse)
+    return scan if wrap is None else wrap(scan)

@@ -1,12 +1,12 @@
 """The etcd keys at one timestamp, overlaid with the writes of the request that reads them."""
 
 from collections.abc import Iterable, Sequence
-from functools import partial
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather
-from argosy.ranges.base.config import SCAN_ROWS_MAX, SIZES_VERSION
+from argosy.ranges.base.config import SIZES_VERSION
 from argosy.txn.client.cluster_version import has_cluster_version
+from argosy.txn.client.reads.read_ahead import scan_of
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.etcd.counts import RemainingCounts
 from argosy.txn.etcd.errors import InvalidRequest
@@ -14,11 +14,13 @@ from argosy.txn.etcd.model import KeyValue
 from argosy.txn.etcd.rows import PENDING, is_storable, span_of, unpack
 from argosy.txn.evaluation.etcd import ENVELOPE_BYTES
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
+from argosy.txn.protocol.replies import VersionedResponse
 from argosy.txn.requests.read import ScanRequest
 from argosy.txn.requests.versioned import ScanHeads, VersionedRead
 
 CONCURRENT_READS: Final = 32
 PREFETCH_KEYS_MAX: Final = 256
+PAGES_AHEAD_MAX: Final = 2  # A gateway serves many lists at once.
 
 
 class View:
@@ -99,9 +101,13 @@ class Cursor:
         transaction, writes = self._view.transaction, self._view.writes
         first, last = transaction.range_bound(self._start), transaction.database.keyspace.range_bound(self._end)
         only_heads = not self.with_values and (yield from has_cluster_version(transaction.database, SIZES_VERSION))
-        make_query = partial(_scan, first, last, min(limit, SCAN_ROWS_MAX), only_heads)
-        reply = yield from transaction.state.query(first, make_query)
-        rows, resume_key = reply.response.rows, reply.response.resume_key
+        wrap = _scan_heads if only_heads else VersionedRead
+        reply = yield from transaction.state.scan(
+            first, last, limit, reverse=False, wrap=wrap, pages_max=PAGES_AHEAD_MAX
+        )
+        assert isinstance(reply, VersionedResponse), "the scan is versioned"
+        stored = scan_of(reply)
+        rows, resume_key = stored.rows, None if stored.resume_key == last else stored.resume_key
         transaction.state.record_span(first, resume_key or last, len(rows))
         if not self.with_values:
             self.row_sizes = reply.sizes or [len(row) for _, row in rows]
@@ -126,9 +132,8 @@ class Cursor:
         return count
 
 
-def _scan(first: bytes, last: bytes, limit: int, only_heads: bool, read_ts: int) -> VersionedRead:
-    scan = ScanRequest(first, last, read_ts, limit, 0, False)
-    return ScanHeads(scan, ENVELOPE_BYTES) if only_heads else VersionedRead(scan)
+def _scan_heads(scan: ScanRequest) -> VersionedRead:
+    return ScanHeads(scan, ENVELOPE_BYTES)
 
 
 def _key_of(kv: KeyValue) -> bytes:

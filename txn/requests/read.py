@@ -117,7 +117,12 @@ class ScanRequest(SnapshotQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCA
         return self.evaluate(machine, request, min(self.bytes_max, SCAN_BYTES_MAX), None)
 
     def evaluate(
-        self, machine: RangeStateMachine, request: Request, bytes_max: int, versions: list[int] | None
+        self,
+        machine: RangeStateMachine,
+        request: Request,
+        bytes_max: int,
+        versions: list[int] | None,
+        cut: bool = False,
     ) -> Answer | Wait:
         """Scan like `read`, up to `bytes_max`. The version of each row is appended to `versions`, if that is given."""
         read_ts = self.read_ts or request.ts
@@ -125,7 +130,7 @@ class ScanRequest(SnapshotQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCA
             return Answer(BelowSafePoint(machine.read_floor))
         leader_state = machine.active_leader_state
         first, last = self.clip_to_range(machine)
-        result = scan_span(machine, first, last, read_ts, self.limit, bytes_max, self.reverse, versions)
+        result = scan_span(machine, first, last, read_ts, self.limit, bytes_max, self.reverse, versions, cut)
         request.keys_scanned = result.keys_scanned
         if result.resume_key is not None:
             first, last = (result.resume_key, last) if self.reverse else (first, result.resume_key)

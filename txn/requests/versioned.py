@@ -6,9 +6,10 @@ from typing import Any, ClassVar, NamedTuple
 from argosy.node.base.codec import Message
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.permissions import Permission
+from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION
+from argosy.node.protocol.versions import LEASE_NAMES_VERSION, PROBES_VERSION
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SIZES_VERSION, SKIMMED_BYTES_PER_KEY
 from argosy.ranges.base.keys import ATTACHMENT_PREFIX, encode_key
 from argosy.ranges.base.messages import RangeNotReady
@@ -22,6 +23,9 @@ from argosy.txn.protocol.replies import KeyLeases, ReadResponse, ScanResponse, V
 from argosy.txn.protocol.validation import are_valid_keys, require
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.shapes import WrappingQuery
+
+PROBE_BYTES_MAX = 64 << 10
+PROBE_VALUE_BYTES = 4_096  # A value that was cut is longer than this.
 
 
 class VersionedRead(WrappingQuery, KeyedRequest, Message, frozen=True, tag=Tag.VERSIONED_READ):
@@ -102,6 +106,32 @@ class ScanHeads(VersionedRead, Message, frozen=True, tag=Tag.SCAN_HEADS):
         request.keys_scanned += sum(sizes) // SKIMMED_BYTES_PER_KEY
         heads = page.replace(rows=tuple([(key, value[:length]) for key, value in page.rows]))
         return Answer(VersionedResponse(heads, outcome.reply.versions, sizes))
+
+
+class ProbeScan(VersionedRead, Message, frozen=True, tag=Tag.PROBE_SCAN):
+    """A scan on the leader that costs little whatever it finds, because its page may not be needed (rule R10).
+
+    Replies: ScanResponse, or VersionedResponse if it `is_versioned`; Refused at a large value; or BelowSafePoint.
+    """
+
+    query: ScanRequest
+    is_versioned: bool
+    since: ClassVar[int] = PROBES_VERSION
+
+    def read_stored(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
+        """Evaluate the scan, and read only the start of a large value."""
+        versions: list[int] | None = [] if self.is_versioned else None
+        outcome = self.query.evaluate(machine, request, PROBE_BYTES_MAX, versions, cut=True)
+        if not isinstance(outcome, Answer) or type(outcome.reply) is not ScanResponse:
+            return outcome
+        if not has_small_values(outcome.reply.rows):
+            return Answer(Refused("the page has a large value; send an ordinary scan"))
+        return outcome if versions is None else Answer(VersionedResponse(outcome.reply, tuple(versions)))
+
+
+def has_small_values(rows: tuple[tuple[bytes, bytes], ...]) -> bool:
+    """Return whether a probe can return these rows."""
+    return all(len(value) < PROBE_VALUE_BYTES for _, value in rows)
 
 
 class ReadLeases(WrappingQuery, Message, frozen=True, tag=Tag.READ_LEASES):

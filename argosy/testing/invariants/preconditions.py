@@ -51,7 +51,7 @@ from argosy.txn.requests.get import GetRequest
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import CheckTxnStatus, ReadRequest, ScanRequest
 from argosy.txn.requests.spans import ScanSpans
-from argosy.txn.requests.versioned import ScanAttachments, ScanHeads, VersionedRead
+from argosy.txn.requests.versioned import ProbeScan, ScanAttachments, ScanHeads, VersionedRead
 from argosy.txn.requests.write import ExactCommit, OnePhaseCommit, Prewrite
 
 
@@ -71,6 +71,7 @@ class PreconditionChecker:
             VersionedRead: self._check_read,
             ScanAttachments: self._check_read,
             ScanHeads: self._check_read,
+            ProbeScan: self._check_read,
             CommitMerge: self._check_commit_merge,
             AbortMerge: _check_abort_merge,
             CheckTxnStatus: _check_txn_status,

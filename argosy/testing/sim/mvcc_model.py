@@ -69,7 +69,7 @@ from argosy.txn.requests.locked_commit import LockedCommit
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.spans import ScanSpans
-from argosy.txn.requests.versioned import ScanHeads, window_rows
+from argosy.txn.requests.versioned import ProbeScan, ScanHeads, window_rows
 from argosy.txn.requests.write import OnePhaseCommit, Prewrite
 
 RequestResponse = tuple[Any, Any]  # a request and its response
@@ -202,7 +202,7 @@ class MvccModel:
 
     def _on_read(self, request: Request, response: Any) -> None:
         message = request.message
-        query: object = message.query if isinstance(message, FollowerQuery) else message
+        query: object = message.query if isinstance(message, FollowerQuery | ProbeScan) else message
         self._reads += (
             zip(query.scans(), response.pages, strict=False) if type(query) is ScanSpans else [(query, response)]
         )

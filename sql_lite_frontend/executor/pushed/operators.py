@@ -160,8 +160,8 @@ class PushedScan:
         self._unfiltered_rows = None if pushed.join_key is None else 0
         self._spans = [(start, end) for start, end in reversed(spans) if start < end]
         self._computation: SpanComputation | None = None
-        self._end = b""  # of the span of that computation
         self._page_sizes = page_sizes(execution.workspace, limit_hint)
+        self._unused_limit: int | None = None  # as in `SpanScan`
         self._wants_few, self._workspace = limit_hint is not None, execution.workspace
         self.exhausted = not self._spans
 
@@ -200,9 +200,6 @@ class PushedScan:
         if returned_rows >= UNFILTERED_ROWS_MIN and self._execution.join_tables:
             self._unfiltered_rows = None
             if call := self._pushed.bind_join_keys(self._execution):
-                if not self._calls and self._computation is not None:  # Its lanes are out of date.
-                    self._spans.append((self.position, self._end))
-                    self._computation = None
                 self._calls = [call, *self._calls]
 
     def _hands_over(self, keys: Sequence[bytes], position: bytes) -> bool:
@@ -220,15 +217,18 @@ class PushedScan:
     def _next_part(self) -> Coro[Rows]:
         position, encoder, computation = self.position, self._pushed.entry_encoder, self._computation
         if computation is None:
-            _, self._end = self._spans.pop()
-            computation = SpanComputation(self._transaction, position, self._end, b"", b"")
+            _, end = self._spans.pop()
+            computation = SpanComputation(self._transaction, position, end, b"", b"")
         computation.is_pushed = bool(self._calls)
         if self._calls:
             computation.program, computation.arguments, _ = self._calls[0]
-        limit = min(filter(None, (next(self._page_sizes), self._workspace.slice_rows)), default=None)
+        page_size = self._unused_limit or next(self._page_sizes)
+        limit = min(filter(None, (page_size, self._workspace.slice_rows)), default=None)
         if self._pushed.merged_buckets is not None:
             limit = self._pushed.merged_buckets.share_of(min(limit or SCAN_ROWS_MAX, SCAN_ROWS_MAX))
         part = yield from self._read(computation.next(limit, self._wants_few))
+        has_read_rows = bool(part) if isinstance(part, list) else part.row_count > 0
+        self._unused_limit = None if has_read_rows else page_size
         if not computation.is_pushed:
             self._calls = []
         self._computation = None if computation.is_done else computation

@@ -92,7 +92,7 @@ def add_built_index(context: SchemaContext, table: Table, index: Index) -> Coro[
     transaction, next_index_id = context.transaction, index.id + 1
     if not context.loading.is_unpublished(table.prefix):
         limit = context.loading.limits.inline_index_rows + 1
-        page = yield from transaction.scan_page(table.prefix, prefix_end(table.prefix), limit)
+        page = yield from transaction.scan_batch(table.prefix, prefix_end(table.prefix), limit)
         if page.resume_key is not None:
             index = replace(index, id=(yield from _allocate_index_id(context, table)))
             context.loading.add_storage(table.index_prefix(index))

@@ -43,6 +43,7 @@ CLIENT_REQUESTS = {
         "FollowerScanSpans",
         "PushWriters",
         "ScanHeads",
+        "ProbeScan",
         "ScanAttachments",
         "FollowerQuery",
         "FollowerCount",

@@ -189,7 +189,7 @@ SHORTCUTS = (
         "read-ahead",
         "A page that was requested early is dropped when the snapshot moves.",
         "remote-scans",
-        never("txn.client.reads.read_ahead:ReadAhead.advance", "self._taken // 2", instead=0),
+        never("txn.client.reads.read_ahead:ReadAhead.advance", "min(allowance, BATCHES_IN_FLIGHT)", instead=0),
     ),
     Shortcut(
         "span-batches",

@@ -96,6 +96,7 @@ def reads_of(key):
         *[make("VersionedRead", each) for each in (read, scan)],
         make("ReadLeases", read),
         make("ScanHeads", scan, 0),
+        make("ProbeScan", scan, False),
         make("ScanAttachments", scan),
         *[make(name, each, False) for name in ("FollowerQuery", "FollowerVersionedRead") for each in (read, scan)],
         make("Refresh", ID, 1, 1, 2, (key,), ()),

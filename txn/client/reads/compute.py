@@ -4,46 +4,35 @@ The caller gets the results in key order. A result enters the read set only then
 range cannot see the transaction's buffered writes, so for the parts that have some, the caller gets rows instead.
 """
 
-from collections import deque
 from functools import partial
 from typing import Final
 
-from argosy.node.base.coroutine import Coro, Gather
+from argosy.node.base.coroutine import Coro
+from argosy.txn.client.reads.read_ahead import PROBE_ROWS_MAX, PagedRead, PageReply, ReadAhead
 from argosy.txn.client.transaction import KvTransaction, Row
 from argosy.txn.protocol.config import COMPUTE_SLICES_MAX
-from argosy.txn.protocol.replies import ComputeResponse
+from argosy.txn.protocol.replies import ComputeResponse, ScanResponse
 from argosy.txn.requests.compute import ComputeRequest
 
-LANES_MAX: Final = 8  # ranges that compute at the same time
-LANE_BYTES_MAX: Final = 1 << 20  # A later range pauses when this much of its results is waiting.
-REPLY_OVERHEAD_BYTES: Final = 512
-
-
-class _Lane:
-    """The part of the span that one range held when it was claimed. `replies` cover its keys below `position`."""
-
-    def __init__(self, position: bytes, end: bytes) -> None:
-        self.position, self.end = position, end
-        self.replies: deque[ComputeResponse] = deque()
-        self.size = 0
+RANGES_MAX: Final = 8  # ranges that compute at the same time, and the full pages of results that may be waiting
 
 
 class SpanComputation:
     """One run of a program over [start, end) in a transaction.
 
-    1. The keys below `_position` have been returned. `_lanes` are adjacent, and the first contains `_position`.
-    2. Requests are sent in rounds, one per lane, and only during `next`. An abandoned computation needs no cleanup.
-    3. Each round adds a lane, so a caller that stops early has caused little work in vain.
-    4. Once `is_pushed` is false, the caller gets rows. A node's refusal clears it, and so may the caller.
-    5. The caller may replace `program` and `arguments`, and then gets results of either for a while.
+    1. The keys below `_position` have been returned. Further ranges are asked early, up to the next write.
+    2. Once `is_pushed` is false, the caller gets rows. A node's refusal clears it, and so may the caller.
+    3. The caller may replace `program` and `arguments`, and then gets results of either for a while.
     """
 
     def __init__(self, transaction: KvTransaction, start: bytes, end: bytes, program: bytes, arguments: bytes) -> None:
         self._transaction = transaction
         self.program, self.arguments = program, arguments
         self._position, self._end = transaction.range_bound(start), transaction.range_bound(end)
-        self._lanes: list[_Lane] = []
-        self._rounds = 0
+        self._ahead: ReadAhead | None = None
+        self._limit = 0
+        self._wants_few = False
+        self._stays_on_rows = False  # Between writes, a scan crosses small ranges faster than the program.
         self.is_pushed = True
 
     @property
@@ -63,81 +52,73 @@ class SpanComputation:
         """
         transaction, first, last = self._transaction, self._position, self._end
         transaction.state.require_open()
-        if self.is_pushed and transaction.first_write(first, last) != first:
-            if not self._lanes or not self._lanes[0].replies:
-                yield from self._run_round(limit or 0, few)
-            if self.is_pushed and (reply := self._take_reply()) is not None:
-                return reply
-        return (yield from self._read_rows(limit))
+        self._limit, self._wants_few = limit or 0, few
+        if self.is_pushed:
+            last = transaction.first_write(first, last) or last
+        if first == last or self._stays_on_rows or not self.is_pushed:
+            return (yield from self._read_rows(limit))
+        if self._ahead is not None and (self._ahead.read.bound, self._ahead.read.read_ts) != (
+            last,
+            transaction.start_ts,
+        ):
+            self._stop_reading_ahead()
+        reply = None if self._ahead is None else (yield from self._ahead.take(first, limit))
+        if reply is None:
+            reply = yield from transaction.state.query(first, partial(self._request, first, last), optional=True)
+        if isinstance(reply, ScanResponse):  # The ranges are nearly empty, so a probe has read this one.
+            page = transaction.accept_page(reply, (first, last), limit, reverse=False)
+            yield from self._advance(reply, reply.resume_key or last, last)
+            return page.rows
+        if not isinstance(reply, ComputeResponse) or reply.result is None:
+            self.is_pushed = False
+            return (yield from self._read_rows(limit))
+        transaction.state.record_span(first, reply.covered_end, reply.row_count)
+        yield from self._advance(reply, reply.covered_end, last)
+        return reply
+
+    def _advance(self, reply: PageReply, position: bytes, bound: bytes) -> Coro[None]:
+        state = self._transaction.state
+        if self._ahead is None and position < bound and self._has_further_ranges(bound):
+            read = PagedRead(
+                make_query=self._request,
+                bound=bound,
+                read_ts=state.start_ts,
+                pages_max=RANGES_MAX,
+                requests_max=RANGES_MAX,
+                reads_all=not self._wants_few,
+            )
+            self._ahead = state.read_ahead(read)
+        self._position = position
+        if self._ahead is not None:
+            yield from self._ahead.advance(reply, None)
+
+    def _has_further_ranges(self, bound: bytes) -> bool:
+        descriptor = self._transaction.database.router.range_cache.find(self._position)
+        return descriptor is not None and descriptor.end < bound
+
+    def _stop_reading_ahead(self) -> None:
+        if self._ahead is not None:
+            self._ahead.close()
+        self._ahead = None
 
     def _read_rows(self, limit: int | None) -> Coro[list[Row]]:
-        """Return a page of rows. While the program is in use, the page ends with the first lane's last write."""
+        """Return a page of rows. While the program is in use, the page ends with the last write of the span."""
+        self._stop_reading_ahead()
         transaction, first, last = self._transaction, self._position, self._end
         if self.is_pushed:
-            last = self._lanes[0].end if self._lanes else last
             last = (transaction.first_write(first, last, reverse=True) or first) + b"\x00"
         page = yield from transaction.scan_page(first[1:], last[1:], limit)
         self._position = last if page.resume_key is None else first[:1] + page.resume_key
-        if self._lanes and self._position < self._lanes[0].end:
-            self._lanes[0] = _Lane(self._position, self._lanes[0].end)
-        else:
-            del self._lanes[:1]
+        is_short = page.resume_key is not None and len(page.rows) < PROBE_ROWS_MAX
+        self._stays_on_rows = is_short and transaction.database.router.range_cache.is_boundary(self._position)
         return page.rows
 
-    def _take_reply(self) -> ComputeResponse | None:
-        """Return the next reply, unless there is none or the transaction has written to its part in the meantime."""
-        lane = self._lanes[0]
-        if not lane.replies or self._transaction.first_write(self._position, lane.replies[0].covered_end) is not None:
-            return None
-        reply = lane.replies.popleft()
-        lane.size -= _size(reply)
-        self._transaction.state.record_span(self._position, reply.covered_end, reply.row_count)
-        self._position = reply.covered_end
-        if self._position >= lane.end:
-            del self._lanes[0]
-        return reply
-
-    def _run_round(self, limit: int, few: bool) -> Coro[None]:
-        self._rounds += 1
-        self._add_lanes(1 if few else min(self._rounds, LANES_MAX))
-        lanes = [each for each in self._lanes if each.position < each.end and each.size < LANE_BYTES_MAX]
-        if len(lanes) == 1:
-            yield from self._request(lanes[0], limit, few)
-        else:  # The first round had one lane, so the snapshot is fixed by now.
-            yield from Gather(tuple([self._request(each, limit, few) for each in lanes]))
-
-    def _add_lanes(self, count: int) -> None:
-        """Claim further ranges, as far as their descriptors are cached. A stale one only costs parallelism."""
-        lanes, range_cache = self._lanes, self._transaction.database.router.range_cache
-        if len(lanes) == 1 and not lanes[0].replies:
-            lanes.clear()  # The last request may have revealed a split.
-        while len(lanes) < count and (position := lanes[-1].end if lanes else self._position) < self._end:
-            descriptor = range_cache.find(position)
-            if descriptor is None and lanes:
-                return
-            lanes.append(_Lane(position, self._end if descriptor is None else min(descriptor.end, self._end)))
-
-    def _request(self, lane: _Lane, limit: int, few: bool) -> Coro[None]:
-        """Compute from the lane's position, at most up to the transaction's next write."""
-        first = lane.position
-        last = self._transaction.first_write(first, lane.end) or lane.end
-        if first == last:
-            return
-        slices = 1 if few or self._is_local(first) else COMPUTE_SLICES_MAX
-        make_query = partial(ComputeRequest, first, last, self.program, self.arguments, limit, slices)
-        reply = yield from self._transaction.state.query(first, make_query, optional=True)
-        if reply is None or reply.result is None:
-            self.is_pushed = False
-        else:
-            lane.replies.append(reply)
-            lane.position, lane.size = reply.covered_end, lane.size + _size(reply)
+    def _request(self, first: bytes, last: bytes, read_ts: int) -> ComputeRequest:
+        slices = 1 if self._wants_few or self._is_local(first) else COMPUTE_SLICES_MAX
+        return ComputeRequest(first, last, self.program, self.arguments, self._limit, slices, read_ts)
 
     def _is_local(self, key: bytes) -> bool:
         """Return whether the key's leader is in this process, where replies are free and a parked request is not."""
         router = self._transaction.database.router
         descriptor = router.range_cache.find(key)
         return descriptor is not None and router.range_cache.leader(descriptor) == router.local_node
-
-
-def _size(reply: ComputeResponse) -> int:
-    return REPLY_OVERHEAD_BYTES + len(reply.result or b"")

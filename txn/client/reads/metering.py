@@ -18,6 +18,7 @@ from argosy.txn.requests.follower_read import FollowerQuery
 from argosy.txn.requests.read import ScanRequest
 from argosy.txn.requests.skipped import CountSkipped, SkippedCounts
 from argosy.txn.requests.spans import ScanSpans
+from argosy.txn.requests.versioned import ProbeScan
 
 T = TypeVar("T")
 PENDING_SPANS_MAX: Final = 16_384
@@ -93,7 +94,7 @@ class ReadMeter:
 
     def _count_keys(self, query: object, reply: object) -> None:
         match query, reply:
-            case FollowerQuery(query=wrapped), _:
+            case FollowerQuery(query=wrapped) | ProbeScan(query=wrapped), _:
                 self._count_keys(wrapped, reply)
             case _, ReadResponse(values=values):
                 self.keys += len(values)

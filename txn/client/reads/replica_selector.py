@@ -24,7 +24,7 @@ from argosy.txn.requests.follower_read import (
     FollowerVersionedRead,
 )
 from argosy.txn.requests.spans import ScanSpans
-from argosy.txn.requests.versioned import ReadLeases, VersionedRead
+from argosy.txn.requests.versioned import ProbeScan, ReadLeases, VersionedRead
 
 AVOID_SECONDS = 2.0  # how long a range's reads go to its leader after a follower failed to answer
 AVOID_SICK_SECONDS = 10.0  # how long a node that has called itself sick gets no reads
@@ -76,6 +76,8 @@ class ReplicaSelector:
 
     def _wrap(self, message: Any) -> FollowerQuery:
         """Return the form of a query that a follower accepts."""
+        if type(message) is ProbeScan and not message.is_versioned:
+            message = message.query
         if isinstance(message, VersionedRead):  # For `ScanHeads`, a follower sends whole values and no sizes.
             return FollowerVersionedRead(message.query, self._stale_read)
         if type(message) is CountRequest:

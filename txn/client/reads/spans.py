@@ -8,6 +8,7 @@ from argosy.node.base.spans import Span
 from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.ranges.base.keys import key_weight
+from argosy.ranges.routing.fanout import for_keys
 from argosy.ranges.routing.range_cache import key_before
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.transaction import KvTransaction, ScanPage
@@ -35,15 +36,19 @@ def scan_pages(
             batch = batch[len(reply.pages) :]
 
     first_key = first_keys.__getitem__
-    batches = yield from transaction.database.router.batch_by_range(
-        sorted(first_keys, key=first_key), first_key, lambda span: key_weight(span[0]), REQUEST_SPANS_MAX
-    )
-    if len(batches) == 1:
-        yield from read(batches[0])
-    else:
+    router = transaction.database.router
+    ordered = sorted(first_keys, key=first_key)
+    if (
+        not state.start_ts
+        and len((yield from router.batch_by_range(ordered, first_key, _weight, REQUEST_SPANS_MAX))) > 1
+    ):
         yield from state.ensure_start_ts()
-        yield from Gather(tuple(map(read, batches)))
+    yield from for_keys(router, ordered, first_key, _weight, read, REQUEST_SPANS_MAX)
     return [pages[each] if each in first_keys else ScanPage([], None) for each in bounds]
+
+
+def _weight(span: Span) -> int:
+    return key_weight(span[0])
 
 
 def scan_separately(

@@ -30,6 +30,12 @@ class SpanSet:
             low, high = bisect_left(self._bounds, start), bisect_right(self._bounds, end)
             self._bounds[low:high] = ([] if low & 1 else [start]) + ([] if high & 1 else [end])
 
+    def remove(self, start: bytes, end: bytes) -> None:
+        """Remove the keys with `start <= key < end`."""
+        if start < end:
+            low, high = bisect_left(self._bounds, start), bisect_right(self._bounds, end)
+            self._bounds[low:high] = ([start] if low & 1 else []) + ([end] if high & 1 else [])
+
     def containing(self, key: bytes) -> Span | None:
         """Return the span that contains a key, or None."""
         index = bisect_right(self._bounds, key)

@@ -6,7 +6,6 @@ from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather, Send
 from argosy.ranges.base.keys import count_fitting, total_weight
-from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.contention.lock_messages import (
     BLOCKERS_MAX,
     LISTED_LOCKS_MAX,
@@ -23,7 +22,7 @@ from argosy.txn.contention.lock_messages import (
     process_id_of,
 )
 from argosy.txn.contention.lock_table import LockTable
-from argosy.txn.contention.modes import PREFIX_MODES, TURN
+from argosy.txn.contention.modes import PREFIX_MODES, TURN, Modes
 from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM
 from argosy.txn.contention.records import Owner, Waiter
 from argosy.txn.protocol.config import CHECK_KEYS_MAX
@@ -33,15 +32,21 @@ PACKED_KEYS_MAX: Final = 16_384  # in one reply
 
 
 def hand_over(table: LockTable, message: TakeOverLocks, now: float, may_pack: bool = True) -> LocksHandedOver:
-    """Remove and return locks in a span. A lock on a prefix also stays, since it may cover another range here."""
-    if table.packers and (reply := _hand_over_packed(table, message, may_pack)):
+    """Remove and return locks in a span. A lock on a prefix also stays if it is held for another range here."""
+    if table.packers and (reply := _hand_over_packed(table, message, now, may_pack)):
         return reply
     locks: list[HeldLock] = []
     removed = 0
     for owner in list(table.owners.values()):
-        found = list(islice(owner.locks_in(message.start, message.end), CHECK_KEYS_MAX + len(table.prefixes)))
-        locks += [HeldLock(owner.id, owner.priority, owner.write_delay == FIRM, *each) for each in found]
-        keys = [key for key, modes in found if not modes & PREFIX_MODES]
+        keys = []
+        for key, modes in islice(owner.locks_in(message.start, message.end), CHECK_KEYS_MAX + len(table.prefixes)):
+            if covered := owner.covered.get(key):
+                if not covered.intersection(message.start, message.end):
+                    continue
+                covered.remove(message.start, message.end)
+            locks.append(_held_lock(owner, key, modes, now))
+            if covered is None or not covered.spans():
+                keys.append(key)
         if keys:
             table.release(owner, keys, 0, now)
         removed += total_weight(keys)
@@ -50,7 +55,12 @@ def hand_over(table: LockTable, message: TakeOverLocks, now: float, may_pack: bo
     return LocksHandedOver(tuple(locks), False)
 
 
-def _hand_over_packed(table: LockTable, message: TakeOverLocks, may_pack: bool) -> LocksHandedOver | None:
+def _held_lock(owner: Owner, key: bytes, modes: Modes, now: float) -> HeldLock:
+    milliseconds_left = max(1, int((owner.expires_at - now) * 1000))
+    return HeldLock(owner.id, owner.priority, owner.write_delay == FIRM, key, modes, milliseconds_left)
+
+
+def _hand_over_packed(table: LockTable, message: TakeOverLocks, now: float, may_pack: bool) -> LocksHandedOver | None:
     """Remove and return some packed keys in a span, if there are any. A node of release 0.4.0 needs them one by one."""
     limit = PACKED_KEYS_MAX if may_pack else CHECK_KEYS_MAX
     for owner in table.packers:
@@ -60,16 +70,15 @@ def _hand_over_packed(table: LockTable, message: TakeOverLocks, may_pack: bool) 
                 continue
             del keys[count_fitting(keys, limit) :]
             table.forget_packed(owner, keys, modes)
-            lock = HeldLock(owner.id, owner.priority, owner.write_delay == FIRM, keys[0], modes)
+            lock = _held_lock(owner, keys[0], modes, now)
             if may_pack:
                 return LocksHandedOver((), True, ((lock, tuple(keys)),))
             return LocksHandedOver(tuple([lock.replace(key=key) for key in keys]), True)
     return None
 
 
-def ask_for_locks(machine: RangeStateMachine, nodes: Sequence[int]) -> Coro[list[LocksHandedOver]]:
+def ask_for_locks(message: TakeOverLocks, nodes: Sequence[int]) -> Coro[list[LocksHandedOver]]:
     """Return the locks that the other nodes have in a range. A node that once led it may no longer have a replica."""
-    message = TakeOverLocks(machine.group_id, machine.start, machine.end)
     found: list[LocksHandedOver] = []
     while nodes:
         replies = yield from Gather(tuple([Send(node, 0, 0, message, TAKE_OVER_SECONDS) for node in nodes]))
@@ -79,18 +88,20 @@ def ask_for_locks(machine: RangeStateMachine, nodes: Sequence[int]) -> Coro[list
     return found
 
 
-def install(table: LockTable, replies: Sequence[LocksHandedOver], now: float) -> None:
-    """Add locks that were handed over. They last until their owners' next renewals are overdue."""
+def install(table: LockTable, message: TakeOverLocks, replies: Sequence[LocksHandedOver], now: float) -> None:
+    """Add locks that were handed over. They keep their remaining life, which only their owners extend."""
 
     def owner_of(lock: HeldLock) -> Owner:
         owner = table.owner(lock.owner_id, lock.priority)
-        owner.expires_at = now + LOCK_SECONDS
+        owner.expires_at = max(owner.expires_at, now + (lock.milliseconds_left / 1000 or LOCK_SECONDS))
         owner.write_delay = FIRM if lock.is_firm else BRIEF_DELAY_SECONDS
         return owner
 
     for reply in replies:
         for lock in reply.locks:
             table.grant(owner_of(lock), lock.key, lock.modes)
+            if lock.modes & PREFIX_MODES:
+                owner_of(lock).cover(lock.key, message.start, message.end)
         for lock, keys in reply.packed:
             table.grant_packed(owner_of(lock), keys, lock.modes)
 

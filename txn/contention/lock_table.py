@@ -203,6 +203,7 @@ class LockTable:
                     holders[owner] = owner.held[key] = modes & kept_modes
                 else:
                     del holders[owner], owner.held[key]
+                    owner.covered.pop(key, None)
                     owner.weight -= self.queues[key].weight
                     self.weight -= self.queues[key].weight
                 released.append(key)

@@ -5,7 +5,7 @@ from typing import Final
 
 from argosy.node.base.codec import FastStruct, field
 from argosy.node.base.coroutine import Signal
-from argosy.node.base.spans import after_prefix
+from argosy.node.base.spans import SpanSet, after_prefix
 from argosy.txn.contention.modes import KEY_MODES, NO_MODES, TURN, Modes
 from argosy.txn.contention.packed_keys import PackedKeys
 
@@ -23,6 +23,8 @@ class Owner(FastStruct, eq=False):
     write_delay: float = 0.0  # the longest time for which its locks delay the commit of another transaction
     held: dict[bytes, Modes] = field(default_factory=dict)  # It mirrors `Queue.holders` of each key.
     packed: dict[Modes, PackedKeys] = field(default_factory=dict)  # the keys that it holds without a queue (rule N10)
+    # For each prefix in `held`, the spans of the ranges for which this node holds it (rule N5).
+    covered: dict[bytes, SpanSet] = field(default_factory=dict)
     weight: int = 0  # the room that `held` and `packed` take
     user: str = ""  # It is empty without access control.
     # No key that it has locked is outside [`lowest`, `highest`].
@@ -42,6 +44,10 @@ class Owner(FastStruct, eq=False):
         for key, modes in self.held.items():
             if key < end and (start <= key if modes & KEY_MODES else modes != TURN and start < after_prefix(key)):
                 yield key, modes
+
+    def cover(self, prefix: bytes, start: bytes, end: bytes) -> None:
+        """Record that the lock on a prefix is held for the range from `start` to `end`."""
+        self.covered.setdefault(prefix, SpanSet()).add(max(start, prefix), min(end, after_prefix(prefix)))
 
     def count_in(self, start: bytes, end: bytes) -> int:
         """Return the number of `locks_in` a span, and of the packed keys there."""

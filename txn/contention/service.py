@@ -267,7 +267,9 @@ class LockService:
         store = self._store
         others = [each for each in self._nodes() if each != store.identity.node]
         reachable = [each for each in others if store.outbox.is_reachable(each, store.now)]
-        handover.install(self.table, (yield from handover.ask_for_locks(machine, reachable)), store.now)
+        message = TakeOverLocks(machine.group_id, machine.start, machine.end)
+        replies = yield from handover.ask_for_locks(message, reachable)
+        handover.install(self.table, message, replies, store.now)
         self._start_sweep()
         done.set()
 
@@ -294,6 +296,8 @@ class LockService:
         packs = is_for_keys and (count >= self.limits.packed_keys_min or len(owner.held) >= SINGLE_LOCKS_MAX)
         weight = 1 + sum(map(len, keys)) // LOCK_BYTES if packs else count
         fits = has_room(owner, weight, table.owners.values(), table.weight, self.limits.room)
+        if not is_for_keys and (fits or keys[0] in owner.held):
+            return (yield from self._lock_prefix(request, message, gate, owner))
         if packs or not fits:
             return (yield from self._lock_page(request, message, gate, owner, fits))
         if message.limit:
@@ -310,6 +314,18 @@ class LockService:
         if message.returns_value:
             return _with_value((yield _read(request, keys[0])), is_locked=True, waited=waited)
         return (yield from self._check(request, message, keys, waited))
+
+    def _lock_prefix(self, request: Request, message: LockKeys, gate: RangeGate, owner: Owner) -> Coro[Message]:
+        """Lock a prefix for one range."""
+        (prefix,) = message.keys
+        waiter = Waiter(owner, prefix, message.modes, message.rank, LOCK_SECONDS, message.inside)
+        must_wait = not self.table.try_lock(owner, prefix, message.modes, message.inside)
+        if must_wait:
+            deadline = self._store.now + message.wait_seconds
+            if (reply := (yield from self._wait_for_lock(request, message, gate, waiter, deadline))) is not None:
+                return reply
+        owner.cover(prefix, gate.machine.start, gate.machine.end)
+        return KeysLocked(0, bytes(1), must_wait)
 
     def _lock_page(
         self, request: Request, message: LockKeys, gate: RangeGate, owner: Owner, fits: bool

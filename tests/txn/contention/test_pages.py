@@ -77,7 +77,7 @@ def test_a_new_leader_gets_the_pages_of_its_span(may_pack):
     before = holdings(old)
     while not replies or replies[-1].has_more:
         replies.append(handover.hand_over(old, TakeOverLocks(1, KEYS[10], KEYS[40]), 0.0, may_pack))
-    handover.install(new, replies, 0.0)
+    handover.install(new, TakeOverLocks(1, KEYS[10], KEYS[40]), replies, 0.0)
     assert any(each.packed for each in replies) == may_pack
     assert holdings(new) == {lock: modes for lock, modes in before.items() if lock[0] in KEYS[10:40]}
     assert holdings(old).items() == before.items() - holdings(new).items()

@@ -401,6 +401,8 @@ class Tag:
     LOCKED_AND_READ: Final = 587
     LIST_LOCK_WAITS: Final = 717
     LOCK_WAIT_LIST: Final = 718
+    CLAIM_PREFIX: Final = 1040
+    PROBE_LOCKS: Final = 1041
 
     # txn/protocol/holds.py
     GET_HOLD_TERMS: Final = 770

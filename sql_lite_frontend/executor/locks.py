@@ -184,6 +184,7 @@ def claim_empty_table(transaction: KvTransaction, table: Table) -> Coro[bool]:
     prefix = transaction.range_key(table.prefix)
     acquired = yield from locks_of(transaction).try_acquire_prefix(prefix, modes.PREFIX_EXCLUSIVE, seconds=0.0)
     if acquired is None:
+        yield from locks_of(transaction).reduce([prefix])  # Some of its ranges may have been free.
         return False
     if acquired.keys:
         raise Restart(StaleSnapshot(table))

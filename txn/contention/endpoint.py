@@ -9,10 +9,12 @@ from argosy.node.raftstore.store import Store
 from argosy.ranges.state.state_machine import LeaderObserver, RangeStateMachine
 from argosy.txn.contention import service
 from argosy.txn.contention.lock_messages import (
+    ClaimPrefix,
     ListLocks,
     ListLockWaits,
     LockAndRead,
     LockKeys,
+    ProbeLocks,
     RenewLocks,
     ReportWait,
     TakeOverLocks,
@@ -42,8 +44,9 @@ class LockEndpoint(LeaderObserver):
 
     def services(self) -> dict[type, Callable[[Request], Coro[Any]]]:
         """Return the handlers that the node registers, by message class."""
-        for_locks = (LockKeys, LockAndRead, UnlockKeys, RenewLocks, TakeOverLocks, ListLocks, ReportWait)
-        return dict.fromkeys((AwaitTurn, EndTurn, GetContendedKeys, GetRival, ListLockWaits, *for_locks), self)
+        for_turns = (AwaitTurn, EndTurn, GetContendedKeys, GetRival)
+        for_locks = (LockKeys, LockAndRead, ClaimPrefix, ProbeLocks, UnlockKeys, RenewLocks, TakeOverLocks)
+        return dict.fromkeys((*for_turns, *for_locks, ListLocks, ListLockWaits, ReportWait), self)
 
     def __call__(self, request: Request) -> Coro[Any]:
         """Serve a request."""

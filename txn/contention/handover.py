@@ -106,11 +106,11 @@ def install(table: LockTable, message: TakeOverLocks, replies: Sequence[LocksHan
             table.grant_packed(owner_of(lock), keys, lock.modes)
 
 
-def list_locks(table: LockTable, message: ListLocks, now: float) -> LocksListed:
-    """Return the locks and the waiters in a span, including the waiters that are between two long polls."""
+def list_locks(table: LockTable, message: ListLocks) -> LocksListed:
+    """Return the locks and the waiters in a span."""
     waiters: dict[bytes, list[Waiter]] = {}
     for owner in table.owners.values():
-        for waiter in [owner.returning] if owner.returning and now < owner.returns_by else owner.waiters:
+        for waiter in owner.waiters:
             waiters.setdefault(waiter.key, []).append(waiter)
 
     def rows() -> Iterator[ListedLock]:
@@ -139,7 +139,7 @@ def list_waits(table: LockTable) -> LockWaitList:
         for owner in table.owners.values():
             for each in owner.waiters:
                 if each.modes != TURN and (process_id := process_id_of(owner.id)):
-                    blockers = islice(table.blockers(owner, each.key, each.modes, each.inside), BLOCKERS_MAX)
+                    blockers = islice(table.blockers(owner, each.key, each.modes, each.inside, each), BLOCKERS_MAX)
                     yield process_id, lock_kind(each.modes), tuple({process_id_of(it.id): None for it in blockers})
 
     return LockWaitList(tuple(islice(waits(), LISTED_LOCKS_MAX)))

@@ -8,7 +8,7 @@ from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.base.spans import after_prefix
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import OPERATIONS_VERSION
+from argosy.node.protocol.versions import CLAIMS_VERSION, OPERATIONS_VERSION
 from argosy.ranges.base.keys import is_valid_bound
 from argosy.txn.contention.messages import POLL_SECONDS
 from argosy.txn.contention.modes import KEY_MODES, PREFIX_MODES, Modes
@@ -96,6 +96,18 @@ class LockAndRead(LockKeys, Message, frozen=True, tag=Tag.LOCK_AND_READ):
 
     returns_value: ClassVar[bool] = True
     since: ClassVar[int] = PINS_VERSION
+
+
+class ClaimPrefix(LockKeys, Message, frozen=True, tag=Tag.CLAIM_PREFIX):
+    """A request for a lock on a prefix that does not wait for the holders of keys under it (rule N18)."""
+
+    since: ClassVar[int] = CLAIMS_VERSION
+
+
+class ProbeLocks(LockKeys, Message, frozen=True, tag=Tag.PROBE_LOCKS):
+    """A query that takes no lock. In its reply, the keys that are not free have the state SKIPPED (rule N17)."""
+
+    since: ClassVar[int] = CLAIMS_VERSION
 
 
 SKIPPED: Final = 4  # as a state in `KeysLocked`, beside those of `KeysChecked`

@@ -6,6 +6,7 @@ The table is indexed by key, not by range, so a split or a merge leaves it uncha
 from bisect import insort
 from collections.abc import Iterable, Iterator, Sequence
 from operator import attrgetter
+from sys import maxsize
 from typing import Final
 
 from argosy.node.base.spans import after_prefix
@@ -33,7 +34,7 @@ class LockTable:
 
     1. A queue exists only while it has a holder or a waiter. `prefixes` holds those queues that are for a prefix.
     2. A request for a key waits for holders, but not for other waiters of that key, as in PostgreSQL. A holder can
-       therefore always raise its mode. It does wait behind a waiter for a prefix, which would otherwise starve.
+       therefore always raise its mode. The waiters for a prefix and for keys under it go by their arrival (rule N18).
     3. `_contended` holds the keys whose queues have waiters. Each is examined again when a lock on it, or on any
        prefix, is released. A waiter for a prefix is examined by `expire`, since that visits all keys.
     4. `packers` holds the owners that have packed keys. No queue lists them as holders of those.
@@ -47,6 +48,7 @@ class LockTable:
         self.packers: dict[Owner, None] = {}
         self._prefix_lengths: dict[int, int] = {}  # the number of `prefixes` of each length
         self._contended: dict[bytes, None] = {}
+        self._arrivals = 0
 
     def owner(self, owner_id: bytes, priority: int) -> Owner:
         """Return the owner with this id, which is added if necessary."""
@@ -66,8 +68,10 @@ class LockTable:
 
     # -- Taking locks ------------------------------------------------------------------------------------------------
 
-    def blockers(self, owner: Owner, key: bytes, modes: Modes, inside: Modes = NO_MODES) -> Iterator[Owner]:
-        """Yield the owners for which a request has to wait, possibly with repeats.
+    def blockers(
+        self, owner: Owner, key: bytes, modes: Modes, inside: Modes = NO_MODES, waiter: Waiter | None = None
+    ) -> Iterator[Owner]:
+        """Yield the owners for which a request has to wait, possibly with repeats. Without a `waiter`, it is new.
 
         An owner asks for a prefix once per range, and each time waits for the keys under it. A range can have brought
         its locked keys to this node since the last request.
@@ -81,19 +85,32 @@ class LockTable:
         passed = conflicts(inside) & PREFIX_MODES
         if is_new and holders:
             yield from _others(holders.items(), owner, refused, passed)
-        if modes & PREFIX_MODES & ~PREFIX_BARRIER and refused & KEY_MODES:
+        arrival = maxsize if waiter is None else waiter.arrival
+        if is_new and modes & PREFIX_MODES and not inside:  # The queue may be waiting for an owner that is inside.
+            yield from _others(_ahead(self._held_up_at(key), arrival), owner, refused, passed)
+        if modes & PREFIX_MODES & ~PREFIX_BARRIER and refused & KEY_MODES and not (waiter and waiter.is_claim):
             for other in self.owners.values():
                 if other is not owner and _holds_under(other, key, refused & KEY_MODES):
                     yield other
         elif is_new and modes & KEY_MODES and self.prefixes:
             for covering in self._covering(key):
                 yield from _others(covering.holders.items(), owner, refused, passed)
-                yield from _others([(each.owner, each.modes) for each in covering.waiters], owner, refused, passed)
+                yield from _others(_ahead(covering.waiters, arrival), owner, refused, passed)
 
-    def try_lock(self, owner: Owner, key: bytes, modes: Modes, inside: Modes = NO_MODES) -> bool:
+    def _held_up_at(self, prefix: bytes) -> list[Waiter]:
+        """Return the waiters for a prefix, and those for keys under it that conflict with its holders."""
+        refused = PREFIX_MODES
+        for modes in self.holders(prefix).values():
+            refused |= conflicts(modes)
+        queues = [self.queues[key] for key in self._contended if key.startswith(prefix)]
+        return [waiter for queue in queues for waiter in queue.waiters if waiter.modes & refused]
+
+    def try_lock(
+        self, owner: Owner, key: bytes, modes: Modes, inside: Modes = NO_MODES, waiter: Waiter | None = None
+    ) -> bool:
         """Grant a lock if nothing is in its way, and return whether the owner has it."""
         may_be_blocked = key in self.queues or self.prefixes or self.packers or modes & PREFIX_MODES
-        if may_be_blocked and next(self.blockers(owner, key, modes, inside), None) is not None:
+        if may_be_blocked and next(self.blockers(owner, key, modes, inside, waiter), None) is not None:
             return False
         self.grant(owner, key, modes)
         return True
@@ -128,7 +145,6 @@ class LockTable:
         before = _packed_weight(owner)
         owner.packed.setdefault(modes, PackedKeys()).add(ordered)
         self._on_repacked(owner, before)
-        owner.returning = None
         owner.lowest = min(owner.lowest, ordered[0])
         owner.highest = max(owner.highest, ordered[-1])
 
@@ -150,18 +166,19 @@ class LockTable:
             owner.weight += queue.weight
             self.weight += queue.weight
         queue.holders[owner] = owner.held[key] = owner.held.get(key, NO_MODES) | modes
-        owner.returning = None
         owner.lowest = min(owner.lowest, key)
         owner.highest = max(owner.highest, after_prefix(key) if modes & PREFIX_MODES else key)
 
     def enqueue(self, waiter: Waiter) -> None:
         """Add a waiter in place of any earlier request of its owner for that key."""
         assert not waiter.signal.is_set, "a waiter joins a queue only once"
+        self._arrivals += 1
+        waiter.arrival = self._arrivals
         for earlier in [each for each in waiter.owner.waiters if each.key == waiter.key]:
+            waiter.arrival = earlier.arrival
             self.withdraw(earlier)
         insort(self._queue(waiter.key, waiter.modes).waiters, waiter, key=_rank_of)
         waiter.owner.waiters.append(waiter)
-        waiter.owner.returning = None
         self._contended[waiter.key] = None
 
     def _queue(self, key: bytes, modes: Modes) -> Queue:
@@ -188,7 +205,10 @@ class LockTable:
             self._remove_unused((waiter.key,))
 
     def release(self, owner: Owner, keys: Sequence[bytes], kept_modes: Modes, now: float) -> None:
-        """Reduce an owner's locks on `keys` to `kept_modes`, and grant what that makes possible."""
+        """Reduce an owner's locks and requests on `keys` to `kept_modes`, and grant what that makes possible."""
+        for waiter in list(owner.waiters):
+            if waiter.modes & ~kept_modes and waiter.key in keys:
+                self.withdraw(waiter)
         if owner.packed:
             self._release_packed(owner, sorted(keys), kept_modes, now)
         had_prefix = False
@@ -207,7 +227,7 @@ class LockTable:
                     owner.weight -= self.queues[key].weight
                     self.weight -= self.queues[key].weight
                 released.append(key)
-                if key in self._contended:
+                if key in self._contended and not modes & PREFIX_MODES:
                     self._serve(key, now)
         self._remove_unused(released)
         if had_prefix:
@@ -215,7 +235,6 @@ class LockTable:
         if owner.released is not None:
             owner.released.set()
             owner.released = None
-        owner.returning = None
 
     def _release_packed(self, owner: Owner, keys: list[bytes], kept_modes: Modes, now: float) -> None:
         before = _packed_weight(owner)
@@ -257,7 +276,8 @@ class LockTable:
         self._serve_all(now)
 
     def _serve_all(self, now: float) -> None:
-        for key in sorted(self._contended, key=self.prefixes.__contains__, reverse=True):
+        """Serve keys before prefixes. The waiter for a key yields to the earlier waiters for its prefix by itself."""
+        for key in sorted(self._contended, key=self.prefixes.__contains__):
             self._serve(key, now)
 
     def _serve(self, key: bytes, now: float) -> None:
@@ -267,7 +287,7 @@ class LockTable:
             owner = waiter.owner
             if waiter.modes & refused:
                 continue
-            if self.try_lock(owner, key, waiter.modes, waiter.inside):
+            if self.try_lock(owner, key, waiter.modes, waiter.inside, waiter):
                 waiter.granted = True
                 owner.expires_at = max(owner.expires_at, now + waiter.seconds)
                 refused |= conflicts(waiter.modes)
@@ -316,11 +336,20 @@ class LockTable:
         refused = conflicts(UPDATE if is_delete else NO_KEY_UPDATE) | (TURN if priority else 0)
         holders = list(self.holders(key).items())
         if self.prefixes and not any(each.priority == priority and modes & KEY_MODES for each, modes in holders):
-            holders += [holder for covering in self._covering(key) for holder in covering.holders.items()]
+            holders += self._prefix_holders(key, priority)
         for owner, modes in holders:
             if modes & refused and owner.priority != priority and owner.write_delay > waited_seconds:
                 return owner
         return None
+
+    def _prefix_holders(self, key: bytes, priority: int) -> Iterator[tuple[Owner, Modes]]:
+        """Yield the holders of the prefixes of a key, except those that still wait for the writer with `priority`."""
+        for prefix in [key[:length] for length in self._prefix_lengths if key[:length] in self.prefixes]:
+            for holder, modes in self.prefixes[prefix].holders.items():
+                if holder.priority != priority:
+                    own = [each for each in self.owners.values() if each.priority == priority]
+                    if not any(_holds_under(each, prefix, conflicts(modes) & KEY_MODES) for each in own):
+                        yield holder, modes
 
     def has_other_owner(self, first: bytes, last: bytes, priority: int) -> bool:
         """Return whether an owner with another priority may hold a lock on a key from `first` to `last`."""
@@ -338,6 +367,10 @@ class LockTable:
 
 def _rank_of(waiter: Waiter) -> int:
     return waiter.rank
+
+
+def _ahead(waiters: list[Waiter], arrival: int) -> list[tuple[Owner, Modes]]:
+    return [(each.owner, each.modes) for each in waiters if each.arrival < arrival]
 
 
 def _others(holders: Iterable[tuple[Owner, Modes]], owner: Owner, refused: Modes, passed: Modes) -> list[Owner]:

@@ -1,6 +1,7 @@
 """The records of a node's lock table. mypyc cannot compile them, so they have their own module."""
 
 from collections.abc import Iterator
+from sys import maxsize
 from typing import Final
 
 from argosy.node.base.codec import FastStruct, field
@@ -31,10 +32,6 @@ class Owner(FastStruct, eq=False):
     lowest: bytes = b"\xff"
     highest: bytes = b""
     waiters: "list[Waiter]" = field(default_factory=list)
-    # A client waits in a series of requests, and has no place in a queue between two of them. A list of the locks
-    # shows its last request meanwhile, until the next one is overdue at `returns_by`.
-    returning: "Waiter | None" = None
-    returns_by: float = 0.0
     released: Signal | None = None  # Delayed writes create this signal. The next release of a lock sets and removes it.
 
     def locks_in(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, Modes]]:
@@ -66,6 +63,8 @@ class Waiter(FastStruct, eq=False):
     inside: Modes = NO_MODES  # as in `LockKeys`
     signal: Signal = field(default_factory=Signal)  # It is set when the waiter leaves its queue, `granted` or not.
     granted: bool = False
+    is_claim: bool = False  # as for `ClaimPrefix`
+    arrival: int = maxsize  # its place among all waiters of the node, once it has joined a queue (rule N18)
 
 
 class Queue(FastStruct, eq=False):

@@ -18,6 +18,7 @@ from argosy.txn.contention.lock_messages import (
     LOCK_SECONDS,
     NO_ROOM,
     SKIPPED,
+    ClaimPrefix,
     Deadlocked,
     KeysLocked,
     ListLocks,
@@ -28,6 +29,7 @@ from argosy.txn.contention.lock_messages import (
     LockKeys,
     LocksHandedOver,
     LocksRenewed,
+    ProbeLocks,
     RenewLocks,
     ReportWait,
     TakeOverLocks,
@@ -44,7 +46,7 @@ from argosy.txn.contention.messages import (
     GetRival,
     TurnResponse,
 )
-from argosy.txn.contention.modes import PREFIX_MODES, TURN
+from argosy.txn.contention.modes import NO_MODES, PREFIX_MODES, TURN
 from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM, RangeGate
 from argosy.txn.contention.ranking import ContentionRanking
 from argosy.txn.contention.records import Owner, Waiter
@@ -80,6 +82,8 @@ class LockService:
             AwaitTurn: self._await_turn,
             LockKeys: self._lock,
             LockAndRead: self._lock,
+            ClaimPrefix: self._lock,
+            ProbeLocks: self._lock,
             UnlockKeys: self._unlock_or_renew,
             RenewLocks: self._unlock_or_renew,
         }
@@ -119,7 +123,7 @@ class LockService:
         if isinstance(message, ReportWait):
             return self._report_wait(request, message)
         if isinstance(message, ListLocks):
-            return handover.list_locks(table, message, now)
+            return handover.list_locks(table, message)
         if isinstance(message, ListLockWaits):
             return handover.list_waits(table)
         assert isinstance(message, GetContendedKeys), f"unexpected request for the lock service: {message!r}"
@@ -163,7 +167,9 @@ class LockService:
             owner.user = request.caller.user
         return owner
 
-    def _wait(self, request: Request, gate: RangeGate, waiter: Waiter, seconds: float) -> Coro[None]:
+    def _wait(
+        self, request: Request, gate: RangeGate, waiter: Waiter, seconds: float, keeps_place: bool = False
+    ) -> Coro[None]:
         """Wait in a queue until the lock is granted, the range is lost, or `seconds` have passed."""
         store = self._store
         joined_at = store.now
@@ -173,9 +179,18 @@ class LockService:
         self.waiting[waiter] = gate
         if not (yield from Wait(waiter.signal, seconds)) and waiter.modes == TURN:
             self._expire()
+        self.ranking.record(waiter.key, int(waiter.granted), store.now - joined_at, store.now)
+        if keeps_place and not waiter.signal.is_set:
+            yield Spawn(self._leave_queue(waiter, POLL_SECONDS))
+        else:
+            yield from self._leave_queue(waiter, 0.0)
+
+    def _leave_queue(self, waiter: Waiter, seconds: float) -> Coro[None]:
+        """Withdraw a waiter, after `seconds` in which its owner's next request can take its place."""
+        if seconds:
+            yield from Wait(waiter.signal, seconds)
         del self.waiting[waiter]
         self.table.withdraw(waiter)
-        self.ranking.record(waiter.key, int(waiter.granted), store.now - joined_at, store.now)
 
     def _start_sweep(self) -> None:
         if not self._is_sweeping:
@@ -287,6 +302,8 @@ class LockService:
         is_for_keys = not message.modes & PREFIX_MODES
         if is_for_keys and not (gate.machine.start <= min(keys) and max(keys) < gate.machine.end):
             return gate.machine.routing_error(request.range_version)
+        if type(message) is ProbeLocks:
+            return self._probe(message)
         owner = self._admit(request, message.owner_id, message.priority)
         if owner is None:
             return AT_LIMIT
@@ -305,21 +322,30 @@ class LockService:
             return (yield from self._check(request, message, tuple(islice(free, message.limit)), waited=False))
         deadline = self._store.now + message.wait_seconds
         waited = False
+        inside = message.inside
         for key in keys:
-            if not table.try_lock(owner, key, message.modes, message.inside):
+            if not table.try_lock(owner, key, message.modes, inside):
                 waited = True
-                waiter = Waiter(owner, key, message.modes, message.rank, LOCK_SECONDS, message.inside)
+                waiter = Waiter(owner, key, message.modes, message.rank, LOCK_SECONDS, inside)
                 if (reply := (yield from self._wait_for_lock(request, message, gate, waiter, deadline))) is not None:
                     return reply
+            inside |= message.modes
         if message.returns_value:
             return _with_value((yield _read(request, keys[0])), is_locked=True, waited=waited)
         return (yield from self._check(request, message, keys, waited))
+
+    def _probe(self, message: ProbeLocks) -> KeysLocked:
+        owner = self.table.owners.get(message.owner_id) or Owner(message.owner_id, message.priority)
+        taken = set(self.table.blocked_keys(owner, message.keys, message.modes, message.inside))
+        return KeysLocked(0, bytes([SKIPPED if key in taken else 0 for key in message.keys]), waited=False)
 
     def _lock_prefix(self, request: Request, message: LockKeys, gate: RangeGate, owner: Owner) -> Coro[Message]:
         """Lock a prefix for one range."""
         (prefix,) = message.keys
         waiter = Waiter(owner, prefix, message.modes, message.rank, LOCK_SECONDS, message.inside)
-        must_wait = not self.table.try_lock(owner, prefix, message.modes, message.inside)
+        waiter.is_claim = type(message) is ClaimPrefix
+        waiter.arrival = next((each.arrival for each in owner.waiters if each.key == prefix), waiter.arrival)
+        must_wait = not self.table.try_lock(owner, prefix, message.modes, message.inside, waiter)
         if must_wait:
             deadline = self._store.now + message.wait_seconds
             if (reply := (yield from self._wait_for_lock(request, message, gate, waiter, deadline))) is not None:
@@ -340,17 +366,20 @@ class LockService:
         deadline = self._store.now + message.wait_seconds
         waited = False
         rest = keys
+        inside = message.inside
         while rest:
-            blocked = next(table.blocked_keys(owner, rest, modes, message.inside), None)
+            blocked = next(table.blocked_keys(owner, rest, modes, inside), None)
             count = len(rest) if blocked is None else rest.index(blocked)
             if fits:
                 table.grant_packed(owner, rest[:count], modes)
+                inside |= modes if count else NO_MODES
             rest = rest[count + 1 :]
             if blocked is not None:  # A contended key gets its lock in any case, so that its waiters stay in order.
                 waited = True
-                waiter = Waiter(owner, blocked, modes, message.rank, LOCK_SECONDS, message.inside)
+                waiter = Waiter(owner, blocked, modes, message.rank, LOCK_SECONDS, inside)
                 if (reply := (yield from self._wait_for_lock(request, message, gate, waiter, deadline))) is not None:
                     return reply
+                inside |= modes
         is_held = fits or all(table.holders(key).get(owner, 0) & modes == modes for key in keys)
         if not fits and not owner.weight and not owner.waiters:
             owner.expires_at = self._store.now + SWEEP_SECONDS
@@ -378,13 +407,11 @@ class LockService:
         if deadline > self._store.now:
             if len(self.waiting) >= WAITERS_MAX:
                 return AT_LIMIT
-            yield from self._wait(request, gate, waiter, deadline - self._store.now)
+            will_ask_again = message.wait_seconds >= POLL_SECONDS
+            yield from self._wait(request, gate, waiter, deadline - self._store.now, keeps_place=will_ask_again)
         if waiter.granted and gate.is_current and table.owners.get(owner.id) is owner:
             return None
-        will_ask_again = message.wait_seconds >= POLL_SECONDS and gate.is_current and not waiter.granted
-        owner.returning = waiter if will_ask_again else None
-        owner.returns_by = self._store.now + POLL_SECONDS
-        blockers = table.blockers(owner, waiter.key, waiter.modes, waiter.inside)
+        blockers = table.blockers(owner, waiter.key, waiter.modes, waiter.inside, waiter)
         parties = dict.fromkeys(party_of(each.id) for each in blockers)
         return LockBlocked(waiter.key, tuple(islice(parties, BLOCKERS_MAX)))
 

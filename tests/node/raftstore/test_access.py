@@ -83,7 +83,7 @@ CLIENT_REQUESTS = {
     *("PollWatches", "FindLeader"),
     *("LockKeys", "UnlockKeys", "RenewLocks", "CheckKeys", "ReportWait", "ListLocks"),
     *("DrawValues", "ReadCounter", "LeasedEtcdWrite"),
-    *("LockAndRead", "LockedCommit", "PinKey", "ListLockWaits"),
+    *("LockAndRead", "ClaimPrefix", "ProbeLocks", "LockedCommit", "PinKey", "ListLockWaits"),
     *("ListMembers", "ListSessions", "SignalSession", "SignalOwnSession"),
     *("GetStoragePlacement", "ExportRules"),
     *("GetHoldTerms", "RenewHold", "ReleaseHold", "ListHolds"),

@@ -149,6 +149,8 @@ def writes_of(key):
         make("AwaitTurn", key, 0, ID, 1.0, True, False),
         make("LockKeys", ID, 1, key, (key,), KEY_SHARE, 0, True, 0, 0.0, 0, 0),
         make("LockAndRead", ID, 1, key, (key,), KEY_SHARE, 0, True, 0, 0.0, 0, 0),
+        make("ClaimPrefix", ID, 1, key, (key,), KEY_SHARE, 0, True, 0, 0.0, 0, 0),
+        make("ProbeLocks", ID, 1, key, (key,), KEY_SHARE, 0, True, 0, 0.0, 0, 0),
         make("LockKeys", ID, 1, key, (key,), PREFIX_SHARE, 0, True, 0, 0.0, 0, 0),
     ]
 

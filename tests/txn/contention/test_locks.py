@@ -109,7 +109,7 @@ async def test_waiter_is_listed_between_its_long_polls_and_not_after_its_wait(cl
     def listed():
         store = cluster._ready_cluster.cluster.nodes[cluster.leader("k") - 1].store
         table = store.hooks.services[LockKeys].service.table
-        return [each.is_granted for each in list_locks(table, ListLocks(b"\x10k", b"\x10l"), store.now).locks]
+        return [each.is_granted for each in list_locks(table, ListLocks(b"\x10k", b"\x10l")).locks]
 
     async def give_up():
         with pytest.raises(argosy.LockTimeout):

@@ -1,4 +1,4 @@
-"""The client's side of locks (rules N1 to N10 and N13 to N16).
+"""The client's side of locks (rules N1 to N10 and N13 to N18).
 
 - `locker`: a session's identity among the lock holders, and how long it waits.
 - `records`: the record of one lock, and the terms and the result of a request.
@@ -7,5 +7,6 @@
 - `barriers`: the locks that keep new writers away from a large transaction, and give way.
 - `committing`: the check of locked keys, their marks, and the commit in one request.
 - `requests`: the requests that take, renew and release them.
+- `prefixes`: the lock on a prefix that spans several ranges.
 - `user_keys`: the locking read of the key-value API.
 """

@@ -8,13 +8,14 @@ from math import inf
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather, Sleep
-from argosy.node.base.spans import Span, after_prefix
+from argosy.node.base.spans import Span
 from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_MAX
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.locks import requests
 from argosy.txn.client.locks.key_log import KeyLog
 from argosy.txn.client.locks.locker import Locker
+from argosy.txn.client.locks.prefixes import poll_prefix
 from argosy.txn.client.locks.records import Acquired, Demand, EarlierModes, Lock, Scope
 from argosy.txn.client.spill.spans import coalesce_spans
 from argosy.txn.client.transaction import KvTransaction
@@ -189,7 +190,7 @@ class HeldLocks:
             self.scopes[prefix].modes |= demand.modes
 
     def acquire_prefix(self, prefix: bytes, mode: Modes, wait: bool = True, inside: Modes = NO_MODES) -> Coro[Acquired]:
-        """Lock all keys with a prefix, range by range. Raises like `acquire`.
+        """Lock all keys with a prefix (rule N18). Raises like `acquire`.
 
         The result `is_stale` only after a wait. It lists the prefix only if the attempt did not hold that lock before.
         The request counts as one of a holder of the modes `inside`.
@@ -200,19 +201,16 @@ class HeldLocks:
         demand = Demand(mode, self.scopes[prefix], wait=wait)
         is_new = bool(mode & ~lock.held)
         has_waited = lacks_room = False
-        at = prefix
-        while is_new and at < after_prefix(prefix):
+        if is_new:
             self._state.activity.note()
-            end = (yield from requests.find_range(self._router, at, self._state.timeout)).end
-            message = self._message(LockKeys, (prefix,), demand).replace(at=at, inside=demand.scope.modes | inside)
+            message = self._message(LockKeys, (prefix,), demand).replace(inside=demand.scope.modes | inside)
             try:
                 reply = yield from self._send(message, demand)
             except requests.GaveUp:
                 return Acquired()
-            if reply is not None:  # The range may have split during the wait.
-                at = min(end, (yield from requests.find_range(self._router, at, self._state.timeout)).end)
-                has_waited = has_waited or reply.waited
-                lacks_room = lacks_room or bool(reply.states[0] & NO_ROOM)
+            assert reply is not None, "a request for a prefix follows the changes of its ranges"
+            has_waited = reply.waited
+            lacks_room = bool(reply.states[0] & NO_ROOM)
         if lacks_room:
             is_new = bool(mode & ~lock.missed)
             lock.missed |= mode
@@ -223,7 +221,7 @@ class HeldLocks:
         return Acquired(keys=[prefix] if is_new else [], is_stale=has_waited, lacks_room=lacks_room)
 
     def try_acquire_prefix(self, prefix: bytes, mode: Modes, seconds: float) -> Coro[Acquired | None]:
-        """Lock like `acquire_prefix`, but return None if a range is not free within `seconds`, or has no room."""
+        """Lock like `acquire_prefix`, but return None if it is not free within `seconds`, or has no room."""
         locker = self._locker
         position = self.position
         timeout = locker.timeout
@@ -371,7 +369,7 @@ class HeldLocks:
             locker.has_unwanted = True
         timeout = min(locker.timeout, self._state.timeout if self.is_committing else inf) if demand.wait else 0.0
         send = requests.lock_batch if locker.is_firm else requests.lock_or_give_up
-        return send(locker, message, timeout)
+        return send(locker, message, timeout, poll_prefix if message.modes & PREFIX_MODES else requests.poll_range)
 
     def _record(self, message: LockKeys, reply: KeysLocked, scope: Scope, result: Acquired) -> list[bytes]:
         """Note the granted locks, and return their keys. The reply assigns the snapshot if the attempt has none."""

@@ -4,19 +4,23 @@ from bisect import bisect_left
 from collections.abc import Callable, Collection, Container, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Final
+from typing import Final, TypeVar
 
-from argosy.node.base.coroutine import Coro, Gather
+from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import ClusterTooOld, PermissionDenied, RequestRejected
-from argosy.node.base.spans import Span, after_prefix
+from argosy.node.base.spans import Span, SpanSet, after_prefix
 from argosy.ranges.base.descriptor import RangeDescriptor
-from argosy.ranges.base.keys import count_fitting
+from argosy.ranges.base.keys import count_fitting, key_weight
+from argosy.ranges.base.messages import EpochNotMatch
+from argosy.ranges.routing.fanout import for_keys, for_spans
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
 from argosy.txn.client.commit.committer import read_error
+from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.locks.records import Lock
 from argosy.txn.client.txn_state import TxnState
 from argosy.txn.contention.lock_messages import (
+    LOCK_SECONDS,
     NO_ROOM,
     KeysLocked,
     LockBlocked,
@@ -36,7 +40,10 @@ from argosy.txn.requests.check import CheckKeys
 # A request may wait for the locks of the previous leader, then for a lock, and then for an intent.
 LOCK_RPC_SECONDS: Final = 3 * POLL_SECONDS + RPC_TIMEOUT_SECONDS
 BRIEF_SECONDS: Final = 2.0  # The timeout of a renewal or a release. A lock that a release misses expires.
-MOVES_MAX: Final = 8  # After so many changes of ranges in a row, a renewal or a release gives up.
+
+R = TypeVar("R")
+# One step of a wait, which lasts for about the message's `wait_seconds`. It returns None if the range has changed.
+Poll = Callable[[KvDatabase, LockKeys], Coro[KeysLocked | LockBlocked | None]]
 
 
 class GaveUp(Exception):
@@ -77,7 +84,26 @@ def split_by_range(router: Router, keys: list[bytes], timeout: float) -> Coro[li
     return groups
 
 
-def lock_batch(locker: Locker, message: LockKeys, wait_seconds: float) -> Coro[KeysLocked | None]:
+def in_batches(
+    router: Router, keys: Collection[bytes], process: Callable[[tuple[bytes, ...]], Coro[R | EpochNotMatch]]
+) -> Coro[list[R]]:
+    """Run `process` in parallel on batches of `keys`, each of which suits one request."""
+    return for_keys(router, sorted(keys), bytes, key_weight, process, CHECK_KEYS_MAX)
+
+
+def poll_range(database: KvDatabase, message: LockKeys) -> Coro[KeysLocked | LockBlocked | None]:
+    """Send a request to its range, as a `Poll`. Raises Aborted or Unavailable."""
+    result = yield from database.router.call(
+        message.at, message, database.timeout, follow_range_change=False, rpc_timeout=LOCK_RPC_SECONDS
+    )
+    if isinstance(result.reply, (KeysLocked, LockBlocked)):
+        return result.reply
+    if result.reply is MOVED:
+        return None
+    raise _failure(result)
+
+
+def lock_batch(locker: Locker, message: LockKeys, wait_seconds: float, poll: Poll) -> Coro[KeysLocked | None]:
     """Ask until all locks of `message` are granted. Returns None if its range has changed.
 
     Raises LockTimeout after `wait_seconds`, Deadlock, Aborted or Unavailable.
@@ -94,18 +120,13 @@ def lock_batch(locker: Locker, message: LockKeys, wait_seconds: float) -> Coro[K
         while True:
             if seconds_left < message.wait_seconds:
                 message = message.replace(wait_seconds=max(seconds_left, 0.0))
-            result = yield from router.call(
-                message.at, message, database.timeout, follow_range_change=False, rpc_timeout=LOCK_RPC_SECONDS
-            )
-            reply = result.reply
+            reply = yield from poll(database, message)
             if isinstance(reply, KeysLocked):
                 router.observe_timestamp(reply.read_ts)
                 waited = waited or reply.waited
                 return reply if reply.waited == waited else reply.replace(waited=True)
-            if reply is MOVED:
+            if reply is None:
                 return None
-            if type(reply) is not LockBlocked:
-                raise _failure(result)
             waited = True
             key = reply.key[1:]
             locker.blocked = lock_kind(message.modes), reply.blockers
@@ -122,19 +143,20 @@ def lock_batch(locker: Locker, message: LockKeys, wait_seconds: float) -> Coro[K
             locker.end_wait(started_at)
 
 
-def lock_or_give_up(locker: Locker, message: LockKeys, wait_seconds: float) -> Coro[KeysLocked | None]:
+def lock_or_give_up(locker: Locker, message: LockKeys, wait_seconds: float, poll: Poll) -> Coro[KeysLocked | None]:
     """Ask like `lock_batch` for a locker that is not firm. Raises GaveUp once its patience has run out (rule N3)."""
     clock = locker.database.context.clock
     started_at = clock()
-    gives_up = wait_seconds > 0 and locker.patience < wait_seconds
+    patience = locker.patience  # Requests that run in parallel use it up only once.
+    gives_up = wait_seconds > 0 and patience < wait_seconds
     try:
-        return (yield from lock_batch(locker, message, locker.patience if gives_up else wait_seconds))
+        return (yield from lock_batch(locker, message, patience if gives_up else wait_seconds, poll))
     except (LockTimeout, ClusterTooOld, PermissionDenied) as error:
         if isinstance(error, LockTimeout) and not gives_up:
             raise
         raise GaveUp(may_write=not isinstance(error, PermissionDenied)) from None
     finally:
-        locker.patience -= clock() - started_at
+        locker.patience = patience - (clock() - started_at)
 
 
 def check_without_locks(router: Router, message: LockKeys, timeout: float) -> Coro[KeysLocked | None]:
@@ -157,24 +179,24 @@ def check_keys(router: Router, since_ts: Mapping[bytes, int], state: TxnState) -
     """
     states: dict[bytes, int] = {}
 
-    def check(keys: list[bytes]) -> Coro[None]:
-        while keys:
-            batch = yield from first_batch(router, keys, 0, state.timeout)
-            query = CheckKeys(batch, tuple([since_ts[key] for key in batch]), state.start_ts)
-            result = yield from router.call(batch[0], query, state.timeout, follow_range_change=False)
-            if type(result.reply) is KeysChecked:
-                state.accept_read_ts(result.reply.read_ts)
-                states.update(zip(batch, result.reply.states, strict=True))
-                keys = keys[len(batch) :]
-            elif result.reply is not MOVED:
-                raise _failure(result)
+    def check(batch: tuple[bytes, ...]) -> Coro[EpochNotMatch | None]:
+        query = CheckKeys(batch, tuple([since_ts[key] for key in batch]), state.start_ts)
+        result = yield from router.call(batch[0], query, state.timeout, follow_range_change=False)
+        if result.reply is MOVED:
+            return MOVED
+        if type(result.reply) is not KeysChecked:
+            raise _failure(result)
+        state.accept_read_ts(result.reply.read_ts)
+        states.update(zip(batch, result.reply.states, strict=True))
+        return None
 
-    groups = yield from split_by_range(router, sorted(since_ts), state.timeout)
-    if groups and state.before_snapshot is None:  # The first range fetches the timestamp for the others.
-        yield from check(groups.pop())
+    if since_ts and state.before_snapshot is None:
+        batch = yield from first_batch(router, sorted(since_ts), 0, state.timeout)
+        if len(batch) == len(since_ts):  # A single request fetches the timestamp itself.
+            yield from check(batch)
     yield from state.ensure_start_ts()
-    if groups:
-        yield from Gather(tuple(map(check, groups)))
+    if len(states) < len(since_ts):
+        yield from in_batches(router, since_ts, check)
     return states
 
 
@@ -192,10 +214,10 @@ def unlock(
 ) -> Coro[None]:
     """Reduce some locks to `kept_modes`. With None, release all of the owner's on their nodes and those of `spans`."""
 
-    def send(descriptor: RangeDescriptor, found: list[bytes]) -> Coro[bool]:
+    def send(at: bytes, found: list[bytes]) -> Coro[bool]:
         for first in range(0, 1 if kept_modes is None else len(found), CHECK_KEYS_MAX):
             batch = () if kept_modes is None else tuple(found[first : first + CHECK_KEYS_MAX])
-            message = UnlockKeys(owner_id, descriptor.start, batch, kept_modes or 0)
+            message = UnlockKeys(owner_id, at, batch, kept_modes or 0)
             if (yield from router.call(message.at, message, BRIEF_SECONDS, follow_range_change=False)).reply is MOVED:
                 return False
         return True
@@ -220,10 +242,10 @@ def renew(
     def held(key: bytes) -> Modes:
         return locks[key].held if key in locks else NO_MODES
 
-    def send(descriptor: RangeDescriptor, keys: list[bytes]) -> Coro[bool]:
-        call = partial(router.call, descriptor.start, timeout=BRIEF_SECONDS, follow_range_change=False)
+    def send(at: bytes, keys: list[bytes]) -> Coro[bool]:
+        call = partial(router.call, at, timeout=BRIEF_SECONDS, follow_range_change=False)
         expected = len([key for key in keys if key in locks and locks[key].held])
-        reply = (yield from call(RenewLocks(template.owner_id, descriptor.start))).reply
+        reply = (yield from call(RenewLocks(template.owner_id, at))).reply
         if type(reply) is LocksRenewed and reply.count < expected:
             on_loss()
             for modes in sorted(set(map(held, keys)) - {NO_MODES}):
@@ -231,7 +253,7 @@ def renew(
                 size = 1 if modes & PREFIX_MODES else CHECK_KEYS_MAX
                 for first in range(0, len(lost), size):
                     if batch := tuple(filter(held, lost[first : first + size])):
-                        yield from call(template.replace(at=descriptor.start, keys=batch, modes=modes, limit=size))
+                        yield from call(template.replace(at=at, keys=batch, modes=modes, limit=size))
         return reply is not MOVED
 
     return _in_each_range(router, locks, prefixes, spans, send)
@@ -242,42 +264,28 @@ def _in_each_range(
     locks: Collection[bytes],
     all_prefixes: Container[bytes],
     spans: Sequence[Span],
-    send: Callable[[RangeDescriptor, list[bytes]], Coro[bool]],
+    send: Callable[[bytes, list[bytes]], Coro[bool]],
 ) -> Coro[None]:
-    """Call `send` for each range with the locks that concern it, until none returns False. Failures are ignored."""
+    """Call `send` with the start and the locks of each range, and again if it returns False. Failures are ignored."""
     prefixes = [key for key in locks if key in all_prefixes]
     keys = sorted([key for key in locks if key not in all_prefixes])
     if prefixes:
         spans = [*spans, *[(each, after_prefix(each)) for each in prefixes]]
+    deadline = router.now() + LOCK_SECONDS
+
+    def process(start: bytes, end: bytes) -> Coro[EpochNotMatch | None]:
+        found = keys[bisect_left(keys, start) : bisect_left(keys, end)]
+        found += [each for each in prefixes if each < end and start < after_prefix(each)]
+        return None if (yield from send(start, found)) or router.now() > deadline else MOVED
+
     with suppress(RequestRejected, Unavailable):
-        for _ in range(MOVES_MAX):
-            ranges = yield from _ranges_of(router, keys, spans, BRIEF_SECONDS)
-            parts = [send(each, _within(keys, each) + _overlapping(prefixes, each)) for each in ranges]
-            if all((yield from Gather(tuple(parts)))):
-                return
-
-
-def _ranges_of(
-    router: Router, keys: Sequence[bytes], spans: Sequence[Span], timeout: float
-) -> Coro[list[RangeDescriptor]]:
-    """Return the ranges of some sorted keys, and of some spans."""
-    ranges: dict[int, RangeDescriptor] = {}
-    position = 0
-    while position < len(keys):
-        descriptor = yield from find_range(router, keys[position], timeout)
-        ranges[descriptor.group_id] = descriptor
-        position = bisect_left(keys, descriptor.end, position)
-    for key, end in spans:
-        while key < end:
-            descriptor = yield from find_range(router, key, timeout)
-            ranges[descriptor.group_id] = descriptor
-            key = descriptor.end
-    return list(ranges.values())
-
-
-def _within(keys: list[bytes], descriptor: RangeDescriptor) -> list[bytes]:
-    return keys[bisect_left(keys, descriptor.start) : bisect_left(keys, descriptor.end)]
-
-
-def _overlapping(prefixes: list[bytes], descriptor: RangeDescriptor) -> list[bytes]:
-    return [each for each in prefixes if each < descriptor.end and descriptor.start < after_prefix(each)]
+        touched = SpanSet()
+        for start, end in spans:
+            first = yield from find_range(router, start, BRIEF_SECONDS)
+            touched.add(first.start, end)  # All that lies in one range thus joins one span.
+        position = 0
+        while position < len(keys):
+            descriptor = yield from find_range(router, keys[position], BRIEF_SECONDS)
+            touched.add(descriptor.start, descriptor.end)
+            position = bisect_left(keys, descriptor.end, position)
+        yield from for_spans(router, touched.spans(), process, BRIEF_SECONDS)

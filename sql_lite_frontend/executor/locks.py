@@ -1,6 +1,6 @@
 """The locks of rows and tables, and the snapshots on which a statement uses them (docs/internals/locks.md)."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -25,7 +25,7 @@ from argosy.sql.storage.key_encoding import (
 )
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.locks.barriers import raise_barrier, wants_barrier
-from argosy.txn.client.locks.held import locks_of
+from argosy.txn.client.locks.held import BULK_KEYS_MIN, locks_of
 from argosy.txn.client.locks.records import Acquired
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention import modes
@@ -104,11 +104,12 @@ def lock_keys(
     mode: Mode,
     were_read: bool = False,
     will_write: bool = False,
+    find_parents: Callable[[], list[bytes]] | None = None,
 ) -> Coro[Acquired]:
     """Lock rows or index entries that a write depends on. Without room for the locks, only the commit checks them.
 
     The result has range keys. Raises like `HeldLocks.acquire`, and Restart if the table has changed, or if keys
-    that `were_read` by the statement may have.
+    that `were_read` by the statement may have. A few keys are tried together with the range keys from `find_parents`.
     """
     state = transaction.state
     catalog = dependency_of(transaction)
@@ -117,6 +118,8 @@ def lock_keys(
     if loading := transaction.loading:  # The nodes lack the entries of a new index, and a lock would block a spill.
         keys = loading.published_keys(keys)
     scope, *range_keys = transaction.keyspace.range_keys([table.prefix, *keys])
+    if find_parents is not None and len(keys) < BULK_KEYS_MIN and (parents := find_parents()):
+        yield from held.try_early({mode: range_keys, modes.KEY_SHARE: parents})
     acquired = yield from held.acquire(range_keys, mode, scope, will_write=will_write)
     is_after_snapshot = held.latest_ts > min(state.start_ts, catalog.version_ts)
     if is_after_snapshot and state.is_read_committed and not held.is_committing:

@@ -17,8 +17,8 @@ T = TypeVar("T")
 def run_statement(body: Body[T], state: TransactionState) -> Coro[T]:
     """Run `body` until its snapshot is as new as its locks. If it fails, its changes are undone.
 
-    The locks of an earlier run stay held meanwhile, so each run needs fewer. The caller releases those that are left
-    unwanted.
+    The locks of an earlier run stay held unless the next one has to wait (rule N17). The caller releases those that are
+    left unwanted.
     """
     transaction = state.transaction
     undo = state.undo

@@ -116,7 +116,7 @@ def _fetch_parents(
 ) -> Coro[dict[bytes, bool]]:
     """Read or lock the parents of several foreign keys in one round. Returns whether those that were read exist.
 
-    If a lock is not free, all are given up again, so that the statement waits for them in PostgreSQL's order.
+    The statement still waits for the locks in PostgreSQL's order (rule N17).
     """
     transaction = state.transaction
     if sum(map(len, checks.values())) > ONE_ROUND_VALUES_MAX:
@@ -125,12 +125,9 @@ def _fetch_parents(
         keys = [key for (link, _), values in checks.items() for key in link.parent_keys(values).values()]
         return {key: row is not None for key, row in zip(keys, (yield from transaction.get_many(keys)), strict=True)}
     if all(locks_writes(transaction, link.child) for link, _ in checks):
-        by_table: dict[bytes, list[bytes]] = {}
-        for (link, _), values in checks.items():
-            if link.parent is not None and (keys := link.unlocked_parents(values, transaction)):
-                by_table.setdefault(transaction.range_key(link.parent.prefix), []).extend(keys)
-        if by_table:
-            yield from locks_of(transaction).acquire_all_or_none(by_table, KEY_SHARE)
+        keys = [key for (link, _), values in checks.items() for key in link.unlocked_parents(values, transaction)]
+        if keys:
+            yield from locks_of(transaction).try_early({KEY_SHARE: keys})
     return {}
 
 

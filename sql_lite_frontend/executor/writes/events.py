@@ -16,6 +16,7 @@ from argosy.sql.base.identity import is_same_value
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.memory import estimate_batch_bytes
 from argosy.sql.base.rows import Row, Rows
+from argosy.sql.executor.references.enforcement import is_deferred
 from argosy.sql.executor.references.links import TableLinks
 from argosy.sql.executor.spill.stored_rows import StoredRows
 from argosy.sql.executor.spill.workspace import BATCH_BYTES
@@ -35,21 +36,21 @@ class RowLog:
         self.parts: list[Rows | StoredRows] = []
         self._kept = state.kept_rows
         self._limits = state.transaction.database.limits
-        self._rows = Rows()
+        self.latest = Rows()  # the rows that are in no part yet
         self._size = 0
 
     def add(self, rows: Rows, size: int = 0) -> None:
         """Append rows. `size` gives their bytes, unless they are only keys."""
-        self._rows += rows
+        self.latest += rows
         self._size += size
-        if len(self._rows) >= BATCH_ROWS or self._size >= BATCH_BYTES:
+        if len(self.latest) >= BATCH_ROWS or self._size >= BATCH_BYTES:
             self.end_part()
 
     def end_part(self) -> None:
         """Add the latest rows to `parts`."""
-        if self._rows:
-            self.parts.append(self._kept.add(self._rows, self._size, self._limits))
-            self._rows = []
+        if self.latest:
+            self.parts.append(self._kept.add(self.latest, self._size, self._limits))
+            self.latest = []
             self._size = 0
 
     def groups(self) -> Iterator[Rows]:
@@ -105,6 +106,14 @@ class TableEvents:
             changed = [(old, new) for old, new in pairs if old != new or self._changes_form(positions, old, new)]
             if removed := [old + new for old, new in changed if None not in old]:
                 self.removed[Removal(positions, is_delete=not new_rows)].add(removed)
+
+    def parents_to_lock(self, state: TransactionState) -> list[bytes]:
+        """Return the range keys in other tables that the statement's checks will lock for its latest rows."""
+        keys: list[bytes] = []
+        for link in self._links.to_parents:
+            if link.key.name in self.gained and link.key.parent != self.table.name and not is_deferred(link.key, state):
+                keys += link.unlocked_parents(self.gained[link.key.name].latest, state.transaction)
+        return keys
 
     def _changes_form(self, positions: tuple[int, ...], old: Row, new: Row) -> bool:
         """Return whether a change to an equal key, as from 1.0 to 1.00, starts the actions of its foreign keys.

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from sys import maxsize
 
 from argosy.node.base.coroutine import Coro
@@ -138,6 +139,8 @@ class RowOperation:
         return last_rows if self._events is None else self._queue_after(last_rows, self._events)
 
     def _queue_after(self, last_rows: Coro[None], events: TableEvents) -> Coro[None]:
+        if events.gained:
+            self.keys.find_parents = partial(events.parents_to_lock, self._state)
         yield from last_rows
         for event, triggers in reversed(self._triggers.items()):
             for firing in triggers.after_statement:

@@ -48,6 +48,7 @@ class RowStore:
     def __init__(self, table: Table, state: TransactionState, frees_keys: bool = False) -> None:
         self.has_infinite_time = False
         self.index_with_long_entry = ""
+        self.find_parents: Callable[[], list[bytes]] | None = None  # as for `lock_keys`
         self._table = table
         self._state = state
         self._transaction = state.transaction
@@ -223,7 +224,9 @@ class RowStore:
         stored_rows = set(filter(is_row, removed.union(self._puts))) - added
         keys = sorted(stored_rows) + sorted(removed.union(added, self.conditional_deletes) - stored_rows)
         mode = UPDATE if removed else NO_KEY_UPDATE
-        acquired = yield from lock_keys(transaction, self._table, keys, mode, will_write=True)
+        acquired = yield from lock_keys(
+            transaction, self._table, keys, mode, will_write=True, find_parents=self.find_parents
+        )
         if acquired.is_stale:
             if self._is_large:  # Without the locks, the next run would fare no better.
                 require_room(transaction, acquired)

@@ -1,22 +1,26 @@
-"""The locks of one attempt (rules N2, N4, N10 and N15). All keys are range keys."""
+"""The locks of one attempt (rules N2, N4, N10, N15 and N17). All keys are range keys."""
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import chain
 from math import inf
+from operator import attrgetter
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.base.spans import Span
 from argosy.node.protocol.versions import PLANES_VERSION
+from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_MAX
+from argosy.ranges.routing.router import MOVED
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.locks import requests
 from argosy.txn.client.locks.key_log import KeyLog
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.locks.prefixes import poll_prefix
-from argosy.txn.client.locks.records import Acquired, Demand, EarlierModes, Lock, Scope
+from argosy.txn.client.locks.records import Acquired, Answer, Demand, EarlierModes, Lock, Scope
 from argosy.txn.client.spill.spans import coalesce_spans
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.client.txn_state import TxnState
@@ -50,7 +54,10 @@ from argosy.txn.requests.check import MUST_EXIST
 BULK_KEYS_MIN: Final = 32  # So many keys get no records, unless the attempt can still commit in one request.
 RECORDS_MAX: Final = 16_384  # An attempt with this many records treats all further keys in that way.
 LOGGED_SPANS_MAX: Final = 64
+TRIED_KEYS_MAX: Final = 8_192  # at once
+TRIED_KEYS_MIN: Final = 256  # after a conflict
 KEPT_VALUE_BYTES_MAX: Final = 256 << 10  # the total size of the locked values that an attempt remembers
+_READ_TS: Final = attrgetter("reply.read_ts")
 
 
 class HeldLocks:
@@ -94,7 +101,7 @@ class HeldLocks:
         will_write: bool = False,
         needs_record: bool = False,
     ) -> Coro[Acquired]:
-        """Lock keys in the given order. `scope` is the prefix under which others may lock all of them at once.
+        """Lock keys, and wait in their order. `scope` is the prefix under which others may lock all of them at once.
 
         A key is sure to appear in `wanted` only with `needs_record`. Raises LockTimeout, Deadlock, Aborted or
         Unavailable.
@@ -109,17 +116,26 @@ class HeldLocks:
         for key in dict.fromkeys(keys):
             lock = self._locks.get(key)
             # A lock that a nested statement took says nothing about an older snapshot, so the node is asked again.
-            if lock is None or modes & ~lock.held or (modes & SHARE and lock.valid_from > state.start_ts > 0):
+            if (
+                lock is None
+                or modes & ~lock.held
+                or (modes & SHARE and lock.valid_from > state.start_ts > 0)
+                or (missing and modes & ~lock.wanted)
+            ):
                 missing.append(key)
-                continue
-            held.append(key)
-            if lock.held == KEY_SHARE:  # That mode is held only on a key that exists.
-                result.exists[key] = True
+            else:
+                held.append(key)
+                if lock.held == KEY_SHARE:  # That mode is held only on a key that exists.
+                    result.exists[key] = True
+                elif lock.is_value_known:
+                    result.exists[key] = lock.value is not None
         if held:
+            self.scopes[scope].modes |= modes
             self._want(held, modes, result)
         if missing:
             demand = Demand(modes, self.scopes[scope], wait=wait, will_write=will_write)
-            yield from self._request(missing, demand, result, needs_record)
+            demand.is_bulk = not needs_record and self._is_bulk(len(missing))
+            yield from self._lock_in_order(missing, demand, result)
         return result
 
     def acquire_unread(self, key: bytes, mode: Mode, scope: bytes = b"", wait: bool = True) -> Coro[None]:
@@ -144,7 +160,7 @@ class HeldLocks:
         state = self._state
         demand = Demand(WITH_WEAKER[mode], self.scopes[scope])
         is_possible = not state.start_ts and key not in state.writes and len(self.wanted) < self._records_max
-        if not (is_possible and demand.modes & ~self._locks[key].held):
+        if self._unwanted or not (is_possible and demand.modes & ~self._locks[key].held):
             return (yield from read())
         message = self._message(LockAndRead, (key,), demand)
         reply = yield from self._send(message, demand)
@@ -163,31 +179,42 @@ class HeldLocks:
         """Lock the first `limit` of `keys` that no other transaction has locked, and skip the others."""
         yield from self._state.ensure_start_ts()
         result = Acquired()
-        demand = Demand(WITH_WEAKER[mode], self.scopes[scope], wait=False, limit=limit)
-        yield from self._request(list(dict.fromkeys(keys)), demand, result)
+        rest = list(dict.fromkeys(keys))
+        is_bulk = self._is_bulk(min(len(rest), limit))
+        should_probe = False
+        while rest and len(result.keys) < limit:
+            needed = limit - len(result.keys)
+            demand = Demand(WITH_WEAKER[mode], self.scopes[scope], wait=False, limit=needed, is_bulk=is_bulk)
+            batch = yield from requests.first_batch(self._router, rest, 0, self._state.timeout)
+            is_spread = len(batch) < min(len(rest), CHECK_KEYS_MAX)
+            if is_spread and should_probe and len(rest) > needed:
+                message = self._message(LockKeys, tuple(rest), demand)
+                rest = yield from requests.free_keys(self._locker.database, message)
+                should_probe = False
+                continue
+            at_once = is_spread and len(batch) < needed
+            count = yield from self._request(tuple(rest[:needed]) if at_once else batch, demand, result, at_once)
+            del rest[:count]
+            should_probe = True
         return result
 
-    def acquire_all_or_none(self, keys_by_scope: Mapping[bytes, Sequence[bytes]], mode: Mode) -> Coro[None]:
-        """Lock keys of several scopes if all are free, with one request to each of their ranges at the same time.
+    def try_early(self, keys_by_mode: Mapping[Mode, Sequence[bytes]]) -> Coro[None]:
+        """Take those locks that are free, all at once. They stay unwanted until `acquire` asks for them.
 
-        This only saves a later `acquire` its requests, so it does nothing if the keys would get no records.
+        This only saves `acquire` its requests, so it does nothing if the keys would get no records.
         """
-        yield from self._state.ensure_start_ts()
-        keys = sorted(set(chain.from_iterable(keys_by_scope.values())))
-        if len(self.wanted) + len(keys) > self._records_max:
+        if self._state.before_snapshot is not None:
+            yield from self._state.ensure_start_ts()
+        if len(self.wanted) + sum(map(len, keys_by_mode.values())) > self._records_max:
             return
-        position = self.position
-        result = Acquired()
-        demand = Demand(WITH_WEAKER[mode], Scope(), wait=False, limit=len(keys))
-        groups = yield from requests.split_by_range(self._router, keys, self._state.timeout)
-        yield from Gather(tuple([self._request(each, demand, result, needs_record=True) for each in groups]))
-        if len(result.keys) < len(keys) or result.lacks_room:
-            self.restore(position)
-            yield from self.release_unwanted()
-            return
-        for prefix, locked in keys_by_scope.items():
-            assert locked, "a scope without keys must not gain a mode"
-            self.scopes[prefix].modes |= demand.modes
+        tries = []
+        for mode, keys in keys_by_mode.items():
+            if missing := {key for key in keys if not self._locks[key].held & mode}:
+                tries.append(self._try_all(missing, Demand(WITH_WEAKER[mode], Scope(), wait=False)))
+        with suppress(requests.GaveUp):
+            answers = yield from Gather(tuple(tries))
+            for each in sorted(chain.from_iterable(answers), key=_READ_TS, reverse=True):
+                self._record(each.message, each.reply, Scope(), Acquired())
 
     def acquire_prefix(self, prefix: bytes, mode: Modes, wait: bool = True, inside: Modes = NO_MODES) -> Coro[Acquired]:
         """Lock all keys with a prefix (rule N18). Raises like `acquire`.
@@ -241,57 +268,92 @@ class HeldLocks:
         """Record that the attempt has asked for a barrier. One that it does not hold is like a lost lock."""
         self._want((prefix,), PREFIX_BARRIER, Acquired())
 
-    def _request(
-        self, keys: Sequence[bytes], demand: Demand, result: Acquired, needs_record: bool = False
-    ) -> Coro[None]:
-        """Lock and want keys in their order, with one request for each run of them that lies in one range."""
-        assert not demand.modes & ~KEY_MODES, "keys cannot be locked in a mode of a prefix"
-        count = min(len(keys), demand.limit or len(keys))
+    def _is_bulk(self, count: int) -> bool:
         total = len(self.wanted) + count
-        is_bulk = not needs_record and (
-            total > self._records_max or (count >= BULK_KEYS_MIN and total > CHECK_KEYS_MAX)
-        )
+        return total > self._records_max or (count >= BULK_KEYS_MIN and total > CHECK_KEYS_MAX)
+
+    def _lock_in_order(self, keys: list[bytes], demand: Demand, result: Acquired) -> Coro[None]:
+        """Lock and want keys. During a wait, the attempt holds no later key, and none that is unwanted (rule N17)."""
+        assert not demand.modes & ~KEY_MODES, "keys cannot be locked in a mode of a prefix"
+        has_leftovers = self._locker.has_unwanted and not self.is_committing
+        is_blocked = False
+        width = TRIED_KEYS_MAX
         position = 0
-        while position < len(keys) and not 0 < demand.limit <= len(result.keys):
-            self._state.activity.note()
+        while position < len(keys):
             batch: tuple[bytes, ...] = (keys[position],)
             if position + 1 < len(keys):
                 batch = yield from requests.first_batch(self._router, keys, position, self._state.timeout)
-            message = self._message(LockKeys, batch, demand)
-            if demand.limit:
-                message = message.replace(limit=demand.limit - len(result.keys))
-            if is_bulk:
-                position += yield from self._request_in_bulk(message, demand, result)
-                continue
-            try:
-                reply = yield from self._send(message, demand)
-            except requests.GaveUp as gave_up:
-                batch = batch[: message.limit or None]
-                self._want(batch, demand.modes if gave_up.may_write else NO_MODES, result)
-                position += len(batch)
-                continue
-            if reply is not None:
-                self._want(self._record(message, reply, demand.scope, result), demand.modes, result)
-                position += len(reply.states)
+            is_spread = len(batch) < min(len(keys) - position, CHECK_KEYS_MAX)
+            at_once = not is_blocked and (is_spread or has_leftovers)
+            if at_once:
+                batch = tuple(keys[position : position + width])
+            count = yield from self._request(batch, demand, result, at_once)
+            position += count
+            is_blocked = at_once and count < len(batch)
+            if at_once:  # Each of many conflicts must not take and give back all further keys.
+                width = min(max(2 * count, TRIED_KEYS_MIN), TRIED_KEYS_MAX)
+            if is_blocked:
+                yield from self._give_back(kept={keys[position], *self.prefixes})
+                has_leftovers = False
 
-    def _request_in_bulk(self, message: LockKeys, demand: Demand, result: Acquired) -> Coro[int]:
-        """Send one request, and add its keys to the log. Returns how many of them it has dealt with."""
-        log = self.log = self.log or KeyLog(self._locker.database.limits)
-        keys = message.keys
-        self.logged_spans = coalesce_spans([*self.logged_spans, (min(keys), max(keys) + b"\x00")], LOGGED_SPANS_MAX)
+    def _request(self, keys: tuple[bytes, ...], demand: Demand, result: Acquired, at_once: bool) -> Coro[int]:
+        """Lock and want the first of `keys`, and return how many of them are dealt with.
+
+        Keys that are tried `at_once` may lie in any ranges. Otherwise one request takes them, and may wait.
+        """
+        self._state.activity.note()
+        log = None
+        if demand.is_bulk:
+            log = self.log = self.log or KeyLog(self._locker.database.limits)
         try:
-            reply = yield from self._send_in_bulk(message, demand)
+            if at_once:
+                return self._accept_tries(keys, (yield from self._try_all(keys, demand)), demand, result)
+            message = self._message(LockKeys, keys, demand)
+            reply = yield from (self._send_in_bulk(message, demand) if log else self._send(message, demand))
         except requests.GaveUp as gave_up:
-            keys = keys[: message.limit or None]
-            if gave_up.may_write:
-                self._want_in_bulk(log, dict.fromkeys(keys, 0), demand)
-            result.keys += keys
+            keys = keys[: demand.limit or None]
+            if log is None:
+                self._want(keys, demand.modes if gave_up.may_write else NO_MODES, result)
+            else:
+                self._want_in_bulk(log, dict.fromkeys(keys if gave_up.may_write else (), 0), demand)
+                result.keys += keys
             return len(keys)
         except BaseException:
-            self._drop(log, list(keys))
+            if log is not None:
+                self._drop(log, list(keys))
             raise
         if reply is None:
             return 0
+        self._accept(message, reply, demand, result)
+        return len(reply.states)
+
+    def _try_all(self, keys: Collection[bytes], demand: Demand) -> Coro[list[Answer]]:
+        """Ask all ranges in parallel for those of `keys` that are free."""
+        return requests.in_batches(self._router, keys, partial(self._try_batch, demand))
+
+    def _try_batch(self, demand: Demand, keys: tuple[bytes, ...]) -> Coro[Answer | EpochNotMatch]:
+        message = self._message(LockKeys, keys, demand).replace(limit=len(keys))
+        reply = yield from (self._send_in_bulk(message, demand) if demand.is_bulk else self._send(message, demand))
+        return MOVED if reply is None else Answer(message, reply)
+
+    def _accept_tries(self, keys: tuple[bytes, ...], answers: list[Answer], demand: Demand, result: Acquired) -> int:
+        """Want the keys before the first that must be waited for, and return their number."""
+        blocked = {key for each in answers if not demand.limit for key in each.skipped_keys()}
+        kept = set(keys[: min([index for index, key in enumerate(keys) if key in blocked], default=None)])
+        for each in sorted(answers, key=_READ_TS, reverse=True):  # The first may assign the snapshot.
+            if not kept.isdisjoint(each.message.keys):
+                self._accept(each.message, each.only(kept), demand, result)
+        if demand.is_bulk and self.log is not None:
+            self._drop(self.log, list(keys[len(kept) :]))
+        return len(kept)
+
+    def _accept(self, message: LockKeys, reply: KeysLocked, demand: Demand, result: Acquired) -> None:
+        """Want the keys that a request has locked."""
+        log = self.log
+        if log is None or not demand.is_bulk:
+            self._want(self._record(message, reply, demand.scope, result), demand.modes, result)
+            return
+        keys = message.keys
         states = {key: found for key, found in zip(keys, reply.states, strict=False) if found != SKIPPED}
         result.exists.update({key: found & PRESENT != 0 for key, found in states.items()})
         kinds = set(states.values())
@@ -313,14 +375,15 @@ class HeldLocks:
             self._state.accept_read_ts(reply.read_ts)
         else:
             result.is_stale |= reply.waited
-        return len(reply.states)
 
     def _send_in_bulk(self, message: LockKeys, demand: Demand) -> Coro[KeysLocked | None]:
         """Send like `_send`. A node of release 0.4.0 has no pages and never gives way, so it gets only so many keys."""
+        span = min(message.keys), max(message.keys) + b"\x00"
+        self.logged_spans = coalesce_spans([*self.logged_spans, span], LOGGED_SPANS_MAX)
         is_large = self.position >= TRANSACTION_KEYS_MAX
         if is_large and not (yield from has_cluster_version(self._locker.database, PLANES_VERSION)):
             return (yield from requests.check_without_locks(self._router, message, self._state.timeout))
-        return (yield from self._send(message, demand, is_bulk=True))
+        return (yield from self._send(message, demand))
 
     def _want_in_bulk(self, log: KeyLog, since_ts: dict[bytes, int], demand: Demand) -> None:
         may_need_mark = bool(demand.modes & EXCLUSIVE_MODES) and not demand.will_write
@@ -353,7 +416,7 @@ class HeldLocks:
             since_ts=(state.start_ts or TIMESTAMP_MAX) if demand.modes & KEY_MODES else 0,
         )
 
-    def _send(self, message: LockKeys, demand: Demand, is_bulk: bool = False) -> Coro[KeysLocked | None]:
+    def _send(self, message: LockKeys, demand: Demand) -> Coro[KeysLocked | None]:
         """Send a request under the locker's rules for waiting. Returns None if its range has changed.
 
         The request may take effect without a reply, so its keys count as unwanted until `_want` is called for them.
@@ -361,9 +424,9 @@ class HeldLocks:
         locker = self._locker
         if self not in locker.attempts:
             locker.add(self)
-        if demand.limit and not is_bulk:  # Most candidates will stay free. One record is enough to find their range.
+        if demand.limit and not demand.is_bulk:  # Most candidates will stay free. One record finds their range.
             self._locks.setdefault(message.keys[0], Lock())
-        elif not is_bulk:
+        elif not demand.is_bulk:
             for key in message.keys:
                 self._unwanted[key] = self._locks[key]
             locker.has_unwanted = True
@@ -401,7 +464,7 @@ class HeldLocks:
             granted.append(key)
         if has_snapshot:
             result.is_stale |= reply.waited
-        else:
+        elif reply.read_ts:
             self._state.accept_read_ts(reply.read_ts)
         return granted
 
@@ -509,8 +572,12 @@ class HeldLocks:
                     self._router, self.owner_id, asked_for, self.prefixes, None, self.logged_spans
                 )
             return
-        keys = list(self._unwanted)
-        self._unwanted = {}
+        yield from self._give_back(kept=())
+
+    def _give_back(self, kept: Container[bytes]) -> Coro[None]:
+        """Release the unwanted locks, except those with records that are to be `kept`."""
+        keys = [key for key in self._unwanted if key not in kept]
+        self._unwanted = {key: lock for key, lock in self._unwanted.items() if key in kept}
         with suppress(Unavailable):  # If the log cannot be read, the locks stay until the attempt ends.
             if keys:
                 yield from self.reduce(keys)

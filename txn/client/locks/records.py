@@ -1,6 +1,9 @@
 """The records in which a client keeps track of its locks. mypyc cannot compile them, so they have their own module."""
 
+from collections.abc import Container
+
 from argosy.node.base.codec import FastStruct, field
+from argosy.txn.contention.lock_messages import SKIPPED, KeysLocked, LockKeys
 from argosy.txn.contention.modes import NO_MODES, Modes
 
 
@@ -40,6 +43,23 @@ class Demand(FastStruct):
     wait: bool = True
     limit: int = 0  # If this is not 0, at most so many keys are locked, and those that are not free are skipped.
     will_write: bool = False  # whether the caller writes the keys, which then need no marks
+    is_bulk: bool = False  # whether the keys join the attempt's log, and get no records (rule N10)
+
+
+class Answer(FastStruct):
+    """A request for locks on keys, with its reply."""
+
+    message: LockKeys
+    reply: KeysLocked
+
+    def skipped_keys(self) -> list[bytes]:
+        """Return the keys that were not free."""
+        return [key for key, found in zip(self.message.keys, self.reply.states, strict=False) if found == SKIPPED]
+
+    def only(self, keys: Container[bytes]) -> KeysLocked:
+        """Return the reply as if all but `keys` had been skipped."""
+        pairs = zip(self.message.keys, self.reply.states, strict=True)
+        return self.reply.replace(states=bytes([found if key in keys else SKIPPED for key, found in pairs]))
 
 
 class Acquired(FastStruct):

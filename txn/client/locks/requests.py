@@ -9,15 +9,17 @@ from typing import Final, TypeVar
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import ClusterTooOld, PermissionDenied, RequestRejected
 from argosy.node.base.spans import Span, SpanSet, after_prefix
+from argosy.node.protocol.versions import CLAIMS_VERSION
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import count_fitting, key_weight
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.routing.fanout import for_keys, for_spans
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
+from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.locks.locker import Locker
-from argosy.txn.client.locks.records import Lock
+from argosy.txn.client.locks.records import Answer, Lock
 from argosy.txn.client.txn_state import TxnState
 from argosy.txn.contention.lock_messages import (
     LOCK_SECONDS,
@@ -26,6 +28,7 @@ from argosy.txn.contention.lock_messages import (
     LockBlocked,
     LockKeys,
     LocksRenewed,
+    ProbeLocks,
     RenewLocks,
     UnlockKeys,
     lock_kind,
@@ -71,17 +74,6 @@ def find_range(router: Router, key: bytes, timeout: float) -> Coro[RangeDescript
     if descriptor is None:
         raise read_error(SendResult())
     return descriptor
-
-
-def split_by_range(router: Router, keys: list[bytes], timeout: float) -> Coro[list[list[bytes]]]:
-    """Divide sorted keys by their ranges as far as those are known. Raises Unavailable."""
-    groups = []
-    first = 0
-    while first < len(keys):
-        last = bisect_left(keys, (yield from find_range(router, keys[first], timeout)).end, first)
-        groups.append(keys[first:last])
-        first = last
-    return groups
 
 
 def in_batches(
@@ -157,6 +149,22 @@ def lock_or_give_up(locker: Locker, message: LockKeys, wait_seconds: float, poll
         raise GaveUp(may_write=not isinstance(error, PermissionDenied)) from None
     finally:
         locker.patience = patience - (clock() - started_at)
+
+
+def free_keys(database: KvDatabase, message: LockKeys) -> Coro[list[bytes]]:
+    """Return the keys of a request, without those that are known to be locked. They may lie in any ranges."""
+    taken: set[bytes] = set()
+
+    def probe(batch: tuple[bytes, ...]) -> Coro[EpochNotMatch | None]:
+        query = ProbeLocks(**message.replace(at=batch[0], keys=batch).as_dict())
+        if not isinstance(reply := (yield from poll_range(database, query)), KeysLocked):
+            return MOVED
+        taken.update(Answer(query, reply).skipped_keys())
+        return None
+
+    if (yield from has_cluster_version(database, CLAIMS_VERSION)):
+        yield from in_batches(database.router, message.keys, probe)
+    return [key for key in message.keys if key not in taken]
 
 
 def check_without_locks(router: Router, message: LockKeys, timeout: float) -> Coro[KeysLocked | None]:

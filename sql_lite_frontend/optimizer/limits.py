@@ -47,7 +47,7 @@ def _with_hint(node: plan.Node, count: Expression, is_exact: bool) -> plan.Node:
             return replace(node, source=_with_hint(node.source, count, is_exact))
         case plan.Lock():
             skips = any(each.policy == "skip" for each in node.targets)
-            return replace(node, source=_with_hint(node.source, count, is_exact and not skips))
+            return replace(node, source=_with_hint(node.source, count, is_exact and not skips), may_stop_early=True)
     if isinstance(node, plan.Leaf | plan.Binary | plan.Limit | plan.CachedScan):
         return node
     return replace(node, source=_with_hint(node.source, count, is_exact=False))

@@ -478,6 +478,8 @@ class Lock(PassThrough):
     targets: tuple[LockTarget, ...]
     limit: Expression | None = None
     offset: Expression | None = None
+    is_ordered: bool = False  # whether ORDER BY gives the order of the locks, which is otherwise that of the keys
+    may_stop_early: bool = False  # whether a limit further up may leave rows unread
 
 
 @dataclass(frozen=True, slots=True)

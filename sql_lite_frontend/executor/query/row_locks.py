@@ -5,6 +5,7 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.memory import estimate_batch_bytes
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.executor import locks
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
@@ -16,6 +17,7 @@ from argosy.txn.client.locks.held import locks_of
 from argosy.txn.contention.modes import Mode
 
 LARGE_QUERY_ROWS = 25_000  # A query that has locked so many rows locks the others too before it starts again.
+GATHERED_BYTES_MAX = 16 << 20  # the estimated memory of the rows that are locked together
 SPARE_CANDIDATES: Final = 64  # SKIP LOCKED offers this many more rows in one request than it needs.
 
 
@@ -34,10 +36,13 @@ class _Target(NamedTuple):
 class LockRows:
     """An operator that locks the rows that it passes on. It stops after `wanted` rows, unless that is None."""
 
-    def __init__(self, execution: ExecutionContext, source: Operator, targets: list[_Target], wanted: int | None):
+    def __init__(
+        self, execution: ExecutionContext, node: plan.Lock, source: Operator, targets: list[_Target], wanted: int | None
+    ):
         self._transaction, self._source, self._wanted = execution.transaction, source, wanted
         self._targets = [each for each in targets if locks.is_lockable(execution.transaction, each.table)]
         self._skips = any(each.policy == "skip" for each in self._targets)
+        self._node = node
         self._rest = Rows()
         self._count = 0
         self.exhausted = False
@@ -48,6 +53,8 @@ class LockRows:
         if rows is None:
             self.exhausted = True
             return None
+        if not (self._source.exhausted or self._rest):
+            rows = yield from self._gather(rows)
         count = len(rows) if self._wanted is None else self._wanted
         if self._skips and len(self._targets) == 1:
             rows, self._rest = rows[: count + SPARE_CANDIDATES], rows[count + SPARE_CANDIDATES :]
@@ -61,6 +68,18 @@ class LockRows:
         if self._wanted is not None:
             self._wanted -= len(rows)
         self.exhausted = self._wanted == 0 or (self._source.exhausted and not self._rest)
+        return rows
+
+    def _gather(self, first: Rows) -> Coro[Rows]:
+        """Add the further rows that the query is sure to need, so that all are tried at once and in one order."""
+        goal = self._wanted or (0 if self._node.may_stop_early else LARGE_QUERY_ROWS)
+        rows = list(first)
+        size = estimate_batch_bytes(rows)
+        while len(rows) < min(goal, LARGE_QUERY_ROWS) and size < GATHERED_BYTES_MAX and not self._source.exhausted:
+            if (more := (yield from self._source.next())) is None:
+                break
+            rows += more
+            size += estimate_batch_bytes(more)
         return rows
 
     def _lock_many(self, rows: Rows) -> Coro[Rows]:
@@ -88,6 +107,7 @@ class LockRows:
                     held.restore(position)
                     return []
             else:
+                keys = keys if self._node.is_ordered else sorted(keys)
                 yield from locks.lock_for_user(transaction, target.table, keys, target.mode, wait)
         return rows
 
@@ -118,6 +138,6 @@ def build_lock(node: plan.Lock, source: OperatorFactory) -> OperatorFactory:
     def create(execution: ExecutionContext) -> Operator:
         count = limit(execution.params)
         wanted = None if count is None else count + (offset(execution.params) or 0)
-        return LockRows(execution, source(execution), targets, wanted)
+        return LockRows(execution, node, source(execution), targets, wanted)
 
     return create

@@ -242,7 +242,8 @@ def _project_last(
             node = plan.DistinctOn(node, tuple(keys[:distinct_keys]))
     limit, offset = _bind_row_count(query.limit, "LIMIT", clause), _bind_row_count(query.offset, "OFFSET", clause)
     if locks:
-        node = plan.Lock(node, locks) if effects.has_effect((limit, offset)) else plan.Lock(node, locks, limit, offset)
+        bounds = (None, None) if effects.has_effect((limit, offset)) else (limit, offset)
+        node = plan.Lock(node, locks, *bounds, is_ordered=bool(order), may_stop_early=limit is not None)
     if offset is None or effects.has_effect((limit, offset)):
         node = node if limit is None and offset is None else plan.Limit(node, limit, offset)
         offset = None

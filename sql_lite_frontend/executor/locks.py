@@ -233,10 +233,18 @@ def lock_for_user(
     keep_open(transaction, table)
     scope = transaction.range_key(table.prefix)
     acquired = yield from locks_of(transaction).acquire(map(transaction.range_key, keys), mode, scope, wait)
+    yield from confirm_locks(transaction, table, acquired)
+
+
+def confirm_locks(transaction: KvTransaction, table: Table, acquired: Acquired) -> Coro[None]:
+    """Raise 53200 if a locking clause lacked room, or Restart if its rows or their table may have changed."""
     if acquired.lacks_room:
         require_room(transaction, acquired)
     if acquired.is_stale:
         raise Restart(StaleSnapshot())
+    state = transaction.state
+    if state.is_read_committed and state.locks is not None and state.locks.latest_ts > state.start_ts:
+        yield from _require_unchanged(transaction, table, state.locks.latest_ts)
 
 
 def lock_and_read(

@@ -117,9 +117,7 @@ class LockRows:
         keys = [key and transaction.range_key(key) for key in map(target.key, rows)]
         scope = transaction.range_key(target.table.prefix)
         acquired = yield from locks_of(transaction).acquire_free(filter(None, keys), target.mode, scope, limit)
-        locks.require_room(transaction, acquired)
-        if acquired.is_stale:
-            raise Restart(StaleSnapshot())
+        yield from locks.confirm_locks(transaction, target.table, acquired)
         if acquired.keys:
             locks.keep_open(transaction, target.table)
         locked = {None, *acquired.keys}

@@ -37,7 +37,7 @@ class RowEncoder:
         self._moves_rows = moves_rows
         self._layout = table.layout
         self.old_keys = table.row_keys
-        self._new_keys = table.row_key_encoder(table.primary_key)
+        self.new_keys = table.row_key_encoder(table.primary_key)
         self._can_have_long_keys = any(table.columns[each].type is not Type.INTEGER for each in table.primary_key)
         self._indexes: list[_Entries] = []
         self.has_terms = any(each.term_classes for each in indexes)
@@ -80,8 +80,9 @@ class RowEncoder:
 
     def _put_rows(self, store: RowStore, old_rows: Rows, new_rows: Rows) -> list[bytes]:
         infinities = Infinity.times_stored
-        keys = self._new_keys(new_rows)
+        keys = self.new_keys(new_rows)
         values = self._layout.encode_rows(new_rows)
+        store.moves_rows |= self._moves_rows
         store.has_infinite_time |= infinities != Infinity.times_stored
         if self._can_have_long_keys:
             require_short_key(max(keys, key=len))

@@ -105,7 +105,7 @@ class RowOperation:
         if triggers.before_row:
             if change.old_positions:  # Without a trigger, the flush locks the rows together with their new keys.
                 keys = change.encoder.old_keys(rows)
-                yield from self.lock(keys, UPDATE if change.event == "DELETE" else NO_KEY_UPDATE)
+                yield from self.lock(sorted(keys), UPDATE if change.event == "DELETE" else NO_KEY_UPDATE)
                 self._require_unchanged(keys)
             rows = yield from self._fire_before(change, triggers, rows)
         if self._tracker is not None and change.old_positions:
@@ -149,9 +149,9 @@ class RowOperation:
         self.command.queue.add(events)
 
     def lock(self, keys: Collection[bytes], mode: Mode) -> Coro[None]:
-        """Lock rows at READ COMMITTED. Raises Restart if another transaction has changed one of them."""
+        """Lock keys in their order at READ COMMITTED. Raises Restart if another transaction has changed one of them."""
         if keys and locks_writes(self._state.transaction, self.table):
-            yield from lock_current(self._state.transaction, self.table, sorted(keys), mode)
+            yield from lock_current(self._state.transaction, self.table, keys, mode)
 
     @contextmanager
     def reading_again(self) -> Iterator[None]:

@@ -46,7 +46,7 @@ class RowStore:
     """
 
     def __init__(self, table: Table, state: TransactionState, frees_keys: bool = False) -> None:
-        self.has_infinite_time = False
+        self.has_infinite_time = self.moves_rows = False
         self.index_with_long_entry = ""
         self.find_parents: Callable[[], list[bytes]] | None = None  # as for `lock_keys`
         self._table = table
@@ -57,6 +57,7 @@ class RowStore:
         self._handle.removals += frees_keys
         self._has_removed = self._is_large = self._is_waiting = self._is_stale = False
         self.known_absent: set[bytes] = set()
+        self.unlocked: dict[bytes, list[bytes]] = {}  # the keys that an upsert has yet to lock, by conflict key
         self.conditional_deletes: dict[bytes, set[bytes]] = {}
         self._puts: dict[bytes, bytes] = {}
         self._deletes: dict[bytes, bytes | None] = {}
@@ -114,6 +115,7 @@ class RowStore:
         """Pass the batch on, and begin the next one. Raises 23505 or Restart."""
         yield from self.pass_on(may_stay_stale)
         self.known_absent = set()
+        self.unlocked = {}
         self.conditional_deletes = {}
         self._puts = {}
         self._deletes = {}
@@ -220,9 +222,10 @@ class RowStore:
         is_unique = methodcaller("startswith", self._table.unique_prefixes)
         removed = set(filter(is_unique, self._deletes.keys() - self._puts.keys()))
         added = self._new_keys.keys() - self._deletes.keys()
-        # As in PostgreSQL, a statement holds no new key while it waits for a row.
-        stored_rows = set(filter(is_row, removed.union(self._puts))) - added
-        keys = sorted(stored_rows) + sorted(removed.union(added, self.conditional_deletes) - stored_rows)
+        rows = set(filter(is_row, removed.union(self._puts)))
+        if self.moves_rows:  # As in PostgreSQL, a statement does not hold a row's new key while it waits for the row.
+            rows -= added
+        keys = sorted(rows) + sorted(removed.union(added, self.conditional_deletes) - rows)
         mode = UPDATE if removed else NO_KEY_UPDATE
         acquired = yield from lock_keys(
             transaction, self._table, keys, mode, will_write=True, find_parents=self.find_parents

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows, Value
+from argosy.sql.executor.locks import locks_writes
 from argosy.sql.executor.spill.key_map import KeyMap
 from argosy.sql.executor.writes.change import RowChange
 from argosy.sql.executor.writes.encoder import require_short_key
@@ -79,8 +80,8 @@ class Conflicts:
         keys_per_row = list(map(self._keys, rows))
         existing = yield from _read_keys(transaction, [key for keys in keys_per_row for key in keys])
         conflicting = {} if self.update is None else (yield from self._find(existing, transaction))
-        if conflicting:  # WHERE must see the newest row.
-            yield from operation.lock({each.key for each in conflicting.values()}, NO_KEY_UPDATE)
+        if self.update is not None and locks_writes(transaction, operation.table):
+            yield from self._lock(operation, rows, keys_per_row, conflicting)
         written = Rows()
         for row, keys in zip(rows, keys_per_row, strict=True):
             taken = [key for key in keys if key in store or (existing[key] is not None and not store.will_delete(key))]
@@ -102,6 +103,26 @@ class Conflicts:
                 seen.update(dict.fromkeys(new_keys))
             written += [(*each, len(batch.old_rows)) for each in batch.new_rows]
         return written
+
+    def _lock(
+        self,
+        operation: RowOperation,
+        rows: Rows,
+        keys_per_row: list[list[bytes]],
+        conflicting: dict[bytes, ConflictingRow],
+    ) -> Coro[None]:
+        """Lock existing and new rows alike, in the order of their conflict keys (rule N17).
+
+        WHERE must see the newest version of an existing row. Until there is one, new rows are left to the flush.
+        """
+        unlocked = operation.keys.unlocked
+        for row_key, keys in zip(self._insert.encoder.new_keys(rows), keys_per_row, strict=True):
+            if keys:
+                stored = [conflicting[key].key for key in keys if key in conflicting]
+                unlocked[keys[0]] = stored or [require_short_key(row_key), *keys]
+        if conflicting:
+            yield from operation.lock([key for each in sorted(unlocked) for key in unlocked[each]], NO_KEY_UPDATE)
+            unlocked.clear()
 
     def _keys(self, row: Row) -> list[bytes]:
         return [key for each in self._targets if (key := each.key(row)) is not None]

@@ -1,11 +1,12 @@
 """The records of a node's lock table. mypyc cannot compile them, so they have their own module."""
 
 from collections.abc import Iterator
+from sys import maxsize
 from typing import Final
 
 from argosy.node.base.codec import FastStruct, field
 from argosy.node.base.coroutine import Signal
-from argosy.node.base.spans import after_prefix
+from argosy.node.base.spans import SpanSet, after_prefix
 from argosy.txn.contention.modes import KEY_MODES, NO_MODES, TURN, Modes
 from argosy.txn.contention.packed_keys import PackedKeys
 
@@ -23,16 +24,14 @@ class Owner(FastStruct, eq=False):
     write_delay: float = 0.0  # the longest time for which its locks delay the commit of another transaction
     held: dict[bytes, Modes] = field(default_factory=dict)  # It mirrors `Queue.holders` of each key.
     packed: dict[Modes, PackedKeys] = field(default_factory=dict)  # the keys that it holds without a queue (rule N10)
+    # For each prefix in `held`, the spans of the ranges for which this node holds it (rule N5).
+    covered: dict[bytes, SpanSet] = field(default_factory=dict)
     weight: int = 0  # the room that `held` and `packed` take
     user: str = ""  # It is empty without access control.
     # No key that it has locked is outside [`lowest`, `highest`].
     lowest: bytes = b"\xff"
     highest: bytes = b""
     waiters: "list[Waiter]" = field(default_factory=list)
-    # A client waits in a series of requests, and has no place in a queue between two of them. A list of the locks
-    # shows its last request meanwhile, until the next one is overdue at `returns_by`.
-    returning: "Waiter | None" = None
-    returns_by: float = 0.0
     released: Signal | None = None  # Delayed writes create this signal. The next release of a lock sets and removes it.
 
     def locks_in(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, Modes]]:
@@ -42,6 +41,10 @@ class Owner(FastStruct, eq=False):
         for key, modes in self.held.items():
             if key < end and (start <= key if modes & KEY_MODES else modes != TURN and start < after_prefix(key)):
                 yield key, modes
+
+    def cover(self, prefix: bytes, start: bytes, end: bytes) -> None:
+        """Record that the lock on a prefix is held for the range from `start` to `end`."""
+        self.covered.setdefault(prefix, SpanSet()).add(max(start, prefix), min(end, after_prefix(prefix)))
 
     def count_in(self, start: bytes, end: bytes) -> int:
         """Return the number of `locks_in` a span, and of the packed keys there."""
@@ -60,6 +63,8 @@ class Waiter(FastStruct, eq=False):
     inside: Modes = NO_MODES  # as in `LockKeys`
     signal: Signal = field(default_factory=Signal)  # It is set when the waiter leaves its queue, `granted` or not.
     granted: bool = False
+    is_claim: bool = False  # as for `ClaimPrefix`
+    arrival: int = maxsize  # its place among all waiters of the node, once it has joined a queue (rule N18)
 
 
 class Queue(FastStruct, eq=False):

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from sys import maxsize
 
 from argosy.node.base.coroutine import Coro
@@ -104,7 +105,7 @@ class RowOperation:
         if triggers.before_row:
             if change.old_positions:  # Without a trigger, the flush locks the rows together with their new keys.
                 keys = change.encoder.old_keys(rows)
-                yield from self.lock(keys, UPDATE if change.event == "DELETE" else NO_KEY_UPDATE)
+                yield from self.lock(sorted(keys), UPDATE if change.event == "DELETE" else NO_KEY_UPDATE)
                 self._require_unchanged(keys)
             rows = yield from self._fire_before(change, triggers, rows)
         if self._tracker is not None and change.old_positions:
@@ -138,6 +139,8 @@ class RowOperation:
         return last_rows if self._events is None else self._queue_after(last_rows, self._events)
 
     def _queue_after(self, last_rows: Coro[None], events: TableEvents) -> Coro[None]:
+        if events.gained:
+            self.keys.find_parents = partial(events.parents_to_lock, self._state)
         yield from last_rows
         for event, triggers in reversed(self._triggers.items()):
             for firing in triggers.after_statement:
@@ -146,9 +149,9 @@ class RowOperation:
         self.command.queue.add(events)
 
     def lock(self, keys: Collection[bytes], mode: Mode) -> Coro[None]:
-        """Lock rows at READ COMMITTED. Raises Restart if another transaction has changed one of them."""
+        """Lock keys in their order at READ COMMITTED. Raises Restart if another transaction has changed one of them."""
         if keys and locks_writes(self._state.transaction, self.table):
-            yield from lock_current(self._state.transaction, self.table, sorted(keys), mode)
+            yield from lock_current(self._state.transaction, self.table, keys, mode)
 
     @contextmanager
     def reading_again(self) -> Iterator[None]:

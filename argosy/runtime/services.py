@@ -1,6 +1,7 @@
 """The services of a node, and the tasks that belong to them."""
 
 from collections.abc import Callable
+from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any
 
@@ -21,8 +22,10 @@ from argosy.txn.access.authority import NodeAuthority
 from argosy.txn.access.follower import RulesFollower
 from argosy.txn.access.grants_follower import GrantsFollower
 from argosy.txn.activity.relay import GatewayRelay
+from argosy.txn.client.locks.requests import unlock
 from argosy.txn.contention.endpoint import LockEndpoint
 from argosy.txn.coordinator.coordinator import TxnCoordinator
+from argosy.txn.coordinator.ending import EndTxn, TxnEnder
 from argosy.txn.gc.hold_service import HoldService
 from argosy.txn.placement.follower import STALE_RULES, RuleFollower
 from argosy.txn.placement.messages import ExportRules, GetStoragePlacement
@@ -43,7 +46,10 @@ class NodeServices:
         self._store = store = parts.store
         self._router = router = parts.router
         self._controller = OperatorController(router)
-        self._coordinator = TxnCoordinator(router, parts.resolver, store.settings.memory_scale, store.hooks.versions)
+        self._ender = TxnEnder(store, router, parts.resolver, partial(unlock, router, prefixes=(), kept_modes=None))
+        self._coordinator = TxnCoordinator(
+            router, parts.resolver, store.settings.memory_scale, store.hooks.versions, self._ender
+        )
         self._rules = RulesFollower(router)
         self._led_catalog: ClusterCatalog | None = None
         self._placement_follower: RuleFollower | None = None
@@ -74,6 +80,7 @@ class NodeServices:
             **parts.outage.services(),
             **MonitoringEndpoint(lambda: store, sources).services(),
             **GatewayRelay(lambda: store, router.range_cache).services(),
+            EndTxn: self._ender.serve,
             PollWatches: WatchEndpoint(lambda: store, parts.resolver.resolve, watch_limits),
             GetKnownRules: self._rules.serve,
             RelayTimestamps: TimestampRelay(lambda: store, router).serve,

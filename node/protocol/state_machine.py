@@ -168,12 +168,14 @@ class Proposal(FastStruct):
     the replication of another command.
 
     A `body` is logged in place of the request's bytes. Applying either must give the same rows and the same reply.
+    `before` is a command of the leader itself, which precedes this one.
     """
 
     header: bytes
     combine: Callable[[Sequence[Any]], tuple[bytes, BatchedCommand]] | None = None
     can_wait: bool = False
     body: bytes = b""
+    before: "tuple[Proposal, Request] | None" = None
 
 
 @dataclass(slots=True)

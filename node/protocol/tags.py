@@ -492,3 +492,8 @@ class Tag:
 
     # txn/requests/get.py
     GET_REQUEST: Final = 880
+
+    # txn/requests/locked_commit.py and txn/coordinator/ending.py
+    LOCKED_COMMIT_REQUEST: Final = 1_021
+    CHECKED_PREWRITE: Final = 1_022
+    END_TXN: Final = 1_023

@@ -249,6 +249,8 @@ class Replica:
                 self.park(request, Wait(NEXT_ENTRY_TOKEN, timeout=RIDE_WAIT_SECONDS))
             else:
                 pending = self.queues or self.pending()
+                if outcome.before is not None:
+                    pending.unproposed.append(outcome.before)
                 pending.unproposed.append((outcome, request))
         elif type(outcome) is Answer:
             store.reply(request, outcome.reply)

@@ -13,6 +13,7 @@
 - `timestamp_cache`: the leader's record of served reads and in-flight writes.
 - `owed_reads`: the keys that were read without a timestamp, and still lack their entry in that record.
 - `split`: the split command, and the queries for a split key.
+- `decided_intents`: the committed intents whose resolution waits for another entry.
 - `split_finder`: the search for a split key by size or by load.
 - `merge`: the commands of a merge.
 - `unsafe_recovery`: the command that restarts a range after loss of quorum.

@@ -208,8 +208,8 @@ class MvccStorage:
       holds the counts and the decoded columns of spans. Each is None until it is needed, and `_caches` lists the
       others. Whoever changes the range's span, or replaces its rows, calls `forget_spans`.
     - `_refreshed` holds, for a few large transactions, the spans in which no other transaction has written (rule B5).
-    - `commit_bounds` holds what pushes have shown of large transactions, by id. It differs between replicas, so only
-      queries may depend on it (rule B4).
+    - `commit_bounds` holds what pushes have shown of large transactions, and the commits of which the leader was
+      told, by id. It differs between replicas, so the applying of an entry must not depend on it (rules B4 and X8).
     """
 
     __slots__ = (
@@ -444,7 +444,7 @@ class MvccStorage:
         return version_commit_ts(found[0]), version_lease(found[1])
 
     def note_commit_bound(self, txn_id: bytes, bound: CommitBound) -> None:
-        """Let queries pass or read the intents of a large transaction."""
+        """Let queries pass or read the intents of a transaction."""
         bounds = self.commit_bounds = self.commit_bounds or {}
         bounds[txn_id] = max(bound, bounds.pop(txn_id, bound))
         if len(bounds) > REMEMBERED_TXNS_MAX:
@@ -790,6 +790,8 @@ class MvccStorage:
             return False
         self._delete(prefix, INTENT_SUFFIX, row)
         self.statistics.remove_intents(intent_start_ts(row), 1)
+        if self.commit_bounds and not row[_INTENT_FLAGS] & _FLAG_LARGE:
+            self.commit_bounds.pop(txn_id, None)
         if self.observer is not None:
             self.observer.on_intent_removed(key, txn_id)
         if commit_ts:

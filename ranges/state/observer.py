@@ -25,6 +25,10 @@ class WriteGate:
         """Return whether this node has taken over the locks that earlier leaders had in the range (rule N5)."""
         raise NotImplementedError
 
+    def on_committing(self, owner_id: bytes) -> None:
+        """Note that a transaction's client may learn of its commit before this node does (rule X7)."""
+        raise NotImplementedError
+
     def release_locks(self, owner_id: bytes) -> None:
         """End the locks of a transaction that has committed. This must not change any row."""
         raise NotImplementedError

@@ -452,7 +452,11 @@ class RangeStateMachine:
             self._record_request(request)
         rows = command.row_count or 0
         self.command_work += COMMAND_WORK + ROW_WORK * rows + len(request.body) // COMMAND_BYTES_PER_WORK
-        return command.admit(self, request, now)
+        outcome = command.admit(self, request, now)
+        decided = leader_state.decided
+        if decided is not None and decided.by_key and type(outcome) is Proposal and not outcome.can_wait:
+            outcome.before = decided.take(self, now)
+        return outcome
 
     def read(self, request: Request, now: float) -> Answer | Wait | GrantReadIndex:
         """Check that the query is routed correctly and the range is not frozen, and then evaluate it."""
@@ -501,6 +505,7 @@ class RangeStateMachine:
 
     def wait_for_intent(self, intent: Intent, timeout: float = INTENT_WAIT_SECONDS) -> Wait:
         """Park the request until the intent is resolved, and resolve it in the background."""
+        self._hurry_resolution(intent.txn_id)
         return self._wait(("intent", intent.key, intent.txn_id), self._resolve_intent(intent), timeout)
 
     def wait_to_read(self, intent: Intent, read_ts: int) -> Wait:
@@ -517,7 +522,13 @@ class RangeStateMachine:
 
     def wait_for_txn(self, txn_id: bytes, timeout: float) -> Wait:
         """Park the request until the transaction's outcome is decided."""
+        self._hurry_resolution(txn_id)
         return Wait(("txn_record", txn_id), None, timeout)
+
+    def _hurry_resolution(self, txn_id: bytes) -> None:
+        decided = self.active_leader_state.decided
+        if decided is not None and any(each.txn_id == txn_id for each in decided.by_key.values()):
+            decided.is_awaited.set()
 
     def wait_for_write(self, key: bytes) -> Wait:
         """Park the request until an in-flight write of the key has been applied (rule R1)."""

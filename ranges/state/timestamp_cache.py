@@ -12,6 +12,7 @@ from typing import Any
 from argosy.ranges.base.config import TS_CACHE_KEYS_MAX, TS_CACHE_SPANS_MAX
 from argosy.ranges.base.keys import HEAVY_KEY_BYTES, PINNABLE_END, PINNABLE_START, is_pinnable, key_weight, total_weight
 from argosy.ranges.base.timestamp import LOGICAL_MAX
+from argosy.ranges.state.decided_intents import DecidedIntents
 from argosy.ranges.state.large_txns import Liveness
 from argosy.ranges.state.observer import WriteGate
 from argosy.ranges.state.owed_reads import OwedReads
@@ -105,6 +106,7 @@ class RangeLeaderState:
       earlier leaders. No pin is granted while the count of `unpinning` coroutines is above zero (rule R5).
     - `owed_reads` is None until the first get. No write of a key that it covers is admitted (rule R8).
     - `parked` holds the tokens of in-flight keys and intents that may have waiters, until they are woken.
+    - `decided` is None until the leader is told of a commit (rule X7).
     - `ttl_leases` holds the deadlines of the TTL leases in the range (`txn/leases/table.py`), or None.
     - `write_gate` is None until a lock or a turn is requested in the range (`txn/contention/range_gate.py`).
     - `write_pauses` holds the spans whose writes are delayed (`txn/evaluation/pauses.py`), or None.
@@ -116,6 +118,7 @@ class RangeLeaderState:
         "_older_extra_weight",
         "_recent",
         "_spans",
+        "decided",
         "in_flight",
         "live_txns",
         "low_water_mark",
@@ -138,6 +141,7 @@ class RangeLeaderState:
         self.writes_enabled = False
         self.may_have_pins, self.unpinning = True, 0
         self.owed_reads: OwedReads | None = None
+        self.decided: DecidedIntents | None = None
         self.ttl_leases: object = None
         self.write_gate: WriteGate | None = None
         self.write_pauses: list[tuple[bytes, bytes, int, float]] | None = None  # start, end, priority, time of expiry

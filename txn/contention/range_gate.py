@@ -76,6 +76,11 @@ class RangeGate(WriteGate):
         """Return whether this node has taken over the locks that earlier leaders had in the range (rule N5)."""
         return self.taken_over is not None and self.taken_over.is_set and self.is_current
 
+    def on_committing(self, owner_id: bytes) -> None:
+        """Note that a transaction's client may learn of its commit before this node does (rule X7)."""
+        if (owner := self._table.owners.get(owner_id)) is not None:
+            owner.is_committing = True
+
     def release_locks(self, owner_id: bytes) -> None:
         """End the locks of a transaction that has committed (rule N13)."""
         if (owner := self._table.owners.get(owner_id)) is not None:

@@ -27,6 +27,7 @@ class Owner(FastStruct, eq=False):
     # For each prefix in `held`, the spans of the ranges for which this node holds it (rule N5).
     covered: dict[bytes, SpanSet] = field(default_factory=dict)
     weight: int = 0  # the room that `held` and `packed` take
+    is_committing: bool = False  # Even a request that may not wait gives such an owner a moment (rule X7).
     user: str = ""  # It is empty without access control.
     # No key that it has locked is outside [`lowest`, `highest`].
     lowest: bytes = b"\xff"

@@ -404,6 +404,10 @@ class LockService:
                 return LockBlocked(waiter.key, ())
             if table.try_lock(owner, waiter.key, waiter.modes, waiter.inside):  # It was released during the read.
                 return None
+        if not message.wait_seconds and all(
+            each.is_committing for each in table.blockers(owner, waiter.key, waiter.modes, waiter.inside, waiter)
+        ):
+            deadline += BRIEF_DELAY_SECONDS
         if deadline > self._store.now:
             if len(self.waiting) >= WAITERS_MAX:
                 return AT_LIMIT

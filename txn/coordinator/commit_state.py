@@ -11,6 +11,7 @@ from argosy.ranges.routing.fanout import BATCH_BYTES_MAX, KEY_COST_BYTES
 from argosy.txn.protocol.commit_request import CommitChunk, CommitRequest, ExactCommitRequest
 from argosy.txn.protocol.replies import Locked, ReadConflict, TxnAborted
 from argosy.txn.requests.large import LargeNamingPrewrite, LargePrewrite, LargeRefresh
+from argosy.txn.requests.locked_commit import CheckedPrewrite
 from argosy.txn.requests.read import Refresh
 from argosy.txn.requests.write import NamingPrewrite, Prewrite
 
@@ -48,6 +49,10 @@ class CommitState:
     can_proceed: Signal = field(default_factory=Signal)  # set when all prewrites have ended, or one has lost a conflict
     final_ts: int | None = None  # the outcome, once the intents are queued for resolution
     lease_by_key: dict[bytes, int] | None = None  # the leases that the intents name (rule E10)
+    # The terms of a commit with locks (rule C9). A prewrite checks the dependencies that `checks` has for its keys.
+    owner_id: bytes = b""
+    max_commit_ts: int = 0
+    checks: dict[bytes, dict[bytes, int]] | None = None
 
     @property
     def is_small(self) -> bool:
@@ -61,6 +66,13 @@ class CommitState:
         keys = self.keys if writes[0][0] == primary and not self.large_primary else ()
         is_implicit = self.reads_in_write_set and not self.large_primary
         fields = self.txn_id, self.start_ts, self.priority, min_commit_ts, writes, primary, keys, is_implicit
+        if self.checks is not None:
+            since_ts: dict[bytes, int] = {}
+            for key, _, _ in writes:
+                since_ts.update(self.checks.get(key, ()))
+            return CheckedPrewrite(
+                *fields, tuple(since_ts), tuple(since_ts.values()), self.owner_id, self.max_commit_ts
+            )
         if self.lease_by_key:
             lease_ids = tuple([self.lease_by_key.get(write[0], 0) for write in writes])
             if any(lease_ids):

@@ -16,7 +16,7 @@ After prewriting to all ranges in parallel, with commit_ts as the maximum over t
 
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from argosy.node.base.coroutine import Coro, Gather, Send, Sleep, Spawn, Wait
 from argosy.node.protocol.denials import Denied, internal_error_reply
@@ -32,6 +32,7 @@ from argosy.ranges.routing.retry import RETRY_DELAY_SECONDS_MIN
 from argosy.ranges.routing.router import MOVED, ROUTING_ERRORS, RPC_TIMEOUT_SECONDS, Router
 from argosy.txn.coordinator.chunk_buffer import ChunkBuffer
 from argosy.txn.coordinator.commit_state import CommitState, PrewriteItems, new_commit_state, write_key, write_size
+from argosy.txn.coordinator.dependencies import assign_dependencies, check_dependencies
 from argosy.txn.coordinator.intent_resolver import (
     QUERY_INTENT_CONCURRENCY,
     RESOLVE_TIMEOUT_SECONDS,
@@ -47,6 +48,7 @@ from argosy.txn.protocol.commit_request import (
     ExactCommitRequest,
     GetConflictKey,
 )
+from argosy.txn.protocol.config import SHARDED_COMMIT_VERSION
 from argosy.txn.protocol.lease_names import leases_named_by
 from argosy.txn.protocol.replies import (
     Committed,
@@ -62,8 +64,12 @@ from argosy.txn.protocol.replies import (
     TxnStatusResponse,
     is_lock,
 )
+from argosy.txn.requests.locked_commit import LockedCommitRequest
 from argosy.txn.requests.read import CheckTxnStatus, ReadRequest, Refresh
 from argosy.txn.requests.resolve import PutTxnRecord
+
+if TYPE_CHECKING:
+    from argosy.txn.coordinator.ending import TxnEnder
 
 REFRESH_KEYS_MAX = 4_096  # keys per Refresh request
 RESOLVE_ATTEMPTS = 8  # After this many attempts, the intents are left to the requests that meet them.
@@ -83,8 +89,14 @@ class TxnCoordinator:
     """
 
     def __init__(
-        self, router: Router, resolver: IntentResolver, memory_scale: float = 1.0, versions: VersionGate | None = None
+        self,
+        router: Router,
+        resolver: IntentResolver,
+        memory_scale: float = 1.0,
+        versions: VersionGate | None = None,
+        ender: "TxnEnder | None" = None,
     ) -> None:
+        self._ender = ender  # Only a node has one.
         self._versions = versions or VersionGate()
         self._router = router
         self._resolver = resolver
@@ -101,6 +113,7 @@ class TxnCoordinator:
             CommitRequest: self._on_commit,
             ExactCommitRequest: self._on_commit,
             CopyingCommitRequest: self._on_commit,
+            LockedCommitRequest: self._on_commit,
             CommitChunk: self._chunks.on_chunk,
             GetConflictKey: self._on_get_conflict_key,
         }
@@ -125,7 +138,18 @@ class TxnCoordinator:
         if type(commit_request) is CopyingCommitRequest:
             commit = self._copy_and_commit(commit_request, now + commit_request.timeout)
             return self._chunks.run_reserving(commit_request.txn_id, commit_request.copied_bytes, commit)
-        return self.commit(new_commit_state(commit_request, now + commit_request.timeout))
+        txn = new_commit_state(commit_request, now + commit_request.timeout)
+        if type(commit_request) is LockedCommitRequest:
+            unwritten = assign_dependencies(self._router.range_cache, txn, commit_request)
+            if unwritten:
+                return self._check_and_commit(txn, unwritten)
+        return self.commit(txn)
+
+    def _check_and_commit(self, txn: CommitState, since_ts: dict[bytes, int]) -> Coro[object]:
+        """Check the dependencies outside the written ranges first, because the intents alone may commit (rule C9)."""
+        if not (yield from check_dependencies(self._router, txn, since_ts)):
+            return TxnAborted()  # No prewrite has been sent.
+        return (yield from self.commit(txn))
 
     def _copy_and_commit(self, request: CopyingCommitRequest, deadline: float) -> Coro[object]:
         """Fill in the value of the first write (rule E16)."""
@@ -167,11 +191,7 @@ class TxnCoordinator:
         commit_ts = max(txn.key_commit_ts.values())
         # Implicit commit: the reads need no refresh (rule C4).
         if txn.reads_in_write_set or (commit_ts == txn.start_ts and not txn.ambiguous):
-            if len(txn.keys) > QUERY_INTENT_CONCURRENCY:
-                yield Spawn(self._finalize_large(txn, commit_ts))
-            elif self._enqueue_resolution(txn, commit_ts):
-                yield Spawn(self._resolve_worker())
-            return Committed(commit_ts)
+            return (yield from self._end(txn, commit_ts, has_record=False))
         if txn.is_exact and commit_ts > txn.start_ts:
             return (yield from self._commit_on_own_timestamp(txn, commit_ts))
         return (yield from self._commit_explicitly(txn, commit_ts))
@@ -254,7 +274,7 @@ class TxnCoordinator:
                 case _ if reply is MOVED:
                     yield from self._prewrite_in_batches(txn, writes)
                     return
-                case _:  # ReadConflict, TxnAborted, StartTsTooOld, DiskFull, or no reply
+                case _:  # ReadConflict, TxnAborted, StartTsTooOld, DiskFull, OnePhaseRejected, or no reply
                     txn.fail(reply)
             reply = None
 
@@ -348,9 +368,32 @@ class TxnCoordinator:
         final_ts = yield from self._write_txn_record(txn, commit_ts, explicit=commit_ts > 0)
         if final_ts is None:
             return AmbiguousCommit()
+        if final_ts:
+            return (yield from self._end(txn, final_ts, has_record=True))
         if self._enqueue_resolution(txn, final_ts):
             yield Spawn(self._resolve_worker())
-        return Committed(final_ts) if final_ts else TxnAborted()
+        return TxnAborted()
+
+    def _end(self, txn: CommitState, commit_ts: int, has_record: bool) -> Coro[Committed]:
+        """Release what a committed transaction holds. Only a lock without an intent delays the reply (rule X7)."""
+        release = self._release(txn, commit_ts, has_record)
+        if txn.owner_id and not (txn.reads_in_write_set and txn.is_small):
+            yield from release
+        else:
+            yield Spawn(release)
+        return Committed(commit_ts)
+
+    def _release(self, txn: CommitState, commit_ts: int, has_record: bool) -> Coro[None]:
+        ender = self._ender
+        can_announce = txn.is_small and txn.failure is None and self._versions.version >= SHARDED_COMMIT_VERSION
+        if ender is not None and can_announce and (yield from ender.announce(txn, commit_ts)):
+            return
+        if len(txn.keys) > QUERY_INTENT_CONCURRENCY and not has_record:
+            yield Spawn(self._finalize_large(txn, commit_ts))
+        elif self._enqueue_resolution(txn, commit_ts):
+            yield Spawn(self._resolve_worker())
+        if ender is not None and txn.owner_id:
+            yield from ender.unlock(txn.owner_id, sorted(txn.reads.union(txn.keys)))
 
     def _write_txn_record(
         self, txn: CommitState | FinalizedTxn, commit_ts: int, explicit: bool = False

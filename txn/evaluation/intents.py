@@ -8,6 +8,8 @@ from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Re
 from argosy.ranges.base.config import INTENT_WAIT_SECONDS, SCAN_BYTES_MAX, TXN_ID_BYTES
 from argosy.ranges.base.keys import INTENT_SUFFIX, encode_key
 from argosy.ranges.base.messages import Intent
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
+from argosy.ranges.state.decided_intents import Decision
 from argosy.ranges.state.mvcc import WriteCheck, decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
@@ -74,6 +76,20 @@ def blocking_intent(machine: RangeStateMachine, key: bytes, row: bytes, keys: li
     return intent.replace(write_keys=tuple(blocked))
 
 
+def pass_decided(machine: RangeStateMachine, key: bytes, row: bytes) -> int:
+    """Return the timestamp at which an intent is committed, if a write need not wait for it, or else 0 (rule X8)."""
+    decided = machine.active_leader_state.decided
+    commit_ts, is_committed = (machine.mvcc.commit_bounds or {}).get(row[:TXN_ID_BYTES], (0, False))
+    if not is_committed or decided is None or decided.range_version != machine.range_version:
+        return 0
+    intent = decode_intent(key, row)
+    if intent.is_large:
+        return 0
+    decided.by_key[key] = Decision(intent.txn_id, intent.start_ts, commit_ts)
+    decided.has_successor = True
+    return commit_ts
+
+
 def refuse_timestamp(machine: RangeStateMachine, key: bytes) -> Answer | Wait:
     """Return the outcome of a write for whose key `choose_commit_ts` has found no timestamp."""
     owed = machine.active_leader_state.owed_reads
@@ -88,7 +104,25 @@ def refuse_timestamp(machine: RangeStateMachine, key: bytes) -> Answer | Wait:
 def admit_prewrite(
     machine: RangeStateMachine, request: Request, now: float, prewrite: PrewriteFields, build_batch: BatchBuilder | None
 ) -> Proposal | Answer | Wait:
-    """Admit a prewrite on the leader: check the GC bound (F4), wait for intents (C6), and choose each commit_ts."""
+    """Admit a prewrite on the leader."""
+    key_commit_ts = choose_timestamps(machine, request, now, prewrite, {})
+    if not isinstance(key_commit_ts, list):
+        return key_commit_ts
+    return propose_prewrite(machine, request, keys_of(prewrite[4]), key_commit_ts, build_batch)
+
+
+def choose_timestamps(
+    machine: RangeStateMachine,
+    request: Request,
+    now: float,
+    prewrite: PrewriteFields,
+    newest_versions: dict[bytes, int],
+    since_ts: int = TIMESTAMP_MAX,
+) -> list[int] | Answer | Wait:
+    """Check the GC bound (F4), wait for intents (C6), and choose the timestamps of a prewrite.
+
+    `newest_versions` and `since_ts` are as in `OnePhaseCommit.choose_timestamp`.
+    """
     txn_id, start_ts, priority, min_commit_ts, writes, _, _, _ = prewrite
     if machine.write_floor >= start_ts:
         return Answer(StartTsTooOld(0))
@@ -99,14 +133,29 @@ def admit_prewrite(
     if leader_state.write_pauses and (wait := wait_for_pauses(leader_state, writes, priority, request.arrived_at, now)):
         return wait
     keys = keys_of(writes)
-    for key in keys_to_admit(machine.mvcc, leader_state, keys, min_commit_ts, start_ts):
+    for key in keys_to_admit(machine.mvcc, leader_state, keys, min_commit_ts, start_ts, since_ts):
         row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
         if row is not None and row[:TXN_ID_BYTES] != txn_id:
-            return wait_or_die(machine, blocking_intent(machine, key, row, keys), priority, txn_id, request, now)
+            latest_ts = pass_decided(machine, key, row)
+            if not latest_ts:
+                return wait_or_die(machine, blocking_intent(machine, key, row, keys), priority, txn_id, request, now)
         commit_ts = leader_state.choose_commit_ts(key, min_commit_ts, start_ts, latest_ts)
         if not commit_ts:
             return refuse_timestamp(machine, key)
         key_commit_ts.append(commit_ts)
+        newest_versions[key] = latest_ts
+    return key_commit_ts
+
+
+def propose_prewrite(
+    machine: RangeStateMachine,
+    request: Request,
+    keys: list[bytes],
+    key_commit_ts: list[int],
+    build_batch: BatchBuilder | None,
+) -> Proposal:
+    """Register the in-flight writes at the result of `choose_timestamps`, and return the proposal."""
+    leader_state = machine.active_leader_state
     if len(keys) >= SORTED_WRITES_MIN:
         key_commit_ts = [max(key_commit_ts)] * len(keys)
         leader_state.register_writes(keys, key_commit_ts[0])

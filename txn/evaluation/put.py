@@ -10,7 +10,7 @@ from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
-from argosy.txn.evaluation.intents import locked_result, refuse_timestamp
+from argosy.txn.evaluation.intents import locked_result, pass_decided, refuse_timestamp
 from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS
 from argosy.txn.protocol.replies import Committed, StartTsTooOld, TimestampPushed, TxnAborted
 
@@ -31,7 +31,9 @@ def admit_put(
         return Answer(StartTsTooOld(request_ts))
     row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
     if row is not None:
-        return machine.wait_for_intent(decode_intent(key, row))
+        latest_ts = pass_decided(machine, key, row)
+        if not latest_ts:
+            return machine.wait_for_intent(decode_intent(key, row))
     leader_state = machine.leader_state
     assert leader_state is not None, "only a leader admits puts"
     gate = leader_state.write_gate

@@ -27,6 +27,7 @@ CHECK_KEYS_MAX = 1_024  # keys that one request may lock or check
 LOCKS_VERSION = 4  # the cluster version that has locks
 PINS_VERSION = 5  # the one that has pins, and locks that return a value
 CLEAR_SPAN_VERSION = 10  # the one that clears dropped spans
+SHARDED_COMMIT_VERSION = 16  # the one whose prewrites check locked keys, and whose leaders are told of commits
 LOCKED_COMMIT_VERSION = 11  # the one whose commit request also checks and releases locks
 PROGRAM_BYTES_MAX = 16 << 10  # of the program of a ComputeRequest, and of its arguments
 COMPUTE_SLICES_MAX = 1_024  # slices that one ComputeRequest may cover

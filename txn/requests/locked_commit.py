@@ -1,4 +1,4 @@
-"""The commit that also checks a transaction's locked keys and releases its locks (rule N13)."""
+"""The commits that also check a transaction's locked keys and release its locks (rules N13 and C9)."""
 
 from collections.abc import Mapping, Sequence
 from typing import ClassVar
@@ -8,16 +8,22 @@ from argosy.node.base.footprint import Footprint
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
+from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
+from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.requests import RangeCommand
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
-from argosy.txn.protocol.config import LOCKED_COMMIT_VERSION
+from argosy.txn.evaluation import intents
+from argosy.txn.evaluation.sorted_writes import keys_of
+from argosy.txn.protocol.commit_request import CommitRequest
+from argosy.txn.protocol.config import LOCKED_COMMIT_VERSION, SHARDED_COMMIT_VERSION
+from argosy.txn.protocol.lease_names import leases_named_by
 from argosy.txn.protocol.replies import Committed, KeysChecked, OnePhaseRejected
-from argosy.txn.protocol.validation import is_valid_txn_id, require
+from argosy.txn.protocol.validation import are_valid_keys, is_valid_txn_id, require
 from argosy.txn.requests.check import MUST_EXIST, CheckKeys, dependency_holds
-from argosy.txn.requests.write import OnePhaseCommit
+from argosy.txn.requests.write import OnePhaseCommit, Prewrite, batch_intents, prewrite_fields
 
 
 class LockedCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.LOCKED_COMMIT):
@@ -84,13 +90,9 @@ class LockedCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.LOC
         leader_state = machine.active_leader_state
         if commit_ts > self.max_commit_ts or not self._is_decidable(machine, leader_state):
             return Answer(OnePhaseRejected())
-        if doubtful := self._doubtful(leader_state, newest_versions):
-            outcome = CheckKeys(tuple(doubtful), tuple(doubtful.values()), commit_ts).read(machine, request, now)
-            if isinstance(outcome, Wait):
-                return outcome
-            assert isinstance(outcome.reply, KeysChecked), "the dependencies are above the safe point"
-            if not all(map(dependency_holds, doubtful.values(), outcome.reply.states)):
-                return Answer(OnePhaseRejected())
+        doubtful = _doubtful(self.dependencies.keys, self.dependencies.since_ts, leader_state, newest_versions)
+        if doubtful and (obstacle := _check(machine, request, now, doubtful, commit_ts)):
+            return obstacle
         proposal = self.commit.propose(machine, request, commit_ts)
         proposal.body = encode(self.commit)
         return proposal
@@ -103,19 +105,6 @@ class LockedCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.LOC
             and leader_state.write_gate is not None
             and leader_state.write_gate.has_all_locks()
         )
-
-    def _doubtful(self, leader_state: RangeLeaderState, newest_versions: Mapping[bytes, int]) -> dict[bytes, int]:
-        """Return the dependencies that need a read, with their timestamps.
-
-        Most locked keys are also written, so their newest versions are known already. Such a key needs no entry in the
-        timestamp cache either, because its write keeps later writers above the commit.
-        """
-        doubtful = {}
-        for key, since_ts in zip(self.dependencies.keys, self.dependencies.since_ts, strict=True):
-            may_have_changed = newest_versions.get(key, TIMESTAMP_MAX) > since_ts or key in leader_state.in_flight
-            if may_have_changed or since_ts == MUST_EXIST:
-                doubtful[key] = since_ts
-        return doubtful
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
@@ -130,3 +119,119 @@ class LockedCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.LOC
     def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
         """Unregister the in-flight writes, and return the keys that have waiters."""
         return self.commit.release(leader_state, commit_ts, key_commit_ts)
+
+
+class LockedCommitRequest(CommitRequest, Message, frozen=True, tag=Tag.LOCKED_COMMIT_REQUEST):
+    """A two-phase commit whose `reads` have yet to be checked at `start_ts`, each against its `since_ts` (rule C9).
+
+    The other fields are as in `LockedCommit`. If a check fails, the reply is TxnAborted and the locks stay.
+    """
+
+    since_ts: tuple[int, ...] = ()
+    owner_id: bytes = b""
+    max_commit_ts: int = 0
+    since: ClassVar[int] = SHARDED_COMMIT_VERSION
+
+    def check(self) -> None:
+        """Validate the fields."""
+        CommitRequest.check(self)
+        CheckKeys(self.reads, self.since_ts, self.start_ts).check()
+        require(
+            is_valid_txn_id(self.owner_id) and self.start_ts > 0 and are_valid_keys(self.reads, ascending=True),
+            "a commit with locks needs a valid owner, a timestamp, and its dependencies in key order",
+        )
+        require(
+            not (self.spans or self.chunk_count or leases_named_by(self.writes)),
+            "a commit with locks cannot have spans, chunks or keys with a lease",
+        )
+
+
+class CheckedPrewrite(Prewrite, Message, frozen=True, tag=Tag.CHECKED_PREWRITE):
+    """A prewrite, provided that the dependencies `checked_keys` hold at `start_ts` (rule C9).
+
+    The leader checks them and `max_commit_ts` before it proposes, so an ordinary `Prewrite` enters the log. It replies
+    OnePhaseRejected if that fails.
+    """
+
+    checked_keys: tuple[bytes, ...]
+    since_ts: tuple[int, ...]
+    owner_id: bytes
+    max_commit_ts: int
+    since: ClassVar[int] = SHARDED_COMMIT_VERSION
+
+    def check(self) -> None:
+        """Validate the fields."""
+        Prewrite.check(self)
+        if self.checked_keys or self.since_ts:
+            CheckKeys(self.checked_keys, self.since_ts, self.start_ts).check()
+
+    def footprint(self) -> Footprint:
+        """Return each key once."""
+        return Footprint(sorted({*self.checked_keys, *keys_of(self.writes)}))
+
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
+        """Choose the timestamps, check the dependencies, and propose the ordinary prewrite."""
+        fields = prewrite_fields(self)
+        keys = keys_of(self.writes)
+        oldest_ts = min(self.since_ts, default=TIMESTAMP_MAX)
+        newest_versions = dict.fromkeys(keys, oldest_ts)  # The lookup corrects any that are newer.
+        key_commit_ts = intents.choose_timestamps(machine, request, now, fields, newest_versions, oldest_ts)
+        if not isinstance(key_commit_ts, list):
+            return key_commit_ts
+        if max(key_commit_ts) > self.max_commit_ts or oldest_ts < machine.read_floor:
+            return Answer(OnePhaseRejected())
+        leader_state = machine.active_leader_state
+        doubtful = _doubtful(self.checked_keys, self.since_ts, leader_state, newest_versions)
+        if doubtful and (obstacle := self._check_doubtful(machine, request, now, doubtful)):
+            return obstacle
+        if leader_state.write_gate is not None:
+            leader_state.write_gate.on_committing(self.owner_id)
+        proposal = intents.propose_prewrite(machine, request, keys, key_commit_ts, batch_intents)
+        proposal.body = encode(Prewrite(*fields))
+        return proposal
+
+    def _check_doubtful(
+        self, machine: RangeStateMachine, request: Request, now: float, doubtful: dict[bytes, int]
+    ) -> Answer | Wait | None:
+        if min(doubtful) < machine.start or max(doubtful) >= machine.end:  # The range has split.
+            return Answer(OnePhaseRejected())
+        for key in list(doubtful):
+            row, _ = machine.mvcc.get(encode_key(key), self.start_ts, cut=True)
+            if row is None:
+                continue
+            intent = decode_intent(key, row)
+            if intent.txn_id == self.txn_id:  # An earlier attempt has checked the key.
+                del doubtful[key]
+            elif not intent.is_large:  # This transaction may have intents elsewhere (rule C6).
+                return intents.wait_or_die(machine, intent, self.priority, self.txn_id, request, now)
+        return _check(machine, request, now, doubtful, self.start_ts) if doubtful else None
+
+
+def _doubtful(
+    keys: Sequence[bytes],
+    timestamps: Sequence[int],
+    leader_state: RangeLeaderState,
+    newest_versions: Mapping[bytes, int],
+) -> dict[bytes, int]:
+    """Return the dependencies that need a read, with their timestamps.
+
+    Most locked keys are also written, so their newest versions are known already. Such a key needs no entry in the
+    timestamp cache either, because its write keeps later writers above the commit.
+    """
+    doubtful = {}
+    for key, since_ts in zip(keys, timestamps, strict=True):
+        may_have_changed = newest_versions.get(key, TIMESTAMP_MAX) > since_ts or key in leader_state.in_flight
+        if may_have_changed or since_ts == MUST_EXIST:
+            doubtful[key] = since_ts
+    return doubtful
+
+
+def _check(
+    machine: RangeStateMachine, request: Request, now: float, since_ts: Mapping[bytes, int], read_ts: int
+) -> Answer | Wait | None:
+    """Read dependencies at `read_ts`, and return None if they hold."""
+    outcome = CheckKeys(tuple(since_ts), tuple(since_ts.values()), read_ts).read(machine, request, now)
+    if isinstance(outcome, Wait):
+        return outcome
+    assert isinstance(outcome.reply, KeysChecked), "the dependencies are above the safe point"
+    return None if all(map(dependency_holds, since_ts.values(), outcome.reply.states)) else Answer(OnePhaseRejected())

@@ -147,8 +147,9 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         for key, prefix in zip(selected, encode_keys(selected), strict=True):
             row, latest_ts = machine.mvcc.intent_and_latest(prefix)
             if row is not None and row[:TXN_ID_BYTES] != self.txn_id:
-                # This transaction holds no intents, so it can wait for any owner without risking a deadlock (rule C6).
-                return machine.wait_for_intent(intents.blocking_intent(machine, key, row, keys))
+                latest_ts = intents.pass_decided(machine, key, row)
+                if not latest_ts:  # This transaction holds no intents, so it can wait for any owner (rule C6).
+                    return machine.wait_for_intent(intents.blocking_intent(machine, key, row, keys))
             commit_ts = leader_state.choose_commit_ts(key, min_commit_ts, self.start_ts, latest_ts)
             if not commit_ts:
                 return intents.refuse_timestamp(machine, key)
@@ -263,7 +264,9 @@ class ExactCommit(OnePhaseCommit, Message, frozen=True, tag=Tag.EXACT_COMMIT):
     def _can_commit_at(self, machine: RangeStateMachine, commit_ts: int) -> bool:
         mvcc, leader_state = machine.mvcc, machine.active_leader_state
         for key in keys_to_admit(mvcc, leader_state, keys_of(self.writes), commit_ts, self.start_ts):
-            latest_ts = mvcc.intent_and_latest(encode_key(key))[1]
+            row, latest_ts = mvcc.intent_and_latest(encode_key(key))
+            if row is not None:
+                latest_ts = max(latest_ts, intents.pass_decided(machine, key, row))
             if leader_state.choose_commit_ts(key, commit_ts, self.start_ts, latest_ts) != commit_ts:
                 return False
         return True
@@ -528,7 +531,7 @@ def batch_intents(admitted: Sequence[tuple[Proposal, Request]]) -> tuple[bytes, 
     packed = b"".join([proposal.header[len(header) :] for proposal, _ in admitted])
     key_commit_ts = unpack(f">{len(packed) // 8}Q", packed)
     messages = [request.message for _, request in admitted]
-    prewrites = tuple([each for each in messages if isinstance(each, Prewrite)])
+    prewrites = tuple([Prewrite(*prewrite_fields(each)) for each in messages if isinstance(each, Prewrite)])
     resolutions = tuple([resolution_fields(each) for each in messages if not isinstance(each, Prewrite)])
     batch = (
         IntentBatch(key_commit_ts, prewrites, resolutions) if resolutions else PrewriteBatch(key_commit_ts, prewrites)

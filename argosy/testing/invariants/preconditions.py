@@ -48,6 +48,7 @@ from argosy.txn.requests.compute import ComputeRequest
 from argosy.txn.requests.conditional import Add, ConditionalPut
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.get import GetRequest
+from argosy.txn.requests.locked_commit import CheckedPrewrite
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import CheckTxnStatus, ReadRequest, ScanRequest
 from argosy.txn.requests.spans import ScanSpans
@@ -78,6 +79,7 @@ class PreconditionChecker:
             OnePhaseCommit: _check_one_phase_commit,
             ExactCommit: _check_one_phase_commit,
             Prewrite: _check_pushed,
+            CheckedPrewrite: _check_pushed,
             Put: _check_pushed,
             ConditionalPut: _check_pushed,
             Add: _check_pushed,

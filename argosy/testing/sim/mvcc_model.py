@@ -57,7 +57,7 @@ from argosy.txn.protocol.replies import (
     TxnStatusResponse,
     VersionedResponse,
 )
-from argosy.txn.requests.check import MUST_EXIST
+from argosy.txn.requests.check import MUST_EXIST, CheckKeys
 from argosy.txn.requests.compute import ComputeRequest
 from argosy.txn.requests.conditional import Add, ConditionalCommand, ConditionalPut, KeepingPut
 from argosy.txn.requests.count import CountRequest
@@ -65,7 +65,7 @@ from argosy.txn.requests.follower_read import FollowerQuery
 from argosy.txn.requests.gc import RaiseMinStartTs, RaiseSafePoint
 from argosy.txn.requests.get import GetRequest
 from argosy.txn.requests.large import CommitLargeTxn, LargeRefresh
-from argosy.txn.requests.locked_commit import LockedCommit
+from argosy.txn.requests.locked_commit import LockedCommit, LockedCommitRequest
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.spans import ScanSpans
@@ -234,6 +234,11 @@ class MvccModel:
         if isinstance(message, LockedCommit):
             self._locked_commits.append((message, response.commit_ts))
             message = message.commit
+        elif isinstance(message, LockedCommitRequest):
+            commit = OnePhaseCommit(message.txn_id, message.start_ts, message.priority, 0, (), (), message.writes)
+            dependencies = CheckKeys(message.reads, message.since_ts, 0)
+            terms = LockedCommit(commit, dependencies, message.owner_id, message.max_commit_ts)
+            self._locked_commits.append((terms, response.commit_ts))
         if (
             not isinstance(message, Put | ConditionalCommand)
             and self._range_versions.setdefault(message.txn_id, request.range_version) != request.range_version

@@ -20,6 +20,7 @@ from argosy.ranges.base.keys import ETCD_SPACE
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
 from argosy.ranges.routing.router import MOVED, REJECTIONS, RPC_TIMEOUT_SECONDS, Router, SendResult, write_timeout
+from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.coordinator.commit_state import CommitState
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.intent_resolver import IntentResolver
@@ -48,6 +49,7 @@ from argosy.txn.protocol.errors import (
     Unavailable,
 )
 from argosy.txn.protocol.key_names import name_key
+from argosy.txn.protocol.lease_names import leases_named_by
 from argosy.txn.protocol.replies import (
     Committed,
     Locked,
@@ -64,7 +66,7 @@ from argosy.txn.protocol.replies import (
 )
 from argosy.txn.protocol.ticket import Ticket
 from argosy.txn.requests.check import CheckKeys
-from argosy.txn.requests.locked_commit import LockedCommit
+from argosy.txn.requests.locked_commit import LockedCommit, LockedCommitRequest
 from argosy.txn.requests.read import CheckTxnStatus, QueryIntent
 from argosy.txn.requests.resolve import RollbackKey
 from argosy.txn.requests.write import ExactCommit, OnePhaseCommit
@@ -95,6 +97,7 @@ class LockTerms:
     owner_id: bytes
     dependencies: CheckKeys
     max_commit_ts: int
+    may_span_ranges: bool = False
     are_released: bool = False
 
 
@@ -156,6 +159,13 @@ class CommitSet:
         request = kind(
             txn_id, self.start_ts, self.priority, timeout, len(chunks) - 1, reads, spans, writes, self.min_commit_ts
         )
+        if (terms := self.lock_terms) is not None:
+            return LockedCommitRequest(
+                **request.as_dict(),
+                since_ts=terms.dependencies.since_ts,
+                owner_id=terms.owner_id,
+                max_commit_ts=terms.max_commit_ts,
+            )
         if self.copied_bytes:
             return CopyingCommitRequest(**request.as_dict(), copied_bytes=self.copied_bytes)
         return request
@@ -200,7 +210,7 @@ class TxnCommitter:
     def commit(self, commit_set: CommitSet, timeout: float) -> Coro[int]:
         """Commit and return the commit timestamp. Raises Aborted, OutcomeUnknown or Unavailable.
 
-        A commit with `lock_terms` returns 0 if one phase is not enough. None of its requests can take effect then.
+        A commit with `lock_terms` returns 0 if the caller must check them. None of its requests can take effect then.
         """
         deadline = self._router.now() + timeout
         txn_id, commit_ts, result = self._txn_ids.next(), 0, SendResult()
@@ -217,6 +227,8 @@ class TxnCommitter:
                     txn_id, commit_ts = yield from self._commit_one_phase(commit_set, txn_id, deadline, result)
                 except RequestRejected as denial:
                     raise denial_error(denial, result.ambiguous > 0) from None
+            elif commit_set.lock_terms is not None and commit_set.lock_terms.may_span_ranges:
+                commit_ts = yield from self._commit_checked(commit_set, commit_set.lock_terms, txn_id, deadline)
             if not commit_ts and commit_set.lock_terms is None:
                 commit_ts = yield from self._commit_two_phase(commit_set, txn_id, deadline)
         except OutcomeUnknown as error:
@@ -346,6 +358,18 @@ class TxnCommitter:
 
     # -- Two-phase commit --------------------------------------------------------------------------------------------
 
+    def _commit_checked(self, commit_set: CommitSet, terms: LockTerms, txn_id: bytes, deadline: float) -> Coro[int]:
+        """Commit from a fresh timestamp, at which the ranges check the dependencies (rule C9). An abort returns 0."""
+        if commit_set.size > CHUNK_BYTES_MAX or leases_named_by(commit_set.writes):
+            return 0
+        commit_set.start_ts = yield from fresh_timestamp(self._router, deadline - self._router.now())
+        if commit_set.start_ts > terms.max_commit_ts:
+            return 0
+        try:
+            return (yield from self._commit_two_phase(commit_set, txn_id, deadline))
+        except Aborted:
+            return 0
+
     def _commit_two_phase(self, commit_set: CommitSet, txn_id: bytes, deadline: float) -> Coro[int]:
         """Hand the commit to one coordinator (rule C3). If it does not reply, look up the transaction's status."""
         router, primary, pause = self._router, commit_set.writes[0][0], 0.01
@@ -371,6 +395,8 @@ class TxnCommitter:
                     node, request, descriptor, (remaining + timeout) / 2, extra_seconds
                 )
                 if type(reply) is Committed:
+                    if commit_set.lock_terms is not None:  # A status query leaves the coordinator no more time.
+                        commit_set.lock_terms.are_released = liveness_timeout > 0
                     return reply.commit_ts
                 if reply is None or router.now() - started_at >= TXN_LIVENESS_SECONDS + commit_set.refresh_seconds:
                     self._avoided_until[node] = router.now() + AVOID_COORDINATOR_SECONDS

@@ -12,7 +12,7 @@ from argosy.txn.client.locks.requests import check_keys
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.client.txn_state import TxnState
 from argosy.txn.contention.modes import EXCLUSIVE_MODES, KEY_MODES, NO_KEY_UPDATE, SHARE, UPDATE
-from argosy.txn.protocol.config import CHECK_KEYS_MAX, LOCKED_COMMIT_VERSION
+from argosy.txn.protocol.config import CHECK_KEYS_MAX, LOCKED_COMMIT_VERSION, SHARDED_COMMIT_VERSION
 from argosy.txn.protocol.errors import Aborted, LockTimeout
 from argosy.txn.requests.check import MUST_EXIST, CheckKeys, dependency_holds
 
@@ -70,7 +70,7 @@ def _mark(transaction: KvTransaction, unmarked: list[bytes]) -> Coro[None]:
 
 
 def commit_in_one_request(transaction: KvTransaction, locks: HeldLocks) -> Coro[int]:
-    """Let the leader of one range check, commit and unlock (rule N13). Raises like `KvTransaction.commit`.
+    """Let the nodes check, commit and unlock (rules N13 and C9). Raises like `KvTransaction.commit`.
 
     Returns the commit timestamp, or 0 if nothing has happened and the transaction must commit step by step.
     """
@@ -78,6 +78,7 @@ def commit_in_one_request(transaction: KvTransaction, locks: HeldLocks) -> Coro[
     terms = _terms(state, locks)
     if terms is None or not (yield from has_cluster_version(transaction.database, LOCKED_COMMIT_VERSION)):
         return 0
+    terms.may_span_ranges = yield from has_cluster_version(transaction.database, SHARDED_COMMIT_VERSION)
     writes = dict(state.writes)
     for key in _unmarked_keys(locks, state):
         if not locks.wanted[key].is_value_known:

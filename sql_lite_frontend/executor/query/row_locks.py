@@ -77,6 +77,7 @@ class LockRows:
         size = estimate_batch_bytes(rows)
         while len(rows) < min(goal, LARGE_QUERY_ROWS) and size < GATHERED_BYTES_MAX and not self._source.exhausted:
             if (more := (yield from self._source.next())) is None:
+                self._source.exhausted = True
                 break
             rows += more
             size += estimate_batch_bytes(more)
@@ -86,7 +87,7 @@ class LockRows:
         """Lock like `_lock_all`. After a changed row, lock all that follow, so that each cannot cause a restart."""
         with suppress(Restart):
             return (yield from self._lock_all(rows))
-        while (more := (yield from self._source.next())) is not None:
+        while not self._source.exhausted and (more := (yield from self._source.next())) is not None:
             with suppress(Restart):
                 yield from self._lock_all(more)
         for target in self._targets:

@@ -116,19 +116,17 @@ class HeldLocks:
         for key in dict.fromkeys(keys):
             lock = self._locks.get(key)
             # A lock that a nested statement took says nothing about an older snapshot, so the node is asked again.
-            if (
-                lock is None
-                or modes & ~lock.held
-                or (modes & SHARE and lock.valid_from > state.start_ts > 0)
-                or (missing and modes & ~lock.wanted)
-            ):
+            if lock is None or modes & ~lock.held or (modes & SHARE and lock.valid_from > state.start_ts > 0):
                 missing.append(key)
-            else:
-                held.append(key)
-                if lock.held == KEY_SHARE:  # That mode is held only on a key that exists.
-                    result.exists[key] = True
-                elif lock.is_value_known:
-                    result.exists[key] = lock.value is not None
+                continue
+            if missing and modes & ~lock.wanted:  # It is given back if an earlier key needs a wait.
+                missing.append(key)
+                continue
+            held.append(key)
+            if lock.held == KEY_SHARE:  # That mode is held only on a key that exists.
+                result.exists[key] = True
+            elif lock.is_value_known:
+                result.exists[key] = lock.value is not None
         if held:
             self.scopes[scope].modes |= modes
             self._want(held, modes, result)

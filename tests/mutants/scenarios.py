@@ -11,6 +11,7 @@ from tests.simulator import (
     test_counts,
     test_gets,
     test_large_transactions,
+    test_lock_order,
     test_pins,
     upgrade_scenario,
     zone_scenarios,
@@ -28,6 +29,7 @@ SCENARIOS = {**load_scenarios.SCENARIOS, "upgrade": upgrade_scenario.rolling_upg
 SCENARIOS |= test_large_transactions.SCENARIOS | zone_scenarios.SCENARIOS | rule_scenarios.SCENARIOS
 SCENARIOS |= test_slow_reads.SCENARIOS | test_sampling.SCENARIOS | test_waves.SCENARIOS
 SCENARIOS |= test_ownership.SCENARIOS | outage_scenarios.SCENARIOS | deadline_scenarios.SCENARIOS
+SCENARIOS |= test_lock_order.SCENARIOS
 SCENARIOS["sequences"] = lambda seed: Simulation(seed, SequenceWorkload, 10.0).run()
 SCENARIOS["free-locks"] = lambda seed: Simulation(seed, FreeLockWorkload, 10.0, large=False).run()
 SCENARIOS["counts"] = lambda seed: Simulation(seed, test_counts.CountWorkload).run()

@@ -97,7 +97,7 @@ def test_point_query_outside_a_block_is_one_read(run):
 def test_parents_are_fetched_in_one_round_and_entries_that_cannot_exist_are_not(requests):
     insert = "INSERT INTO child VALUES ($1, 1, 2, NULL)"
     assert requests("SERIALIZABLE", insert, 1) == [[("ReadRequest", 1)], [("ReadRequest", 2)]]
-    assert requests("READ COMMITTED", insert, 1) == [[("LockKeys", 1)], [("LockKeys", 2)]]
+    assert requests("READ COMMITTED", insert, 1) == [[("LockKeys", 1), ("LockKeys", 2)]]
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from argosy.txn.client.savepoint import Savepoint
-from argosy.txn.client.spill.runs import PAGE_BLOCKS, Changes, Page, RunSet
+from argosy.txn.client.spill.runs import PAGE_BLOCKS, Changes, Page, RunFile, RunSet
 from argosy.txn.client.spill.writes import PagedWrites, SpilledWrites, first_keys
 
 if TYPE_CHECKING:
@@ -40,6 +40,16 @@ class EarlierWrites(PagedWrites):
             return Page({}, first, last)
         keys, first, last = first_keys(state.written_keys(first, last, reverse), first, last, reverse, blocks)
         return Page(self.find(keys), first, last)
+
+    def outlast_savepoint(self, empty_file: RunFile) -> None:
+        """Copy the writes that are in memory, so that they remain readable after the savepoint has been removed."""
+        state = self._state
+        assert state.savepoint is self._savepoint, "savepoints are removed newest first"
+        if self._saved() is None:
+            recent = dict(state.recent_writes)
+            self._savepoint.undo(recent)
+            stored = state.writes.stored if state.is_large else RunSet(empty_file)
+            self._loaded = SpilledWrites(RunSet(stored.file, stored.runs), recent)
 
     def _saved(self) -> SpilledWrites | None:
         saved = self._savepoint.saved

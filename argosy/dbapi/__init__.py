@@ -28,8 +28,8 @@ Transactions
 `commit` and `rollback` do nothing if no transaction is open. While a transaction that created or dropped a table or
 index is committing, the statements of all clients wait, so commit a new table before loading many rows into it.
 
-A cursor fetches rows as they are read. They outlive a commit, and a rollback unless they may show its
-writes. A cursor may or may not see rows that its own transaction writes while the cursor is being read.
+A cursor fetches rows as they are read. They outlive a commit, and a rollback unless the transaction wrote before the
+query. Until the commit, neither later writes nor a rollback to a savepoint change them.
 
 Errors
 ------

@@ -17,6 +17,7 @@ from argosy.sql.base.types import TypesWithArrays
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import Parameters
 from argosy.sql.session.joining import joined_transaction
+from argosy.sql.session.query_view import QueryView
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import Session, SqlEngine
 from argosy.sql.statements.settings import concerns_connection
@@ -216,7 +217,8 @@ class CursorBase:
     _result: Result | None = None
     _rows = NO_ROWS
     _transaction: SqlTransaction | None = None
-    _may_show_writes = False  # whether the query has read while its transaction had writes
+    _view: QueryView | None = None
+    _may_show_writes = False  # whether the transaction had writes before the query
 
     @property
     def description(self) -> tuple[Description, ...] | None:
@@ -250,6 +252,9 @@ class CursorBase:
         self._may_show_writes = state is not None and result.count < 0 and state.transaction.has_writes
         if rows := result.next_nowait():  # `fetchone` can then return the first rows without taking the lock again.
             self._rows = iter(python_rows(rows, result))
+        if state is not None and not result.exhausted:
+            self._view = QueryView()
+            self._view.attach(result, state)
         self._result, self.rowcount = result, result.count
         if result.last_row_id is not None:
             self.lastrowid = result.last_row_id
@@ -263,10 +268,8 @@ class CursorBase:
 
     def _next_batch(self, result: Result) -> Coro[list[Row]]:
         """Return more rows, or none if the batch is empty."""
-        if self._transaction is not None:
-            self._transaction.read_on()
-            self._may_show_writes |= self._transaction.has_writes
-        return python_rows((yield from result.next()) or [], result)
+        rows = yield from result.next() if self._view is None else self._view.next_batch(result)
+        return python_rows(rows or [], result)
 
     def _fetch_size(self, size: int | None) -> int:
         count = self.arraysize if size is None else size
@@ -315,6 +318,6 @@ class CursorBase:
         return awaits_rollback or self._may_show_writes
 
     def _reset(self) -> None:
-        self._result = self._transaction = None
+        self._result = self._transaction = self._view = None
         self._rows = NO_ROWS
         self.rowcount = -1

@@ -305,8 +305,8 @@ class Cursor(CursorBase):
     """A cursor, which executes statements and returns their rows.
 
     Rows are fetched in batches as they are read, and at most one batch is held in memory. They outlive a commit, and
-    a rollback unless they may show its writes. With autocommit, they come from the statement's own snapshot, which
-    later writes do not affect. RETURNING rows arrive all at once and remain readable.
+    a rollback unless the transaction wrote before the query. With autocommit, they come from the statement's own
+    snapshot, which later writes do not affect. RETURNING rows arrive all at once and remain readable.
 
     Any thread may use a cursor. If several threads fetch from it at once, each row goes to one of them.
     """

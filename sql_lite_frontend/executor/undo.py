@@ -74,6 +74,11 @@ class UndoLog:
         self.restart_count = 0
         self._positions = [self.start]
 
+    @property
+    def newest(self) -> Position:
+        """The newest position, which is open."""
+        return self._positions[-1]
+
     def add(self, effect: Effect, thing: Hashable, action: Action) -> None:
         """Register an action that gives `thing` its present state again, however often that changes meanwhile."""
         if self.restart_count or effect not in KEPT_AFTER_ERROR:

@@ -15,6 +15,7 @@ versions.py      the statements that need a later cluster version
 loading.py       running the statements that write unpublished storage
 temporary.py     transactions that write temporary tables
 joining.py       key-value calls in the open transaction
+query_view.py    the writes that an unfinished query sees
 result.py        streaming results, and translation of key-value errors to SQL errors
 executemany.py   validation and batching of parameter rows
 """

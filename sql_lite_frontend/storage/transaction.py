@@ -1,14 +1,17 @@
 """The transaction through which SQL statements read and write."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from operator import index
 from typing import SupportsIndex
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.spans import Span
 from argosy.sql.storage.unpublished.storage import UnpublishedStorage
+from argosy.txn.client.reads.earlier_writes import EarlierWrites
 from argosy.txn.client.reads.spans import scan_pages, scan_separately
 from argosy.txn.client.savepoint import Savepoint
+from argosy.txn.client.spill.runs import RunFile
 from argosy.txn.client.transaction import KvTransaction, ScanPage
 
 
@@ -45,6 +48,7 @@ class SqlTransaction(KvTransaction):
             self.published = self.database.read_at(self.timestamp if self.is_committed else self.start_ts)
             self.state = self.published.state
             self.set_loading(None)
+            self.read_savepoint = None  # An interrupted read may not have unwound yet.
             self.reads_on = True
 
     def as_of(self, savepoint: Savepoint) -> "SqlTransaction":
@@ -53,6 +57,27 @@ class SqlTransaction(KvTransaction):
         view.loading = self.loading
         view.read_savepoint = savepoint
         return view
+
+    def outlast_savepoint(self) -> None:
+        """Let a view from `as_of` remain readable without its savepoint, which must be the newest."""
+        assert self.read_savepoint is not None, "only a view has a savepoint"
+        self._earlier = EarlierWrites(self.state, self.read_savepoint)
+        self._earlier.outlast_savepoint(RunFile(self.database.limits.open_file))
+        if self.loading is not None:
+            self.loading = self.loading.copy_at(self.read_savepoint)
+
+    @contextmanager
+    def reading_as(self, view: "SqlTransaction") -> Iterator[None]:
+        """Read what a view from `as_of` does inside the context, for operators that already hold this transaction."""
+        loading = self.loading
+        try:
+            self.loading = view.loading
+            self.read_savepoint = view.read_savepoint
+            self._earlier = view._earlier_writes()
+            yield
+        finally:
+            self.loading = loading
+            self.read_savepoint = self._earlier = None
 
     def is_unpublished(self, key: bytes) -> bool:
         """Return whether `key` is in storage that the transaction has created."""

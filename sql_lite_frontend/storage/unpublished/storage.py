@@ -139,6 +139,17 @@ class UnpublishedStorage:
             if self._marks and self._marks[-1].buffer is newest.buffer:
                 newest.undo_log.merge_into(self._marks[-1].undo_log)
 
+    def copy_at(self, savepoint: Savepoint) -> "UnpublishedStorage":
+        """Return a copy for reads at a savepoint, which later rollbacks leave alone."""
+        buffer, hidden = self._content_at(savepoint)
+        copied = UnpublishedStorage(self._inner, self.limits, [])
+        copied._prefixes = self._prefixes
+        copied._highest = self._highest
+        copied._buffer = LoadBuffer(buffer.spilled)
+        copied._buffer.write(buffer.find(buffer.writes, hidden))
+        copied.mark(savepoint)
+        return copied
+
     def _find(self, savepoint: Savepoint) -> int:
         """Return the position of a savepoint's mark, or -1 if it has none."""
         positions = reversed(range(len(self._marks)))

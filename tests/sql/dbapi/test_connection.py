@@ -322,7 +322,7 @@ def test_cursor_keeps_its_rows_whichever_row_rolls_back(connect, isolation):
         other.execute("DELETE FROM t WHERE k = 9000")
 
 
-def test_cursor_outlives_a_conflict_unless_it_has_read_the_lost_writes(connect):
+def test_cursor_outlives_a_conflict_however_far_it_has_read(connect):
     connection, other = connect(), connect(autocommit=True)
     fill(connection, 9_000)
     early, late = (connection.execute("SELECT k FROM t") for _ in range(2))
@@ -332,8 +332,7 @@ def test_cursor_outlives_a_conflict_unless_it_has_read_the_lost_writes(connect):
     with pytest.raises(dbapi.Aborted):
         connection.commit()
     assert early.fetchall() == list(zip(range(9_000)))
-    with pytest.raises(dbapi.InternalError, match="has ended"):
-        late.fetchone()
+    assert late.fetchall() == list(zip(range(8_000, 9_000)))
 
 
 def test_unfetched_rows_are_invalid_after_a_rollback_of_earlier_writes(connect):

@@ -16,7 +16,7 @@ in this module, where the fork and signal handlers recognize it (node/base/inter
 
 import os
 from collections.abc import Callable, Sequence
-from datetime import timedelta
+from datetime import UTC, timedelta
 from decimal import Decimal
 from functools import cache, lru_cache
 from math import isfinite
@@ -462,6 +462,13 @@ def _decode_magnitude(digits: bytes, _: bool) -> int:
     return int.from_bytes(digits, "big")
 
 
+def _decode_zoned_time(text: str, _: bool) -> datetime:
+    value = datetime.fromisoformat(text)
+    if value.tzinfo is None:
+        raise ValueError("a date and time in CBOR must have a UTC offset")
+    return value
+
+
 def _reject_costly_tag(*_: Any) -> Any:
     raise ValueError("shared references, regular expressions and MIME messages are not supported")
 
@@ -470,6 +477,11 @@ def _reject_costly_tag(*_: Any) -> Any:
 _OBJECT_TAGS: dict[int, Callable[[Any, bool], Any]] = {
     OBJECT_TAG: _construct,
     SELF_DESCRIBED_TAG: _restore_decimal,
+    # cbor2 keeps the classes of dates that it finds at their first use, which may be freezegun's.
+    0: _decode_zoned_time,
+    1: lambda seconds, _: datetime.fromtimestamp(seconds, UTC),
+    100: lambda days, _: date(1970, 1, 1) + timedelta(days),
+    1004: lambda text, _: date.fromisoformat(text),
     2: _decode_magnitude,
     3: lambda digits, immutable: -1 - _decode_magnitude(digits, immutable),
     **dict.fromkeys((25, 28, 29, 35, 36, 256), _reject_costly_tag),

@@ -4,7 +4,8 @@ One projection computes every value that the windows need. Each distinct combina
 gets a sort and a Window node, which appends the results of its calls.
 """
 
-from collections.abc import Callable, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from itertools import count
 
@@ -45,7 +46,9 @@ class WindowPlanner:
         self._context = context
         self._bind_value = bind_value
         self._windows: dict[WindowKey, dict[plan.WindowCall, Field]] = {}
+        self._keys: set[Field] = set()  # the fields by which any window partitions or sorts
         self._named: dict[str, ast.Window] = {}
+        self._copy_numbers: dict[Expression, Iterator[int]] = defaultdict(count)
         self.inputs: dict[Expression, Field] = {}
         self.results: list[Field] = []
         self.allowed = True
@@ -79,6 +82,7 @@ class WindowPlanner:
         else:
             calls, result = self._bind_aggregate(node.call, frame)
         self.allowed = True
+        self._keys.update(partition, [each.field for each in order])
         known = self._windows.setdefault((partition, order), {})
         fields: dict[Expression, Field] = {each: known.setdefault(call, each) for call, each in calls.items()}
         self.results += fields.values()
@@ -87,7 +91,7 @@ class WindowPlanner:
     def as_key(self, output: Expression) -> Expression:
         """Return the field of a volatile output if a window partitions or sorts by it, or else the output."""
         field = self.inputs.get(output) if nodes.is_volatile(output) else None
-        if not any(field in (*partition, *(each.field for each in order)) for partition, order in self._windows):
+        if field not in self._keys:
             return output
         assert field is not None, "a key of a window is a field"
         self.results.append(field)
@@ -198,7 +202,7 @@ class WindowPlanner:
         def bind_argument(node: ast.Expression) -> Expression:
             value = self._bind_value(node)
             if self.repeats_volatile and nodes.is_volatile(value) and not call.order_by:
-                copies = (nodes.distinct_copy(value, number) for number in count())
+                copies = (nodes.distinct_copy(value, number) for number in self._copy_numbers[value])
                 value = next(each for each in copies if each not in self.inputs)
             return self._input(value) if nodes.referenced_fields(value) or nodes.is_volatile(value) else value
 

@@ -9,7 +9,8 @@ from tests.work import lines_of
 
 
 @pytest.mark.parametrize(
-    "call", ["sum(c{})", "avg(c{} + 1)", "count(DISTINCT c{})", "sum(c{}) OVER ()", "sum(random())"]
+    "call",
+    ["sum(c{})", "avg(c{} + 1)", "count(DISTINCT c{})", "sum(c{}) OVER ()", "sum(random())", "sum(random()) OVER ()"],
 )
 def test_each_further_aggregate_costs_the_same(call):
     with closing(dbapi.connect(":memory:", autocommit=True)) as connection:

@@ -41,6 +41,7 @@ class ExecutionContext(FastStruct):
     """The state of one execution of a plan: its transaction, its parameters and its materialized scans.
 
     For an adaptive scan, `materialized` holds the number of its probes, and for a join its shared hash table.
+    For a lazy subquery, it holds the context of the runs that go ahead.
     `code_state` is the state that stored functions can change, if the statement calls any.
     In a recursive query, `hash_tables` keeps the hash tables of joins from one iteration to the next.
     `runs` is the number of runs that share their requests, this one included. Operators read through `get`,
@@ -52,7 +53,7 @@ class ExecutionContext(FastStruct):
 
     transaction: SqlTransaction
     params: Sequence[Value]
-    materialized: "dict[int, MaterializedRows | HashTable | int]" = field(default_factory=dict)
+    materialized: "dict[int, MaterializedRows | HashTable | ExecutionContext | int]" = field(default_factory=dict)
     workspace: Workspace = field(default_factory=Workspace)
     code_state: "TransactionState | None" = None
     hash_tables: dict[int, HashTable] | None = None

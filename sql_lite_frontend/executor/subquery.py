@@ -7,8 +7,11 @@ the result is used, because a CASE may never use it. Only a `LazySubquery` runs 
 """
 
 from collections.abc import Callable, Hashable, Iterator, Sequence
-from itertools import takewhile
+from contextlib import suppress
+from dataclasses import replace
+from itertools import islice, takewhile
 
+from argosy.node.base.codec import replace_fields
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.arrays import ELEMENTS_MAX, accumulate
 from argosy.sql.base.errors import SqlError
@@ -21,9 +24,10 @@ from argosy.sql.executor.recovery import ErrorTest, Recovery, avoidable_errors, 
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.spill.row_index import RowSet, ValueSet
 from argosy.sql.expression.compiler import BatchFunction, InSet, compile_projection
-from argosy.sql.expression.nodes import Operation, Parameter, Slot
 from argosy.sql.expression.quantified import Extremes, InRows
+from argosy.sql.functions.environment import Environment
 from argosy.sql.planner import effects, plan
+from argosy.sql.planner.fixed_values import NotReached
 
 _UNNEEDED = object()
 COPIED_VALUES_MAX = 1 << 16  # A plain set is faster to search, but it is built without a pause and has no reservation.
@@ -116,7 +120,7 @@ class ApplyOperator:
 
     Results are cached, so the subquery runs once per combination of outer values as long as the cache fits in memory.
     `cache_key` returns the key in the cache for the outer values. It is None if the subquery is volatile.
-    Up to `width` runs share their round trips. Lazy runs do so too, as soon as the `awaited` values are computed.
+    Up to `width` runs share their round trips. So do those of a lazy subquery that only `awaits_values`.
     """
 
     def __init__(
@@ -130,13 +134,14 @@ class ApplyOperator:
         width: int,
         defers: ErrorTest,
         guard: BatchFunction | None,
-        awaited: Sequence[Operation],
+        awaits_values: bool,
     ) -> None:
         self._execution = execution
         self._source = source
         self._kind, self._positions = node.kind, node.positions
         self._is_lazy = node.is_lazy
-        self._awaited = awaited
+        self._ahead = _context_ahead(node, execution) if awaits_values else None
+        self._lazy_runs = 1  # It grows, so that few attempts to run ahead fail.
         self._defers = defers
         self._guard = guard
         self._keys = keys
@@ -146,7 +151,7 @@ class ApplyOperator:
         self._memory = execution.workspace.reserve()
         self._pending: Rows = []
         self._width = max(1, width // execution.runs)
-        self._batch_rows = 1 if awaited else SUBQUERY_RUNS  # It grows, so that a limit above spares most runs.
+        self._batch_rows = SUBQUERY_RUNS  # It grows, so that a limit above spares most runs.
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
@@ -158,17 +163,16 @@ class ApplyOperator:
         if self._cache_key is None or (self._memory.is_full and self._positions):
             self._results = {}
             self._memory.release()
-        if self._awaited and all(_is_computed(each, self._execution.params) for each in self._awaited):
-            self._is_lazy = False
         arguments = self._keys(rows[: self._batch_rows], self._execution.params)
         self._batch_rows = min(4 * self._batch_rows, BATCH_ROWS)
         keys = list(map(self._cache_key, arguments)) if self._cache_key else [(each,) for each in range(len(arguments))]
         if self._guard is not None:
             keys = yield from self._skip_unneeded(self._guard, rows[: len(keys)], keys)
         missing = {key: values for key, values in zip(keys, arguments, strict=True) if key not in self._results}
-        queue = iter(missing.items())
-        runs = min(self._width, len(missing))
-        yield from self._execution.finish_runs([self._evaluate(queue, runs) for _ in range(runs)])
+        if self._ahead is None:
+            yield from self._run_all(missing, self._execution, self._is_lazy)
+        else:
+            yield from self._try_ahead(missing, self._ahead)
         done = takewhile(self._results.__contains__, keys)
         output = [(*row, self._results[key]) for row, key in zip(rows, done, strict=False)]
         self._pending = rows[len(output) :]
@@ -185,11 +189,27 @@ class ApplyOperator:
             return [key if is_needed else _UNNEEDED for key, (is_needed,) in zip(keys, tests, strict=True)]
         return list(keys)  # The expression itself reports the error, if it reaches that condition.
 
-    def _evaluate(self, queue: Iterator[tuple[Hashable, Row]], runs: int) -> Coro[None]:
+    def _try_ahead(self, missing: dict[Hashable, Row], ahead: ExecutionContext) -> Coro[None]:
+        """Run ahead of the branch. If a run needs a new fixed value, leave the first few runs to their rows."""
+        with suppress(NotReached):
+            return (yield from self._run_all(missing, ahead, is_lazy=False))
+        ahead.materialized.clear()  # The runs may have stopped while they filled these.
+        unfinished = ((key, values) for key, values in missing.items() if key not in self._results)
+        yield from self._run_all(dict(islice(unfinished, self._lazy_runs)), self._execution, is_lazy=True)
+        self._lazy_runs = min(2 * self._lazy_runs, BATCH_ROWS)
+
+    def _run_all(self, missing: dict[Hashable, Row], outer: ExecutionContext, is_lazy: bool) -> Coro[None]:
+        queue = iter(missing.items())
+        runs = min(self._width, len(missing))
+        return outer.finish_runs([self._evaluate(queue, runs, outer, is_lazy) for _ in range(runs)])
+
+    def _evaluate(
+        self, queue: Iterator[tuple[Hashable, Row]], runs: int, outer: ExecutionContext, is_lazy: bool
+    ) -> Coro[None]:
         """Run the subquery for outer values from a queue that `runs` callers share, until the cache is full."""
         for key, values in queue:
-            execution = self._execution.for_outer_row(self._positions, values, runs)
-            if self._is_lazy:
+            execution = outer.for_outer_row(self._positions, values, runs)
+            if is_lazy:
                 execution.runs = 1  # It cannot share its requests from inside an expression.
                 result: Value = LazySubquery(self._kind, self._query, execution)
             else:
@@ -201,10 +221,15 @@ class ApplyOperator:
                 return
 
 
-def _is_computed(value: Operation, params: Sequence[Value]) -> bool:
-    environment = value.arguments[0]
-    assert isinstance(environment, Parameter) and isinstance(value.variant, Slot), "the value is fixed"
-    return value.variant.number in params[environment.position].fixed_values
+def _context_ahead(node: plan.Apply, execution: ExecutionContext) -> ExecutionContext:
+    """Return the context for runs that raise NotReached instead of computing a fixed value.
+
+    A materialized scan keeps its context, so these runs have their own. All operators of the node share them.
+    """
+    params = [replace(each, runs_ahead=True) if isinstance(each, Environment) else each for each in execution.params]
+    first = execution.materialized.setdefault(id(node), replace_fields(execution, materialized={}))
+    assert isinstance(first, ExecutionContext), "an Apply node keeps nothing else"
+    return replace_fields(first, params=params, runs=execution.runs)
 
 
 def simultaneous_runs(query: plan.Node) -> int:
@@ -229,7 +254,7 @@ def build_apply(node: plan.Apply, source: OperatorFactory, query: OperatorFactor
     width = simultaneous_runs(node.query)
     defers = deferred_errors(node)
     guard = None if node.guard is None else compile_projection((node.guard,), node.source.fields)
-    awaited = effects.awaited_values(node)
+    awaits_values = effects.awaits_fixed_values(node)
     return lambda execution: ApplyOperator(
-        execution, source(execution), node, keys, query, cache_key, width, defers, guard, awaited
+        execution, source(execution), node, keys, query, cache_key, width, defers, guard, awaits_values
     )

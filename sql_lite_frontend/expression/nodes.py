@@ -152,6 +152,12 @@ class TableCall(StoredCall):
     __slots__ = ()
 
 
+class FixedTableCall(TableCall):
+    """An operation that hides calls which use tables, all of which have a `Slot`."""
+
+    __slots__ = ()
+
+
 class SubqueryRun(Operation):
     """The use of a lazy subquery. The first evaluation runs it, so none may happen ahead of need."""
 

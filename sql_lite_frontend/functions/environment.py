@@ -29,6 +29,7 @@ class Environment:
     `transaction_time` is the same for all statements of a transaction. `clock` returns the present time, and
     `random_bytes` returns the given number of random bytes. `session` calls `nextval` and its like by name, if the
     statement calls any of them. `zone` is the setting TimeZone. `fixed_values` has the result of each `Slot` so far.
+    While a subquery `runs_ahead` of its branch, it must not be the first to use a value that waits for a row.
     """
 
     transaction_time: float
@@ -38,6 +39,7 @@ class Environment:
     session: Callable[..., Value] | None = None
     zone: tzinfo = UTC
     fixed_values: dict[int, FixedValue] = field(default_factory=dict, compare=False)
+    runs_ahead: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -55,7 +55,7 @@ def _evaluated(item: object) -> Sequence[Expression]:
 
 def _guard_applies(root: plan.Root, uses: Uses, known: Container[int]) -> plan.Root:
     def guard(node: plan.Node) -> plan.Node:
-        if not isinstance(node, plan.Apply) or (node.is_lazy and not effects.awaited_values(node)):
+        if not isinstance(node, plan.Apply) or (node.is_lazy and not effects.awaits_fixed_values(node)):
             return node
         return replace(node, guard=_guard(uses.get(node.result_field, ()), node.source.fields, known))
 

@@ -11,6 +11,7 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import (
     Constant,
     Expression,
+    FixedTableCall,
     Operation,
     Slot,
     StoredCall,
@@ -105,14 +106,15 @@ def runs_statements(part: object) -> bool:
 
 def repeats_statements(part: object) -> bool:
     """Return whether it can still do so when its fixed values have been computed."""
-    return any(_runs_statements(each) and not isinstance(each.variant, Slot) for each in plan.operations_in(part))
+    calls = filter(_runs_statements, plan.operations_in(part))
+    return not all(isinstance(each, FixedTableCall) or isinstance(each.variant, Slot) for each in calls)
 
 
-def awaited_values(node: plan.Apply) -> list[Operation]:
-    """Return the fixed values after whose first use a lazy subquery may run ahead, or none if it never may."""
+def awaits_fixed_values(node: plan.Apply) -> bool:
+    """Return whether a subquery is lazy only for its fixed values, so that a run which computes none may go ahead."""
     if not node.is_lazy or has_effect(node.query) or repeats_statements(node.query):
-        return []
-    return [each for each in plan.operations_in(node.query) if _runs_statements(each) or _observes(each)]
+        return False
+    return runs_statements(node.query) or observes(node.query)
 
 
 def one_time_part(condition: Expression | None) -> Expression | None:

@@ -12,6 +12,10 @@ from argosy.sql.functions.environment import Environment, FixedValue
 from argosy.sql.planner.binding.session import call_session
 
 
+class NotReached(Exception):
+    """The signal that a subquery which runs ahead of its branch needs a value that no row has used yet."""
+
+
 class FixedValues:
     """The slots of one statement. Equal operations share a slot.
 
@@ -47,7 +51,7 @@ class FixedValues:
         assert call.function is not None, "the operation calls the session"
         self.was_used = True
         slot = self._slots.setdefault(call, Slot(len(self._slots), runs_statements, observes))
-        return replace(call, function=partial(_first_result, slot.number, call.function), variant=slot)
+        return replace(call, function=partial(_first_result, slot, call.function), variant=slot)
 
 
 def _is_fixed(part: Expression, internal: Container[int]) -> bool:
@@ -56,11 +60,13 @@ def _is_fixed(part: Expression, internal: Container[int]) -> bool:
     return not part.has_effect if isinstance(part, Operation) else not isinstance(part, Field)
 
 
-def _first_result(number: int, compute: Callable[..., Value], environment: Environment, *values: Value) -> Value:
+def _first_result(slot: Slot, compute: Callable[..., Value], environment: Environment, *values: Value) -> Value:
     """Return the result in a slot. Arguments can still differ between grouping sets, and in a bulk INSERT."""
-    known = environment.fixed_values.get(number)
+    known = environment.fixed_values.get(slot.number)
+    if known is None and environment.runs_ahead and (slot.runs_statements or slot.observes):
+        raise NotReached
     unsteady_calls = call_session("unsteady_calls", environment)
     if known is None or known.unsteady_calls != unsteady_calls or not all(map(is_same_value, known.arguments, values)):
         known = FixedValue(values, unsteady_calls, compute(environment, *values))
-        environment.fixed_values[number] = known
+        environment.fixed_values[slot.number] = known
     return known.result

@@ -100,4 +100,6 @@ def computed_once(array: Expression) -> Expression:
 
     # The result hides the calls inside the array, so its class must show them.
     kind = TableCall if effects.runs_statements(array) else StoredCall if effects.runs_code(array) else Operation
+    if kind is TableCall and not effects.repeats_statements(array):
+        kind = nodes.FixedTableCall
     return kind(f"once {array}", used, array.type, array.nullable, compute, strict=False, variant=source)

@@ -41,7 +41,14 @@ def test_fixed_value_bounds_an_index(pg):
 
 
 def test_lookups_with_a_fixed_value_share_round_trips(pg):
-    for value in (*VALUES, "ANY (mine())"):
+    for value in (
+        *VALUES,
+        "ANY (mine())",
+        "ANY (ARRAY[account_of(7)] || 11)",
+        "ALL (mine() || mine())",
+        "coalesce(account_of(7), account_of(8))",
+        "CASE WHEN b.id < 0 THEN account_of(8) ELSE 7 END",
+    ):
         lookup = f"(SELECT b.id FROM item b WHERE b.id = a.id + 1 AND b.account = {value})"
         for output in (lookup, f"CASE WHEN account > 0 THEN {lookup} END"):
             query = f"SELECT count({output}) FROM item a WHERE id <= 100"
@@ -56,6 +63,24 @@ def test_stable_call_runs_at_its_first_use(pg):
             pg.notices()
             pg(f"SELECT CASE WHEN id > me() THEN {value} END FROM item a WHERE id <= {last}")
             assert pg.notices() == notices, value
+
+
+def test_lookup_ahead_of_its_branch_computes_no_value(pg):
+    pg("CREATE FUNCTION noisy() RETURNS int STABLE LANGUAGE sql AS 'SELECT account_of(loud())'")
+    for test in ("7 = noisy()", "7 = ANY (ARRAY[noisy()] || 11)"):
+        for key in ("b.id", "b.id + 0"):
+            lookup = f"(SELECT CASE WHEN b.id = 40 THEN {test} ELSE true END FROM item b WHERE {key} = a.id)"
+            for skipped, notices in ((40, []), (41, ["called"])):
+                pg.notices()
+                output = f"CASE WHEN id <> me() + {skipped - 7} THEN {lookup} END"
+                assert pg(f"SELECT count({output}) FROM item a WHERE id <= 60") == [(59,)]
+                assert pg.notices() == notices, output
+
+
+def test_cursor_has_the_settings_of_its_declaration_in_all_rows(pg):
+    pg(f"BEGIN; DECLARE c CURSOR FOR SELECT {CALLS[0]}, me() FROM generate_series(1, 5000)")
+    pg("SET app.account = '8'")
+    assert pg("FETCH ALL FROM c") == [(7, 7)] * 5_000
 
 
 def test_summary_counts_the_round_trips_of_expressions(pg):

@@ -497,3 +497,4 @@ class Tag:
     LOCKED_COMMIT_REQUEST: Final = 1_021
     CHECKED_PREWRITE: Final = 1_022
     END_TXN: Final = 1_023
+    CHECK_FOR_COMMIT: Final = 1_024

@@ -245,7 +245,7 @@ class Outbox(PeerConnections):
         """Ask the driver to close a connection."""
         self._disconnects.append(conn_id)
 
-    def drain_into(self, effects: Effects, now: float) -> None:
+    def drain_into(self, effects: Effects, now: float, requests_first: bool = False) -> None:
         """Move all queued messages into `effects`. Snapshot chunks precede the Raft message that offers them."""
         sends = effects.sends
         if self._heartbeats:
@@ -257,6 +257,8 @@ class Outbox(PeerConnections):
             self._snapshots = []
         if self._support:
             self._drain_rows(SUPPORT, self._support, effects, now)
+        if requests_first:
+            self._drain_rows(REQUESTS, self._requests, effects, now)
         if self._raft:
             self._drain_rows(RAFT, self._raft, effects, now)
         if self._requests:

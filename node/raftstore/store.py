@@ -157,6 +157,8 @@ class Store(StoreContext):
         if self._has_pending_sends or self._resumptions or self._apply_queue or self.dispatcher.deferred.count:
             return self.now
         earliest = self.coroutines.wake_at
+        if self.log_batcher.batch and self.log_batcher.held_until:
+            earliest = min(earliest, self.log_batcher.held_until)
         if self.outbox.detector.wake_at < earliest:
             earliest = self.outbox.detector.wake_at
         if self.liveness.wake_at < earliest:
@@ -249,7 +251,8 @@ class Store(StoreContext):
         has_waves = self.dispatcher.waves is not None  # The end of a late wave schedules its groups.
         if (self.dispatcher.batched or has_waves) and (self.dispatcher.release_batches() or has_waves):
             self._run_until_idle()
-        record = self.log_batcher.pop_record() if self.log_batcher.batch else None
+        is_log_held = now < self.log_batcher.held_until
+        record = self.log_batcher.pop_record() if self.log_batcher.batch and not is_log_held else None
         gather_seconds = self._waves.meter.gather_seconds if has_waves else 0.0
         effects = Effects([], [], [], record, self.stop_reason, gather_seconds)
         if effects.record is not None and not self.has_ample_room and self.state.load() >= FLUSH_LOAD:
@@ -259,7 +262,7 @@ class Store(StoreContext):
         if self.reply_budget.total:
             self._close_stalled_clients()
         if not self.outbox.is_unused:
-            self.outbox.drain_into(effects, now)
+            self.outbox.drain_into(effects, now, requests_first=is_log_held)
         self._has_pending_sends = False
         return effects
 

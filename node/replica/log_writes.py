@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
+from argosy.node.base.config import BATCH_WAIT_SECONDS
 from argosy.node.protocol.events import GroupRecord, LogRecord
 from argosy.node.replica.context import AddressedMessages, OutgoingMessages, StoreContext
 from argosy.node.replica.replica import Replica
@@ -10,6 +11,8 @@ from argosy.node.replica.replica import Replica
 # With a lower limit, the replicas of a group would wait for one disk after another. Without a limit, a stalled disk
 # would be given records forever.
 RECORDS_IN_FLIGHT_MAX: Final = 4
+SLOW_SYNC_SECONDS: Final = 0.004  # A faster disk is done before the entries of other leaders can arrive.
+GATHER_FRACTION: Final = 0.1  # of a sync, for which a slow disk waits for such entries
 # Each waiter is a replica, its last term and index at the time of the write, and the messages to send after the sync.
 SyncWaiters = list[tuple[Replica, int, int, AddressedMessages]]
 LogWrite = tuple[Replica, GroupRecord, AddressedMessages]  # A change, and the messages to send when it is durable.
@@ -28,6 +31,7 @@ class LogWriteBatcher:
         self.batch: list[GroupRecord] = []  # The changes that this step must persist.
         # Whether so many records are in flight that new commands should be batched for a later one.
         self.is_busy = False
+        self.held_until = 0.0  # `batch` keeps collecting until this time, unless it is 0.
         self._next_sequence = 1  # The sequence of the record being collected. Its replicas share this int object.
         self._in_flight: dict[int, SyncWaiters] = {}
         self._last_progress_at = 0.0  # The time of the last sync, or of the first write after the log store was idle.
@@ -49,6 +53,11 @@ class LogWriteBatcher:
         self._sync_total = 0.0
         return max(self._sync_mean, self.stall_seconds)
 
+    def expect_entries(self) -> None:
+        """Let an idle, slow disk wait briefly for entries that other leaders are about to send (rule C10)."""
+        if self._sync_mean >= SLOW_SYNC_SECONDS and not (self._in_flight or self.batch):
+            self.held_until = self._store.now + min(GATHER_FRACTION * self._sync_mean, BATCH_WAIT_SECONDS)
+
     def probe(self) -> None:
         """Write a record that changes nothing, unless other writes measure the disk."""
         group_id = next(iter(self._store.replicas.by_group), None)
@@ -68,6 +77,7 @@ class LogWriteBatcher:
             self._last_progress_at = self._store.now
         self._in_flight[self._next_sequence] = self._batch_waiters
         self._next_sequence += 1
+        self.held_until = 0.0
         self.batch, self._batch_waiters = [], []
         self.is_busy = len(self._in_flight) >= RECORDS_IN_FLIGHT_MAX
         return record

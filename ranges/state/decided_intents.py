@@ -27,6 +27,7 @@ class DecidedIntents:
     def __init__(self, range_version: int) -> None:
         self.range_version = range_version
         self.by_key: dict[bytes, Decision] = {}
+        self.due_at = 0.0  # when the oldest of them gets an entry of its own
         self.is_awaited = Signal()
         self.has_successor = False
 

@@ -220,6 +220,12 @@ class TransactionState(codec.FastStruct, eq=False):
             self.scope.commits = True  # Outside a block, a query is then retried like a write.
             raise
 
+    def offer_snapshot_to_commit(self) -> None:
+        """Spare the commit of a single statement its fresh timestamp, unless it must follow something (rule C9)."""
+        attempt = self.transaction.state
+        if self.scope.autocommit and self.outbox is None and self._reserved_ts < attempt.start_ts:
+            attempt.statement_ts = attempt.start_ts
+
     def prepare_commit(self) -> None:
         """Make the commit follow the reservations of the values that were drawn, and publish no outdated schema.
 

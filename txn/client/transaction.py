@@ -486,6 +486,7 @@ class KvTransaction:
         """
         self._require_writable()
         self.state.fresh_commit = True
+        self.state.statement_ts = 0
 
     def add_guard(self, guard: CommitGuard) -> None:
         """Make the commit depend on a condition."""

@@ -126,6 +126,7 @@ class TxnState:
 
     # Few transactions change these options of the commit.
     copied_bytes = 0  # as in `CommitSet`
+    statement_ts = 0  # the snapshot of a single statement, if that is fresh enough for its commit (rule C9)
     aborts_at_lock = False  # whether the commit gives up at a firm lock, because its caller does the waiting
 
     def __init__(

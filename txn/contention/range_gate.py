@@ -63,8 +63,7 @@ class RangeGate(WriteGate):
                 remaining = (patience if owner.write_delay == FIRM else owner.write_delay) - waited
                 if remaining <= 0:
                     return Answer(locked_by_lock(write[0]))
-                owner.released = owner.released or Signal()
-                return Wait(("lock", owner.id), _wait_for(owner.released), remaining)
+                return Wait(("lock", owner.id), _wait_for(owner.next_release()), remaining)
         return None
 
     def on_written(self, writes: Sequence[KeyWrite], priority: int) -> None:

@@ -33,7 +33,12 @@ class Owner(FastStruct, eq=False):
     lowest: bytes = b"\xff"
     highest: bytes = b""
     waiters: "list[Waiter]" = field(default_factory=list)
-    released: Signal | None = None  # Delayed writes create this signal. The next release of a lock sets and removes it.
+    released: Signal | None = None  # The next release of a lock sets and removes this signal.
+
+    def next_release(self) -> Signal:
+        """Return a signal that the owner's next release of a lock sets."""
+        self.released = self.released or Signal()
+        return self.released
 
     def locks_in(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, Modes]]:
         """Yield the keys of `held` in [start, end) and its prefixes that reach into it, with their modes."""

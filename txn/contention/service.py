@@ -2,11 +2,12 @@
 
 from collections.abc import Callable, Sequence
 from itertools import islice
+from operator import attrgetter
 from typing import Final
 
 from argosy.node.base.codec import Message
 from argosy.node.base.config import PD_GROUP_ID
-from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Signal, Sleep, Spawn, Wait
+from argosy.node.base.coroutine import LOCAL_NODE, Coro, Gather, Send, Signal, Sleep, Spawn, Wait
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound, Refused
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import PLANES_VERSION
@@ -46,7 +47,7 @@ from argosy.txn.contention.messages import (
     GetRival,
     TurnResponse,
 )
-from argosy.txn.contention.modes import NO_MODES, PREFIX_MODES, TURN
+from argosy.txn.contention.modes import EXCLUSIVE_MODES, NO_MODES, PREFIX_MODES, TURN
 from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM, RangeGate
 from argosy.txn.contention.ranking import ContentionRanking
 from argosy.txn.contention.records import Owner, Waiter
@@ -302,6 +303,10 @@ class LockService:
         is_for_keys = not message.modes & PREFIX_MODES
         if is_for_keys and not (gate.machine.start <= min(keys) and max(keys) < gate.machine.end):
             return gate.machine.routing_error(request.range_version)
+        if (message.limit or not message.wait_seconds) and (ending := self._ending_blockers(message)):
+            yield Gather(tuple([iter(Wait(each.next_release(), BRIEF_DELAY_SECONDS)) for each in ending]))
+            if not gate.is_current:
+                return TAKING_OVER
         if type(message) is ProbeLocks:
             return self._probe(message)
         owner = self._admit(request, message.owner_id, message.priority)
@@ -333,6 +338,22 @@ class LockService:
         if message.returns_value:
             return _with_value((yield _read(request, keys[0])), is_locked=True, waited=waited)
         return (yield from self._check(request, message, keys, waited))
+
+    def _ending_blockers(self, message: LockKeys) -> list[Owner]:
+        """Return the blockers whose clients may already know that they have committed (rule X7).
+
+        A request that skips rows has read them, and so has already waited for the intents of exclusive holders.
+        """
+        table = self.table
+        if not any(map(attrgetter("is_committing"), table.owners.values())):
+            return []
+        owner = table.owners.get(message.owner_id) or Owner(message.owner_id, message.priority)
+        ending: dict[Owner, None] = {}
+        for key in table.blocked_keys(owner, message.keys, message.modes, message.inside):
+            for other in table.blockers(owner, key, message.modes, message.inside):
+                if other.is_committing and not (message.limit and other.held.get(key, NO_MODES) & EXCLUSIVE_MODES):
+                    ending[other] = None
+        return list(ending)
 
     def _probe(self, message: ProbeLocks) -> KeysLocked:
         owner = self.table.owners.get(message.owner_id) or Owner(message.owner_id, message.priority)
@@ -404,10 +425,6 @@ class LockService:
                 return LockBlocked(waiter.key, ())
             if table.try_lock(owner, waiter.key, waiter.modes, waiter.inside):  # It was released during the read.
                 return None
-        if not message.wait_seconds and all(
-            each.is_committing for each in table.blockers(owner, waiter.key, waiter.modes, waiter.inside, waiter)
-        ):
-            deadline += BRIEF_DELAY_SECONDS
         if deadline > self._store.now:
             if len(self.waiting) >= WAITERS_MAX:
                 return AT_LIMIT

@@ -208,6 +208,8 @@ class TxnCoordinator:
         """
         try:
             routes = self._router.range_cache.route_keys(txn.keys)
+            if self._ender is not None and len({node for _, node, _ in routes}) > 1:
+                self._ender.log.expect_entries()
             if routes:
                 yield Gather(tuple([self._prewrite_route(txn, route) for route in routes]))
             else:
@@ -375,9 +377,9 @@ class TxnCoordinator:
         return TxnAborted()
 
     def _end(self, txn: CommitState, commit_ts: int, has_record: bool) -> Coro[Committed]:
-        """Release what a committed transaction holds. Only a lock without an intent delays the reply (rule X7)."""
+        """Release what a committed transaction holds. Only the locks of a larger one delay the reply (rule X7)."""
         release = self._release(txn, commit_ts, has_record)
-        if txn.owner_id and not (txn.reads_in_write_set and txn.is_small):
+        if txn.owner_id and not txn.is_small:
             yield from release
         else:
             yield Spawn(release)

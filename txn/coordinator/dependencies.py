@@ -11,8 +11,8 @@ from argosy.ranges.routing.router import MOVED, Router
 from argosy.txn.coordinator.commit_state import CommitState
 from argosy.txn.protocol.config import CHECK_KEYS_MAX
 from argosy.txn.protocol.replies import KeysChecked
-from argosy.txn.requests.check import CheckKeys, dependency_holds
-from argosy.txn.requests.locked_commit import LockedCommitRequest
+from argosy.txn.requests.check import dependency_holds
+from argosy.txn.requests.locked_commit import CheckForCommit, LockedCommitRequest
 
 
 def assign_dependencies(range_cache: RangeCache, txn: CommitState, request: LockedCommitRequest) -> dict[bytes, int]:
@@ -43,7 +43,7 @@ def check_dependencies(router: Router, txn: CommitState, since_ts: dict[bytes, i
     """Return whether dependencies, which are in key order, are known to hold at the transaction's `start_ts`."""
 
     def check(keys: tuple[bytes, ...]) -> Coro[bool | EpochNotMatch]:
-        query = CheckKeys(keys, tuple([since_ts[key] for key in keys]), txn.start_ts)
+        query = CheckForCommit(keys, tuple([since_ts[key] for key in keys]), txn.start_ts, txn.owner_id)
         result = yield from router.call(keys[0], query, txn.deadline - router.now(), follow_range_change=False)
         if result.reply is MOVED:
             return MOVED

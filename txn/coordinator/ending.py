@@ -21,7 +21,7 @@ from argosy.txn.protocol.config import SHARDED_COMMIT_VERSION
 from argosy.txn.protocol.validation import are_valid_keys, is_valid_txn_id, require
 from argosy.txn.requests.resolve import WAITING_KEYS_MAX, ResolveIntents
 
-HOLD_SECONDS: Final = 0.05  # how long resolutions wait for another entry of their range
+HOLD_SECONDS: Final = 0.2  # how long resolutions wait for another entry of their range
 NOT_LED: Final = Refused("this node no longer leads one of the transaction's ranges")
 
 RangePart = tuple[int, int, tuple[bytes, ...]]  # a group id, its range version, and the keys of its intents
@@ -73,6 +73,7 @@ class TxnEnder:
 
     def __init__(self, store: Store, router: Router, resolver: IntentResolver, unlock: Unlock) -> None:
         self.unlock = unlock
+        self.log = store.log_batcher
         self._store = store
         self._router = router
         self._resolver = resolver
@@ -132,6 +133,8 @@ class TxnEnder:
         decided = leader_state.decided
         if decided is None or decided.range_version != machine.range_version:
             decided = leader_state.decided = _Resolutions(machine.range_version)
+        if not decided.by_key:
+            decided.due_at = self._store.now + HOLD_SECONDS
         decided.by_key.update(dict.fromkeys(keys, decision))
         machine.mvcc.note_commit_bound(decision.txn_id, (decision.commit_ts, True))
         if machine.mvcc.observer is not None or len(decided.by_key) >= WAITING_KEYS_MAX:
@@ -143,7 +146,10 @@ class TxnEnder:
 
     def _hold(self, decided: DecidedIntents) -> Coro[None]:
         """Resolve the intents that no other entry has taken along in time."""
-        yield Wait(decided.is_awaited, HOLD_SECONDS)
+        due_at = 0.0
+        while decided.by_key and due_at < decided.due_at and not decided.is_awaited.is_set:
+            due_at = decided.due_at
+            yield Wait(decided.is_awaited, due_at - self._store.now)
         self._held.remove(decided)
         decided.is_awaited.clear()
         if decided.by_key:

@@ -146,6 +146,20 @@ class LockedCommitRequest(CommitRequest, Message, frozen=True, tag=Tag.LOCKED_CO
         )
 
 
+class CheckForCommit(CheckKeys, Message, frozen=True, tag=Tag.CHECK_FOR_COMMIT):
+    """A coordinator's check of the dependencies in a range that gets no prewrite (rule C9)."""
+
+    owner_id: bytes
+    permission: ClassVar[Permission] = "node"
+    since: ClassVar[int] = SHARDED_COMMIT_VERSION
+
+    def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
+        """Note that the owner is committing (rule X7), and read the keys."""
+        if (gate := machine.active_leader_state.write_gate) is not None:
+            gate.on_committing(self.owner_id)
+        return CheckKeys.read(self, machine, request, now)
+
+
 class CheckedPrewrite(Prewrite, Message, frozen=True, tag=Tag.CHECKED_PREWRITE):
     """A prewrite, provided that the dependencies `checked_keys` hold at `start_ts` (rule C9).
 

@@ -27,6 +27,7 @@ def prepare_commit(state: TransactionState, engine: EngineResources) -> Coro[boo
     if session.temporary_schema:
         yield from prepare_temporary_commit(state)
     if state.is_read_committed:
+        state.offer_snapshot_to_commit()
         next_snapshot(transaction)  # The last statement's own reads are no dependencies.
         if state.rechecks:
             state.catalog.recheck_constraints = partial(recheck_constraints, state)

@@ -98,6 +98,7 @@ class LockTerms:
     dependencies: CheckKeys
     max_commit_ts: int
     may_span_ranges: bool = False
+    check_ts: int = 0  # a timestamp of the transaction that can replace the fresh one of rule C9
     are_released: bool = False
 
 
@@ -362,7 +363,9 @@ class TxnCommitter:
         """Commit from a fresh timestamp, at which the ranges check the dependencies (rule C9). An abort returns 0."""
         if commit_set.size > CHUNK_BYTES_MAX or leases_named_by(commit_set.writes):
             return 0
-        commit_set.start_ts = yield from fresh_timestamp(self._router, deadline - self._router.now())
+        commit_set.start_ts = terms.check_ts or (
+            yield from fresh_timestamp(self._router, deadline - self._router.now())
+        )
         if commit_set.start_ts > terms.max_commit_ts:
             return 0
         try:

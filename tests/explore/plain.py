@@ -1,0 +1,143 @@
+"""The scenarios for commits without locks. The leader of a transaction's lowest written key coordinates it."""
+
+from argosy.ranges.placement.protocol.admin import AdminSplit
+from argosy.ranges.placement.protocol.merge import AdminMerge
+from argosy.txn.protocol.replies import Committed, PrewriteResponse
+from argosy.txn.requests.read import Refresh
+from argosy.txn.requests.resolve import RollbackKey
+from argosy.txn.requests.write import OnePhaseCommit, Prewrite
+from tests.explore.play import Play, by_name
+from tests.explore.stage import A1, A2, A3, B1, B2, B3, V2, V3
+
+ROUND_SECONDS = 0.005  # enough for a request and its round of consensus
+
+
+def transfers(play: Play) -> None:
+    """Two transfers from different coordinators share an account, and a third transaction reads."""
+    first = play.do(play.begin().append(A1, A3))
+    second = play.do(play.begin().append(A2, A3))
+    reader = play.do(play.begin().read(B1))
+    play.explore()
+    play.start(first.commit())
+    play.start(second.commit())
+    play.do(reader.read(A3, A1).commit())
+
+
+def write_skew(play: Play) -> None:
+    """Each of two pushed transactions reads a key that the other writes."""
+    first = play.do(play.begin().read(A3).append(A1, A2))
+    second = play.do(play.begin().read(B1).append(A3))
+    play.do(play.begin().read(A2).commit())
+    play.do(second.read(A1))
+    play.explore()
+    play.start(first.commit())
+    play.sleep(ROUND_SECONDS)
+    play.start(second.commit())
+
+
+def one_range(play: Play) -> None:
+    """Pushed one-phase commits form a write skew, and readers arrive while they are in flight."""
+    first = play.do(play.begin().read(B2).append(A2))
+    second = play.do(play.begin().scan(A2, A2).append(B2))
+    play.do(play.begin().read(A2).commit())
+    reader = play.do(play.begin().read(A1))
+    scanner = play.do(play.begin().read(A1))
+    play.explore()
+    play.start(first.commit())
+    play.start(reader.read(A2).commit())
+    play.start(scanner.scan(A2, B2).commit())
+    play.do(first)
+    play.do(second.commit())
+
+
+def blind_writes(play: Play) -> None:
+    """A put, an older commit and a prewrite of one key are in flight together, with a reader between them."""
+    older = play.do(play.begin().read(A2).write(b"7", V2))
+    oldest = play.do(play.begin().read(A2).write(b"8", V2))
+    reader = play.do(play.begin().read(A1))
+    play.explore()
+    play.slow_sync(2)
+    play.start(oldest.commit())
+    play.start(older.commit())
+    play.start(play.begin().put(V2))
+    play.sleep(ROUND_SECONDS)
+    play.start(reader.read(V2).commit())
+
+
+def dead_coordinator(play: Play) -> None:
+    """A coordinator dies with all intents written, before the refresh that would have failed."""
+    writer = play.do(play.begin().read(A1).append(A2, A3))
+    play.do(play.begin().read(A3).append(A1).commit())
+    play.start(writer.commit())
+    play.catch(Refresh)
+    play.kill(2)
+    play.wait(lambda: play.stage.leader(A2))
+    play.explore()
+    play.do(play.begin().read(A3).commit())
+
+
+def late_prewrite(play: Play) -> None:
+    """A reader rolls back a key just as its prewrite arrives."""
+    play.start(play.begin().append(A2, A3).commit())
+    prewrite = play.catch(Prewrite)
+    play.start(play.begin().read(A2, A3).commit())
+    rollback = play.catch(RollbackKey)
+    play.explore()
+    play.release(prewrite)
+    play.release(rollback)
+
+
+def lost_prewrite_reply(play: Play) -> None:
+    """A reader recovers a commit whose coordinator lacks a reply, and the coordinator then repeats the prewrite."""
+    play.start(play.begin().read(A1).append(A2).write(b"7", V3).commit())
+    play.catch(PrewriteResponse)
+    play.explore()
+    play.do(play.begin().read(V3, A2).commit())
+
+
+def lost_reply(play: Play) -> None:
+    """The reply to a one-phase commit is lost, and another transaction writes the key before the next attempt."""
+    writer = play.do(play.begin().append(A2))
+    play.explore()
+    play.start(writer.commit())
+    play.catch(Committed)
+    play.do(play.begin().append(A2).commit())
+
+
+def split(play: Play) -> None:
+    """A range splits between the keys of a one-phase commit, and a client with the old route reads."""
+    writer = play.do(play.begin().append(A2, B2))
+    play.do(play.begin().scan(A2, B2).commit())
+    play.start(writer.commit())
+    commit = play.catch(OnePhaseCommit)
+    play.explore()
+    has_split = play.administer(AdminSplit(B2))
+    play.release(commit)
+    play.wait(has_split)
+    play.do(play.begin().read(B2).commit())
+
+
+def merge(play: Play) -> None:
+    """An old transaction writes a key that was read before and during the merge of its range."""
+    writer = play.do(play.begin().append(A3))
+    play.do(play.begin().read(A3).commit())
+    play.explore()
+    has_merged = play.administer(AdminMerge(A3))
+    play.wait(has_merged)
+    play.expect(play.stage.leader(A2) == play.stage.leader(A3), "the ranges merge")
+    play.do(writer.commit())
+
+
+def leader_change(play: Play) -> None:
+    """An old transaction writes a key that only the previous leader knows to be read (rule L2)."""
+    writer = play.do(play.begin().read(B3).append(B2))
+    play.do(play.begin().scan(A2, B2).append(B3).commit())
+    play.explore()
+    play.move_leader(B2, 3)
+    play.do(writer.commit())
+
+
+SCENARIOS = by_name(
+    *(transfers, write_skew, one_range, blind_writes, dead_coordinator, late_prewrite),
+    *(lost_prewrite_reply, lost_reply, split, merge, leader_change),
+)

@@ -1,0 +1,179 @@
+"""The transactions of a scenario. They read and append to lists, so the checker of serializability can judge them.
+
+Every list exists at the start. A delete counts as the append of `DELETED` to an empty list, which makes a KEY SHARE
+lock a read of that list.
+"""
+
+from typing import Self
+
+from argosy.node.base.coroutine import Coro
+from argosy.testing.checkers.history import Outcome
+from argosy.testing.checkers.serializability import Items, ListAppend, ListRead, TxnAttempt, TxnStep
+from argosy.testing.runner.simulation import SimClient
+from argosy.txn.client.commit.committer import conflict_error
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.locks.held import locks_of
+from argosy.txn.client.locks.locker import Locker
+from argosy.txn.client.reads.pinned import PinnedKey
+from argosy.txn.client.revalidation import next_snapshot
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.client.txn_state import Revalidation, TxnState
+from argosy.txn.contention.modes import NO_KEY_UPDATE, Mode
+from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
+from tests.explore.stage import CATALOG, LISTS
+
+DELETED = 0
+
+
+class Script:
+    """One attempt of a transaction. Its methods queue actions, which `perform` runs. `outcome` is set at its end."""
+
+    def __init__(self, number: int, client: SimClient, database: KvDatabase) -> None:
+        self.client = client
+        self.outcome: Outcome | None = None
+        self.is_running = False
+        self._number = number
+        self._database = database
+        self._transaction = database.begin()
+        self._began_at = self._ended_at = client.world.now
+        self._actions: list[Coro[object]] = []
+        self._steps: list[TxnStep] = []
+        self._values: dict[bytes, bytes | None] = {}
+
+    def read(self, *keys: bytes) -> Self:
+        """Read keys at the transaction's snapshot."""
+        return self._then(*map(self._read, keys))
+
+    def scan(self, first: bytes, last: bytes) -> Self:
+        """Read the keys from `first` through `last` with a scan."""
+        return self._then(self._scan(first, last))
+
+    def append(self, *keys: bytes) -> Self:
+        """Read lists, and append the transaction's number to each."""
+        return self._then(*map(self._append, keys))
+
+    def write(self, value: bytes | None, *keys: bytes) -> Self:
+        """Write keys without reading them. None deletes a list."""
+        return self._then(*[self._write(key, value) for key in keys])
+
+    def lock(self, mode: Mode, *keys: bytes) -> Self:
+        """Lock and read each key, as a statement does under READ COMMITTED."""
+        return self._then(*[self._lock(key, mode) for key in keys])
+
+    def update(self, *keys: bytes) -> Self:
+        """Lock lists, and append to them."""
+        return self.lock(NO_KEY_UPDATE, *keys).append(*keys)
+
+    def pin(self) -> Self:
+        """Depend on the catalog through a pin."""
+        return self._then(self._pin())
+
+    def commit(self) -> Self:
+        """Commit, without a retry."""
+        return self._then(self._end(self._transaction.commit()))
+
+    def get(self, key: bytes) -> Self:
+        """Read a key outside a transaction."""
+        return self._then(self._end(self._get(key)))
+
+    def put(self, key: bytes) -> Self:
+        """Write a number outside a transaction."""
+        return self._then(self._end(self._database.put(key[1:], b"%d" % self._number)))
+
+    def perform(self) -> Coro[None]:
+        """Run the queued actions. Those after a failure are skipped."""
+        while self._actions and self.outcome is None:
+            try:
+                yield from self._actions.pop(0)
+            except OutcomeUnknown:
+                self.outcome = Outcome.UNKNOWN
+            except (Aborted, Unavailable):
+                self.outcome = Outcome.FAILED
+                self._transaction.rollback()
+            self._ended_at = self.client.world.now
+        yield from self._transaction.release_locks()
+        self.is_running = False
+
+    def attempt(self) -> TxnAttempt:
+        """Return what the transaction did, for the checker."""
+        assert self.outcome is not None, "a scenario must end each of its transactions"
+        steps = tuple(each for each in self._steps if each.key in LISTS)
+        return TxnAttempt(self._began_at, self._ended_at, self.outcome, self._number, steps)
+
+    def _then(self, *actions: Coro[object]) -> Self:
+        self._actions += actions
+        return self
+
+    def _note(self, key: bytes, value: bytes | None) -> None:
+        self._values[key] = value
+        self._steps.append(ListRead(key, _items(value)))
+
+    def _read(self, key: bytes) -> Coro[None]:
+        self._note(key, (yield from self._transaction.in_keyspace(key[:1]).get(key[1:])))
+
+    def _get(self, key: bytes) -> Coro[None]:
+        self._note(key, (yield from self._database.get(key[1:])))
+
+    def _scan(self, first: bytes, last: bytes) -> Coro[None]:
+        rows = dict((yield from self._transaction.scan(first[1:], last[1:] + b"\x00")))
+        for key in LISTS:
+            if first <= key <= last:
+                self._note(key, rows.get(key[1:]))
+
+    def _append(self, key: bytes) -> Coro[None]:
+        if key not in self._values:
+            yield from self._read(key)
+        yield from self._write(key, b"%s %d" % (self._values[key], self._number))
+        self._steps.append(ListAppend(key, self._number))
+
+    def _write(self, key: bytes, value: bytes | None) -> Coro[None]:
+        yield from ()
+        self._transaction.in_keyspace(key[:1]).write_many({key[1:]: value})
+        if value is None:
+            self._steps.append(ListAppend(key, DELETED))
+
+    def _lock(self, key: bytes, mode: Mode) -> Coro[None]:
+        transaction = self._transaction
+        transaction.state.is_read_committed = True
+        transaction.state.locker = transaction.state.locker or Locker(self._database, is_firm=True)
+        transaction.require_fresh_commit()
+        next_snapshot(transaction)
+        value = yield from locks_of(transaction).acquire_early(key, mode, b"", lambda: transaction.get(key[1:]))
+        yield from locks_of(transaction).acquire((key,), mode)
+        self._note(key, value)
+        next_snapshot(transaction)
+
+    def _pin(self) -> Coro[None]:
+        pinned = PinnedKey(self._database, CATALOG)
+        value = yield from pinned.read(self._transaction.state)
+        self._note(CATALOG, value)
+        self._transaction.state.revalidation = _CatalogDependency(pinned, value)
+
+    def _end(self, action: Coro[object]) -> Coro[None]:
+        yield from action
+        self.outcome = Outcome.OK
+
+
+class _CatalogDependency(Revalidation):
+    """A dependency like that of a SQL transaction, which every schema change concerns."""
+
+    key = CATALOG
+
+    def __init__(self, pinned: PinnedKey, value: bytes | None) -> None:
+        self._pinned = pinned
+        self._value = value
+
+    def valid_until(self, state: TxnState) -> int:
+        pin = self._pinned.current
+        return 0 if pin is None else pin.until_ts
+
+    def read(self, transaction: KvTransaction) -> Coro[None]:
+        if (yield from self._pinned.read(transaction.state)) != self._value:
+            raise conflict_error(CATALOG)
+
+    def recheck(self, transaction: KvTransaction) -> Coro[None]:
+        yield from ()
+
+
+def _items(value: bytes | None) -> Items:
+    return (DELETED,) if value is None else tuple(map(int, value.split()))

@@ -8,10 +8,11 @@ from unittest.mock import patch
 import pytest
 
 from argosy.node.base.coroutine import Gather, Sleep
-from argosy.node.protocol.messages import TransferLeader
+from argosy.node.protocol.messages import Done, TransferLeader
 from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.sql.storage.catalog import all_tables
-from argosy.testing.controls import ReadyCluster, split_at
+from argosy.testing.controls import ReadyCluster
 from argosy.testing.runner import simulation
 from argosy.testing.sim.network import LinkModel
 from argosy.testing.workloads.sql.connections import query
@@ -38,8 +39,11 @@ class ShardedTable:
         (table,) = cluster.run(all_tables(cluster.core.with_keyspace(SQL_SPACE).read_at(cluster.core.router.latest_ts)))
         self.keys = [SQL_SPACE + table.row_key((2 * each + 1,)) for each in range(ranges)]
         for key in self.keys[1:]:
-            cluster.run(split_at(cluster.core.router, key))
+            while type(cluster.run(cluster.core.router.call_pd(AdminSplit(key), END_SECONDS))) is not Done:
+                cluster.advance(0.2)
+        self.sql("a", "SELECT * FROM s")  # The client learns the routes.
         self.move_leaders(0)
+        assert len({cluster.core.router.range_cache.find(key).group_id for key in self.keys}) == ranges
 
     def sql(self, name, text):
         return self.cluster.run(query(self.connections.session(name), text, ()))

@@ -125,14 +125,16 @@ class LoadMeter:
             if status is not None and status.fault_tolerance:
                 return
 
-    def _split(self, keys: list[bytes]) -> Coro[None]:
+    def _split(self, keys: list[bytes], key_space: bytes = USER_SPACE) -> Coro[None]:
         """Split at the middle key, and then in both halves at once."""
         if keys:
             middle = len(keys) // 2
-            request = AdminSplit(USER_SPACE + keys[middle])
-            while (yield from self._router.call_pd(request, REQUEST_SECONDS)) != Done():
-                yield Sleep(POLL_SECONDS)
-            yield from Gather((self._split(keys[:middle]), self._split(keys[middle + 1 :])))
+            yield from self._request(AdminSplit(key_space + keys[middle]))
+            yield from Gather((self._split(keys[:middle], key_space), self._split(keys[middle + 1 :], key_space)))
+
+    def _request(self, request: AdminSplit | MoveLeader) -> Coro[None]:
+        while (yield from self._router.call_pd(request, REQUEST_SECONDS)) != Done():
+            yield Sleep(POLL_SECONDS)
 
     def _place_leaders(self) -> Coro[None]:
         """Deal out the leaders from the last node on, because the first one leads the placement driver."""

@@ -11,6 +11,7 @@ from argosy.bench.scenarios.cost.embedded import measure_operations, measure_sta
 from argosy.bench.scenarios.cost.load import LoadMeter, SpreadMeter
 from argosy.bench.scenarios.cost.meter import Cost, CostMeter
 from argosy.bench.scenarios.cost.operations import Operations
+from argosy.bench.scenarios.cost.sharded import ShardedMeter
 from argosy.bench.scenarios.cost.sql_client import SqlClient
 from argosy.gateway.base.log import node_log
 
@@ -29,6 +30,11 @@ def run(progress: ProgressFn) -> Iterator[ResultRow]:
         meter = CostMeter()
         for name, cost in measure_bulk(meter, SqlClient(meter.database, log)).items():
             yield {"operation": name} | {field: getattr(cost, field) for field in FIELDS}
+        if not IS_COMPILED:
+            progress("sharding the tables over three nodes")
+            sharded = ShardedMeter()
+            costs = sharded.measure_all(Operations(sharded.database, SqlClient(sharded.database, log)))
+            yield from ({"operation": f"{name}-sharded", **each._asdict()} for name, each in costs.items())
     if not IS_COMPILED:
         progress("running concurrent clients on three nodes")
         yield {"operation": "put-1-range", **LoadMeter(ranges=1).measure_puts()._asdict()}

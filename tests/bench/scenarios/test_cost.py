@@ -14,6 +14,7 @@ from argosy.bench.scenarios.cost.embedded import EmbeddedCost, StartCost
 from argosy.bench.scenarios.cost.load import LoadCost
 from argosy.bench.scenarios.cost.meter import Cost, CostMeter
 from argosy.bench.scenarios.cost.run import run
+from argosy.bench.scenarios.cost.sharded import ShardedCost
 from argosy.node.base.coroutine import Gather
 from argosy.txn.leases.attachments import Lifetime
 from argosy.txn.leases.client import lease_client
@@ -36,6 +37,19 @@ BUDGETS = {
     "index-10000-rows": Cost(client_calls=7_000, node_calls=3_200, requests=39, log_entries=5, syncs=5),
     "delete-1000-rows": Cost(client_calls=3_500, node_calls=1_000, requests=9, log_entries=1, syncs=1),
 }
+SHARDED_BUDGETS = {
+    "put-sharded": ShardedCost(client_calls=35, node_calls=330, log_entries=1, round_trips=3),
+    "get-sharded": ShardedCost(client_calls=31, node_calls=40, log_entries=0, round_trips=1),
+    "transfer-sharded": ShardedCost(client_calls=170, node_calls=1_440, log_entries=4, round_trips=6),
+    "select-only-sharded": ShardedCost(client_calls=89, node_calls=109, log_entries=0, round_trips=1),
+    "simple-update-sharded": ShardedCost(client_calls=910, node_calls=1_570, log_entries=4, round_trips=10),
+    "tpcb-like-sharded": ShardedCost(client_calls=1_350, node_calls=2_960, log_entries=8, round_trips=15),
+    "new-order-sharded": ShardedCost(client_calls=6_020, node_calls=9_230, log_entries=12, round_trips=77),
+    "orm-select-sharded": ShardedCost(client_calls=141, node_calls=114, log_entries=0, round_trips=1),
+    "orm-insert-sharded": ShardedCost(client_calls=830, node_calls=1_950, log_entries=4, round_trips=13),
+    "put-ttl-sharded": ShardedCost(client_calls=179, node_calls=1_460, log_entries=4, round_trips=5),
+    "add-ttl-sharded": ShardedCost(client_calls=48, node_calls=370, log_entries=1, round_trips=3),
+}
 LOAD_BUDGETS = {
     "put-1-range": LoadCost(client_calls=24, node_calls=58, frames=0.15, socket_writes=0.15, syncs=0.06, steps=0.2),
     "put-100-ranges": LoadCost(client_calls=24, node_calls=140, frames=0.3, socket_writes=0.3, syncs=0.11, steps=0.27),
@@ -56,7 +70,7 @@ EMBEDDED_BUDGETS = {
 @pytest.mark.extended
 def test_operations_stay_within_their_budgets():
     rows = {row.pop("operation"): row for row in run(lambda _: None)}
-    budgets = BUDGETS if IS_COMPILED else BUDGETS | LOAD_BUDGETS | EMBEDDED_BUDGETS
+    budgets = BUDGETS if IS_COMPILED else BUDGETS | SHARDED_BUDGETS | LOAD_BUDGETS | EMBEDDED_BUDGETS
     assert rows.keys() == budgets.keys()
     assert all(len(row) == (3 if IS_COMPILED else len(budgets[operation])) for operation, row in rows.items())
     # A count far below its budget means that the budget is stale, or that the counting is broken.

@@ -10,13 +10,14 @@ WITH := $(VENV)/.with
 PYTEST := -m pytest --disable-plugin-autoload -p xdist -p pytest_trio.plugin -p hypothesispytest -p argosy.plugin
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
-.PHONY: help demo docs test test-all test-extended test-store test-sql test-gateways test-long test-system test-upgrade stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-restarts test-hosts test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants lock release-check release-figures clean
+.PHONY: help demo docs test test-all test-extended test-sharded test-store test-sql test-gateways test-long test-system test-upgrade stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-restarts test-hosts test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants lock release-check release-figures clean
 .DEFAULT_GOAL := help
 
 help:
 	@echo "make demo           Load three nodes, kill one, replace it and verify the data (under 2 minutes)."
 	@echo "make test           Run the quick tests of every layer (about 4 minutes). TESTS=path runs that path's tests instead."
 	@echo "make test-all       Run the quick and the extended tests (12 to 30 minutes). make test-extended runs only the latter."
+	@echo "make test-sharded   Repeat a share of the API and SQL tests on many ranges (20 seconds). Options: SHARE=, TESTS=path."
 	@echo "make test-store     Run the tests of nodes, ranges and transactions. Likewise: test-sql, test-gateways."
 	@echo "make test-long      Run the long tests that make test-all leaves out: more seeds, slow cluster faults and benchmarks."
 	@echo "make check          Check formatting, lint, types, import layers and tidiness. Changes nothing."
@@ -80,6 +81,11 @@ test-all: $(WITH)-test
 
 test-extended: $(WITH)-test
 	$(RUN_TESTS) --tier extended $(TESTS)
+
+# The commit chooses the share, so a second run of it tests the same.
+SHARE ?= $(shell git rev-parse --verify --quiet HEAD | cksum | cut -d ' ' -f 1)
+test-sharded: $(WITH)-test
+	$(if $(TESTS),$(RUN_ALL) --sharded $(TESTS),$(BIN)/python $(PYTEST) --sharded-share $(SHARE))
 
 test-long: $(WITH)-test
 	$(RUN_TESTS) --tier long $(TESTS)

@@ -34,6 +34,8 @@ def pytest_configure(config: pytest.Config) -> None:
     # The xdist controller does not load the conftest files of subdirectories.
     config.pluginmanager.import_plugin("tests.simulator.totals")
     config.pluginmanager.import_plugin("tests.tiers")
+    if config.option.sharded or config.option.sharded_record or config.option.sharded_share is not None:
+        config.pluginmanager.import_plugin("tests.sharding.plugin")
     if redraw := config.getoption("--redraw"):
         from argosy.testing.sim import world
 
@@ -53,6 +55,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--examples", type=int, help="run this many random examples, different ones each time")
     parser.addoption("--redraw", type=int, help="draw other latencies in every simulation, the same for each number")
     parser.addoption("--outage-seconds", type=float, default=3.0, help="keep a real placement driver down this long")
+    parser.addoption("--sharded", action="store_true", help="split at and inside every table, index and key space")
+    parser.addoption("--sharded-share", type=int, help="run this share of tests/sharding/pool.txt sharded")
+    parser.addoption("--sharded-record", action="store_true", help="run sharded, and put what passes into that pool")
     parser.addoption("--vary", help="run each test with options such as '--off none --audit --tiny 0'")
 
 

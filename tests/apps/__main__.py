@@ -7,7 +7,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from itertools import permutations
 from pathlib import Path
 
@@ -17,11 +17,21 @@ from tests.apps.applications import APPLICATIONS, INSTALL_HINTS, Application
 from tests.apps.tenants import SharedCluster
 from tests.conftest import ROOT
 from tests.live.postgres.cluster import DefaultsCluster
+from tests.sharding.background import keep_sharded
+from tests.sharding.writes import sharded_environment
 
 NODES = 3
 CHECK_SECONDS_MAX = 600.0
 ISOLATED = ("unshare", "--map-root-user", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh")
 OUTPUT_LINES = 60  # of a check that has failed
+
+
+class ShardedCluster(DefaultsCluster):
+    """Nodes whose gateways split ahead of their writes. A short check would end before a search finds its tables."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._environment = sharded_environment()
 
 
 def choose(only: str | None) -> list[Application]:
@@ -67,8 +77,9 @@ def run_with_database(application: Application, root: Path, cluster: DefaultsClu
 
 def run_tenants(application: Application, root: Path) -> bool:
     """Run several checks as different users of one cluster with TLS, and then check that they are kept apart."""
-    with SharedCluster() as cluster:
+    with SharedCluster() as cluster, ExitStack() as cleanup:
         cluster.start(NODES)
+        cleanup.enter_context(keep_sharded(cluster))
         for each in choose(",".join(application.tenants)):
             command = [each.environment.interpreter(root), str(each.path), *cluster.add_tenant(each.name)]
             variables = each.environment.variables(root) | {"PGPASSWORD": each.name, "PGSSLMODE": "require"}
@@ -113,16 +124,18 @@ def run_check(name: str, command: list[str], variables: dict[str, str]) -> bool:
 @click.option("--directory", type=click.Path(file_okay=False, resolve_path=True, path_type=Path), required=True,
               help="Install the applications in this directory, and reuse them from there.")  # fmt: skip
 @click.option("--only", help="Run only these checks, separated by commas.")
-def main(directory: Path, only: str | None) -> None:
-    """Check unmodified applications on three nodes."""
+@click.option("--moves/--no-moves", "moves_leaders", default=True, help="Keep moving the shared cluster's leaders.")
+def main(directory: Path, only: str | None, moves_leaders: bool) -> None:
+    """Check unmodified applications on three sharded nodes."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # The nodes are then stopped too.
     chosen = choose(only)
     ready = [each for each in chosen if prepare(each, directory)]
     failed = sum(not run_isolated(each, directory) for each in ready if not each.file)
     if with_database := [each for each in ready if each.file]:
-        with DefaultsCluster() as cluster:
+        with ShardedCluster() as cluster:
             cluster.start(NODES)
-            failed += sum(not run_with_database(each, directory, cluster) for each in with_database)
+            with keep_sharded(cluster, moves_leaders):
+                failed += sum(not run_with_database(each, directory, cluster) for each in with_database)
             for log in sorted(cluster.directory.glob("*.log")):
                 if "internal error" in (text := log.read_text()):
                     raise click.ClickException(f"a node has logged an internal error:\n{text}")

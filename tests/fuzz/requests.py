@@ -122,7 +122,7 @@ def run(seed: int, cases: int) -> Counter[str]:
     """Run the cases from `seed` on, and count the replies by class. Raises any failure."""
     replies: Counter[str] = Counter()
     with ProductionCluster(NODES) as cluster:
-        cluster.start()
+        cluster.start(is_sharded=False)  # Each random key must lie in the range that gets the request.
         with (
             argosy.connect(cluster.address(), tls_dir=cluster.checklist.tls_dir(ADMIN)) as admin,
             argosy.connect(cluster.address(), tls_dir=cluster.checklist.tls_dir(APPLICATION)) as application,

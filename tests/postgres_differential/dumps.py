@@ -12,8 +12,8 @@ import psycopg
 from psycopg.conninfo import make_conninfo
 
 from tests.compat import table_features
-from tests.live.postgres.server import running_server
 from tests.postgres_differential.__main__ import start_postgres
+from tests.sharding.nodes import sharded_server
 
 
 def transfer(source: str, target: str) -> None:
@@ -26,7 +26,7 @@ def transfer(source: str, target: str) -> None:
 def main() -> None:
     with ExitStack() as cleanup:
         postgres = start_postgres(cleanup, {"fsync": "off"}).url
-        node = cleanup.enter_context(running_server(Path(cleanup.enter_context(tempfile.TemporaryDirectory()))))
+        node = cleanup.enter_context(sharded_server(Path(cleanup.enter_context(tempfile.TemporaryDirectory()))))
         argosy = f"postgresql://argosy@127.0.0.1:{node.port}/argosy"
         with psycopg.connect(postgres, autocommit=True) as connection:
             connection.execute(table_features.SCHEMA)

@@ -6,7 +6,7 @@ from pathlib import Path
 from random import Random
 from typing import NamedTuple
 
-from tests.live.postgres.server import running_server
+from tests.sharding.nodes import sharded_server
 from tests.shortcuts.selection import Selection
 from tests.sql.support.children import patched_environment
 from tests.sql.support.distortion import PRICES, distorted_environment
@@ -46,7 +46,7 @@ class Node:
             environment |= shrunk_environment(2)
         if setup.plans:
             environment |= distorted_environment(setup.plans)
-        server = cleanup.enter_context(running_server(folder, env=environment))
+        server = cleanup.enter_context(sharded_server(folder, environment=environment))
         self.connection = cleanup.enter_context(server.connect())
 
     def take_choices(self) -> list[str]:

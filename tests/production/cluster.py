@@ -8,7 +8,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Collection
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import psycopg
@@ -21,6 +21,7 @@ from argosy.node.base.child_process import child_environment
 from tests.production.checklist import ADMIN, APPLICATION, Checklist
 from tests.production.monitor import Monitor, RunFailed
 from tests.production.processes import start_service
+from tests.sharding.background import keep_sharded
 
 THIS_TREE = Release("this tree", sys.executable, child_environment())
 POLL_SECONDS = 0.2
@@ -48,12 +49,19 @@ class ProductionCluster(ClusterAdmin):
         self.checks = [self.monitor.check]
         self.node_processes: dict[int, subprocess.Popen] = {}
         self.processes: list[subprocess.Popen] = []
+        self._sharding = ExitStack()
         self._seeds = [self.checklist.addresses[slot].listen for slot in self.slots]
 
     def __enter__(self):
         return self
 
-    def __exit__(self, _kind, error, _traceback) -> None:
+    def __exit__(self, *failure) -> None:
+        cleanup = ExitStack()
+        cleanup.push(self._stop)
+        cleanup.push(self._sharding)
+        cleanup.__exit__(*failure)
+
+    def _stop(self, _kind, error, _traceback) -> None:
         self.monitor.close()
         kill_and_clean_up(self.processes, self.directory)
         if isinstance(error, Exception):
@@ -140,14 +148,19 @@ class ProductionCluster(ClusterAdmin):
         self.node_processes[slot].terminate()
         self.wait_for_exit(f"node{slot}", self.node_processes[slot])
 
-    def start(self, release: Release = THIS_TREE) -> None:
-        """Create the cluster, and wait until all its ports serve under access control."""
+    def start(self, release: Release = THIS_TREE, is_sharded: bool = True) -> None:
+        """Create the cluster, and wait until all its ports serve under access control.
+
+        If it `is_sharded`, its new data is split and its leaders keep moving until it stops.
+        """
         for slot in self.slots:
             self.start_node(slot, release)
         if len(self.slots) > 1:
             self.execute("init", "--data=node1")
         self.wait_until_healthy()
         self.checklist.secure(self.execute)
+        if is_sharded:
+            self._sharding.enter_context(keep_sharded(self))
 
     # -- waiting -----------------------------------------------------------------------------------------------------
 

@@ -4,6 +4,7 @@ import time
 
 from argosy.bench.harness.release import Release
 from tests.production.cluster import THIS_TREE, ProductionCluster
+from tests.sharding.sharder import Sharder
 from tests.upgrade.commands import run_every_command, run_on_mixed_nodes
 from tests.upgrade.load import Load
 from tests.upgrade.releases import highest_version
@@ -18,7 +19,7 @@ def say(text: str) -> None:
 
 
 class Upgrade:
-    """The steps of an operator. No code of the new release reaches the nodes until a step says so."""
+    """The steps of an operator. Except to shard, the new release reaches the nodes only when a step says so."""
 
     def __init__(self, cluster: ProductionCluster, old: Release, new: Release) -> None:
         self.cluster = cluster
@@ -29,10 +30,11 @@ class Upgrade:
 
     def start(self) -> None:
         self.cluster.operator = self.old
-        self.cluster.start(self.old)
+        self.cluster.start(self.old, is_sharded=False)  # Constant moves would make the commands fail with refusals.
         self._load.create_data()
         self._load.start_gateway_clients(self.new)
         self._load.start_application("old-application", self.old)
+        self.cluster.run(lambda database: Sharder(database.router).shard())
         self.cluster.command("backup", "before-upgrade")
 
     def upgrade_clients(self) -> None:

@@ -2,7 +2,7 @@
 
 import socket
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from itertools import count, islice
 from threading import Event
 
@@ -18,6 +18,7 @@ from tests.apps.kubernetes.control_plane import (
     status_of,
     watch,
 )
+from tests.sharding.background import keep_sharded
 
 WRITERS = 4
 LARGE_SECRETS = 140  # of 1 MiB each, which is more than a gateway holds for its responses
@@ -151,8 +152,9 @@ def check_caches(expected):
 def main():
     assert [name for _, name in socket.if_nameindex()] == ["lo"], "run this with `make test-apps ONLY=kubernetes`"
     create_certificates()
-    with Store() as store:
+    with Store() as store, ExitStack() as cleanup:
         store.start(3)
+        cleanup.enter_context(keep_sharded(store))
         with api_server(store, "--watch-cache-sizes=secrets#0", "--event-ttl=10s", "--etcd-compaction-interval=30s"):
             check_progress()
             maps = check_faults(store)

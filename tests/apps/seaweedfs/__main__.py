@@ -15,6 +15,7 @@ import pytest
 import argosy
 from argosy.backup.storage import bucket, s3
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
+from tests.sharding.background import keep_sharded
 
 BUCKET, ACCESS_KEY, SECRET, PASSPHRASE = "backups", "AKIAARGOSYTEST", "a-secret-of-this-check", "correct horse battery"
 ROWS = {b"%04d" % number: Random(number).randbytes(100_000) for number in range(300)}  # more than three parts
@@ -175,7 +176,7 @@ def main():
             check_long_chain(client, db)
         with ProcessCluster() as cluster:
             cluster.start(3)
-            with argosy.connect(cluster.address()) as db:
+            with keep_sharded(cluster), argosy.connect(cluster.address()) as db:
                 db.batch(ROWS.items())
                 check_interruptions(client, cluster, db)
                 count = check_schedule(cluster, db)

@@ -9,9 +9,9 @@ from pathlib import Path
 import click
 import psycopg
 
-from tests.live.postgres.server import running_server
 from tests.postgres_differential.__main__ import connect_postgres
 from tests.postgres_differential.catalog.reading import read_facts, uncalled_functions
+from tests.sharding.nodes import sharded_server
 
 INTENDED = [
     re.compile(line)
@@ -34,7 +34,7 @@ def main():
     with ExitStack() as cleanup:
         theirs, _ = connect_postgres(cleanup)
         folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="argosy-catalog-")))
-        server = cleanup.enter_context(running_server(folder, "--postgres-defaults"))
+        server = cleanup.enter_context(sharded_server(folder, "--postgres-defaults"))
         cleanup.enter_context(server.connect()).execute("CREATE DATABASE compared")
         ours = cleanup.enter_context(psycopg.connect(server.url(), dbname="compared", autocommit=True))
         our_facts, their_facts = read_facts(ours), read_facts(theirs)

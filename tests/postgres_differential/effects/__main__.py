@@ -17,7 +17,7 @@ from tests.postgres_differential.__main__ import FAILED_SEEDS_MAX, start_postgre
 from tests.postgres_differential.effects.comparison import calls, find_difference, hidden_from_planner, observe
 from tests.postgres_differential.effects.generator import EXACT, generate_setup, generate_statement
 from tests.postgres_differential.histories.reference import Postgres
-from tests.postgres_differential.histories.subjects import Subject, running_node
+from tests.postgres_differential.histories.subjects import Subject, sharded_node
 from tests.sql.support.distortion import DISTORTIONS, distort_plans
 
 SEED_STATEMENTS = 100
@@ -66,7 +66,7 @@ def main(seed, seeds, seconds, keep_going, plans):
             distort_plans(cleanup.enter_context(pytest.MonkeyPatch.context()), plans)
         server = start_postgres(cleanup, {"fsync": "off", "jit": "off", "log_min_messages": "fatal"})
         postgres = Postgres(cleanup.enter_context(psycopg.connect(server.url, autocommit=True)))
-        node = cleanup.enter_context(running_node())
+        node = cleanup.enter_context(sharded_node())
         gc.set_threshold(100_000)  # Planning allocates much, and frequent collections would slow it down.
         started = time.monotonic()
         for each in range(first, first + seeds) if seeds else count(first):

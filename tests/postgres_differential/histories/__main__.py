@@ -18,7 +18,7 @@ from tests.postgres_differential.__main__ import FAILED_SEEDS_MAX, start_postgre
 from tests.postgres_differential.histories.comparison import compare, shrink
 from tests.postgres_differential.histories.generator import ISOLATION_LEVELS, generate
 from tests.postgres_differential.histories.reference import SETTINGS, Postgres
-from tests.postgres_differential.histories.subjects import running_node
+from tests.postgres_differential.histories.subjects import sharded_node
 from tests.shortcuts.variation import Variation, variation_options
 from tests.sql.support.distortion import DISTORTIONS, distort_plans
 
@@ -44,7 +44,7 @@ def main(seed, seeds, seconds, keep_going, plans, isolation, **chosen):
             distort_plans(cleanup.enter_context(pytest.MonkeyPatch.context()), plans)
         server = start_postgres(cleanup, SETTINGS)
         postgres = Postgres(cleanup.enter_context(psycopg.connect(server.url, autocommit=True)))
-        node = cleanup.enter_context(running_node())
+        node = cleanup.enter_context(sharded_node())
         gc.set_threshold(100_000)  # Planning allocates much, and frequent collections would slow it down.
         started = time.monotonic()
         for each in range(first, first + seeds) if seeds else count(first):

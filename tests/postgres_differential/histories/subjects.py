@@ -17,6 +17,7 @@ from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.storage.databases import resolve_database
 from argosy.sql.storage.login_settings import LoginSettings
 from tests.postgres_differential.histories.model import TABLE_NAMES, Step
+from tests.sharding.nodes import sharded
 from tests.sql.support.postgres_client import PostgresClient
 
 CONTENT_QUERIES = (*(f"TABLE {each}" for each in TABLE_NAMES), "TABLE tally", "SELECT entry FROM log")
@@ -141,4 +142,10 @@ def memory_folder() -> TemporaryDirectory:
 @contextmanager
 def running_node() -> Iterator[Node]:
     with memory_folder() as folder, argosy.open(folder) as database:
+        yield Node(database)
+
+
+@contextmanager
+def sharded_node() -> Iterator[Node]:
+    with memory_folder() as folder, argosy.open(folder) as database, sharded(database):
         yield Node(database)

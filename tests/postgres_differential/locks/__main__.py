@@ -15,11 +15,12 @@ from argosy.bench.harness.postgres import PostgresServer
 from tests.postgres_differential.locks.connections import PostgresConnections
 from tests.postgres_differential.locks.differences import documented_difference
 from tests.postgres_differential.locks.generator import Generator
+from tests.postgres_differential.locks.layouts import LAYOUTS, LayoutConnections, layout_of
 from tests.postgres_differential.locks.lockstep import Run, run_steps
 from tests.postgres_differential.locks.stored_code import StoredCodeGenerator
 from tests.shortcuts.selection import AuditFailed
 from tests.shortcuts.variation import Variation, variation_options
-from tests.sql.support.interleavings import SETUP, read_scripts, run_script, steady_cluster
+from tests.sql.support.interleavings import SETUP, read_scripts, run_script
 
 SCRIPTS = Path(__file__).parents[2] / "sql/postgres/locks/read_committed.txt"
 SEEDS = 250
@@ -46,12 +47,13 @@ def check_scripts(url):
     return not failures
 
 
-def run_varied(variation, theirs, generator, steps):
-    """Run steps on a new node. The failure of an audit counts as damage."""
+def run_varied(variation, layout, theirs, generator, steps):
+    """Run steps on a new cluster. The failure of an audit counts as damage."""
     run = Run()
     try:
         with variation.applied():
-            run = run_steps(steady_cluster(), theirs, generator.setup(), steps, generator.invariants)
+            ours = LayoutConnections(LAYOUTS[layout])
+            run = run_steps(ours, theirs, generator.setup(), steps, generator.invariants)
     except AuditFailed as error:
         run.damage += str(error)
     return run
@@ -79,19 +81,22 @@ def generators(seeds):
             yield seed, StoredCodeGenerator(seed)
 
 
-def check_seeds(theirs, seeds, deadline, chosen):
+def check_seeds(theirs, seeds, deadline, chosen_layout, chosen):
     """Compare the seeds, and print a script for each failure. Returns whether there was none."""
     counts, failed = Counter(), []
     for seed, generator in generators(seeds):
         variation = Variation.of_seed(seed, **chosen)
-        execute = partial(run_varied, variation, theirs, generator)
+        layout = chosen_layout or layout_of(seed)
+        counts[f"with the layout {layout}"] += 1
+        execute = partial(run_varied, variation, layout, theirs, generator)
         run = execute(generator.steps())
         counts.update(interleavings=1, statements=len(run.history), waits=sum(each.has_waited for each in run.history))
         counts["deadlocks"] += sum(each.theirs == "40P01" for each in run.history)
         if is_failure(run):
             failed.append(seed)
             run = shrink(execute, [(each.name, each.text) for each in run.history], run)
-            click.echo(f"\nRepeat it with: python -m {__package__} --seed {seed} {variation.options()}")
+            options = f"--seed {seed} --layout {layout} {variation.options()}"
+            click.echo(f"\nRepeat it with: python -m {__package__} {options}")
             click.echo("\n".join((f"Seed {seed}, with PostgreSQL's answers", *run.script, run.difference + run.damage)))
         elif run.difference:
             counts[f"ended at a documented difference ({documented_difference(run)})"] += 1
@@ -108,8 +113,9 @@ def check_seeds(theirs, seeds, deadline, chosen):
 @click.option("--seed", type=int, help="Start at this seed, and run only it unless --count or --seconds is given.")
 @click.option("--count", "seeds", type=click.IntRange(1), help=f"Run this many seeds. The default is {SEEDS}.")
 @click.option("--seconds", type=click.FloatRange(0), help="Run fresh seeds, or those from --seed, for this long.")
+@click.option("--layout", type=click.Choice(list(LAYOUTS)), help="Use these ranges. By default, the seed chooses.")
 @variation_options
-def main(seed, seeds, seconds, **chosen):
+def main(seed, seeds, seconds, layout, **chosen):
     """Run random interleavings on Argosy and on PostgreSQL. Without --seed, first check the scripts on PostgreSQL."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     if seconds is None:
@@ -118,7 +124,8 @@ def main(seed, seeds, seconds, **chosen):
     with PostgresServer(SETTINGS) as server, closing(PostgresConnections(server.url, OPTIONS)) as theirs:
         scripts_pass = seed is not None or check_scripts(server.url)
         deadline = time.monotonic() + (float("inf") if seconds is None else seconds)
-        seeds_pass = check_seeds(theirs, range(first, first + seeds) if seeds else count(first), deadline, chosen)
+        numbers = range(first, first + seeds) if seeds else count(first)
+        seeds_pass = check_seeds(theirs, numbers, deadline, layout, chosen)
     sys.exit(not (scripts_pass and seeds_pass))
 
 

@@ -7,10 +7,12 @@ from itertools import chain
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.integrity.check import check_databases
 from tests.postgres_differential.locks.generator import TABLES
-from tests.sql.support.interleavings import END_SECONDS, WAITS, SimulatedConnections, format_rows
+from tests.sql.support.interleavings import END_SECONDS, WAITS, format_rows
 
 RESET = "DROP SCHEMA public CASCADE; CREATE SCHEMA public"
 UNLOCK = "SELECT pg_advisory_unlock_all()"
+LOCK_EVERYTHING = f"BEGIN; LOCK TABLE {', '.join(TABLES)} NOWAIT; ROLLBACK"
+LISTED_ERRORS = ("40P01", "55P03", "23503", "23505")  # Only these can follow from a documented difference.
 DEADLOCK_SECONDS = 2.0  # of simulated time, within which Argosy finds a deadlock
 
 
@@ -86,6 +88,7 @@ def _step(run, ours, theirs, name, text):
     run.active = [new, *(each for each in run.active if each.theirs == WAITS)]
     _note_matches(theirs, [new])
     ours.send(name, text, 0)
+    ours.move_leaders()
     _settle(ours)
     theirs.send(name, text, victims=[each.name for each in run.active if ours.outcome(each.name, 0) == "40P01"])
     run.deadlocked = theirs.deadlocked
@@ -98,6 +101,17 @@ def _step(run, ours, theirs, name, text):
             run.script.append(f"{each.name}: {text + ' ' if each is new else ''}=> {each.theirs}")
         if each.differs:
             run.difference += f"Argosy answers {each.name} with: {each.ours}\n"
+            if each.ours != WAITS and ours.errors[each.name] and each.ours not in LISTED_ERRORS:
+                run.damage += f"No documented difference leads to this error: {ours.errors[each.name]}\n"
+    run.damage += _find_needless_wait(run, ours)
+
+
+def _find_needless_wait(run, ours):
+    """Report a wait although no idle connection can hold a lock. No documented difference excuses that."""
+    waiting = ours.waiting()
+    holders = {name for name in ours.outcomes if ours.session(name).status != "I"}
+    holders |= {each.name for each in run.history if "advisory_lock" in each.text}
+    return f"{waiting} wait for a lock that nobody holds\n" if waiting and holders.issubset(waiting) else ""
 
 
 def _note_matches(theirs, statements):
@@ -121,7 +135,8 @@ def _endings(connections, names):
     unfinished = list(names)
     while unfinished:
         name = next((each for each in unfinished if connections.outcomes.get(each) != WAITS), None)
-        assert name is not None, f"the waits of {unfinished} never end"
+        if name is None:
+            return
         unfinished.remove(name)
         yield from ((name, "COMMIT"), (name, UNLOCK))
 
@@ -132,25 +147,36 @@ def _find_damage(ours, invariants):
     for text in invariants:
         if (rows := ours.send("z", text, END_SECONDS)) != format_rows([]):
             found.append(f"After all have committed, Argosy finds {rows} for {text}")
+    ours.move_leaders()
+    if (outcome := ours.send("z", LOCK_EVERYTHING, END_SECONDS)) != "ROLLBACK":
+        found.append(f"A lock outlasts its transaction: Argosy answers {outcome} to {LOCK_EVERYTHING}")
     return "\n".join(found)
 
 
-def run_steps(cluster, theirs, setup, steps, invariants=()):
+def run_steps(ours, theirs, setup, steps, invariants=()):
     """Run the steps and commit all connections. A step of a connection that is waiting is left out."""
-    ours, run, names = SimulatedConnections(cluster), Run(script=[f"z: {setup}"]), sorted({name for name, _ in steps})
+    run = Run(script=[f"z: {setup}"])
+    names = sorted({name for name, _ in steps})
     for each in (ours, theirs):
         assert each.send("z", f"{RESET}; {setup}", END_SECONDS).startswith("INSERT")
+    ours.shard()
     for name, text in chain(steps, _endings(theirs, names)):
         if theirs.outcomes.get(name) != WAITS:
             _step(run, ours, theirs, name, text)
             if not run.difference and (text == UNLOCK or any(each.theirs != WAITS for each in run.active[1:])):
                 _compare_tables(run, ours, theirs)
-            if run.difference:
+            if run.difference or run.damage:
                 break
-    for each in (ours, theirs) if run.difference else ():
+            if any(each.ours in ("ALTER TABLE", "CREATE INDEX") for each in run.history):
+                ours.shard()
+    for each in (ours, theirs) if run.difference or run.damage else ():
         for name, text in _endings(each, names):
             each.send(name, text, END_SECONDS)
             _settle(ours)
-    run.damage = _find_damage(ours, invariants)
-    ours.close()
+    assert WAITS not in theirs.outcomes.values(), "a wait on PostgreSQL never ends"
+    if ours.waiting():
+        run.damage += f"The waits of {ours.waiting()} never end"
+    else:
+        run.damage += _find_damage(ours, invariants)
+        ours.close()
     return run

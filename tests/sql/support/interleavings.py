@@ -35,10 +35,10 @@ def read_scripts(path):
     return path.read_text().strip().split("\n\n")
 
 
-def steady_cluster():
-    """Return a simulated node whose network has no delays that could be taken for a wait."""
+def steady_cluster(nodes=1):
+    """Return a simulated cluster whose network has no delays that could be taken for a wait."""
     with patch.object(simulation, "random_link_model", lambda seed: replace(LAN, spike_probability=0.0)):
-        return ReadyCluster(1, 1)
+        return ReadyCluster(nodes, 1)
 
 
 def lock_service(cluster):

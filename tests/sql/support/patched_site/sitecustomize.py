@@ -17,6 +17,10 @@ try:
         distort_plans(pytest.MonkeyPatch(), plans)
     if selection := os.environ.get("SHORTCUTS"):
         install_in_child(pytest.MonkeyPatch(), selection)
+    if os.environ.get("SHARDED"):
+        from tests.sharding.writes import shard_writes
+
+        shard_writes(pytest.MonkeyPatch())
     if plan_log := os.environ.get("PLAN_LOG"):
         watch_plans(pytest.MonkeyPatch(), plan_log)
 except Exception:  # Python would only print a line, and the test would pass without the patches.

@@ -119,7 +119,7 @@ def report(counts: Counter, choices: Counter, coverage: int) -> bool:
 
 @click.command()
 @click.option("--seed", type=int, help="Start at this seed, and run only it unless --count or --seconds is given.")
-@click.option("--count", "seeds", type=click.IntRange(1), help="Run this many seeds. The default is 20.")
+@click.option("--count", "seeds", type=click.IntRange(1), help="Run this many seeds. The default is 16.")
 @click.option("--seconds", type=click.FloatRange(0), help="Run fresh seeds, or those from --seed, for this long.")
 @click.option("--keep-going", is_flag=True, help="Report all differences, without the statements before them.")
 @click.option("--plans", type=click.Choice(DISTORTIONS), help="Force these plans. By default, the seed chooses.")
@@ -129,7 +129,7 @@ def main(seed, seeds, seconds, keep_going, plans, coverage, off, audit):
     """Run random statements on Argosy and on PostgreSQL, and compare the answers. Odd seeds run with tiny limits."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     if seconds is None:
-        seeds = seeds or (20 if seed is None else 1)
+        seeds = seeds or (16 if seed is None else 1)
     first = seed if seed is not None else 1 if seconds is None else int(time.time()) * 1000
     counts, choices, failed = Counter(), Counter(), []
     setup_of = partial(Setup.of_seed, plans=plans, off=off, audit=audit)

@@ -11,8 +11,9 @@ from typing import IO, NamedTuple, NoReturn
 
 from argosy.testing.checkers.history import Violation
 from argosy.txn.contention.modes import SHARE
+from argosy.txn.coordinator.ending import HOLD_SECONDS
 from tests.explore import locked, plain
-from tests.explore.departures import Departure, Schedule, Sent, next_departures
+from tests.explore.departures import DELAY_SECONDS, Departure, Schedule, Sent, next_departures
 from tests.explore.play import Play
 from tests.explore.stage import A1, A2, A3, KEYS, V1, V2, V3, Stage
 
@@ -21,9 +22,9 @@ CPU_SECONDS_MAX = 20  # A schedule takes a few hundredths of a second, unless th
 
 
 class Failure(Violation):
-    """A schedule has failed. `kind` is the name of the original exception."""
+    """A schedule has failed. `kind` is the class of the original exception."""
 
-    def __init__(self, message: str, kind: str = "") -> None:
+    def __init__(self, message: str, kind: type[Exception] = Violation) -> None:
         super().__init__(message)
         self.kind = kind
 
@@ -39,9 +40,13 @@ class _Run(NamedTuple):
 def warm_stage() -> Stage:
     """Return the stage, with all keys written, and with the connections, routes and imports that scenarios need."""
     play = Play(Stage())
+    play.explore()
     play.do(play.begin().write(b"", *KEYS).commit())
     for keys in (V1, V2, V3), (V2, V3), (V3,), (V1, V3):
+        play.sleep(HOLD_SECONDS + DELAY_SECONDS)
+        play.lose_locks()
         play.do(play.begin().read(*KEYS).pin().lock(SHARE, A1, A2).update(*keys).commit())
+    play.lose_locks()
     play.sleep(1.0)
     play.check()
     assert [play.stage.leader(key) for key in (A1, A2, A3)] == [1, 2, 3], "each node must lead its range"
@@ -118,4 +123,4 @@ def _failure(name: str, play: Play, error: Exception) -> Failure:
     lines = [f"{type(error).__name__}: {error}"]
     lines += [f"  {each}: {play.frames[each.frame]}" for each in play.schedule if each.frame < len(play.frames)]
     lines.append(" ".join(["Replay: python -m tests.explore --only", name, "--replay", *map(str, play.schedule)]))
-    return Failure("\n".join(lines), type(error).__name__)
+    return Failure("\n".join(lines), type(error))

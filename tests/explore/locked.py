@@ -3,7 +3,7 @@
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.testing.checkers.history import Outcome
 from argosy.txn.contention.modes import KEY_SHARE, SHARE
-from argosy.txn.coordinator.ending import EndTxn
+from argosy.txn.coordinator.ending import HOLD_SECONDS, EndTxn
 from argosy.txn.requests.locked_commit import CheckedPrewrite
 from tests.explore.plain import ROUND_SECONDS
 from tests.explore.play import Play, Trap, by_name
@@ -18,7 +18,21 @@ def locked_commit(play: Play) -> None:
     play.settle()
     play.expect(play.sent["EndTxn"] == 2 and not play.sent["ResolveIntents"], "each node gets one message")
     play.expect(not any(table.owners for table in play.stage.lock_tables()), "the commit releases its locks")
+    play.sleep(HOLD_SECONDS)
     play.expect(not play.stage.has_intent(*KEYS), "the intents are resolved without a reader")
+
+
+def nowait(play: Play) -> None:
+    """A lock with NOWAIT follows the reply to a commit, and reaches its node before the release."""
+    writer = play.start(play.begin().lock(SHARE, A1).update(A2, A3).commit())
+    news = play.catch(EndTxn, target=1)
+    play.do(writer)
+    play.explore()
+    follower = play.start(play.begin().lock_nowait(A1))
+    play.sleep(ROUND_SECONDS)
+    play.release(news)
+    play.do(follower.commit())
+    play.expect(follower.outcome is Outcome.OK, "NOWAIT passes the lock of a committed transaction")
 
 
 def lost_locks(play: Play) -> None:
@@ -56,12 +70,13 @@ def key_share_split(play: Play) -> None:
     """A split takes a dependency away from the prewrite that was to check it, and an older transaction deletes it."""
     child = play.do(play.begin().lock(KEY_SHARE, B3).update(A2, A3))
     play.lose_locks()
+    play.wait(play.administer(AdminSplit(B3)))
+    deleter = play.do(play.begin().read(B3).write(None, B3))
     play.start(child.commit())
     prewrite = play.catch(CheckedPrewrite)
-    play.wait(play.administer(AdminSplit(B3)))
-    deleter = play.do(play.begin().read(B3, A3).write(None, B3))
     play.explore()
     play.release(prewrite)
+    play.do(child)
     play.start(deleter.commit())
 
 
@@ -77,6 +92,17 @@ def pushed_skew(play: Play) -> None:
     play.release(prewrite)
 
 
+def single_statement(play: Play) -> None:
+    """A statement commits from its own snapshot, below a later change of a dependency."""
+    writer = play.do(play.begin().lock(SHARE, B3).update(A2, A3)).as_one_statement()
+    play.lose_locks()
+    rival = play.do(play.begin().append(B3))
+    play.explore()
+    play.start(writer.commit())
+    play.sleep(ROUND_SECONDS)
+    play.start(rival.read(A3).commit())
+
+
 def schema_change(play: Play) -> None:
     """A schema change ends the pin of a commit, and its backfill pushes a prewrite beyond that pin."""
     play.start(play.begin().pin().update(A2, A3).commit())
@@ -90,7 +116,7 @@ def schema_change(play: Play) -> None:
 
 
 def _commit_untold(play: Play) -> Trap:
-    """Commit A2, A3 and V3 above the timestamp of the latter two, and keep the news from node 3."""
+    """Commit A2, A3 and V3 above the timestamp of the last two, and keep the news from node 3."""
     writer = play.do(play.begin().append(A2, A3).write(b"7", V3))
     play.do(play.begin().read(A2).commit())
     play.start(writer.commit())
@@ -106,6 +132,7 @@ def hot_row(play: Play) -> None:
     news = play.catch(EndTxn)
     play.explore()
     play.release(news)
+    play.sleep(ROUND_SECONDS)
     play.start(play.begin().get(A3))
     play.do(play.begin().scan(A3, B3).commit())
     play.do(second)
@@ -122,9 +149,12 @@ def told_writers(play: Play) -> None:
     news = _commit_untold(play)
     play.explore()
     play.release(news)
+    play.sleep(ROUND_SECONDS)
     play.slow_sync(3)
     play.start(blind.commit())
     play.start(stale.commit())
+    play.settle()
+    play.expect(not play.sent["CheckTxnStatus"], "no write waits for a decided intent")
 
 
 def told_in_flight(play: Play) -> None:
@@ -165,5 +195,5 @@ def hot_row_leader_change(play: Play) -> None:
 
 SCENARIOS = by_name(
     *(locked_commit, lost_locks, key_share_written, key_share_unwritten, key_share_split, pushed_skew, schema_change),
-    *(hot_row, told_writers, told_in_flight, hot_row_split, hot_row_leader_change),
+    *(single_statement, nowait, hot_row, told_writers, told_in_flight, hot_row_split, hot_row_leader_change),
 )

@@ -2,9 +2,10 @@
 
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.placement.protocol.merge import AdminMerge
+from argosy.ranges.state.merge import CommitMerge, PrepareMerge
 from argosy.txn.protocol.replies import Committed, PrewriteResponse
 from argosy.txn.requests.read import Refresh
-from argosy.txn.requests.resolve import RollbackKey
+from argosy.txn.requests.resolve import PutTxnRecord, RollbackKey
 from argosy.txn.requests.write import OnePhaseCommit, Prewrite
 from tests.explore.play import Play, by_name
 from tests.explore.stage import A1, A2, A3, B1, B2, B3, V2, V3
@@ -51,14 +52,14 @@ def one_range(play: Play) -> None:
 
 
 def blind_writes(play: Play) -> None:
-    """A put, an older commit and a prewrite of one key are in flight together, with a reader between them."""
-    older = play.do(play.begin().read(A2).write(b"7", V2))
-    oldest = play.do(play.begin().read(A2).write(b"8", V2))
+    """A put and two older commits of one key are in flight together, with a reader between them."""
+    first = play.do(play.begin().read(A2).write(b"7", V2))
+    second = play.do(play.begin().read(A2).write(b"8", V2))
     reader = play.do(play.begin().read(A1))
     play.explore()
     play.slow_sync(2)
-    play.start(oldest.commit())
-    play.start(older.commit())
+    play.start(second.commit())
+    play.start(first.commit())
     play.start(play.begin().put(V2))
     play.sleep(ROUND_SECONDS)
     play.start(reader.read(V2).commit())
@@ -85,6 +86,31 @@ def late_prewrite(play: Play) -> None:
     play.explore()
     play.release(prewrite)
     play.release(rollback)
+
+
+def late_record(play: Play) -> None:
+    """A reader aborts a transaction whose coordinator is about to write the committed record."""
+    writer = play.do(play.begin().read(A1).append(A2, A3))
+    play.do(play.begin().read(A3).commit())
+    play.start(writer.commit())
+    refresh = play.catch(Refresh)
+    play.start(play.begin().read(A3, A2).commit())
+    record = play.catch(PutTxnRecord)
+    play.explore()
+    play.release(record)
+    play.release(refresh)
+
+
+def late_commit(play: Play) -> None:
+    """The first attempt of a one-phase commit arrives after the second has met a conflict."""
+    writer = play.start(play.begin().read(B2).append(A2).commit())
+    attempt = play.catch(OnePhaseCommit)
+    play.do(play.begin().read(A2).append(B2).commit())
+    rollback = play.catch(RollbackKey)
+    play.explore()
+    play.release(rollback)
+    play.do(writer)
+    play.release(attempt)
 
 
 def lost_prewrite_reply(play: Play) -> None:
@@ -121,8 +147,14 @@ def merge(play: Play) -> None:
     """An old transaction writes a key that was read before and during the merge of its range."""
     writer = play.do(play.begin().append(A3))
     play.do(play.begin().read(A3).commit())
-    play.explore()
     has_merged = play.administer(AdminMerge(A3))
+    freeze = play.catch(PrepareMerge)
+    play.explore()
+    play.release(freeze)
+    play.release(play.catch(CommitMerge))
+    play.slow_sync(2)
+    play.sleep(ROUND_SECONDS)
+    play.start(play.begin().read(A3).commit())
     play.wait(has_merged)
     play.expect(play.stage.leader(A2) == play.stage.leader(A3), "the ranges merge")
     play.do(writer.commit())
@@ -138,6 +170,6 @@ def leader_change(play: Play) -> None:
 
 
 SCENARIOS = by_name(
-    *(transfers, write_skew, one_range, blind_writes, dead_coordinator, late_prewrite),
+    *(transfers, write_skew, one_range, blind_writes, dead_coordinator, late_prewrite, late_record, late_commit),
     *(lost_prewrite_reply, lost_reply, split, merge, leader_change),
 )

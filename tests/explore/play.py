@@ -13,7 +13,6 @@ from argosy.testing.checkers.history import Outcome, Violation
 from argosy.testing.checkers.serializability import SerializabilityChecker
 from argosy.testing.invariants.queue_bounds import check_bounds
 from argosy.testing.sim.network import ConnectionEnd, SimNetwork
-from argosy.txn.coordinator.ending import HOLD_SECONDS
 from tests.explore.departures import DELAY_SECONDS, STALL_SECONDS, Action, Schedule, Sent
 from tests.explore.scripts import Script
 from tests.explore.stage import A1, CALL_SECONDS_MAX, CATALOG, KEYS, V3, Stage
@@ -134,9 +133,9 @@ class Play:
         return lambda: replies
 
     def settle(self) -> None:
-        """Wait for all transactions, for the end of all faults, and for the resolutions that leaders hold."""
+        """Wait for all transactions, and for the end of all faults."""
         self._wait_for_scripts()
-        self.sleep(HOLD_SECONDS + DELAY_SECONDS)
+        self.sleep(DELAY_SECONDS)
         while self._world.now < self._faults_end_at:
             self.sleep(self._faults_end_at - self._world.now + DELAY_SECONDS)
 

@@ -19,7 +19,7 @@ from argosy.txn.client.revalidation import next_snapshot
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.client.txn_state import Revalidation, TxnState
 from argosy.txn.contention.modes import NO_KEY_UPDATE, Mode
-from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
+from argosy.txn.protocol.errors import Aborted, LockTimeout, OutcomeUnknown, Unavailable
 from tests.explore.stage import CATALOG, LISTS
 
 DELETED = 0
@@ -60,6 +60,15 @@ class Script:
         """Lock and read each key, as a statement does under READ COMMITTED."""
         return self._then(*[self._lock(key, mode) for key in keys])
 
+    def lock_nowait(self, key: bytes) -> Self:
+        """Lock a key for an update, or fail if another transaction has it."""
+        return self._then(self._lock_nowait(key))
+
+    def as_one_statement(self) -> Self:
+        """Let the commit use the timestamp of the locks that the transaction already has (rule C9)."""
+        self._transaction.state.statement_ts = locks_of(self._transaction).latest_ts
+        return self
+
     def update(self, *keys: bytes) -> Self:
         """Lock lists, and append to them."""
         return self.lock(NO_KEY_UPDATE, *keys).append(*keys)
@@ -87,7 +96,7 @@ class Script:
                 yield from self._actions.pop(0)
             except OutcomeUnknown:
                 self.outcome = Outcome.UNKNOWN
-            except (Aborted, Unavailable):
+            except (Aborted, LockTimeout, Unavailable):
                 self.outcome = Outcome.FAILED
                 self._transaction.rollback()
             self._ended_at = self.client.world.now
@@ -142,6 +151,10 @@ class Script:
         yield from locks_of(transaction).acquire((key,), mode)
         self._note(key, value)
         next_snapshot(transaction)
+
+    def _lock_nowait(self, key: bytes) -> Coro[None]:
+        self._transaction.state.locker = Locker(self._database, is_firm=True)
+        yield from locks_of(self._transaction).acquire((key,), NO_KEY_UPDATE, wait=False)
 
     def _pin(self) -> Coro[None]:
         pinned = PinnedKey(self._database, CATALOG)

@@ -20,6 +20,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 LISTS = tuple(sorted(path.stem for path in Path(__file__).parent.glob("*.txt")))
 GENERAL_WORKLOADS = ("bank", "counters", "cycle", "followers", "lists", "registers", "sets")
+EXPLORE = "explore:"  # This prefix of a workload names a search of `tests/explore`, which needs no seed.
 PACKAGES = ("argosy", "bench", "sql_lite_frontend", "txn", "ranges", "node", "tests")
 
 

@@ -2,7 +2,7 @@
 
     python -m tests.mutants.sweep SECONDS DISK SEED WORKLOAD …        DISK is `files` or `simulated`
 
-SEED is tried first. A WORKLOAD may also name one of the `scenarios`.
+SEED is tried first. A WORKLOAD may also name one of the `scenarios`, or a search of `tests/explore`, which runs once.
 
 The command runs in a patched copy of the source. A seed fails if it hangs or raises an exception. `AttributeError`,
 `ImportError`, `NameError` and `TypeError` do not count, because they indicate an outdated patch.
@@ -14,13 +14,19 @@ import signal
 import sys
 import time
 from collections.abc import Sequence
+from math import inf
 from types import FrameType
 
 from argosy.testing.runner.simulation import Simulation
 from argosy.testing.workloads import WORKLOADS
+from tests.explore.forking import Failure, explore_once
+from tests.explore.raft_bounds import SEARCHES
+from tests.explore.raft_states import search
+from tests.mutants.mutant import EXPLORE
 from tests.mutants.seeds import FIRST_SEED
 
 SEED_SECONDS_MAX = 120  # CPU time. A seed normally takes two or three seconds, or 15 with the `sql` workload.
+OUTDATED_PATCH_ERRORS = (AttributeError, ImportError, NameError, TypeError)
 
 
 class SeedTimeout(Exception):
@@ -31,7 +37,8 @@ def sweep(seconds: float, workloads: Sequence[str], files: bool, likely_seed: in
     """Return the first failure, with the number of seeds and the CPU time used. `found` is empty if no seed failed."""
     started_at, count = time.process_time(), 0
     other_seeds = (seed for seed in itertools.count(FIRST_SEED) if seed != likely_seed)
-    while not count or time.process_time() - started_at < seconds:
+    runs_max = len(workloads) if all(each.startswith(EXPLORE) for each in workloads) else inf
+    while not count or (count < runs_max and time.process_time() - started_at < seconds):
         seed = next(other_seeds) if count else likely_seed
         workload = workloads[(seed - FIRST_SEED) % len(workloads)]
         count += 1
@@ -52,11 +59,13 @@ def _failure(seed: int, workload: str, files: bool) -> str:
     try:
         if workload in WORKLOADS:
             Simulation(seed, workload, files=files).run()
+        elif workload.startswith(EXPLORE):
+            _explore(workload.removeprefix(EXPLORE))
         else:
             from tests.mutants.scenarios import SCENARIOS  # This import takes as long as a typical seed.
 
             SCENARIOS[workload](seed)
-    except (AttributeError, ImportError, NameError, TypeError):
+    except OUTDATED_PATCH_ERRORS:
         raise  # The patch uses an outdated name or signature, which is not a detection.
     except Exception as error:
         name = type(error).__name__
@@ -64,6 +73,18 @@ def _failure(seed: int, workload: str, files: bool) -> str:
     finally:
         signal.setitimer(signal.ITIMER_PROF, 0)
     return ""
+
+
+def _explore(name: str) -> None:
+    if name in SEARCHES:
+        search(name)
+        return
+    try:
+        explore_once(name)
+    except Failure as failure:
+        if issubclass(failure.kind, OUTDATED_PATCH_ERRORS):
+            raise failure.kind(failure) from None
+        raise
 
 
 def _on_timeout(_: int, __: FrameType | None) -> None:

@@ -6,8 +6,9 @@ from subprocess import CompletedProcess
 import pytest
 
 from argosy.testing.workloads import WORKLOADS
+from tests.explore import forking, raft_bounds
 from tests.mutants import __main__, sample, seeds, sweep
-from tests.mutants.mutant import LISTS, Mutant, listed, plant
+from tests.mutants.mutant import EXPLORE, LISTS, Mutant, listed, plant
 from tests.mutants.scenarios import SCENARIOS
 
 MUTANTS = [mutant for part in LISTS for mutant in listed(part)]
@@ -19,7 +20,8 @@ def test_mutant_can_be_planted(mutant):
 
 
 def test_mutants_name_only_known_workloads_and_scenarios():
-    assert {name for mutant in MUTANTS for name in mutant.workloads} <= WORKLOADS.keys() ^ SCENARIOS.keys()
+    searches = {EXPLORE + name for name in (*forking.SCENARIOS, *raft_bounds.SEARCHES)}
+    assert {name for mutant in MUTANTS for name in mutant.workloads} - searches <= WORKLOADS.keys() ^ SCENARIOS.keys()
 
 
 def test_planting_leaves_the_source_unchanged(monkeypatch, tmp_path):

@@ -17,7 +17,7 @@ class Action(StrEnum):
     STALL = "stall"  # A request or a reply arrives after `STALL_SECONDS`.
     SLOW = "slow"  # A leader's own sync of the entries that it sends takes `DELAY_SECONDS` longer.
     CUT = "cut"  # A leader that sends entries reaches no other node for `STALL_SECONDS`.
-    KILL = "kill"  # The sender dies after this step, and restarts after `DELAY_SECONDS`.
+    KILL = "kill"  # A node that does more than acknowledge entries dies after this step, for `DELAY_SECONDS`.
 
 
 class Departure(NamedTuple):
@@ -63,7 +63,7 @@ def next_departures(frames: Sequence[Sent], schedule: Schedule, is_last: bool) -
         actions = [] if frame.groups else [Action.STALL]
         if not is_last or can_be_overtaken(frame, frames[number + 1 :]):
             actions.append(Action.DELAY)
-        node_actions = [Action.KILL] if frame.is_from_node else []
+        node_actions = [Action.KILL] if frame.is_from_node and set(frame.names) != {"AppendReply"} else []
         if "Append" in frame.names:
             node_actions += [Action.SLOW, Action.CUT]
         actions += [each for each in node_actions if (frame.source, frame.time, each) not in tried]

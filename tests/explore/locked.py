@@ -4,6 +4,7 @@ from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.testing.checkers.history import Outcome
 from argosy.txn.contention.modes import KEY_SHARE, SHARE
 from argosy.txn.coordinator.ending import HOLD_SECONDS, EndTxn
+from argosy.txn.protocol.replies import PrewriteResponse
 from argosy.txn.requests.locked_commit import CheckedPrewrite
 from tests.explore.plain import ROUND_SECONDS
 from tests.explore.play import Play, Trap, by_name
@@ -45,6 +46,14 @@ def lost_locks(play: Play) -> None:
     play.start(within.commit())
     play.sleep(ROUND_SECONDS)
     play.start(across.commit())
+
+
+def locked_lost_reply(play: Play) -> None:
+    """A reader recovers a commit, so the repeated prewrite fails its check, and the coordinator asks for an abort."""
+    play.start(play.begin().update(A2, A3).commit())
+    play.catch(PrewriteResponse)
+    play.explore()
+    play.do(play.begin().read(A3).commit())
 
 
 def _delete_parent(play: Play, parent: bytes) -> None:
@@ -195,5 +204,6 @@ def hot_row_leader_change(play: Play) -> None:
 
 SCENARIOS = by_name(
     *(locked_commit, lost_locks, key_share_written, key_share_unwritten, key_share_split, pushed_skew, schema_change),
-    *(single_statement, nowait, hot_row, told_writers, told_in_flight, hot_row_split, hot_row_leader_change),
+    *(locked_lost_reply, single_statement, nowait),
+    *(hot_row, told_writers, told_in_flight, hot_row_split, hot_row_leader_change),
 )

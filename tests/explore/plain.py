@@ -8,7 +8,7 @@ from argosy.txn.requests.read import Refresh
 from argosy.txn.requests.resolve import PutTxnRecord, RollbackKey
 from argosy.txn.requests.write import OnePhaseCommit, Prewrite
 from tests.explore.play import Play, by_name
-from tests.explore.stage import A1, A2, A3, B1, B2, B3, V2, V3
+from tests.explore.stage import A1, A2, A3, B1, B2, B3, V2
 
 ROUND_SECONDS = 0.005  # enough for a request and its round of consensus
 
@@ -46,7 +46,7 @@ def one_range(play: Play) -> None:
     play.explore()
     play.start(first.commit())
     play.start(reader.read(A2).commit())
-    play.start(scanner.scan(A2, B2).commit())
+    play.start(scanner.scan(A2, A2).commit())
     play.do(first)
     play.do(second.commit())
 
@@ -65,6 +65,17 @@ def blind_writes(play: Play) -> None:
     play.start(reader.read(V2).commit())
 
 
+def behind_prewrite(play: Play) -> None:
+    """A one-phase commit is admitted while a prewrite of its key is in flight."""
+    across = play.do(play.begin().append(A2, A3))
+    within = play.do(play.begin().append(A3))
+    play.slow_sync(3)
+    play.start(across.commit())
+    play.sleep(ROUND_SECONDS)
+    play.explore()
+    play.start(within.commit())
+
+
 def dead_coordinator(play: Play) -> None:
     """A coordinator dies with all intents written, before the refresh that would have failed."""
     writer = play.do(play.begin().read(A1).append(A2, A3))
@@ -78,13 +89,14 @@ def dead_coordinator(play: Play) -> None:
 
 
 def late_prewrite(play: Play) -> None:
-    """A reader rolls back a key just as its prewrite arrives."""
+    """A reader rolls back a key just after its prewrite arrives."""
     play.start(play.begin().append(A2, A3).commit())
     prewrite = play.catch(Prewrite)
     play.start(play.begin().read(A2, A3).commit())
     rollback = play.catch(RollbackKey)
     play.explore()
     play.release(prewrite)
+    play.sleep(ROUND_SECONDS)
     play.release(rollback)
 
 
@@ -103,9 +115,9 @@ def late_record(play: Play) -> None:
 
 def late_commit(play: Play) -> None:
     """The first attempt of a one-phase commit arrives after the second has met a conflict."""
-    writer = play.start(play.begin().read(B2).append(A2).commit())
+    writer = play.start(play.begin().read(A2).append(B2).commit())
     attempt = play.catch(OnePhaseCommit)
-    play.do(play.begin().read(A2).append(B2).commit())
+    play.do(play.begin().scan(A2, B2).append(A2).commit())
     rollback = play.catch(RollbackKey)
     play.explore()
     play.release(rollback)
@@ -115,10 +127,10 @@ def late_commit(play: Play) -> None:
 
 def lost_prewrite_reply(play: Play) -> None:
     """A reader recovers a commit whose coordinator lacks a reply, and the coordinator then repeats the prewrite."""
-    play.start(play.begin().read(A1).append(A2).write(b"7", V3).commit())
+    play.start(play.begin().read(A1).append(A2, A3).commit())
     play.catch(PrewriteResponse)
     play.explore()
-    play.do(play.begin().read(V3, A2).commit())
+    play.do(play.begin().read(A3, A2).commit())
 
 
 def lost_reply(play: Play) -> None:
@@ -171,5 +183,5 @@ def leader_change(play: Play) -> None:
 
 SCENARIOS = by_name(
     *(transfers, write_skew, one_range, blind_writes, dead_coordinator, late_prewrite, late_record, late_commit),
-    *(lost_prewrite_reply, lost_reply, split, merge, leader_change),
+    *(behind_prewrite, lost_prewrite_reply, lost_reply, split, merge, leader_change),
 )

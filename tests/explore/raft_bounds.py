@@ -76,7 +76,7 @@ def older_terms() -> Bounds:
     campaign(cluster, 3)  # Its next term is then above that of replica 1.
     cluster.queue.clear()
     cluster.cut(1, 3)
-    return Bounds(cluster, (Input(1, campaign), Input(3, campaign)))
+    return Bounds(cluster, (Input(1, campaign), Input(3, campaign), Input(1, propose), Input(3, propose)))
 
 
 def shrinking() -> Bounds:

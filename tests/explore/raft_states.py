@@ -13,7 +13,7 @@ from functools import cache
 from io import BytesIO
 from typing import NamedTuple
 
-from argosy.node.raft.messages import Entry, RaftMessage, Role
+from argosy.node.raft.messages import AppendReply, Entry, EntryKind, RaftMessage, Role
 from argosy.testing.checkers.history import Violation
 from tests.explore.raft_bounds import SEARCHES, SETTINGS, Bounds, Input
 from tests.node.raft.cluster import RaftCluster, RaftNode
@@ -48,7 +48,15 @@ class Committed(NamedTuple):
     log: tuple[Entry, ...]
 
 
-Fact = Input | Delivery | Elected | Committed
+@dataclass(frozen=True)
+class Acknowledged:
+    """The entries that a follower has acknowledged to the leader of a term."""
+
+    term: int
+    log: tuple[Entry, ...]
+
+
+Fact = Input | Delivery | Elected | Committed | Acknowledged
 
 
 class State(NamedTuple):
@@ -152,7 +160,12 @@ class _Search:
         for raft in map(cluster.raft, cluster.nodes):
             log = tuple(raft.log.entries)
             facts += [Committed(raft.term, log[: index + 1]) for index in range(raft.commit)]
+            for _, _, message in cluster.queue:
+                if isinstance(message, AppendReply) and message.term == raft.term:
+                    facts.append(Acknowledged(raft.term, log[: message.matched]))
             if raft.role is Role.LEADER:
+                kinds = [each.kind for each in log[raft.commit :] if each.term == raft.term]
+                assert kinds.count(EntryKind.CONFIGURATION) <= 1, "a leader must change one configuration at a time"
                 facts.append(Elected(raft.term, raft.replica_id, tuple(each for each in log if each.term < raft.term)))
         return sum(set(map(self._bit, facts)))
 
@@ -194,13 +207,19 @@ def _broken_property(one: Fact, other: Fact) -> str:
     match one, other:
         case Elected(), Elected() if one.term == other.term and one.leader != other.leader:
             return "election safety"
-        case Committed(), Committed() if one.log[: len(other.log)] != other.log[: len(one.log)]:
+        case Committed(), Committed() if _diverge(one.log, other.log):
             return "state machine safety"
         case Elected(), Committed() if one.term > other.term and one.log[: len(other.log)] != other.log:
             return "leader completeness"
-        case Committed(), Elected():
+        case Elected(), Acknowledged() if one.term == other.term and _diverge(one.log, other.log):
+            return "log matching"
+        case Committed() | Acknowledged(), Elected():
             return _broken_property(other, one)
     return ""
+
+
+def _diverge(one: tuple[Entry, ...], other: tuple[Entry, ...]) -> bool:
+    return one[: len(other)] != other[: len(one)]
 
 
 def _members(facts: Facts) -> Iterator[Facts]:

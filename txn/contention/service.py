@@ -47,7 +47,7 @@ from argosy.txn.contention.messages import (
     GetRival,
     TurnResponse,
 )
-from argosy.txn.contention.modes import EXCLUSIVE_MODES, NO_MODES, PREFIX_MODES, TURN
+from argosy.txn.contention.modes import NO_MODES, PREFIX_MODES, TURN
 from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM, RangeGate
 from argosy.txn.contention.ranking import ContentionRanking
 from argosy.txn.contention.records import Owner, Waiter
@@ -303,7 +303,7 @@ class LockService:
         is_for_keys = not message.modes & PREFIX_MODES
         if is_for_keys and not (gate.machine.start <= min(keys) and max(keys) < gate.machine.end):
             return gate.machine.routing_error(request.range_version)
-        if (message.limit or not message.wait_seconds) and (ending := self._ending_blockers(message)):
+        if (message.limit or not message.wait_seconds) and (ending := self._ending_blockers(message, gate.machine)):
             yield Gather(tuple([iter(Wait(each.next_release(), BRIEF_DELAY_SECONDS)) for each in ending]))
             if not gate.is_current:
                 return TAKING_OVER
@@ -339,10 +339,10 @@ class LockService:
             return _with_value((yield _read(request, keys[0])), is_locked=True, waited=waited)
         return (yield from self._check(request, message, keys, waited))
 
-    def _ending_blockers(self, message: LockKeys) -> list[Owner]:
+    def _ending_blockers(self, message: LockKeys, machine: RangeStateMachine) -> list[Owner]:
         """Return the blockers whose clients may already know that they have committed (rule X7).
 
-        A request that skips rows has read them, and so has already waited for the intents of exclusive holders.
+        A request that skips rows has read them, so an unfinished write there has not committed before it began.
         """
         table = self.table
         if not any(map(attrgetter("is_committing"), table.owners.values())):
@@ -350,9 +350,14 @@ class LockService:
         owner = table.owners.get(message.owner_id) or Owner(message.owner_id, message.priority)
         ending: dict[Owner, None] = {}
         for key in table.blocked_keys(owner, message.keys, message.modes, message.inside):
-            for other in table.blockers(owner, key, message.modes, message.inside):
-                if other.is_committing and not (message.limit and other.held.get(key, NO_MODES) & EXCLUSIVE_MODES):
-                    ending[other] = None
+            others = [each for each in table.blockers(owner, key, message.modes, message.inside) if each.is_committing]
+            if (
+                others
+                and message.limit
+                and (key in machine.active_leader_state.in_flight or machine.mvcc.get_intent(key))
+            ):
+                continue
+            ending.update(dict.fromkeys(others))
         return list(ending)
 
     def _probe(self, message: ProbeLocks) -> KeysLocked:

@@ -79,7 +79,7 @@ CLIENT_REQUESTS = {
     *("VersionedRead", "FollowerVersionedRead", "Refresh", "ConditionalPut", "Add"),
     *("GrantLease", "KeepLeasesAlive", "ExpireLeases"),
     *("KeepingPut", "KeepingAdd", "ReadLeases", "InspectWindows", "DeleteAttached", "ReadConversion"),
-    *("LargeNamingPrewrite", "ExportWithLeases", "CopyingCommitRequest"),
+    *("LargeNamingPrewrite", "ExportWithLeases", "CopyingCommitRequest", "LockedCommitRequest"),
     *("EtcdWrite", "ExactCommit", "ExactCommitRequest", "PauseWrites"),
     *("PollWatches", "FindLeader"),
     *("LockKeys", "UnlockKeys", "RenewLocks", "CheckKeys", "ReportWait", "ListLocks"),
@@ -99,6 +99,9 @@ NODE_REQUESTS = {
     *("CheckpointLeases", "ResumeLeases", "StoreDeadlines", "TakeOverLocks"),
     *(
         "NamingPrewrite",
+        "CheckedPrewrite",
+        "CheckForCommit",
+        "EndTxn",
         "NameAttached",
         "NameIntents",
         "FindUnnamed",

@@ -141,6 +141,7 @@ def writes_of(key):
         *([make("DeleteAttached", ((key, 1, 1),))] if key < ETCD_SPACE else []),
         *[make("LargeNamingPrewrite", ID, 1, 1, 2, ((key, b"v", False),), key, (), False, (1,))] * (key < ETCD_SPACE),
         *[make("CopyingCommitRequest", ID, 1, 1, 1.0, 0, (key,), (), ((key, b""),))] * key.startswith(USER_SPACE),
+        make("LockedCommitRequest", ID, 1, 1, 1.0, 0, (key,), (), ((key, b"v"),), 0, (1,), ID, 9),
         make("RollbackKey", key, ID, 1, True),
         make("BeginLargeTxn", key, ID, 1, ((key, key + b"\x00"),)),
         *[make("LargePrewrite", ID, 1, 1, 2, ((key, b"v", False),), key, (), False)] * (key < ETCD_SPACE),

@@ -1,9 +1,10 @@
-"""Resolutions that share the replication of a range's next entry (rule X6). All times are simulated."""
+"""Resolutions that share the replication of a range's next entry (rules X6 to X8). All times are simulated."""
 
 import pytest
 
 import argosy.testing
 from argosy.node.replica import replica
+from argosy.txn.coordinator import coordinator, ending
 from argosy.txn.protocol.config import WAIT_DIE_GRACE_SECONDS
 
 pytestmark = pytest.mark.usefixtures("calm_network")
@@ -22,7 +23,14 @@ def rounds(monkeypatch):
 
     monkeypatch.setattr(replica.Replica, "propose", record)
     monkeypatch.setattr(replica, "RIDE_WAIT_SECONDS", 10.0)
+    monkeypatch.setattr(ending, "HOLD_SECONDS", 10.0)
     return found
+
+
+@pytest.fixture(params=["told", "not told"])
+def leaders(request, monkeypatch):
+    if request.param == "not told":
+        monkeypatch.setattr(coordinator, "SHARDED_COMMIT_VERSION", 1_000)
 
 
 async def write(cluster, *keys):
@@ -38,7 +46,7 @@ async def two_ranges(cluster):
     await cluster.database.get_many(["a", "z"])
 
 
-def test_resolution_rides_with_the_next_entry(rounds):
+def test_resolution_rides_with_the_next_entry(rounds, leaders):
     async def main(cluster):
         await two_ranges(cluster)
         await write(cluster, "a", "b", "y")
@@ -48,7 +56,9 @@ def test_resolution_rides_with_the_next_entry(rounds):
     argosy.testing.run(main, seed=1)
 
 
-def test_request_that_meets_the_intent_ends_the_wait(rounds):
+def test_request_that_meets_the_intent_ends_the_wait(rounds, monkeypatch):
+    monkeypatch.setattr(coordinator, "SHARDED_COMMIT_VERSION", 1_000)
+
     async def main(cluster):
         await two_ranges(cluster)
         await write(cluster, "a", "z")
@@ -59,11 +69,27 @@ def test_request_that_meets_the_intent_ends_the_wait(rounds):
     argosy.testing.run(main, seed=1)
 
 
-def test_resolution_goes_alone_when_no_entry_follows(rounds, monkeypatch):
+def test_resolution_goes_alone_when_no_entry_follows(rounds, leaders, monkeypatch):
     async def main(cluster):
         await two_ranges(cluster)
         monkeypatch.setattr(replica, "RIDE_WAIT_SECONDS", 0.01)
+        monkeypatch.setattr(ending, "HOLD_SECONDS", 0.01)
         await write(cluster, "a", "z")
         assert rounds == [["Prewrite"]] * 2 + [["ResolveIntents"]] * 2
+
+    argosy.testing.run(main, seed=1)
+
+
+def test_told_leader_reads_and_overwrites_an_intent_without_a_round_for_it(rounds):
+    async def main(cluster):
+        db = cluster.database
+        await two_ranges(cluster)
+        await write(cluster, "a", "z")
+        assert await db.get("a") == b"1" and await db.count() == 2
+        assert [row async for row in db.scan()] == [(b"a", b"1"), (b"z", b"1")]
+        await write(cluster, "a", "z")
+        assert await db.add("z", 1) == 2
+        assert rounds[:4] == [["Prewrite"]] * 2 + [["Prewrite", "ResolveIntents"]] * 2
+        assert [len(names) for names in rounds[4:]] == [2]
 
     argosy.testing.run(main, seed=1)

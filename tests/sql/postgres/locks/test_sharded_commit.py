@@ -1,0 +1,83 @@
+"""The commit with locks across ranges, and its end (rules C9 and X7). Each row has a range of its own."""
+
+import pytest
+
+from argosy.node.base.coroutine import Sleep
+from argosy.node.protocol.messages import Done
+from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.base.sql_layout import CATALOG_END
+from argosy.ranges.placement.protocol.admin import AdminSplit
+from argosy.txn.client.locks import committing
+from argosy.txn.coordinator.ending import TxnEnder
+from tests.sql.postgres.locks.test_few_requests import traced
+from tests.sql.support.interleavings import lock_table
+
+BOTH_ROWS = "UPDATE t SET v = v + 1"
+ADD_CHILD = "INSERT INTO child VALUES (5, 1)"
+
+
+@pytest.fixture
+def both(connect, cluster):
+    connections = connect()
+    for key, _ in cluster.run(cluster.core.with_keyspace(SQL_SPACE).scan(CATALOG_END)):
+        while cluster.run(cluster.core.router.call_pd(AdminSplit(SQL_SPACE + key), 10.0)) != Done():
+            cluster.advance(0.2)
+    for text in 2 * ("UPDATE t SET v = v", ADD_CHILD, "DELETE FROM child"):
+        connections.send("a", text, 10.0)
+    return connections
+
+
+def test_commit_takes_a_timestamp_and_one_request(both, cluster):
+    both.send("a", f"BEGIN; {BOTH_ROWS}")
+    assert traced(both, "COMMIT") == ("COMMIT", ["GetTimestamps", "LockedCommitRequest"])
+    assert not lock_table(cluster).queues and both.send("b", "SELECT sum(v) FROM t") == "32"
+
+
+def test_single_statement_needs_no_further_timestamp(both):
+    assert traced(both, ADD_CHILD)[1][-2:] == ["LockKeys", "LockedCommitRequest"]
+
+
+def test_older_cluster_gets_separate_requests(both, monkeypatch):
+    monkeypatch.setattr(committing, "SHARDED_COMMIT_VERSION", 1_000)
+    both.send("a", f"BEGIN; {BOTH_ROWS}")
+    assert {"CheckKeys", "CommitRequest", "UnlockKeys"} <= set(traced(both, "COMMIT")[1])
+
+
+@pytest.mark.parametrize(
+    ("text", "rival", "outcome"),
+    [
+        (BOTH_ROWS, "UPDATE t SET v = 0 WHERE id = 2", "40001"),
+        (ADD_CHILD, "DELETE FROM t WHERE id = 1", "40001"),
+        (ADD_CHILD, "UPDATE t SET v = 0 WHERE id = 1", "COMMIT"),
+    ],
+)
+def test_commit_checks_the_keys_of_lost_locks(both, cluster, text, rival, outcome):
+    both.send("a", f"BEGIN; {text}")
+    for owner in list(lock_table(cluster).owners.values()):
+        lock_table(cluster).remove(owner, 0.0)
+    assert both.send("b", rival).endswith(" 1")
+    assert both.send("a", "COMMIT") == outcome
+
+
+@pytest.mark.parametrize("text", [BOTH_ROWS, ADD_CHILD])
+@pytest.mark.parametrize(
+    ("follower", "outcome"),
+    [
+        ("SELECT id FROM t WHERE id = 1 FOR UPDATE NOWAIT", "1"),
+        ("SELECT id FROM t FOR UPDATE SKIP LOCKED", "1;2"),
+        ("BEGIN; LOCK TABLE t NOWAIT; COMMIT", "COMMIT"),
+    ],
+)
+def test_locks_count_as_free_after_the_commit_although_their_release_is_late(
+    both, monkeypatch, text, follower, outcome
+):
+    announce = TxnEnder.announce
+
+    def announce_late(*args):
+        yield Sleep(0.1)
+        return (yield from announce(*args))
+
+    with monkeypatch.context() as patched:
+        patched.setattr(TxnEnder, "announce", announce_late)
+        both.send("a", text)
+    assert both.send("b", follower) == outcome

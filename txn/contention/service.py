@@ -12,6 +12,8 @@ from argosy.node.protocol.messages import Busy, Done, GroupNotFound, Refused
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.node.raftstore.store import Store
+from argosy.ranges.base.keys import encode_key
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.contention import handover
 from argosy.txn.contention.lock_messages import (
@@ -351,13 +353,8 @@ class LockService:
         ending: dict[Owner, None] = {}
         for key in table.blocked_keys(owner, message.keys, message.modes, message.inside):
             others = [each for each in table.blockers(owner, key, message.modes, message.inside) if each.is_committing]
-            if (
-                others
-                and message.limit
-                and (key in machine.active_leader_state.in_flight or machine.mvcc.get_intent(key))
-            ):
-                continue
-            ending.update(dict.fromkeys(others))
+            if others and not (message.limit and _has_unfinished_write(machine, key)):
+                ending.update(dict.fromkeys(others))
         return list(ending)
 
     def _probe(self, message: ProbeLocks) -> KeysLocked:
@@ -464,6 +461,11 @@ class LockService:
             return replica.not_leader_reply()
         cycle = self._graph.report(party_of(message.owner_id), message.wait_id, message.blockers, self._store.now)
         return Deadlocked(cycle) if cycle else Done()
+
+
+def _has_unfinished_write(machine: RangeStateMachine, key: bytes) -> bool:
+    undecided_intent, _ = machine.mvcc.get(encode_key(key), TIMESTAMP_MAX, cut=True)
+    return undecided_intent is not None or key in machine.active_leader_state.in_flight
 
 
 def _read(request: Request, key: bytes) -> Send:

@@ -217,8 +217,7 @@ class Store(StoreContext):
     def step(self, now: float, events: Sequence[Any]) -> Effects:
         """Process a batch of events, and return the effects that the driver must perform."""
         # With a direct test, mypyc would assume that the attribute stays None for the rest of the step.
-        stop_reason = self.stop_reason
-        if stop_reason is not None:
+        if (stop_reason := self.stop_reason) is not None:
             return Effects(stop_reason=stop_reason)
         if now - self.now > DISK_STALL_WARNING_SECONDS:
             self.log_batcher.reset_stall_timer(now)  # This process was paused, so the disk is not to blame.

@@ -45,7 +45,7 @@ def check_dependencies(router: Router, txn: CommitState, since_ts: dict[bytes, i
     def check(keys: tuple[bytes, ...]) -> Coro[bool | EpochNotMatch]:
         query = CheckForCommit(keys, tuple([since_ts[key] for key in keys]), txn.start_ts, txn.owner_id)
         result = yield from router.call(keys[0], query, txn.deadline - router.now(), follow_range_change=False)
-        if result.reply is MOVED:
+        if isinstance(result.reply, EpochNotMatch):
             return MOVED
         return type(result.reply) is KeysChecked and all(map(dependency_holds, query.since_ts, result.reply.states))
 

@@ -17,6 +17,7 @@ from argosy.sql.storage.login_settings import LoginSettings
 from argosy.testing.controls import ReadyCluster
 from argosy.testing.runner import simulation
 from argosy.testing.sim.network import LAN
+from argosy.txn.client.interception import intercept
 from argosy.txn.contention.lock_messages import LockKeys
 from tests.sql.support.postgres_client import simple_query
 
@@ -95,6 +96,17 @@ class SimulatedConnections:
     def close(self):
         for session in self._sessions.values():
             self.cluster.run(session.close())
+
+
+def traced(both, text):
+    """Return the answer to a statement, and the names of its requests."""
+    names = []
+
+    def note(send):
+        names.append(type(send.message).__name__)
+        return send
+
+    return outcome_of(both.cluster.run(intercept(simple_query(both.session("a"), text), note))), names
 
 
 def run_script(connections, script):

@@ -6,10 +6,9 @@ from argosy.node.base.codec import encode
 from argosy.node.replica.proposal_batch import build_entries
 from argosy.sql.storage import counters
 from argosy.txn.client.commit.committer import TxnCommitter
-from argosy.txn.client.interception import intercept
 from argosy.txn.client.locks import committing
 from argosy.txn.requests.locked_commit import LockedCommit
-from tests.sql.support.interleavings import lock_table, outcome_of
+from tests.sql.support.interleavings import lock_table, traced
 from tests.sql.support.postgres_client import simple_query
 
 LOCK = "SELECT v FROM t WHERE id = 1 FOR UPDATE"
@@ -27,17 +26,6 @@ def both(connect):
 def cache_plans(both, *texts):
     for text in 3 * ("BEGIN", *texts, "ROLLBACK"):
         both.send("a", text)
-
-
-def traced(both, text):
-    """Return the answer to a statement, and the names of its requests."""
-    names = []
-
-    def note(send):
-        names.append(type(send.message).__name__)
-        return send
-
-    return outcome_of(both.cluster.run(intercept(simple_query(both.session("a"), text), note))), names
 
 
 def test_short_transaction_takes_one_request_for_each_row_and_one_for_its_commit(both, cluster, monkeypatch):

@@ -9,8 +9,7 @@ from argosy.ranges.base.sql_layout import CATALOG_END
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.txn.client.locks import committing
 from argosy.txn.coordinator.ending import TxnEnder
-from tests.sql.postgres.locks.test_few_requests import traced
-from tests.sql.support.interleavings import lock_table
+from tests.sql.support.interleavings import lock_table, traced
 
 BOTH_ROWS = "UPDATE t SET v = v + 1"
 ADD_CHILD = "INSERT INTO child VALUES (5, 1)"

@@ -12,6 +12,8 @@ from argosy.node.protocol.messages import Busy, Done, GroupNotFound, Refused
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.node.raftstore.store import Store
+from argosy.ranges.base.keys import encode_key
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.contention import handover
 from argosy.txn.contention.lock_messages import (
@@ -47,7 +49,7 @@ from argosy.txn.contention.messages import (
     GetRival,
     TurnResponse,
 )
-from argosy.txn.contention.modes import EXCLUSIVE_MODES, NO_MODES, PREFIX_MODES, TURN
+from argosy.txn.contention.modes import NO_MODES, PREFIX_MODES, TURN
 from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM, RangeGate
 from argosy.txn.contention.ranking import ContentionRanking
 from argosy.txn.contention.records import Owner, Waiter
@@ -303,7 +305,7 @@ class LockService:
         is_for_keys = not message.modes & PREFIX_MODES
         if is_for_keys and not (gate.machine.start <= min(keys) and max(keys) < gate.machine.end):
             return gate.machine.routing_error(request.range_version)
-        if (message.limit or not message.wait_seconds) and (ending := self._ending_blockers(message)):
+        if (message.limit or not message.wait_seconds) and (ending := self._ending_blockers(message, gate.machine)):
             yield Gather(tuple([iter(Wait(each.next_release(), BRIEF_DELAY_SECONDS)) for each in ending]))
             if not gate.is_current:
                 return TAKING_OVER
@@ -339,10 +341,10 @@ class LockService:
             return _with_value((yield _read(request, keys[0])), is_locked=True, waited=waited)
         return (yield from self._check(request, message, keys, waited))
 
-    def _ending_blockers(self, message: LockKeys) -> list[Owner]:
+    def _ending_blockers(self, message: LockKeys, machine: RangeStateMachine) -> list[Owner]:
         """Return the blockers whose clients may already know that they have committed (rule X7).
 
-        A request that skips rows has read them, and so has already waited for the intents of exclusive holders.
+        A request that skips rows has read them, so an unfinished write there has not committed before it began.
         """
         table = self.table
         if not any(map(attrgetter("is_committing"), table.owners.values())):
@@ -350,9 +352,9 @@ class LockService:
         owner = table.owners.get(message.owner_id) or Owner(message.owner_id, message.priority)
         ending: dict[Owner, None] = {}
         for key in table.blocked_keys(owner, message.keys, message.modes, message.inside):
-            for other in table.blockers(owner, key, message.modes, message.inside):
-                if other.is_committing and not (message.limit and other.held.get(key, NO_MODES) & EXCLUSIVE_MODES):
-                    ending[other] = None
+            others = [each for each in table.blockers(owner, key, message.modes, message.inside) if each.is_committing]
+            if others and not (message.limit and _has_unfinished_write(machine, key)):
+                ending.update(dict.fromkeys(others))
         return list(ending)
 
     def _probe(self, message: ProbeLocks) -> KeysLocked:
@@ -459,6 +461,11 @@ class LockService:
             return replica.not_leader_reply()
         cycle = self._graph.report(party_of(message.owner_id), message.wait_id, message.blockers, self._store.now)
         return Deadlocked(cycle) if cycle else Done()
+
+
+def _has_unfinished_write(machine: RangeStateMachine, key: bytes) -> bool:
+    undecided_intent, _ = machine.mvcc.get(encode_key(key), TIMESTAMP_MAX, cut=True)
+    return undecided_intent is not None or key in machine.active_leader_state.in_flight
 
 
 def _read(request: Request, key: bytes) -> Send:

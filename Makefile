@@ -10,7 +10,7 @@ WITH := $(VENV)/.with
 PYTEST := -m pytest --disable-plugin-autoload -p xdist -p pytest_trio.plugin -p hypothesispytest -p argosy.plugin
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
-.PHONY: help demo docs test test-all test-extended test-sharded test-store test-sql test-gateways test-long test-system test-upgrade stress soak fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-restarts test-hosts test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants lock release-check release-figures clean
+.PHONY: help demo docs test test-all test-extended test-sharded test-store test-sql test-gateways test-long test-system test-upgrade stress soak explore fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-restarts test-hosts test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants lock release-check release-figures clean
 .DEFAULT_GOAL := help
 
 help:
@@ -27,6 +27,7 @@ help:
 	@echo "make test-system    Check loads, schema changes and restores on real nodes against a model. Options: SEED=, DURATION=300."
 	@echo "make test-upgrade   Upgrade real clusters from the last release under load, with rollbacks. Options: FROM=commit, ORDER=."
 	@echo "make soak           Run the simulator with new seeds on all cores. Options: MINUTES=10, SEED=."
+	@echo "make explore        Run or resume the schedules with two departures from a calm run. Options: MINUTES=10, ONLY=locked, JOBS=."
 	@echo "make fuzz           Feed damaged input to the decoders, and random requests to real nodes (3 minutes). SEED= repeats a run."
 	@echo "make chaos          Run real nodes under faults for 5 minutes. Options: SEED=, FAULTS=, DURATION=."
 	@echo "make chaos FAULTS=etcd  Check histories through the etcd gateways under kills. Options: SEED=, KILLS=20."
@@ -149,6 +150,9 @@ test-upgrade: $(WITH)-test
 MINUTES ?= 10
 soak: $(WITH)-test
 	$(BIN)/python -m tests.simulator.soak --minutes $(MINUTES) $(if $(SEED),--seed $(SEED))
+
+explore: $(WITH)-test
+	$(BIN)/python -m tests.explore --minutes $(MINUTES) $(if $(ONLY),--only '$(ONLY)') $(if $(JOBS),--jobs $(JOBS))
 
 fuzz: $(WITH)-test
 	$(BIN)/python -m tests.fuzz $(if $(SEED),--seed $(SEED))

@@ -1,6 +1,7 @@
 """The scenarios for commits with locks (rules N13 and C9), and for the end of a commit (rules X7 and X8)."""
 
 from argosy.ranges.placement.protocol.admin import AdminSplit
+from argosy.ranges.state.split import Split
 from argosy.testing.checkers.history import Outcome
 from argosy.txn.contention.modes import KEY_SHARE, SHARE
 from argosy.txn.coordinator.ending import HOLD_SECONDS, EndTxn
@@ -185,9 +186,11 @@ def told_in_flight(play: Play) -> None:
 def hot_row_split(play: Play) -> None:
     """A range splits between two intents of which its leader is told."""
     news = _commit_untold(play)
-    play.explore()
     has_split = play.administer(AdminSplit(V3))
+    request = play.catch(Split)
+    play.explore()
     play.release(news)
+    play.release(request)
     play.start(play.begin().put(V3))
     play.start(play.begin().get(A3))
     play.wait(has_split)

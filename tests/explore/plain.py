@@ -3,12 +3,13 @@
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.state.merge import CommitMerge, PrepareMerge
+from argosy.ranges.state.split import Split
 from argosy.txn.protocol.replies import Committed, PrewriteResponse
 from argosy.txn.requests.read import Refresh
 from argosy.txn.requests.resolve import PutTxnRecord, RollbackKey
 from argosy.txn.requests.write import OnePhaseCommit, Prewrite
 from tests.explore.play import Play, by_name
-from tests.explore.stage import A1, A2, A3, B1, B2, B3, V2
+from tests.explore.stage import A1, A2, A3, B1, B2, B3, V2, V3
 
 ROUND_SECONDS = 0.005  # enough for a request and its round of consensus
 
@@ -67,8 +68,8 @@ def blind_writes(play: Play) -> None:
 
 def behind_prewrite(play: Play) -> None:
     """A one-phase commit is admitted while a prewrite of its key is in flight."""
-    across = play.do(play.begin().append(A2, A3))
-    within = play.do(play.begin().append(A3))
+    across = play.do(play.begin().append(A2).write(b"7", V3))
+    within = play.do(play.begin().read(A3).write(b"8", V3))
     play.slow_sync(3)
     play.start(across.commit())
     play.sleep(ROUND_SECONDS)
@@ -127,7 +128,9 @@ def late_commit(play: Play) -> None:
 
 def lost_prewrite_reply(play: Play) -> None:
     """A reader recovers a commit whose coordinator lacks a reply, and the coordinator then repeats the prewrite."""
-    play.start(play.begin().read(A1).append(A2, A3).commit())
+    writer = play.do(play.begin().append(A2, A3))
+    play.do(play.begin().read(A3).commit())
+    play.start(writer.commit())
     play.catch(PrewriteResponse)
     play.explore()
     play.do(play.begin().read(A3, A2).commit())
@@ -148,9 +151,11 @@ def split(play: Play) -> None:
     play.do(play.begin().scan(A2, B2).commit())
     play.start(writer.commit())
     commit = play.catch(OnePhaseCommit)
-    play.explore()
     has_split = play.administer(AdminSplit(B2))
+    request = play.catch(Split)
+    play.explore()
     play.release(commit)
+    play.release(request)
     play.wait(has_split)
     play.do(play.begin().read(B2).commit())
 

@@ -17,8 +17,12 @@ from tests.explore.departures import DELAY_SECONDS, STALL_SECONDS, Action, Sched
 from tests.explore.scripts import Script
 from tests.explore.stage import A1, CALL_SECONDS_MAX, CATALOG, KEYS, V3, Stage
 
-PERIODIC = frozenset(
-    ("Heartbeat", "HeartbeatReply", "Quiesce", "ProbeLeader", "NodeHeartbeat", "NodeHeartbeatResponse")
+# No departure begins at the messages that only keep time or find a route.
+ROUTINE = frozenset(
+    (
+        *("Heartbeat", "HeartbeatReply", "Quiesce", "ProbeLeader", "NodeHeartbeat", "NodeHeartbeatResponse"),
+        *("GetRoutes", "RoutesResponse", "NotLeader", "RangeNotReady", "GroupNotFound"),
+    )
 )
 PATIENCE_SECONDS = 2 * STALL_SECONDS  # A scenario then goes on, since a departure may prevent what it waits for.
 
@@ -180,7 +184,7 @@ class Play:
             if trap.deliver is None and is_on_path and trap.name in sent.names:
                 trap.deliver = partial(self._on_frame, end, frame)
                 return True
-        if not self._is_exploring or PERIODIC.issuperset(sent.names):
+        if not self._is_exploring or ROUTINE.issuperset(sent.names):
             return False
         number = len(self.frames)
         self.frames.append(sent)

@@ -378,24 +378,22 @@ class TxnCoordinator:
 
     def _end(self, txn: CommitState, commit_ts: int, has_record: bool) -> Coro[Committed]:
         """Release what a committed transaction holds. Only the locks of a larger one delay the reply (rule X7)."""
-        release = self._release(txn, commit_ts, has_record)
-        if txn.owner_id and not txn.is_small:
-            yield from release
+        release = partial(self._release, txn, commit_ts, has_record)
+        can_announce = txn.failure is None and self._versions.version >= SHARDED_COMMIT_VERSION
+        if self._ender is not None and can_announce and txn.is_small:
+            self._ender.announce(txn, commit_ts, fallback=release)
         else:
-            yield Spawn(release)
+            yield from release()
         return Committed(commit_ts)
 
     def _release(self, txn: CommitState, commit_ts: int, has_record: bool) -> Coro[None]:
-        ender = self._ender
-        can_announce = txn.is_small and txn.failure is None and self._versions.version >= SHARDED_COMMIT_VERSION
-        if ender is not None and can_announce and (yield from ender.announce(txn, commit_ts)):
-            return
+        """Start the resolution of the intents (rule X6), and release the locks in each range (rule N4)."""
         if len(txn.keys) > QUERY_INTENT_CONCURRENCY and not has_record:
             yield Spawn(self._finalize_large(txn, commit_ts))
         elif self._enqueue_resolution(txn, commit_ts):
             yield Spawn(self._resolve_worker())
-        if ender is not None and txn.owner_id:
-            yield from ender.unlock(txn.owner_id, sorted(txn.reads.union(txn.keys)))
+        if self._ender is not None and txn.owner_id:
+            yield from self._ender.unlock(txn.owner_id, sorted(txn.reads.union(txn.keys)))
 
     def _write_txn_record(
         self, txn: CommitState | FinalizedTxn, commit_ts: int, explicit: bool = False

@@ -1,10 +1,10 @@
 """The end of a small committed transaction, with one message for each node (rules X7 and X8)."""
 
 from collections.abc import Callable, Sequence
-from typing import ClassVar, Final
+from typing import ClassVar, Final, NamedTuple
 
 from argosy.node.base.codec import Message, encode
-from argosy.node.base.coroutine import Coro, Gather, Send, Spawn, Wait
+from argosy.node.base.coroutine import Coro, Send, Spawn, Wait
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.state_machine import Proposal, Request
@@ -12,43 +12,48 @@ from argosy.node.protocol.tags import Tag
 from argosy.node.raftstore.local_reads import LOCAL_CONNECTION
 from argosy.node.raftstore.store import Store
 from argosy.node.replica.replica import Replica
+from argosy.ranges.base.config import TXN_ID_BYTES
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router
 from argosy.ranges.state.decided_intents import DecidedIntents, Decision
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.coordinator.commit_state import CommitState
 from argosy.txn.coordinator.intent_resolver import FinalizedTxn, IntentResolver
 from argosy.txn.protocol.config import SHARDED_COMMIT_VERSION
-from argosy.txn.protocol.validation import are_valid_keys, is_valid_txn_id, require
+from argosy.txn.protocol.validation import are_valid_keys, require
 from argosy.txn.requests.resolve import WAITING_KEYS_MAX, ResolveIntents
 
 HOLD_SECONDS: Final = 0.2  # how long resolutions wait for another entry of their range
+ENDINGS_MAX: Final = 16  # per message. Each can have half a MiB of keys.
 NOT_LED: Final = Refused("this node no longer leads one of the transaction's ranges")
 
 RangePart = tuple[int, int, tuple[bytes, ...]]  # a group id, its range version, and the keys of its intents
+Fallback = Callable[[], Coro[None]]
 Unlock = Callable[[bytes, Sequence[bytes]], Coro[None]]  # It ends an owner's locks in the ranges of some keys.
 
 
-class EndTxn(ServiceRequest, Message, frozen=True, tag=Tag.END_TXN):
-    """The commit of a transaction, for the `parts` that a node leads. Unless `owner_id` is empty, its locks end too.
+class Ending(NamedTuple):
+    """The commit of a transaction, for the `parts` that a node leads. Unless `owner_id` is empty, its locks end too."""
 
-    Replies: Done, or Refused if the sender must turn to each range.
-    """
-
-    txn_id: bytes
-    start_ts: int
-    commit_ts: int
+    decision: Decision
     owner_id: bytes
     parts: tuple[RangePart, ...]
+
+
+class EndTxn(ServiceRequest, Message, frozen=True, tag=Tag.END_TXN):
+    """The commits that a coordinator has decided together. Replies: Done, or Refused if it must turn to each range."""
+
+    endings: tuple[Ending, ...]
     since: ClassVar[int] = SHARDED_COMMIT_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
-        require(
-            is_valid_txn_id(self.txn_id)
-            and 0 < self.start_ts <= self.commit_ts
-            and all(are_valid_keys(keys) for _, _, keys in self.parts),
-            "the end of a transaction has an invalid id, timestamp or key",
-        )
+        keys = tuple([key for ending in self.endings for _, _, keys in ending.parts for key in keys])
+        are_valid = [
+            len(txn_id) == TXN_ID_BYTES and 0 < start_ts <= commit_ts <= TIMESTAMP_MAX
+            for (txn_id, start_ts, commit_ts), _, _ in self.endings
+        ]
+        require(all(are_valid) and are_valid_keys(keys), "the end of a transaction has an invalid id, timestamp or key")
 
 
 class _Resolutions(DecidedIntents):
@@ -78,34 +83,47 @@ class TxnEnder:
         self._router = router
         self._resolver = resolver
         self._held: set[DecidedIntents] = set()
+        self._unsent: dict[int, dict[Fallback, Ending]] = {}  # by node, until later in the same step
 
-    def announce(self, txn: CommitState, commit_ts: int) -> Coro[bool]:
-        """Tell the cached leaders of a transaction's ranges once. Returns whether that has ended it everywhere."""
+    def announce(self, txn: CommitState, commit_ts: int, fallback: Fallback) -> None:
+        """Tell the cached leaders of a transaction's ranges once, and start `fallback` for any that is missed."""
         keys = sorted(txn.reads.union(txn.keys)) if txn.owner_id else txn.keys
         parts_by_node: dict[int, list[RangePart]] = {}
         for descriptor, node, key_slice in self._router.range_cache.route_keys(keys):
             written = tuple(filter(txn.key_commit_ts.__contains__, keys[key_slice]))
             parts_by_node.setdefault(node, []).append((descriptor.group_id, descriptor.range_version, written))
-        is_ended = bool(parts_by_node)
-        sends = []
+        if not parts_by_node:
+            self._store.start_task(fallback())
+        decision = Decision(txn.txn_id, txn.start_ts, commit_ts)
         for node, parts in parts_by_node.items():
-            message = EndTxn(txn.txn_id, txn.start_ts, commit_ts, txn.owner_id, tuple(parts))
+            ending = Ending(decision, txn.owner_id, tuple(parts))
             if node == self._store.identity.node:
-                is_ended = yield from self._end(message)
-            else:
-                sends.append(Send(node, 0, 0, message, RPC_TIMEOUT_SECONDS))
-        replies = (yield Gather(tuple(sends))) if sends else ()
-        return is_ended and replies.count(Done()) == len(sends)
+                if not self._end(ending):
+                    self._store.start_task(fallback())
+                continue
+            batch = self._unsent.get(node)
+            if not batch or len(batch) >= ENDINGS_MAX:
+                batch = self._unsent[node] = {}
+                self._store.start_task(self._send(node, batch))
+            batch[fallback] = ending
+
+    def _send(self, node: int, batch: dict[Fallback, Ending]) -> Coro[None]:
+        self._unsent.pop(node, None)
+        reply = yield Send(node, 0, 0, EndTxn(tuple(batch.values())), RPC_TIMEOUT_SECONDS)
+        if type(reply) is not Done:
+            for fallback in batch:
+                yield Spawn(fallback())
 
     def serve(self, request: Request) -> Coro[Message]:
         """Serve an `EndTxn`."""
+        yield from ()
         assert isinstance(request.message, EndTxn), f"unexpected request: {request.message!r}"
-        return Done() if (yield from self._end(request.message)) else NOT_LED
+        results = list(map(self._end, request.message.endings))
+        return Done() if all(results) else NOT_LED
 
-    def _end(self, message: EndTxn) -> Coro[bool]:
-        decision = Decision(message.txn_id, message.start_ts, message.commit_ts)
+    def _end(self, ending: Ending) -> bool:
         is_complete = True
-        for group_id, range_version, keys in message.parts:
+        for group_id, range_version, keys in ending.parts:
             replica = self._store.replicas.by_group.get(group_id)
             machine = None if replica is None else replica.machine
             if replica is None or not isinstance(machine, RangeStateMachine) or machine.leader_state is None:
@@ -114,13 +132,13 @@ class TxnEnder:
             if machine.range_version != range_version:
                 is_complete = False
                 continue
-            if keys and (decided := self._decide(replica, machine, keys, decision)) not in self._held:
+            if keys and (decided := self._decide(replica, machine, keys, ending.decision)) not in self._held:
                 self._held.add(decided)
-                yield Spawn(self._hold(decided))
-            if message.owner_id:
+                self._store.start_task(self._hold(decided))
+            if ending.owner_id:
                 gate = machine.leader_state.write_gate
                 if gate is not None and gate.has_all_locks():
-                    gate.release_locks(message.owner_id)
+                    gate.release_locks(ending.owner_id)
                 else:
                     is_complete = False
         return is_complete

@@ -72,9 +72,12 @@ def test_locks_count_as_free_after_the_commit_although_their_release_is_late(
 ):
     announce = TxnEnder.announce
 
-    def announce_late(*args):
-        yield Sleep(0.1)
-        return (yield from announce(*args))
+    def announce_late(ender, *args, **options):
+        def wait_and_announce():
+            yield Sleep(0.1)
+            announce(ender, *args, **options)
+
+        ender._store.start_task(wait_and_announce())
 
     with monkeypatch.context() as patched:
         patched.setattr(TxnEnder, "announce", announce_late)

@@ -190,10 +190,11 @@ def hot_row_split(play: Play) -> None:
     request = play.catch(Split)
     play.explore()
     play.release(news)
-    play.release(request)
-    play.start(play.begin().put(V3))
     play.start(play.begin().get(A3))
+    play.release(request)
     play.wait(has_split)
+    play.wait(lambda: play.stage.leader(V3))
+    play.start(play.begin().put(V3))
 
 
 def hot_row_leader_change(play: Play) -> None:

@@ -100,7 +100,7 @@ class Script:
                 self.outcome = Outcome.FAILED
                 self._transaction.rollback()
             self._ended_at = self.client.world.now
-        yield from self._transaction.release_locks()
+            yield from self._transaction.release_locks()
         self.is_running = False
 
     def attempt(self) -> TxnAttempt:

@@ -40,6 +40,7 @@ def test_failure_has_a_schedule_that_replays():
     assert lines[0] in explore(*arguments, program=program, status=1).stderr
 
 
+@pytest.mark.long
 def test_two_departures_resume_with_another_first_departure(tmp_path):
     path = tmp_path / "progress.json"
     for count in 1, 2:

@@ -190,7 +190,7 @@ def check_keys(router: Router, since_ts: Mapping[bytes, int], state: TxnState) -
     def check(batch: tuple[bytes, ...]) -> Coro[EpochNotMatch | None]:
         query = CheckKeys(batch, tuple([since_ts[key] for key in batch]), state.start_ts)
         result = yield from router.call(batch[0], query, state.timeout, follow_range_change=False)
-        if result.reply is MOVED:
+        if isinstance(result.reply, EpochNotMatch):
             return MOVED
         if type(result.reply) is not KeysChecked:
             raise _failure(result)

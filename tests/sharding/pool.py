@@ -12,7 +12,7 @@ from typing import NamedTuple
 import pytest
 
 POOL = Path(__file__).with_name("pool.txt")
-SHARE_SECONDS_MAX = 15.0
+SHARE_SECONDS_MAX = 12.5
 
 
 class PoolFile(NamedTuple):

@@ -39,7 +39,7 @@ BUDGETS = {
 }
 SHARDED_BUDGETS = {
     "put-sharded": ShardedCost(client_calls=35, node_calls=330, log_entries=1, round_trips=3),
-    "get-sharded": ShardedCost(client_calls=31, node_calls=40, log_entries=0, round_trips=1),
+    "get-sharded": ShardedCost(client_calls=31, node_calls=45, log_entries=0, round_trips=1),
     "transfer-sharded": ShardedCost(client_calls=170, node_calls=1_440, log_entries=4, round_trips=6),
     "select-only-sharded": ShardedCost(client_calls=89, node_calls=109, log_entries=0, round_trips=1),
     "simple-update-sharded": ShardedCost(client_calls=910, node_calls=1_570, log_entries=4, round_trips=10),

@@ -63,7 +63,9 @@ def _common_values(present: Sequence[Occurrence], sample: Sample, limit: int) ->
     if common and sample.rows_read < sample.rows:
         blocks = Counter([value for _, value in set(present)])
         common = {value: count for value, count in common.items() if blocks[value] >= COMMON_BLOCKS_MIN}
-    return {value: count for value, count in common.items() if _width(value) <= VALUE_BYTES_MAX}
+    # The order of the sample depends on the ranges, so the values themselves break ties.
+    ordered = sorted(common, key=lambda value: (-common[value], encode_value(value)))
+    return {value: common[value] for value in ordered if _width(value) <= VALUE_BYTES_MAX}
 
 
 def _distinct(occurrences: Sequence[Occurrence], sample: Sample) -> float:

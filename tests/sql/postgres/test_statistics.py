@@ -229,6 +229,12 @@ def test_values_of_a_failed_commit_are_not_stored(run, pg, monkeypatch, text):
     assert pg("SELECT unnest(most_common_vals) FROM pg_stats ORDER BY 1") == [("0",), ("1",), ("2",)]
 
 
+def test_equally_common_values_are_shown_in_order(pg):
+    pg("CREATE TABLE t (a int); INSERT INTO t VALUES (2), (2), (3), (3), (1), (1), (4), (4), (4)")
+    pg("ANALYZE t")
+    assert pg("SELECT most_common_vals::text FROM pg_stats") == [("{4,1,2,3}",)]
+
+
 def test_analyze_warns_of_an_unknown_column(run, pg):
     run(CREATE)
     pg("ANALYZE t (a, b)")

@@ -17,7 +17,8 @@ from argosy.ranges.placement.scheduler import policy
 from argosy.testing.sim.network import Slowdown
 
 USER_SPLITS = (b"", b"account/1", b"b")  # A transfer has one account on each side of the second.
-COUNTED_RUNS = range(2, 8)
+WARM_UP_RUN = 2  # Each run resolves the intents of the one before it (rule X7), so that work is counted.
+COUNTED_RUNS = range(3, 8)
 TIMED_RUNS = range(8, 11)
 # These are simulated times.
 ROUND_TRIP_SECONDS = 0.02
@@ -66,6 +67,8 @@ class ShardedMeter(LoadMeter):
         """Return the least counts of several runs, which leaves out periodic work and cold caches."""
         world = self._cluster.world
         samples = []
+        self._run(operation(WARM_UP_RUN))
+        world.run(RESOLVE_SECONDS)
         for number in COUNTED_RUNS:
             entries = self._count_log_entries()
             with count_calls() as calls:

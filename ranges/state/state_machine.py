@@ -469,14 +469,14 @@ class RangeStateMachine:
         if (request.ts and owed and not owed.is_empty) or self._load_finder is not None:
             self._record_request(request)
         outcome = query.read(self, request, now)
-        if self.start == MIN_KEY or not (query.is_long and self._is_passed_by(query)):
+        if self.start == MIN_KEY or not self._is_passed_by(query):
             self.request_count += 1
             self.keys_read += request.keys_scanned
         return outcome
 
     def _is_passed_by(self, query: RangeQuery) -> bool:
         """Return whether the range is nearly empty, and a query covers all of it."""
-        access = query.key_access() if self.size < EMPTY_RANGE_BYTES else None
+        access = query.key_access() if self.mvcc.statistics.size < EMPTY_RANGE_BYTES else None
         return access is not None and any(start <= self.start and self.end <= end for start, end in access.spans)
 
     def request_footprint(self, request: Request) -> Footprint:

@@ -360,6 +360,14 @@ TXN_PROBES = (
         "argosy.txn.requests.write:OnePhaseCommit.admit",
         _rejected_with_reply(OnePhaseRejected),
     ),
+    CoverageProbe(
+        "txn: prewrite checks its dependencies (C9)", "argosy.txn.requests.locked_commit:CheckedPrewrite.admit"
+    ),
+    CoverageProbe(
+        "txn: write passes a decided intent (X8)",
+        "argosy.txn.evaluation.intents:pass_decided",
+        lambda _, result: bool(result),
+    ),
     CoverageProbe("txn: commit releases its locks (N13)", "argosy.txn.contention.range_gate:RangeGate.release_locks"),
     CoverageProbe(
         "txn: commit with locks gets OnePhaseRejected (N13)",

@@ -40,14 +40,14 @@ BUDGETS = {
 SHARDED_BUDGETS = {
     "put-sharded": ShardedCost(client_calls=35, node_calls=330, log_entries=1, round_trips=3),
     "get-sharded": ShardedCost(client_calls=31, node_calls=45, log_entries=0, round_trips=1),
-    "transfer-sharded": ShardedCost(client_calls=170, node_calls=1_440, log_entries=4, round_trips=6),
+    "transfer-sharded": ShardedCost(client_calls=170, node_calls=1_100, log_entries=3, round_trips=6),
     "select-only-sharded": ShardedCost(client_calls=89, node_calls=109, log_entries=0, round_trips=1),
-    "simple-update-sharded": ShardedCost(client_calls=910, node_calls=1_570, log_entries=4, round_trips=10),
-    "tpcb-like-sharded": ShardedCost(client_calls=1_350, node_calls=2_960, log_entries=8, round_trips=15),
-    "new-order-sharded": ShardedCost(client_calls=6_020, node_calls=9_230, log_entries=12, round_trips=77),
+    "simple-update-sharded": ShardedCost(client_calls=730, node_calls=990, log_entries=2, round_trips=7),
+    "tpcb-like-sharded": ShardedCost(client_calls=1_060, node_calls=1_990, log_entries=5, round_trips=12),
+    "new-order-sharded": ShardedCost(client_calls=5_850, node_calls=7_250, log_entries=8, round_trips=74),
     "orm-select-sharded": ShardedCost(client_calls=141, node_calls=114, log_entries=0, round_trips=1),
-    "orm-insert-sharded": ShardedCost(client_calls=830, node_calls=1_950, log_entries=4, round_trips=13),
-    "put-ttl-sharded": ShardedCost(client_calls=179, node_calls=1_460, log_entries=4, round_trips=5),
+    "orm-insert-sharded": ShardedCost(client_calls=640, node_calls=1_260, log_entries=2, round_trips=8),
+    "put-ttl-sharded": ShardedCost(client_calls=179, node_calls=1_130, log_entries=4, round_trips=5),
     "add-ttl-sharded": ShardedCost(client_calls=48, node_calls=370, log_entries=1, round_trips=3),
 }
 LOAD_BUDGETS = {

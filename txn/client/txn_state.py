@@ -127,6 +127,7 @@ class TxnState:
     # Few transactions change these options of the commit.
     copied_bytes = 0  # as in `CommitSet`
     statement_ts = 0  # the snapshot of a single statement, if that is fresh enough for its commit (rule C9)
+    former_ts = 0  # the newest snapshot that the attempt has left, such as that of a trigger's query
     aborts_at_lock = False  # whether the commit gives up at a firm lock, because its caller does the waiting
 
     def __init__(
@@ -449,6 +450,8 @@ class TxnState:
 
     def move_snapshot(self, start_ts: int) -> None:
         """Read at another timestamp from now on, or at a fresh one for 0. The read set must hold there."""
+        if self.start_ts > self.former_ts:
+            self.former_ts = self.start_ts
         self.start_ts = self.timestamp = start_ts
         self._prefetched = {}
         for ahead in (self.scans or {}).values():

@@ -80,7 +80,7 @@ def commit_in_one_request(transaction: KvTransaction, locks: HeldLocks) -> Coro[
         return 0
     terms.may_span_ranges = yield from has_cluster_version(transaction.database, SHARDED_COMMIT_VERSION)
     if state.statement_ts:
-        terms.check_ts = max(state.statement_ts, locks.latest_ts)
+        terms.check_ts = max(state.statement_ts, state.former_ts, locks.latest_ts)
     writes = dict(state.writes)
     for key in _unmarked_keys(locks, state):
         if not locks.wanted[key].is_value_known:

@@ -9,7 +9,7 @@ from argosy.ranges.base.sql_layout import CATALOG_END
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.txn.client.locks import committing
 from argosy.txn.coordinator.ending import TxnEnder
-from tests.sql.support.interleavings import lock_table, traced
+from tests.sql.support.interleavings import lock_table, run_script, traced
 
 BOTH_ROWS = "UPDATE t SET v = v + 1"
 ADD_CHILD = "INSERT INTO child VALUES (5, 1)"
@@ -83,3 +83,19 @@ def test_locks_count_as_free_after_the_commit_although_their_release_is_late(
         patched.setattr(TxnEnder, "announce", announce_late)
         both.send("a", text)
     assert both.send("b", follower) == outcome
+
+
+def test_single_statement_commits_after_what_its_trigger_has_read(both):
+    body = "BEGIN PERFORM pg_sleep(NEW.v); NEW.v := (SELECT count(*) FROM child); RETURN NEW; END"
+    script = f"""A snapshot without the cause does not have the effect
+a: CREATE FUNCTION late() RETURNS trigger LANGUAGE plpgsql AS '{body}'
+a: CREATE TRIGGER late BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION late()
+a: SELECT pg_sleep(1)
+a: UPDATE t SET v = 0
+a: UPDATE t SET v = 2 * (id - 1) => waits
+c: BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM child => 0
+b: INSERT INTO child VALUES (5, NULL)
+a: => UPDATE 2
+c: SELECT v FROM t => 0;0
+b: SELECT v FROM t => 0;1"""
+    run_script(both, script)

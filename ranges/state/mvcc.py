@@ -399,7 +399,7 @@ class MvccStorage:
         """Yield the timestamp and the row of each of a key's versions in (after, read_ts], newest first.
 
         They include the tombstones of endings (rule E14), and for a query an intent that is known to be committed
-        (rule B4). The caller must have ruled out an intent that blocks it.
+        (rule B4), whose cut value ends in padding. The caller must have ruled out an intent that blocks it.
         """
         start = version_suffix(read_ts)
         versions = self.stored.rows(prefix, start, cut=True)
@@ -407,7 +407,10 @@ class MvccStorage:
         intent_ts = 0 if intent is None else self.visible_ts(intent, read_ts)
         if intent is not None and intent_ts > 0:
             intent = self.intent_header(prefix, intent)
-            versions = chain([(version_suffix(intent_ts), _intent_as_version(intent))], versions)
+            version = _intent_as_version(intent)
+            if len(intent) == CUT_BYTES:  # Only its length shows that a row is cut, and an intent has a longer header.
+                version = version.ljust(CUT_BYTES, b"\x00")
+            versions = chain([(version_suffix(intent_ts), version)], versions)
         if self.ended is not None:
             versions = self.ended.with_tombstones(prefix, versions, start)
         for suffix, row in versions:

@@ -13,6 +13,7 @@ from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.testing.runner import simulation
 from argosy.testing.sim.network import LinkModel
 from argosy.testing.workloads.sql.connections import Gateways, query
+from argosy.txn.coordinator import ending
 from argosy.txn.etcd import model
 from argosy.txn.etcd.store import EtcdStore
 from argosy.txn.requests.versioned import ProbeScan
@@ -163,3 +164,12 @@ def test_statements_overlap_their_ranges(unsplit):
     sql("ANALYZE t")
     rows, trips = sql("SELECT id FROM t WHERE n % 2 = 1 ORDER BY id LIMIT 1")
     assert rows == [(39,)] and trips < 12
+
+
+def test_probe_returns_no_part_of_a_value_whose_intent_has_a_long_primary(sharded, monkeypatch):
+    monkeypatch.setattr(ending, "HOLD_SECONDS", 10.0)
+    rows = [(b"a" * 1_000, b"1"), (KEYS[30], b"v" * 9_000)]
+    with sharded.db.transaction() as tx:
+        for key, value in rows:
+            tx.put(key, value)
+    assert list(sharded.db.scan()) == rows

@@ -134,7 +134,8 @@ class ReadCounter(AtKey, SnapshotQuery, Message, frozen=True, tag=Tag.READ_COUNT
         outcome = ReadRequest((self.key,), self.read_ts).read(machine, request, now)
         if not isinstance(outcome, Answer) or type(outcome.reply) is not ReadResponse:
             return outcome
-        stored, version = machine.mvcc.get_versioned(encode_key(self.key), outcome.reply.read_ts)
+        stored = outcome.reply.values[0]
+        version = machine.mvcc.visible_version(encode_key(self.key), outcome.reply.read_ts)
         position = cast(Windows, machine.sequence_windows).position(self.key, version)
         return Answer(CounterValue(stored if position is None else position.encode()))
 

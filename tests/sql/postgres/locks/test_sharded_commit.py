@@ -7,8 +7,10 @@ from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.sql_layout import CATALOG_END
 from argosy.ranges.placement.protocol.admin import AdminSplit
+from argosy.sql.storage.key_encoding import COUNTERS_PREFIX, prefix_end
 from argosy.txn.client.locks import committing
 from argosy.txn.coordinator.ending import TxnEnder
+from argosy.txn.sequences.model import Position
 from tests.sql.support.interleavings import lock_table, run_script, traced
 
 BOTH_ROWS = "UPDATE t SET v = v + 1"
@@ -99,3 +101,14 @@ a: => UPDATE 2
 c: SELECT v FROM t => 0;0
 b: SELECT v FROM t => 0;1"""
     run_script(both, script)
+
+
+def test_sequence_shows_a_position_that_is_still_an_intent(both, cluster):
+    def move(transaction):
+        ((key, _),) = yield from transaction.scan(COUNTERS_PREFIX, prefix_end(COUNTERS_PREFIX))
+        ((row_key, row),) = yield from transaction.scan(CATALOG_END, limit=1)
+        transaction.write_many({key: Position(0, 50, True).encode(), row_key: row})
+
+    both.send("a", "CREATE SEQUENCE s; SELECT setval('s', 7)")
+    cluster.run(cluster.core.with_keyspace(SQL_SPACE).run(move))
+    assert both.send("a", "SELECT last_value FROM s") == "50"

@@ -160,6 +160,9 @@ def finish_commits(store: Store, is_shared: bool = False) -> Coro[None]:
 
     A shared node waits only briefly, because the other processes stall meanwhile.
     """
+    for machine in led_ranges(store):
+        if (decided := machine.active_leader_state.decided) is not None:
+            decided.is_awaited.set()
     fewest = _new_intent_count(store)
     deadline = store.now + CLOSE_SECONDS_MAX
     while fewest and store.now < deadline:

@@ -113,10 +113,21 @@ def test_each_run_removes_a_share_of_a_bloated_directory(tmp_path, next_run, mon
 def test_a_close_waits_while_intents_are_resolved(monkeypatch, is_shared, left):
     store = SimpleNamespace(now=0.0, intents=100)
     monkeypatch.setattr(housekeeping, "_new_intent_count", lambda store: store.intents)
+    monkeypatch.setattr(housekeeping, "led_ranges", lambda store: ())
     for _ in housekeeping.finish_commits(store, is_shared):
         store.now += housekeeping.CLOSE_SECONDS_MAX / 2
         store.intents = max(10, store.intents - 1)
     assert store.intents == left
+
+
+def test_a_close_does_not_wait_for_the_timer_of_a_held_resolution(next_run, monkeypatch):
+    monkeypatch.setattr("argosy.txn.coordinator.ending.HOLD_SECONDS", HOUR)
+    monkeypatch.setattr("argosy.txn.client.commit.committer.ONE_PHASE_KEYS_MAX", 0)
+    monkeypatch.setattr(housekeeping, "CLOSE_SECONDS_MAX", 20.0)
+    with next_run() as db, db.transaction() as tx:
+        statistics = machines(db)[0].mvcc.statistics
+        tx.put("a", "1")
+    assert not statistics.new_intent_count
 
 
 def test_a_run_splits_a_large_range(next_run):

@@ -8,7 +8,8 @@ from typing import Final, NamedTuple
 from argosy.node.base.permissions import DIRECTORY_OWNER
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.store import Store
-from argosy.ranges.base.keys import VERSION_SUFFIX, encode_key, version_commit_ts
+from argosy.ranges.base.keys import encode_key
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.ranges.state.version_rows import VERSION_TXN_ID
 from argosy.txn.contention.messages import GetRival, RivalResponse
@@ -60,8 +61,8 @@ class Rivals:
         """Name the client of a key's newest version. Under access control, only its own user sees where."""
         self.watch()
         txn_id = b""
-        newest = next(iter(mvcc.view.rows(encode_key(query.key), VERSION_SUFFIX, cut=True)), None)
-        if newest is not None and version_commit_ts(newest[0]) > query.start_ts:
+        newest = next(mvcc.history(encode_key(query.key), TIMESTAMP_MAX, query.start_ts, cut=True), None)
+        if newest is not None:
             txn_id = newest[1][VERSION_TXN_ID]
         peer, user = self._clients.get(txn_id[:CLIENT_ID_BYTES], _Client("", ""))
         if request.caller is not None and request.caller.user != user:

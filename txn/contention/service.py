@@ -20,6 +20,7 @@ from argosy.txn.contention.lock_messages import (
     BLOCKERS_MAX,
     LOCK_SECONDS,
     NO_ROOM,
+    PROCESS_ID_BYTES,
     SKIPPED,
     ClaimPrefix,
     Deadlocked,
@@ -274,6 +275,7 @@ class LockService:
                 return LocksRenewed(0)
             self._admit(request, owner.id, owner.priority)
             owner.expires_at = now + LOCK_SECONDS
+            owner.is_committing = False
             return LocksRenewed(owner.count_in(gate.machine.start, gate.machine.end))
         if owner is not None and message.keys:
             self.table.release(owner, message.keys, message.kept_modes, now)
@@ -435,7 +437,10 @@ class LockService:
         if waiter.granted and gate.is_current and table.owners.get(owner.id) is owner:
             return None
         blockers = table.blockers(owner, waiter.key, waiter.modes, waiter.inside, waiter)
-        parties = dict.fromkeys(party_of(each.id) for each in blockers)
+        # The session of a committing owner may have gone on, so its waits must not close a cycle (rule X7).
+        parties = dict.fromkeys(
+            party_of(each.id[:PROCESS_ID_BYTES] if each.is_committing else each.id) for each in blockers
+        )
         return LockBlocked(waiter.key, tuple(islice(parties, BLOCKERS_MAX)))
 
     def _check(self, request: Request, message: LockKeys, locked: tuple[bytes, ...], waited: bool) -> Coro[Message]:

@@ -155,7 +155,8 @@ class TxnEnder:
             decided.due_at = self._store.now + HOLD_SECONDS
         decided.by_key.update(dict.fromkeys(keys, decision))
         machine.mvcc.note_commit_bound(decision.txn_id, (decision.commit_ts, True))
-        if machine.mvcc.observer is not None or len(decided.by_key) >= WAITING_KEYS_MAX:
+        is_paced = self._store.dispatcher.disk.active  # Only a request of its own passes the admission of a full disk.
+        if is_paced or machine.mvcc.observer is not None or len(decided.by_key) >= WAITING_KEYS_MAX:
             decided.is_awaited.set()
         if replica.parked_count:
             for token in machine.intent_wake_tokens(keys, decision.txn_id):

@@ -112,3 +112,10 @@ def test_sequence_shows_a_position_that_is_still_an_intent(both, cluster):
     both.send("a", "CREATE SEQUENCE s; SELECT setval('s', 7)")
     cluster.run(cluster.core.with_keyspace(SQL_SPACE).run(move))
     assert both.send("a", "SELECT last_value FROM s") == "50"
+
+
+def test_session_waits_for_its_own_locks_if_their_release_is_lost(both, monkeypatch):
+    with monkeypatch.context() as patched:
+        patched.setattr(TxnEnder, "announce", lambda *_, **__: None)
+        both.send("a", BOTH_ROWS)
+    assert both.send("a", BOTH_ROWS, 10.0) == "UPDATE 2"

@@ -66,9 +66,9 @@ class SpanComputation:
         if reply is None:
             reply = yield from transaction.state.query(first, partial(self._request, first, last), optional=True)
         if isinstance(reply, ScanResponse):  # The ranges are nearly empty, so a probe has read this one.
-            page = transaction.accept_page(reply, (first, last), limit, reverse=False)
+            transaction.state.record_span(first, reply.resume_key or last, len(reply.rows))
             yield from self._advance(reply, reply.resume_key or last, last)
-            return page.rows
+            return [(key[1:], value) for key, value in reply.rows]
         if not isinstance(reply, ComputeResponse) or reply.result is None:
             self.is_pushed = False
             return (yield from self._read_rows(limit))

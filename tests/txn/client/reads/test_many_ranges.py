@@ -5,6 +5,7 @@ import random
 import pytest
 
 import argosy.testing
+from argosy import dbapi
 from argosy.node.base.coroutine import Gather, Sleep
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, Wait
@@ -13,6 +14,7 @@ from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.testing.runner import simulation
 from argosy.testing.sim.network import LinkModel
 from argosy.testing.workloads.sql.connections import Gateways, query
+from argosy.txn.client.spill import writes as spilled_writes
 from argosy.txn.etcd import model
 from argosy.txn.etcd.store import EtcdStore
 from argosy.txn.requests.versioned import ProbeScan
@@ -163,3 +165,22 @@ def test_statements_overlap_their_ranges(unsplit):
     sql("ANALYZE t")
     rows, trips = sql("SELECT id FROM t WHERE n % 2 = 1 ORDER BY id LIMIT 1")
     assert rows == [(39,)] and trips < 12
+
+
+def test_writes_that_a_query_does_not_see_hide_no_row_of_a_probe(unsplit, monkeypatch):
+    monkeypatch.setattr(spilled_writes, "BLOCK_KEYS", 1)
+    connection = dbapi.connect(unsplit.db)
+    sql = connection.execute
+    sql("CREATE TABLE t (id int PRIMARY KEY, n int)")
+    sql("INSERT INTO t SELECT 100 * g, 1 FROM generate_series(1, 20) g")
+    connection.commit()
+    rows = unsplit.run(unsplit.core.with_keyspace(b"\x20").scan(b"\x21"))
+    unsplit.split([b"\x20" + key for key, _ in rows[-20:]])
+    sql("DELETE FROM t")
+    sql("INSERT INTO t VALUES (1, 1), (1999, 1)")
+    connection.commit()
+    sql("INSERT INTO t VALUES (0, 1)")
+    cursor = sql("SELECT id FROM t WHERE n % 2 = 1")
+    sql("INSERT INTO t SELECT g, 1 FROM generate_series(1900, 1950) g")
+    assert cursor.fetchall() == [(0,), (1,), (1999,)]
+    connection.close()

@@ -79,6 +79,10 @@ class UndoLog:
         """The newest position, which is open."""
         return self._positions[-1]
 
+    def recent(self, count: int) -> list[Position]:
+        """Return the open ones among the `count` newest positions."""
+        return [each for each in self._positions[-count:] if each.is_open]
+
     def add(self, effect: Effect, thing: Hashable, action: Action) -> None:
         """Register an action that gives `thing` its present state again, however often that changes meanwhile."""
         if self.restart_count or effect not in KEPT_AFTER_ERROR:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from argosy.sql.session import query_view
 from argosy.sql.storage.unpublished.storage import LoadLimits
 from argosy.txn.client.context import MemoryLimits
 
@@ -63,3 +64,24 @@ def test_dropped_cursors_leave_no_savepoints_behind(connection):
     for _ in range(3):
         connection.execute("SELECT k FROM t")
     assert connection.session.transaction.state.savepoint.parent is None
+
+
+@pytest.mark.parametrize("in_savepoints", [False, True])
+def test_a_loop_of_unfinished_queries_piles_up_no_savepoints(connection, monkeypatch, in_savepoints):
+    monkeypatch.setattr(query_view, "VIEWS_PER_COPY", 2)
+    run = connection.execute
+    run("DELETE FROM t WHERE k = 4999")
+    outer = run("SELECT k, v FROM t")
+    for k in range(4_900, 4_940):
+        if in_savepoints:
+            run("SAVEPOINT a")
+        cursor = run("SELECT 0 UNION ALL SELECT min(k) FROM t WHERE k >= 4900 UNION ALL SELECT 1")
+        run("DELETE FROM t WHERE k = ?", (k,))
+        assert cursor.fetchmany(2) == [(0,), (k,)]
+        if in_savepoints:
+            run("RELEASE a")
+    savepoints = [connection.session.transaction.state.savepoint]
+    while savepoints[-1] is not None:
+        savepoints.append(savepoints[-1].parent)
+    assert len(savepoints) < 12
+    assert outer.fetchall() == ROWS[:-1]

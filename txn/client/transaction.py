@@ -13,7 +13,7 @@ from argosy.ranges.base.config import KEY_BYTES_MAX, SCAN_BYTES_MAX
 from argosy.txn.client.commit.committer import CommitSet, KeyWrite, TxnCommitter
 from argosy.txn.client.context import CommitGuard, CommitHook
 from argosy.txn.client.keyspace import Keyspace, check_value, checked_size
-from argosy.txn.client.reads.count import count_span
+from argosy.txn.client.reads.count import SpanCount
 from argosy.txn.client.reads.earlier_writes import EarlierWrites
 from argosy.txn.client.reads.read_ahead import scan_of
 from argosy.txn.client.revalidation import ALL_KEYS, commit_revalidating, move_to_present, next_snapshot
@@ -445,7 +445,7 @@ class KvTransaction:
             elif state.writes:
                 written = state.find_writes(state.written_keys(first, last))
             total += len(written) - list(written.values()).count(None)
-            total += yield from count_span(state, self.database.router, first, end, sorted(written))
+            total += yield from SpanCount(state, sorted(written)).run(self.database.router, first, end)
             first = end
         return total
 

@@ -3,33 +3,69 @@
 from bisect import bisect_left
 from functools import partial
 
-from argosy.node.base.coroutine import Coro
+from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.ranges.routing.fanout import Resume, for_spans
 from argosy.ranges.routing.router import Router, SendResult
 from argosy.txn.client.commit.committer import read_error
+from argosy.txn.client.reads.read_ahead import PROBE_ROWS_MAX, REQUESTS_MAX, WIDENING
 from argosy.txn.client.txn_state import TxnState
 from argosy.txn.protocol.config import COUNT_EXCLUDED_KEYS_MAX
 from argosy.txn.requests.count import CountRequest
 
 
-def count_span(state: TxnState, router: Router, first: bytes, last: bytes, excluded: list[bytes]) -> Coro[int]:
-    """Return the number of keys in [first, last) except the sorted `excluded`, and add the span to the read set."""
-    counts: list[int] = []
+class SpanCount:
+    """One count in a transaction, which skips the sorted keys in `excluded`.
 
-    def count_page(start: bytes, end: bytes) -> Coro[Resume]:
+    Up to `_width` requests are in flight. That number grows only while the ranges are nearly empty, because a node
+    queues few long queries, and rejects the others until their time is up.
+    """
+
+    def __init__(self, state: TxnState, excluded: list[bytes]) -> None:
+        self._state = state
+        self._excluded = excluded
+        self._total = self._in_flight = 0
+        self._width = REQUESTS_MAX
+        self._range_ended = Signal()
+        self._has_failed = False
+
+    def run(self, router: Router, first: bytes, last: bytes) -> Coro[int]:
+        """Return the number of keys in [first, last), and add the span to the read set."""
+        first = yield from self._count_page(first, last)  # This fixes the snapshot, and finishes a short count.
+        if first < last:
+            unknown: list[None] = yield from for_spans(router, [(first, last)], self._take_turn, self._state.timeout)
+            if unknown:
+                raise read_error(SendResult())
+        return self._total
+
+    def _take_turn(self, start: bytes, end: bytes) -> Coro[Resume]:
+        while self._in_flight >= self._width and not self._has_failed:
+            self._range_ended.clear()
+            yield from Wait(self._range_ended, self._state.timeout)
+        if self._has_failed:
+            return Resume(end)
+        self._in_flight += 1
+        try:
+            stop = yield from self._count_page(start, end)
+        except Exception:
+            self._has_failed = True
+            self._range_ended.set()
+            raise
+        self._in_flight -= 1
+        if stop == end:
+            self._range_ended.set()
+        return Resume(stop)
+
+    def _count_page(self, start: bytes, end: bytes) -> Coro[bytes]:
+        """Count from `start` with one request, and return the end of the part that it covered."""
+        excluded = self._excluded
         low = bisect_left(excluded, start)
         high = min(low + COUNT_EXCLUDED_KEYS_MAX, bisect_left(excluded, end))
         stop = min(excluded[high], end) if high < len(excluded) else end
-        reply = yield from state.query(start, partial(CountRequest, start, stop, tuple(excluded[low:high])))
+        reply = yield from self._state.query(start, partial(CountRequest, start, stop, tuple(excluded[low:high])))
         if reply.resume_key is not None:
             stop = reply.resume_key
-        state.record_span(start, stop, reply.count + bisect_left(excluded, stop) - low)
-        counts.append(reply.count)
-        return Resume(stop)
-
-    rest = yield from count_page(first, last)  # A page on its own fixes the snapshot, and finishes a short count.
-    if rest.key < last:
-        unknown_ranges: list[None] = yield from for_spans(router, [(rest.key, last)], count_page, state.timeout)
-        if unknown_ranges:
-            raise read_error(SendResult())
-    return sum(counts)
+        self._state.record_span(start, stop, reply.count + bisect_left(excluded, stop) - low)
+        self._total += reply.count
+        is_sparse = stop == end and reply.count < PROBE_ROWS_MAX
+        self._width = self._width + WIDENING if is_sparse else REQUESTS_MAX
+        return stop

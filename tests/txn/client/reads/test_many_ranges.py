@@ -1,11 +1,13 @@
 """Reads that cross many nearly empty ranges (rule R10), on a simulated cluster."""
 
 import random
+from collections import Counter
 
 import pytest
 
 import argosy.testing
 from argosy import dbapi
+from argosy.node.base.config import DEFERRED_QUERIES_MAX
 from argosy.node.base.coroutine import Gather, Sleep
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, Wait
@@ -14,9 +16,13 @@ from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.testing.runner import simulation
 from argosy.testing.sim.network import LinkModel
 from argosy.testing.workloads.sql.connections import Gateways, query
+from argosy.txn.client.interception import intercept
 from argosy.txn.client.spill import writes as spilled_writes
 from argosy.txn.etcd import model
 from argosy.txn.etcd.store import EtcdStore
+from argosy.txn.evaluation import blocks
+from argosy.txn.protocol.replies import BelowSafePoint
+from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.versioned import ProbeScan
 
 ROUND_TRIP = 0.01
@@ -136,6 +142,36 @@ def test_polls_are_no_load_on_the_empty_ranges_that_they_pass(sharded, monkeypat
     monkeypatch.setattr(RangeStateMachine, "read", recording_read)
     assert len(list(sharded.db.scan(b"k00", b"k39", limit=1))) == 1
     assert loaded == {b"\x10k20"}
+
+
+def test_a_count_of_large_ranges_leaves_room_in_the_queue_of_a_node(sharded, monkeypatch):
+    monkeypatch.setattr(blocks, "SCAN_ROWS_MAX", 1)
+    sharded.db.batch([(key + b"%d" % number, b"v") for key in KEYS for number in range(4)])
+    sharded.cluster.run_for(1)
+    requests_by_trip = Counter()
+
+    def note(send):
+        requests_by_trip[sharded.cluster.now // ROUND_TRIP] += 1
+        return send
+
+    assert sharded.run(intercept(sharded.core.count(), note)) == 4 * len(KEYS)
+    assert 1 < max(requests_by_trip.values()) < DEFERRED_QUERIES_MAX
+
+
+def test_a_count_ends_soon_after_a_range_has_failed(sharded, monkeypatch):
+    monkeypatch.setattr(blocks, "SCAN_ROWS_MAX", 1)
+    sharded.db.batch([(key + b"%d" % number, b"v") for key in KEYS for number in range(4)])
+    read, asked = CountRequest.read, []
+
+    def fail_in_one_range(query, machine, request, now):
+        asked.append(query)
+        return Answer(BelowSafePoint(1)) if machine.start == b"\x10k01" else read(query, machine, request, now)
+
+    monkeypatch.setattr(CountRequest, "read", fail_in_one_range)
+    started = sharded.cluster.now
+    with pytest.raises(argosy.Aborted):
+        sharded.run(sharded.core.begin().count())
+    assert len(asked) < len(KEYS) and sharded.cluster.now - started < 1
 
 
 def test_a_list_of_etcd_overlaps_its_ranges(unsplit):

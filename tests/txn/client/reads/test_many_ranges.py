@@ -1,10 +1,13 @@
 """Reads that cross many nearly empty ranges (rule R10), on a simulated cluster."""
 
 import random
+from collections import Counter
 
 import pytest
 
 import argosy.testing
+from argosy import dbapi
+from argosy.node.base.config import DEFERRED_QUERIES_MAX
 from argosy.node.base.coroutine import Gather, Sleep
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, Wait
@@ -13,9 +16,14 @@ from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.testing.runner import simulation
 from argosy.testing.sim.network import LinkModel
 from argosy.testing.workloads.sql.connections import Gateways, query
+from argosy.txn.client.interception import intercept
+from argosy.txn.client.spill import writes as spilled_writes
 from argosy.txn.coordinator import ending
 from argosy.txn.etcd import model
 from argosy.txn.etcd.store import EtcdStore
+from argosy.txn.evaluation import blocks
+from argosy.txn.protocol.replies import BelowSafePoint
+from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.versioned import ProbeScan
 
 ROUND_TRIP = 0.01
@@ -137,6 +145,36 @@ def test_polls_are_no_load_on_the_empty_ranges_that_they_pass(sharded, monkeypat
     assert loaded == {b"\x10k20"}
 
 
+def test_a_count_of_large_ranges_leaves_room_in_the_queue_of_a_node(sharded, monkeypatch):
+    monkeypatch.setattr(blocks, "SCAN_ROWS_MAX", 1)
+    sharded.db.batch([(key + b"%d" % number, b"v") for key in KEYS for number in range(4)])
+    sharded.cluster.run_for(1)
+    requests_by_trip = Counter()
+
+    def note(send):
+        requests_by_trip[sharded.cluster.now // ROUND_TRIP] += 1
+        return send
+
+    assert sharded.run(intercept(sharded.core.count(), note)) == 4 * len(KEYS)
+    assert 1 < max(requests_by_trip.values()) < DEFERRED_QUERIES_MAX
+
+
+def test_a_count_ends_soon_after_a_range_has_failed(sharded, monkeypatch):
+    monkeypatch.setattr(blocks, "SCAN_ROWS_MAX", 1)
+    sharded.db.batch([(key + b"%d" % number, b"v") for key in KEYS for number in range(4)])
+    read, asked = CountRequest.read, []
+
+    def fail_in_one_range(query, machine, request, now):
+        asked.append(query)
+        return Answer(BelowSafePoint(1)) if machine.start == b"\x10k01" else read(query, machine, request, now)
+
+    monkeypatch.setattr(CountRequest, "read", fail_in_one_range)
+    started = sharded.cluster.now
+    with pytest.raises(argosy.Aborted):
+        sharded.run(sharded.core.begin().count())
+    assert len(asked) < len(KEYS) and sharded.cluster.now - started < 1
+
+
 def test_a_list_of_etcd_overlaps_its_ranges(unsplit):
     etcd = EtcdStore(unsplit.core)
     unsplit.run(etcd.txn(model.TxnRequest([], [model.PutRequest(key, b"v") for key in KEYS], [])))
@@ -173,3 +211,22 @@ def test_probe_returns_no_part_of_a_value_whose_intent_has_a_long_primary(sharde
         for key, value in rows:
             tx.put(key, value)
     assert list(sharded.db.scan()) == rows
+
+
+def test_writes_that_a_query_does_not_see_hide_no_row_of_a_probe(unsplit, monkeypatch):
+    monkeypatch.setattr(spilled_writes, "BLOCK_KEYS", 1)
+    connection = dbapi.connect(unsplit.db)
+    sql = connection.execute
+    sql("CREATE TABLE t (id int PRIMARY KEY, n int)")
+    sql("INSERT INTO t SELECT 100 * g, 1 FROM generate_series(1, 20) g")
+    connection.commit()
+    rows = unsplit.run(unsplit.core.with_keyspace(b"\x20").scan(b"\x21"))
+    unsplit.split([b"\x20" + key for key, _ in rows[-20:]])
+    sql("DELETE FROM t")
+    sql("INSERT INTO t VALUES (1, 1), (1999, 1)")
+    connection.commit()
+    sql("INSERT INTO t VALUES (0, 1)")
+    cursor = sql("SELECT id FROM t WHERE n % 2 = 1")
+    sql("INSERT INTO t SELECT g, 1 FROM generate_series(1900, 1950) g")
+    assert cursor.fetchall() == [(0,), (1,), (1999,)]
+    connection.close()

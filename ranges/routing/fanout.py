@@ -16,13 +16,14 @@ from argosy.node.base.coroutine import Coro, Gather, Send
 from argosy.node.base.spans import Span
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.routing.range_cache import KeyRoute
-from argosy.ranges.routing.router import Router, write_timeout
+from argosy.ranges.routing.router import MOVED, Router, write_timeout
 
 BATCH_BYTES_MAX = 1 << 20  # per request; a larger item is sent alone
 KEY_COST_BYTES = 1 << 10  # added to each item's size to account for the work per key
 KEYS_IN_FLIGHT = 2_048  # approximate limit per caller, for writes
 FULL_BATCHES_IN_FLIGHT = 16  # the limit on the size that a caller has in flight, in batches of the largest size
 BATCHES_IN_FLIGHT = 64  # limit per caller, for batches with few keys
+LONG_SPANS_IN_FLIGHT = 8  # for spans that take several requests, because a node queues only a few long queries
 KEYS_QUEUED_MAX = 6 * KEYS_IN_FLIGHT  # allows for other callers' keys queued ahead of a batch
 # How long the first batch may be postponed. This is well below the time for which waiters tolerate a missing primary.
 FIRST_BATCH_DELAY_SECONDS = 1.0
@@ -100,10 +101,26 @@ def for_spans(
         elif not isinstance(result, EpochNotMatch):
             return [result]
 
-    def run(piece: Span) -> Coro[list[R | None]]:
-        return for_spans(router, [piece], process, timeout)
+    def begin(piece: Span) -> Coro[list[R | Resume | EpochNotMatch]]:
+        start, end = piece
+        descriptor = router.range_cache.find(start)
+        return [MOVED if descriptor is None or descriptor.end < end else (yield from process(start, end))]
 
-    return (yield from _run_in_lanes(router, pieces, run, BATCHES_IN_FLIGHT))
+    def finish(index: int) -> Coro[list[list[R | None]]]:
+        return [(yield from for_spans(router, [rests[index]], process, timeout))]
+
+    results: dict[int, list[R | None]] = {}
+    rests: dict[int, Span] = {}
+    for index, result in enumerate((yield from _run_in_lanes(router, pieces, begin, BATCHES_IN_FLIGHT))):
+        if isinstance(result, Resume):
+            rests[index] = result.key, pieces[index][1]
+        elif isinstance(result, EpochNotMatch):
+            rests[index] = pieces[index]
+        else:
+            results[index] = [result]
+    finished = yield from _run_in_lanes(router, list(rests), finish, LONG_SPANS_IN_FLIGHT)
+    results.update(zip(rests, finished, strict=True))
+    return [result for index in range(len(pieces)) for result in results[index]]
 
 
 def _split_spans(router: Router, spans: Sequence[Span], timeout: float) -> Coro[list[Span]]:

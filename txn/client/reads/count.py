@@ -25,7 +25,7 @@ class SpanCount:
         self._excluded = excluded
         self._total = self._in_flight = 0
         self._width = REQUESTS_MAX
-        self._range_ended = Signal()
+        self._request_ended = Signal()
         self._has_failed = False
 
     def run(self, router: Router, first: bytes, last: bytes) -> Coro[int]:
@@ -39,8 +39,8 @@ class SpanCount:
 
     def _take_turn(self, start: bytes, end: bytes) -> Coro[Resume]:
         while self._in_flight >= self._width and not self._has_failed:
-            self._range_ended.clear()
-            yield from Wait(self._range_ended, self._state.timeout)
+            self._request_ended.clear()
+            yield from Wait(self._request_ended, self._state.timeout)
         if self._has_failed:
             return Resume(end)
         self._in_flight += 1
@@ -48,11 +48,10 @@ class SpanCount:
             stop = yield from self._count_page(start, end)
         except Exception:
             self._has_failed = True
-            self._range_ended.set()
+            self._request_ended.set()
             raise
         self._in_flight -= 1
-        if stop == end:
-            self._range_ended.set()
+        self._request_ended.set()
         return Resume(stop)
 
     def _count_page(self, start: bytes, end: bytes) -> Coro[bytes]:

@@ -157,6 +157,7 @@ def test_a_count_of_large_ranges_leaves_room_in_the_queue_of_a_node(sharded, mon
 
     assert sharded.run(intercept(sharded.core.count(), note)) == 4 * len(KEYS)
     assert 1 < max(requests_by_trip.values()) < DEFERRED_QUERIES_MAX
+    assert max(requests_by_trip) - min(requests_by_trip) < 2 * len(KEYS)
 
 
 def test_a_count_ends_soon_after_a_range_has_failed(sharded, monkeypatch):

@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 from argosy.testing.runner.trace import enable_trace
-from tests.explore import locked, plain
+from tests.explore import locked, narrow, plain
 from tests.explore.campaign import Campaign
 from tests.explore.departures import Schedule, parse_departure
 from tests.explore.forking import SCENARIOS, Failure, explore_once, warm_stage
@@ -55,7 +55,7 @@ def _parse(arguments: list[str]) -> argparse.Namespace:
         type=_select,
         default=[*SEARCHES, *SCENARIOS],
         metavar="NAME,...",
-        help="Run only these scenarios. The names plain, locked and raft stand for groups of them.",
+        help="Run only these scenarios. The names plain, locked, narrow and raft stand for groups of them.",
     )
     parser.add_argument("--departures", type=int, choices=(1, 2), default=2, help="Depart this often in a schedule.")
     parser.add_argument("--minutes", type=float, default=10.0, help="Limit the time for two departures.")
@@ -73,7 +73,8 @@ def _parse(arguments: list[str]) -> argparse.Namespace:
 
 
 def _select(text: str) -> list[str]:
-    choices = {"plain": [*plain.SCENARIOS], "locked": [*locked.SCENARIOS], "raft": [*SEARCHES]}
+    choices = {"plain": [*plain.SCENARIOS], "locked": [*locked.SCENARIOS], "narrow": [*narrow.SCENARIOS]}
+    choices["raft"] = [*SEARCHES]
     choices |= {name: [name] for name in (*SCENARIOS, *SEARCHES)}
     try:
         return [name for each in text.split(",") for name in choices[each]]

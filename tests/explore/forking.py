@@ -12,12 +12,12 @@ from typing import IO, NamedTuple, NoReturn
 from argosy.testing.checkers.history import Violation
 from argosy.txn.contention.modes import SHARE
 from argosy.txn.coordinator.ending import HOLD_SECONDS
-from tests.explore import locked, plain
+from tests.explore import locked, narrow, plain
 from tests.explore.departures import DELAY_SECONDS, Departure, Schedule, Sent, next_departures
 from tests.explore.play import Play
 from tests.explore.stage import A1, A2, A3, KEYS, V1, V2, V3, Stage
 
-SCENARIOS = plain.SCENARIOS | locked.SCENARIOS
+SCENARIOS = plain.SCENARIOS | locked.SCENARIOS | narrow.SCENARIOS
 CPU_SECONDS_MAX = 20  # A schedule takes a few hundredths of a second, unless the code loops.
 
 

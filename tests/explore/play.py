@@ -13,9 +13,10 @@ from argosy.testing.checkers.history import Outcome, Violation
 from argosy.testing.checkers.serializability import SerializabilityChecker
 from argosy.testing.invariants.queue_bounds import check_bounds
 from argosy.testing.sim.network import ConnectionEnd, SimNetwork
+from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 from tests.explore.departures import DELAY_SECONDS, STALL_SECONDS, Action, Schedule, Sent
 from tests.explore.scripts import Script
-from tests.explore.stage import A1, CALL_SECONDS_MAX, CATALOG, KEYS, V3, Stage
+from tests.explore.stage import A1, CALL_SECONDS_MAX, CATALOG, KEYS, LATENCY_SECONDS, V3, Stage
 
 # No departure begins at the messages that only keep time or find a route.
 ROUTINE = frozenset(
@@ -24,6 +25,7 @@ ROUTINE = frozenset(
         *("GetRoutes", "RoutesResponse", "NotLeader", "RangeNotReady", "GroupNotFound"),
     )
 )
+HOP_SECONDS = 1.5 * LATENCY_SECONDS  # enough for a frame to arrive, and for its receiver's step
 PATIENCE_SECONDS = 2 * STALL_SECONDS  # A scenario then goes on, since a departure may prevent what it waits for.
 
 
@@ -41,7 +43,7 @@ class Play:
     """One run of a scenario.
 
     `frames` holds the frames at which a departure is possible. `before_frame` gets the number of each, and may extend
-    `schedule`. `sent` counts the messages by name, from the call of `explore` on.
+    `schedule`. `sent` counts the messages by name, while departures are allowed.
     """
 
     def __init__(self, stage: Stage, schedule: Schedule = ()) -> None:
@@ -63,10 +65,23 @@ class Play:
         """End the scenario's preparation, and allow departures from here on."""
         self._is_exploring = True
 
-    def begin(self) -> Script:
-        """Return a new transaction on the next client."""
+    def stop_exploring(self) -> None:
+        """Allow no departures from here on."""
+        self._is_exploring = False
+
+    def explore_arrival(self, trap: Trap) -> None:
+        """Release a frame, and allow departures only until its receiver has acted on it."""
+        self.explore()
+        self.release(trap)
+        self.sleep(HOP_SECONDS)
+        self.stop_exploring()
+
+    def begin(self, timeout: float = OPERATION_TIMEOUT_SECONDS, nearest: bool = False) -> Script:
+        """Return a new transaction on the next client. With `nearest`, it reads from node 1."""
         client = self.stage.clients[len(self._scripts) % len(self.stage.clients)]
-        self._scripts.append(Script(len(self._scripts) + 1, client, self.stage.databases[client]))
+        is_default = timeout == OPERATION_TIMEOUT_SECONDS and not nearest
+        database = self.stage.databases[client] if is_default else client.open_core(timeout, nearest)
+        self._scripts.append(Script(len(self._scripts) + 1, client, database))
         return self._scripts[-1]
 
     def start(self, script: Script) -> Script:
@@ -148,7 +163,7 @@ class Play:
     def check(self) -> None:
         """End the run, read all keys, and run the checkers. Raises `Violation`."""
         self.settle()
-        self._is_exploring = False
+        self.stop_exploring()
         final = self.start(self.begin().scan(A1, V3).read(CATALOG).commit())
         self._wait_for_scripts()
         if final.outcome is not Outcome.OK:

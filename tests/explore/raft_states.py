@@ -93,7 +93,7 @@ class _Search:
         self._causes: dict[int, Facts] = defaultdict(int)  # the inputs and messages of each replica
         self._conflicts: dict[Facts, Facts] = defaultdict(int)
         self._replicas: dict[bytes, bytes] = {}
-        self._cuts = bounds.cluster.cuts
+        self._start = bounds.cluster
         self._step = cache(self._run_step)
         self._single_use = sum(map(self._bit, bounds.inputs))
         nodes = bounds.cluster.nodes.values()
@@ -136,7 +136,9 @@ class _Search:
         """Step a copy of a replica, in a cluster of its own that has the checks of a single replica."""
         event = self._facts[cause]
         cluster = _DurableCluster(0, 0, SETTINGS, rng=float)
-        cluster.cuts = self._cuts
+        cluster.cuts = self._start.cuts
+        cluster.snapshots = self._start.snapshots
+        cluster.read_min_indexes = self._start.read_min_indexes
         node = cluster.nodes[event.replica_id] = pickle.loads(replica)
         if isinstance(event, Delivery):
             node.raft.receive(event.source, event.message)
@@ -158,7 +160,11 @@ class _Search:
     def _observe(self, cluster: RaftCluster) -> Facts:
         facts: list[Fact] = [Delivery(target, source, repr(each), each) for source, target, each in cluster.queue]
         for raft in map(cluster.raft, cluster.nodes):
-            log = tuple(raft.log.entries)
+            compacted = [self._start.committed[index + 1] for index in range(raft.log.offset)]
+            log = (*compacted, *raft.log.entries)
+            if raft.applied == len(log):
+                applied = cluster.nodes[raft.replica_id].configuration
+                assert raft.configuration == applied, "a replica must use the last configuration that it has received"
             facts += [Committed(raft.term, log[: index + 1]) for index in range(raft.commit)]
             for _, _, message in cluster.queue:
                 if isinstance(message, AppendReply) and message.term == raft.term:

@@ -15,6 +15,7 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.locks.held import locks_of
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.reads.pinned import PinnedKey
+from argosy.txn.client.reads.spans import scan_pages
 from argosy.txn.client.revalidation import next_snapshot
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.client.txn_state import Revalidation, TxnState
@@ -40,6 +41,15 @@ class Script:
         self._steps: list[TxnStep] = []
         self._values: dict[bytes, bytes | None] = {}
 
+    @property
+    def start_ts(self) -> int:
+        """The timestamp of the snapshot, after the first read."""
+        return self._transaction.state.start_ts
+
+    def at_closed_timestamp(self) -> Self:
+        """Read from node 1, at a fresh timestamp that the leaders must close."""
+        return self._then(self._take_snapshot())
+
     def read(self, *keys: bytes) -> Self:
         """Read keys at the transaction's snapshot."""
         return self._then(*map(self._read, keys))
@@ -47,6 +57,10 @@ class Script:
     def scan(self, first: bytes, last: bytes) -> Self:
         """Read the keys from `first` through `last` with a scan."""
         return self._then(self._scan(first, last))
+
+    def scan_each(self, *keys: bytes) -> Self:
+        """Read keys with one scan of many spans."""
+        return self._then(self._scan_each(keys))
 
     def append(self, *keys: bytes) -> Self:
         """Read lists, and append the transaction's number to each."""
@@ -128,6 +142,16 @@ class Script:
         for key in LISTS:
             if first <= key <= last:
                 self._note(key, rows.get(key[1:]))
+
+    def _scan_each(self, keys: tuple[bytes, ...]) -> Coro[None]:
+        spans = [(key[1:], key[1:] + b"\x00") for key in keys]
+        pages = yield from scan_pages(self._transaction, spans, limit=None, reverse=False)
+        for key, page in zip(keys, pages, strict=True):
+            self._note(key, dict(page.rows).get(key[1:]))
+
+    def _take_snapshot(self) -> Coro[None]:
+        read_ts = yield from self._database.router.get_timestamps()
+        self._transaction = yield from self._database.snapshot(read_ts)
 
     def _append(self, key: bytes) -> Coro[None]:
         if key not in self._values:

@@ -43,6 +43,8 @@ class Stage(Simulation):
         for node in self.cluster.nodes:
             node.disk_latency_factor = 0.0
             node.extra_sync_seconds = SYNC_SECONDS
+        for client in self.clients:
+            client.client.router.nearest_node = min
         self.databases = {client: client.open_core() for client in self.clients}
         self.router = self.admin_client.client.router
         self.bootstrap()

@@ -27,7 +27,7 @@ def explore(*arguments, program=("-m", "tests.explore"), status=0):
     return process
 
 
-@pytest.mark.parametrize("group", ["plain", "locked", "raft"])
+@pytest.mark.parametrize("group", ["plain", "locked,narrow", "raft"])
 def test_nothing_fails_within_the_bounds(group):
     explore("--only", group, "--departures", "1")
 

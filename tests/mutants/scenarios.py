@@ -18,7 +18,7 @@ from tests.simulator import (
 )
 from tests.simulator.faults import test_grants, test_relays
 from tests.simulator.replication import test_waves
-from tests.simulator.storage import test_collection, test_many_spans, test_ownership, test_sampling, test_slow_reads
+from tests.simulator.storage import test_collection, test_ownership, test_sampling, test_slow_reads
 from tests.txn.etcd.lock_workload import FreeLockWorkload
 from tests.txn.evaluation import test_blocks
 from tests.txn.gc import test_survey
@@ -33,13 +33,10 @@ SCENARIOS |= test_lock_order.SCENARIOS
 SCENARIOS["sequences"] = lambda seed: Simulation(seed, SequenceWorkload, 10.0).run()
 SCENARIOS["free-locks"] = lambda seed: Simulation(seed, FreeLockWorkload, 10.0, large=False).run()
 SCENARIOS["counts"] = lambda seed: Simulation(seed, test_counts.CountWorkload).run()
-SCENARIOS["many-spans"] = test_many_spans.run_spans
-SCENARIOS["skipped-spans"] = test_counts.run_with_short_spans
 SCENARIOS["blocks"] = test_blocks.test_blocks_agree_with_scans_that_skip_nothing
 SCENARIOS["gets"] = test_gets.run_gets
 SCENARIOS["grants"] = test_grants.run_grants
 SCENARIOS["relays"] = test_relays.run_with_relays
 SCENARIOS["surveys"] = test_collection.run_with_slow_surveys
-SCENARIOS["gc-bound"] = test_collection.race_prewrite_with_bound
 SCENARIOS["survey-pages"] = test_survey.run_interleavings
 SCENARIOS["watch-replies"] = lambda seed: hypothesis.seed(seed)(run_replies)()

@@ -1,7 +1,7 @@
 """A patch with which a process splits ahead of its writes, so that even a table's first commit spans ranges."""
 
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import lru_cache, wraps
 
 import pytest
 
@@ -36,11 +36,13 @@ def shard_writes(monkeypatch: pytest.MonkeyPatch) -> SplitCount:
         yield from sharder.split_around(keys)
         count.splits += sharder.splits - before
 
+    @wraps(commit)  # The switches of shortcuts patch the original functions.
     def split_and_commit(self: KvTransaction, find_conflict: bool = False) -> Coro[int]:
         keys = [key for key, value in self.state.recent_writes.items() if value is not None]
         yield from split(self.database.router, keys)
         return (yield from commit(self, find_conflict))
 
+    @wraps(put)
     def split_and_put(self: KvDatabase, key: bytes, value: bytes | None) -> Coro[int]:
         yield from split(self.router, [key])
         return (yield from put(self, key, value))

@@ -170,7 +170,7 @@ def test_coordinator_that_fails_in_a_prewrite_aborts(cluster, monkeypatch):
 
 
 def test_coordinator_that_fails_after_the_commit_reports_no_definite_error(cluster, monkeypatch, internal_errors):
-    monkeypatch.setattr(TxnCoordinator, "_enqueue_resolution", bug)
+    monkeypatch.setattr(TxnCoordinator, "_end", bug)
     commit_with_refresh(cluster.database)
     assert (cluster.database["z"], internal_errors.total()) == (b"old", 1)
 

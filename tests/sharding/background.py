@@ -38,6 +38,7 @@ def keep_sharded(cluster: ClusterAdmin, moves_leaders: bool = True) -> Iterator[
 def _run(cluster: ClusterAdmin, moves_leaders: bool, stop: Event) -> Sharder:
     with open_connection(cluster.address(), cluster.tls_dir) as (connection, driver):
         sharder = Sharder(connection.core.router)
+        driver.run(sharder.stop_merges())
         next_search_at = 0.0
         while not stop.wait(PAUSE_SECONDS):
             with suppress(Unavailable):  # The test may have stopped nodes.

@@ -8,8 +8,16 @@ from random import Random
 from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import MIN_KEY
-from argosy.ranges.placement.protocol.admin import AdminSplit, ListRanges, ListRangesResponse, MoveLeader, RangeStatus
+from argosy.ranges.placement.protocol.admin import (
+    AdminSplit,
+    GetClusterStatus,
+    ListRanges,
+    ListRangesResponse,
+    MoveLeader,
+    RangeStatus,
+)
 from argosy.ranges.placement.protocol.config import NODE_HEARTBEAT_SECONDS, RANGES_PER_LOOKUP_MAX
+from argosy.ranges.placement.protocol.messages import SetSettings
 from argosy.ranges.routing.router import Router
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.txn.protocol.errors import Unavailable
@@ -50,6 +58,12 @@ class Sharder:
                 return require_sharded((yield from self.ranges()))
             yield Sleep(2 * NODE_HEARTBEAT_SECONDS)  # The placement driver learns of new leaders from heartbeats.
         raise AssertionError(f"the cluster keeps refusing to move its leaders, or to split {self._unfinished}")
+
+    def stop_merges(self) -> Coro[None]:
+        """Keep a long run sharded. Its idle ranges would otherwise merge after ten minutes."""
+        status = yield from self._router.call_pd(GetClusterStatus(), REQUEST_SECONDS)
+        reply = yield from self._router.call_pd(SetSettings(status.settings.replace(merge_bytes=0)), REQUEST_SECONDS)
+        assert reply == Done(), f"the change of the settings was answered with {reply}"
 
     def split_around(self, keys: Iterable[bytes]) -> Coro[None]:
         """Give the sections of these range keys the ranges that they lack."""

@@ -1,6 +1,6 @@
 """A breadth-first search of all states that three real Raft cores can reach within some `Bounds`.
 
-A sent message stays deliverable for ever, which covers loss, duplication and reordering. A state is therefore the
+A sent message stays deliverable forever, which covers loss, duplication and reordering. A state is therefore the
 three replicas, and a set of facts: the sent messages, the elections and commits so far, and the unused inputs. A state
 needs no visit if another has the same replicas and all of its facts. Each distinct step of a replica runs only once.
 """

@@ -111,7 +111,7 @@ def _find_needless_wait(run, ours):
     waiting = ours.waiting()
     holders = {name for name in ours.outcomes if ours.session(name).status != "I"}
     holders |= {each.name for each in run.history if "advisory_lock" in each.text}
-    return f"{waiting} wait for a lock that nobody holds\n" if waiting and holders.issubset(waiting) else ""
+    return f"{waiting} wait for a lock without a holder\n" if waiting and holders.issubset(waiting) else ""
 
 
 def _note_matches(theirs, statements):

@@ -83,7 +83,7 @@ def taker_steps(txn, others, leaders, rules):
             yield Txn(phase="release" if rest else "done", pending=rest, table=table)
 
 
-def hand_over(txn, at, old, rules):
+def transfer_locks(txn, at, old, rules):
     if (old, at) not in txn.table:
         return txn
     table = txn.table - {(old, at)} if "old leader forgets the lock" in rules else txn.table
@@ -99,7 +99,7 @@ def steps(state, rules):
 
 def moves(state, rules):
     for at, old in enumerate(state.leaders if state.moves else ()):
-        txns = tuple(hand_over(each, at, old, rules) for each in state.txns)
+        txns = tuple(transfer_locks(each, at, old, rules) for each in state.txns)
         yield State(txns, state.moves - 1, (*state.leaders[:at], 1 - old, *state.leaders[at + 1 :]))
 
 

@@ -43,10 +43,12 @@ def _with_hint(node: plan.Node, count: Expression, is_exact: bool) -> plan.Node:
             return replace(node, source=_for_runs(node.source, count))
         case plan.Project() if is_exact and any(map(effects.is_volatile, node.expressions)):
             return replace(node, source=plan.Limit(_with_hint(node.source, count, is_exact), count, None))
-        case plan.Project() | plan.Apply():
+        case plan.Project() | plan.Apply() | plan.Limit(limit=None, offset=None):
             return replace(node, source=_with_hint(node.source, count, is_exact))
         case plan.Lock():
             skips = any(each.policy == "skip" for each in node.targets)
+            if is_exact and node.limit is None:
+                node = replace(node, limit=count, offset=None)
             return replace(node, source=_with_hint(node.source, count, is_exact and not skips), may_stop_early=True)
     if isinstance(node, plan.Leaf | plan.Binary | plan.Limit | plan.CachedScan):
         return node

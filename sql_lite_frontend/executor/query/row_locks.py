@@ -19,6 +19,7 @@ from argosy.txn.contention.modes import Mode
 LARGE_QUERY_ROWS = 25_000  # A query that has locked so many rows locks the others too before it starts again.
 GATHERED_BYTES_MAX = 16 << 20  # the estimated memory of the rows that are locked together
 SPARE_CANDIDATES: Final = 64  # SKIP LOCKED offers this many more rows in one request than it needs.
+SURPLUS_SHARE: Final = 0.1  # A query that cannot tell how many rows a limit will read locks at most this share more.
 
 
 class _Target(NamedTuple):
@@ -55,16 +56,18 @@ class LockRows:
             return None
         if not (self._source.exhausted or self._rest):
             rows = yield from self._gather(rows)
-        count = len(rows) if self._wanted is None else self._wanted
+        count = self._wanted or (1 + int(SURPLUS_SHARE * self._count) if self._node.may_stop_early else len(rows))
         if self._skips and len(self._targets) == 1:
-            rows, self._rest = rows[: count + SPARE_CANDIDATES], rows[count + SPARE_CANDIDATES :]
-            rows = (yield from self._lock_free(self._targets[0], rows, count))[:count]
+            offered = count + SPARE_CANDIDATES
+            positions = (yield from self._lock_free(self._targets[0], rows[:offered], count))[:count]
+            self._rest = rows[positions[-1] + 1 if 0 < len(positions) == count else offered :]
+            rows = [rows[each] for each in positions]
         else:
             count = 1 if self._skips else count
             rows, self._rest = rows[:count], rows[count:]
             is_large = self._count >= LARGE_QUERY_ROWS and self._wanted is None and not self._skips
             rows = yield from (self._lock_many(rows) if is_large else self._lock_all(rows))
-            self._count += count
+        self._count += len(rows)
         if self._wanted is not None:
             self._wanted -= len(rows)
         self.exhausted = self._wanted == 0 or (self._source.exhausted and not self._rest)
@@ -112,8 +115,8 @@ class LockRows:
                 yield from locks.lock_for_user(transaction, target.table, keys, target.mode, wait)
         return rows
 
-    def _lock_free(self, target: _Target, rows: Rows, limit: int) -> Coro[Rows]:
-        """Lock the first `limit` rows of the table that are free, and return the rows that need no other."""
+    def _lock_free(self, target: _Target, rows: Rows, limit: int) -> Coro[list[int]]:
+        """Lock the first `limit` rows of the table that are free. Returns the positions of all that need no other."""
         transaction = self._transaction
         keys = [key and transaction.range_key(key) for key in map(target.key, rows)]
         scope = transaction.range_key(target.table.prefix)
@@ -122,7 +125,7 @@ class LockRows:
         if acquired.keys:
             locks.keep_open(transaction, target.table)
         locked = {None, *acquired.keys}
-        return [row for row, key in zip(rows, keys, strict=True) if key in locked]
+        return [position for position, key in enumerate(keys) if key in locked]
 
 
 def build_lock(node: plan.Lock, source: OperatorFactory) -> OperatorFactory:

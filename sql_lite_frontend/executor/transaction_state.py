@@ -179,6 +179,7 @@ class TransactionState(codec.FastStruct, eq=False):
         attempt.locker = locker
         attempt.activity.process_id = locker.process_id
         locker.patience = PATIENCE_SECONDS
+        locker.rank = 0
         locker.timeout = self.session.settings.lock_seconds
         if loading := self.transaction.loading:
             loading.scanned_tables, loading.changed_tables = set(), []

@@ -7,18 +7,21 @@ from unittest.mock import patch
 
 import pytest
 
-from argosy.node.base.coroutine import Gather, Sleep
+from argosy.node.base.coroutine import Gather, Sleep, Spawn
 from argosy.node.protocol.messages import Done, TransferLeader
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.sql.storage.catalog import all_tables
+from argosy.testing.checkers.history import Violation
 from argosy.testing.controls import ReadyCluster
 from argosy.testing.runner import simulation
 from argosy.testing.sim.network import LinkModel
 from argosy.testing.workloads.sql.connections import query
 from argosy.txn.client.interception import intercept
 from argosy.txn.client.locks import held, locker, prefixes, requests
+from argosy.txn.contention import handover
 from argosy.txn.contention.lock_messages import LOCK_SECONDS, LockKeys
+from argosy.txn.protocol.errors import Aborted
 from tests.sql.support.interleavings import END_SECONDS, SimulatedConnections, read_scripts, run_script
 
 SCRIPTS = read_scripts(Path(__file__).with_name("lock_order.txt"))
@@ -105,6 +108,70 @@ def test_a_table_lock_moves_with_its_ranges_and_keeps_its_remaining_life(seed):
     assert not table.has_locks()
 
 
+def contend(table, disturb):
+    """Change the leader while `a` holds two rows and `b` waits for them. Returns the errors of the commits."""
+    errors = []
+    for _ in range(3):  # The placement driver must learn of the balanced leaders, or it moves one itself.
+        table.move_leaders(0)
+        table.cluster.advance(2.0)
+
+    def add(name, delay, seconds):
+        session = table.connections.session(name)
+        yield Sleep(delay)
+        try:
+            yield from query(session, "BEGIN; UPDATE s SET n = n + 1 WHERE id IN (1, 3)")
+            yield Sleep(seconds)
+            yield from query(session, "COMMIT")
+        except (Aborted, Violation) as error:
+            errors.append(error.__cause__.state)
+            yield from query(session, "ROLLBACK")
+
+    def disturb_later():
+        yield Sleep(0.2)
+        yield from disturb([node.stepper for node in table.cluster.cluster.nodes])
+
+    table.cluster.run(iter(Gather((add("a", 0.0, 3.0), add("b", 0.1, 0.0), disturb_later()))))
+    assert table.sql("a", "SELECT n FROM s WHERE id IN (1, 3)") == 2 * [(2 - len(errors),)]
+    return errors
+
+
+@pytest.mark.parametrize(("is_moved", "pause"), [(True, 0.1), (False, 1.2)], ids=["moved", "deposed"])
+def test_a_busy_leader_hands_over_only_the_holder(is_moved, pause):
+    table = ShardedTable(0, 2)
+
+    def disturb(nodes):
+        if is_moved:
+            yield Spawn(table.move(table.keys[0], 2))
+            yield Sleep(ROUND_TRIP)
+        nodes[0].pause(pause)
+
+    assert not contend(table, disturb)
+
+
+def test_a_lock_survives_a_second_handover_during_the_first(monkeypatch):
+    table = ShardedTable(0, 2)
+    ask = handover.ask_for_locks
+
+    def ask_slowly(*arguments):
+        replies = yield from ask(*arguments)
+        yield Sleep(0.5 if any(each.locks for each in replies) else 0.0)
+        return replies
+
+    def disturb(_):
+        for node in (3, 1):
+            yield from table.move(table.keys[0], node)
+            yield Sleep(0.1)
+
+    monkeypatch.setattr(handover, "ask_for_locks", ask_slowly)
+    assert not contend(table, disturb)
+
+
+def test_the_deadlock_after_a_lost_lock_is_found(monkeypatch):
+    table = ShardedTable(0, 2)
+    monkeypatch.setattr(handover, "install", lambda *_: None)
+    assert contend(table, lambda _: table.move(table.keys[0], 3)) == ["40P01"]
+
+
 def test_a_table_lock_has_one_deadline():
     table = ShardedTable(0)
     for name, row, seconds in (("a", 1, 0.8), ("b", 3, 1.6)):
@@ -180,3 +247,20 @@ SCENARIOS = {
     "lock-order": run_scripts,
     "lock-handovers": test_a_table_lock_moves_with_its_ranges_and_keeps_its_remaining_life,
 }
+
+
+@pytest.mark.parametrize("ranges", [1, 6])
+def test_workers_that_wait_for_the_first_row_take_turns(ranges):
+    table = ShardedTable(0, ranges)
+    served = []
+
+    def work(name):
+        session = table.connections.session(name)
+        while rows := (yield from query(session, "BEGIN; SELECT id FROM s ORDER BY id LIMIT 1 FOR UPDATE")):
+            served.append(name)
+            yield Sleep(50 * ROUND_TRIP)
+            yield from query(session, f"DELETE FROM s WHERE id = {rows[0][0]}; COMMIT")
+            yield Sleep(2 * ROUND_TRIP)
+
+    table.cluster.run(iter(Gather(tuple(map(work, "abcd")))))
+    assert Counter(served) == dict.fromkeys("abcd", 3)

@@ -1,8 +1,8 @@
 """The passing of locks to a range's new leader (rule N5), and the lists of a node's locks and waits."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple
 
 from argosy.node.base.coroutine import Coro, Gather, Send
 from argosy.ranges.base.keys import count_fitting, total_weight
@@ -29,6 +29,13 @@ from argosy.txn.protocol.config import CHECK_KEYS_MAX
 
 TAKE_OVER_SECONDS: Final = 1.0  # The locks of a node that does not answer within this time are lost.
 PACKED_KEYS_MAX: Final = 16_384  # in one reply
+
+
+class Collection(NamedTuple):
+    """A request for locks that is under way. A later leader of its span waits for it, up to `awaited_until`."""
+
+    request: TakeOverLocks
+    awaited_until: float
 
 
 def hand_over(table: LockTable, message: TakeOverLocks, now: float, may_pack: bool = True) -> LocksHandedOver:
@@ -77,10 +84,12 @@ def _hand_over_packed(table: LockTable, message: TakeOverLocks, now: float, may_
     return None
 
 
-def ask_for_locks(message: TakeOverLocks, nodes: Sequence[int]) -> Coro[list[LocksHandedOver]]:
+def ask_for_locks(
+    message: TakeOverLocks, nodes: Sequence[int], leads: Callable[[int], bool]
+) -> Coro[list[LocksHandedOver]]:
     """Return the locks that the other nodes have in a range. A node that once led it may no longer have a replica."""
     found: list[LocksHandedOver] = []
-    while nodes:
+    while nodes and leads(message.group_id):
         replies = yield from Gather(tuple([Send(node, 0, 0, message, TAKE_OVER_SECONDS) for node in nodes]))
         answered = [(node, each) for node, each in zip(nodes, replies, strict=True) if type(each) is LocksHandedOver]
         found += [each for _, each in answered]

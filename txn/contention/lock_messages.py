@@ -202,6 +202,10 @@ class TakeOverLocks(ServiceRequest, Message, frozen=True, tag=Tag.TAKE_OVER_LOCK
     end: bytes
     since: ClassVar[int] = LOCKS_VERSION
 
+    def overlaps(self, start: bytes, end: bytes) -> bool:
+        """Return whether the request asks for some keys of a span."""
+        return self.start < end and start < self.end
+
 
 class LocksHandedOver(Message, frozen=True, tag=Tag.LOCKS_HANDED_OVER):
     """Some of the locks in a span, and whether the node has more."""

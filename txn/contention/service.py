@@ -90,11 +90,13 @@ class LockService:
             ProbeLocks: self._lock,
             UnlockKeys: self._unlock_or_renew,
             RenewLocks: self._unlock_or_renew,
+            TakeOverLocks: self._give_up_locks,
         }
         self._store = store
         self._nodes = nodes
         self._graph = WaitGraph()
         self._rivals = Rivals(store)
+        self._collecting: dict[Signal, handover.Collection] = {}  # by the signal of its end
         self._is_sweeping = False
         self._has_seen_locks = False  # A range's first lock makes its leader ask every node, so all nodes learn this.
 
@@ -114,13 +116,6 @@ class LockService:
             if owner := table.owners.get(message.waiter_id + message.key):
                 table.remove(owner, now)
             return Done()
-        if isinstance(message, TakeOverLocks):
-            self._has_seen_locks = True
-            self._withdraw_from_lost_ranges()  # Those waiters must not get the locks that are handed over.
-            replica = self._store.replicas.by_group.get(message.group_id)
-            is_leader = replica is not None and not replica.is_follower  # The sender was deposed.
-            may_pack = self._store.hooks.versions.version >= PLANES_VERSION
-            return LocksHandedOver((), False) if is_leader else handover.hand_over(table, message, now, may_pack)
         if isinstance(message, GetRival):
             gate = self._find_gate(request, message.key)
             return self._rivals.find(request, message, gate.machine.mvcc) if isinstance(gate, RangeGate) else gate
@@ -207,13 +202,10 @@ class LockService:
             self._expire()
         self._is_sweeping = False
 
-    def _withdraw_from_lost_ranges(self) -> None:
+    def _expire(self) -> None:
         for waiter, gate in self.waiting.items():
             if not gate.is_current:
                 self.table.withdraw(waiter)
-
-    def _expire(self) -> None:
-        self._withdraw_from_lost_ranges()
         is_closed = self._store.dispatcher.is_closed
         self.table.expire([each for each in self.table.owners.values() if is_closed(each.conn_id)], self._store.now)
 
@@ -286,12 +278,41 @@ class LockService:
     def _take_over(self, machine: RangeStateMachine, done: Signal) -> Coro[None]:
         store = self._store
         others = [each for each in self._nodes() if each != store.identity.node]
-        reachable = [each for each in others if store.outbox.is_reachable(each, store.now)]
+        connected = store.outbox.connection_by_node  # A node with a suspect connection may only be busy.
+        reachable = [each for each in others if each in connected or store.outbox.is_reachable(each, store.now)]
         message = TakeOverLocks(machine.group_id, machine.start, machine.end)
-        replies = yield from handover.ask_for_locks(message, reachable)
+        self._collecting[done] = handover.Collection(message, store.now + 2 * handover.TAKE_OVER_SECONDS)
+        try:
+            replies = yield from handover.ask_for_locks(message, reachable, self._leads)
+        finally:
+            del self._collecting[done]
         handover.install(self.table, message, replies, store.now)
         self._start_sweep()
         done.set()
+
+    def _give_up_locks(self, request: Request) -> Coro[Message]:
+        """Pass the locks of a range to its new leader (rule N5)."""
+        message = request.message
+        assert isinstance(message, TakeOverLocks), f"unexpected request for a range's locks: {message!r}"
+        store = self._store
+        self._has_seen_locks = True
+        if self._leads(message.group_id):  # The news of the sender's term may be just behind its request.
+            yield Sleep(BRIEF_DELAY_SECONDS)
+            if self._leads(message.group_id):
+                return LocksHandedOver((), False)
+        for done, each in self._collecting.items():
+            if message.overlaps(each.request.start, each.request.end) and store.now < each.awaited_until:
+                yield Wait(done, BRIEF_DELAY_SECONDS)
+                return LocksHandedOver((), True)
+        for waiter, gate in self.waiting.items():  # These waiters must not get the locks that leave.
+            if not gate.is_current or message.overlaps(gate.machine.start, gate.machine.end):
+                self.table.withdraw(waiter)
+        may_pack = store.hooks.versions.version >= PLANES_VERSION
+        return handover.hand_over(self.table, message, store.now, may_pack)
+
+    def _leads(self, group_id: int) -> bool:
+        replica = self._store.replicas.by_group.get(group_id)
+        return replica is not None and not replica.is_follower
 
     def _lock(self, request: Request) -> Coro[Message]:
         """Take the locks of a request in their order, and then read the keys (rule N2)."""

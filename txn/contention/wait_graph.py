@@ -1,5 +1,6 @@
 """The graph of which sessions wait for which, in which the placement driver's leader finds deadlocks (rule N6)."""
 
+from math import inf
 from typing import Final, NamedTuple
 
 WAITS_MAX: Final = 65_536
@@ -11,6 +12,7 @@ class _Wait(NamedTuple):
 
     wait_id: int
     reported_at: float
+    confirmed_at: float  # the time of the report before, after which the party has seen its blockers again
     blockers: dict[bytes, float]
 
 
@@ -18,7 +20,8 @@ class WaitGraph:
     """The waits by party, in the order of their last report.
 
     No one reports the end of a wait. A cycle therefore counts only if all its edges are known to have existed at one
-    time: each was reported again after the last of them had appeared.
+    time: each was seen again after the last of them had appeared. A report can arrive late, so it shows only that its
+    edges outlasted the party's report before.
     """
 
     def __init__(self) -> None:
@@ -30,8 +33,10 @@ class WaitGraph:
         while waits and (len(waits) > WAITS_MAX or now - next(iter(waits.values())).reported_at > FORGET_SECONDS):
             del waits[next(iter(waits))]
         earlier = waits.pop(party, None)
-        known = earlier.blockers if earlier is not None and earlier.wait_id == wait_id else {}
-        waits[party] = _Wait(wait_id, now, {each: known.get(each, now) for each in blockers})
+        if earlier is None or earlier.wait_id != wait_id:
+            earlier = _Wait(wait_id, -inf, -inf, {})
+        since = {each: earlier.blockers.get(each, now) for each in blockers}
+        waits[party] = _Wait(wait_id, reported_at=now, confirmed_at=earlier.reported_at, blockers=since)
         cycle = self._find_cycle(party, now)
         if cycle:
             del waits[party]
@@ -39,14 +44,14 @@ class WaitGraph:
 
     def _find_cycle(self, party: bytes, now: float) -> tuple[bytes, ...]:
         """Search for a path back to `party`. Each path carries the interval in which all its edges existed."""
-        pending: list[tuple[tuple[bytes, ...], float, float]] = [((party,), float("-inf"), now)]
+        pending: list[tuple[tuple[bytes, ...], float, float]] = [((party,), -inf, now)]
         visited = {party}
         while pending:
             path, earliest, latest = pending.pop()
             wait = self._waits.get(path[-1])
             if wait is None:
                 continue
-            latest = min(latest, wait.reported_at)
+            latest = min(latest, wait.confirmed_at)
             for blocker, since in wait.blockers.items():
                 if max(earliest, since) > latest:
                     continue

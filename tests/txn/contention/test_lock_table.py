@@ -147,14 +147,23 @@ def test_only_a_protected_turn_delays_other_commits_and_only_briefly():
 
 def test_cycle_fails_one_member_once_all_its_waits_were_seen_together():
     graph, edges = WaitGraph(), [(b"a", b"b"), (b"b", b"c"), (b"c", b"a")]
-    cycles = [graph.report(party, 1, (blocker,), now) for now, (party, blocker) in enumerate(2 * edges)]
-    assert cycles == [(), (), (), (), (b"b", b"c", b"a"), ()]
+    cycles = [graph.report(party, 1, (blocker,), now) for now, (party, blocker) in enumerate(3 * edges)]
+    assert cycles == [*7 * [()], (b"b", b"c", b"a"), ()]
 
 
 def test_wait_that_has_ended_closes_no_cycle():
     graph = WaitGraph()
     graph.report(b"a", 1, (b"b",), 0.0)
     assert not any(graph.report(b"b", 1, (b"a",), now) for now in (0.5, 1.0, 1.5))
+
+
+@pytest.mark.parametrize("late_at", [1.0, 1.1])
+def test_late_report_closes_no_cycle(late_at):
+    graph = WaitGraph()
+    graph.report(b"a", 1, (b"b",), 0.0)
+    graph.report(b"b", 1, (b"a",), 1.0)
+    assert not graph.report(b"a", 1, (b"b",), late_at)
+    assert not any(graph.report(b"b", 1, (b"a",), now) for now in (1.5, 2.0, 2.5))
 
 
 def test_ranking_keeps_hot_keys_among_many_cold_ones_and_forgets():

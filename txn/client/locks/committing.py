@@ -139,6 +139,7 @@ def wait_for_lock(transaction: KvTransaction, failure: Aborted) -> Coro[None]:
         return
     locks = locks_of(transaction)
     locks.is_committing = True
+    locks.doubt(key)  # After the loss of that lock, only a real wait lets a deadlock be found.
     position = locks.position
     assert state.locker is not None, "a transaction with locks has a locker"
     state.locker.on_commit_wait(True)

@@ -410,7 +410,7 @@ class HeldLocks:
             is_firm=self.is_firm,
             limit=demand.limit,
             wait_seconds=POLL_SECONDS if demand.wait else 0.0,
-            rank=router.latest_ts,
+            rank=(self._locker.rank or router.latest_ts) if demand.modes & KEY_MODES else router.latest_ts,
             since_ts=(state.start_ts or TIMESTAMP_MAX) if demand.modes & KEY_MODES else 0,
         )
 
@@ -538,6 +538,12 @@ class HeldLocks:
         if prefixes:
             yield from requests.unlock(self._router, self.owner_id, prefixes, prefixes, PREFIX_MODES & ~PREFIX_BARRIER)
         return bool(prefixes)
+
+    def doubt(self, key: bytes) -> None:
+        """Make the next `acquire` of a key ask its node. The commit still checks the key since its first lock."""
+        if (lock := self.wanted.get(key)) is not None:
+            lock.missed |= lock.held
+            lock.held = NO_MODES
 
     def on_finished(self) -> None:
         """Note that the attempt has ended, so that it wants none of its locks."""

@@ -38,6 +38,7 @@ class Locker:
        seconds of each wait that has ended.
     5. `contested` holds the prefixes whose writers have aborted the session's large transactions since its last
        commit. Its next write raises barriers there (rule N16).
+    6. `rank` is the place of the statement's first wait, or 0. It keeps that place in the queues of further keys.
     """
 
     def __init__(self, database: "KvDatabase", is_firm: bool, process_id: int = 0) -> None:
@@ -46,6 +47,7 @@ class Locker:
         self.process_id = process_id
         self.timeout = inf
         self.patience = PATIENCE_SECONDS
+        self.rank = 0
         self.attempts: dict[HeldLocks, float] = {}
         self.has_unwanted = False
         self.contested: frozenset[bytes] = frozenset()
@@ -56,6 +58,7 @@ class Locker:
         secret = b"".join([int(database.router.rng() * (1 << 32)).to_bytes(4, "big") for _ in range(2)])
         self._session_id = process_id.to_bytes(PROCESS_ID_BYTES, "big") + secret
         self._count = 0
+        self._lost_reports = 0
 
     @property
     def party(self) -> bytes:
@@ -127,8 +130,10 @@ class Locker:
         for attempt in list(self.attempts):
             if (yield from attempt.lift_barriers()):
                 return ()
-        report = ReportWait(self.owner_id(0), wait_id, blockers[:BLOCKERS_MAX])
-        reply = yield from self.database.router.call_pd(report, RPC_TIMEOUT_SECONDS)
+        report = ReportWait(self.owner_id(0), wait_id + self._lost_reports, blockers[:BLOCKERS_MAX])
+        reply = yield from self.database.router.call_pd_once(report, RPC_TIMEOUT_SECONDS)
+        if reply is None:  # It may still arrive, so the next report must count as a first one.
+            self._lost_reports += 1
         return tuple([process_id_of(each) for each in reply.cycle]) if type(reply) is Deadlocked else ()
 
 

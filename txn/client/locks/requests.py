@@ -132,6 +132,7 @@ def lock_batch(locker: Locker, message: LockKeys, wait_seconds: float, poll: Pol
     finally:
         locker.blocked = None
         if waited and wait_seconds:
+            locker.rank = locker.rank or message.rank
             locker.end_wait(started_at)
 
 

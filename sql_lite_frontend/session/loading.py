@@ -34,7 +34,9 @@ def schema_context(state: TransactionState, engine: EngineResources) -> SchemaCo
     """Return the context for a schema change. From now on, the transaction can have unpublished storage."""
     loading = state.transaction.loading
     if loading is None:
-        loading = UnpublishedStorage(state.transaction.published, engine.load_limits, engine.ended_leases)
+        loading = UnpublishedStorage(
+            state.transaction.published, engine.load_limits, engine.ended_leases, state.session.warn
+        )
         state.transaction.set_loading(loading)
         loading.locks_tables = state.is_read_committed
     state.statement.kept_reads = ALL_KEYS

@@ -34,8 +34,8 @@ from argosy.sql.statements.schema.spelling import respelled_text
 from argosy.sql.statements.schema.writers import lock_changed_tables
 from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
 from argosy.sql.storage.catalog import Schema
-from argosy.sql.storage.catalog_writes import allow_on_full_disk
 from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, table_prefix
+from argosy.sql.storage.unpublished.leases import allow_on_full_disk
 from argosy.txn.access.privileges import DELETE, INSERT, MAINTAIN, SELECT, TRUNCATE, UPDATE
 
 

@@ -21,7 +21,8 @@ entry, and deletes need no such check.
 
 The start of the next batch is stored in the catalog. Repeating the same CREATE INDEX therefore resumes an interrupted
 build, and two sessions that build the same index share the work. The index remains `building` until the backfill
-finishes or DROP INDEX removes it.
+finishes or DROP INDEX removes it. No key of a pinned table may reach the catalog's range, so its batches commit only
+their entries, and a resumed build repeats them (rule RF6).
 
 Each batch of a large table spans several ranges, so it needs a two-phase commit. The first attempt on such a table
 therefore builds the index in unpublished storage, as a transaction does, which is much cheaper. If a concurrent write
@@ -62,6 +63,7 @@ from argosy.sql.storage.index_entries import IndexEncoder, entry_encoder
 from argosy.sql.storage.key_encoding import backfill_key, prefix_end
 from argosy.sql.storage.row_decoder import KeyValues, compile_decoder
 from argosy.sql.storage.statistics.sampling import has_more_rows
+from argosy.sql.storage.unpublished.placement import is_pinned
 from argosy.sql.storage.versions import require_long_entries
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
@@ -129,7 +131,7 @@ def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
         return
     table = replace(table, indexes=(*table.indexes, index), next_index_id=index.id + 1)
     # A retry only publishes the index. `run_backfill` finds a batch size that avoids conflicts.
-    if is_retry:
+    if is_retry or (yield from is_pinned(transaction, table)):
         batch = BackfillBatch({}, 0, table.prefix)
     else:
         batch = yield from _read_batch(table, index, transaction, BACKFILL_BATCH_ROWS)
@@ -221,22 +223,27 @@ def _backfill_batches(
             yield from lock_between_writers(transaction, pair[0])
             _drop_index(*pair, transaction, rng)
 
-    has_more, size = True, BACKFILL_BATCH_ROWS
+    size = BACKFILL_BATCH_ROWS
+    last: BackfillBatch | None = None
 
-    def step(transaction: KvTransaction) -> Coro[tuple[int, bool]]:
+    def step(transaction: KvTransaction) -> Coro[BackfillBatch]:
         """Backfill one batch. Each retry after a conflicting write halves the batch size."""
         nonlocal size
         pair = yield from load_building_index(transaction)
         if pair is None:
-            return 0, False
-        batch = yield from _read_batch(*pair, transaction, size)
+            return BackfillBatch({}, 0, None)
+        batch = yield from _read_batch(*pair, transaction, size, last)
         size = max(1, size // 2)
+        end = prefix_end(pair[0].prefix)
+        if (last is None or last.resume_key != end) and (yield from is_pinned(transaction, pair[0])):
+            transaction.write_many(batch.entries)
+            return replace(batch, resume_key=batch.resume_key or end)  # An empty batch ends the build.
         _write_batch(batch, *pair, transaction, rng)
-        return batch.rows_done, batch.resume_key is not None
+        return batch
 
-    while has_more:
+    while last is None or last.resume_key is not None:
         try:
-            rows_done, has_more = yield from database.run(step)
+            last = yield from database.run(step)
         except Aborted as error:
             if error.is_blocked and locker.is_firm and locker.timeout == inf:  # An open writer has locked an entry.
                 continue
@@ -247,16 +254,20 @@ def _backfill_batches(
                 yield from purge_dropped(database, progress)
             raise
         size = min(BACKFILL_BATCH_ROWS, size * 4)
-        progress(rows_done, None if has_more else rows_done)
+        progress(last.rows_done, None if last.resume_key else last.rows_done)
 
 
-def _read_batch(table: Table, index: Index, transaction: KvTransaction, limit: int) -> Coro[BackfillBatch]:
+def _read_batch(
+    table: Table, index: Index, transaction: KvTransaction, limit: int, last: BackfillBatch | None = None
+) -> Coro[BackfillBatch]:
     """Compute the entries of the next page of up to `limit` rows. Raises 23505, or the error of an expression."""
     encoder, entry_values = entry_encoder(table, index), compile_entries(table, index, index.source_columns)
     fields = table_fields(table)
     decode_rows = compile_decoder(table.layout, [fields[each] for each in index.source_columns], None)
     stored = yield from transaction.get(backfill_key(table.storage_id, index.id))
     rows_done, start = (0, table.prefix) if stored is None else decode_plain(stored)
+    if last is not None and last.resume_key is not None and last.resume_key > start:
+        rows_done, start = last.rows_done, last.resume_key
     page = yield from transaction.scan_batch(start, prefix_end(table.prefix), limit)
     has_long_entry = long_entry_test(table, index, index.source_columns)
     if has_long_entry and has_long_entry(decode_rows(page.rows, ())):

@@ -17,7 +17,6 @@ from argosy.sql.storage.key_encoding import (
     backfill_key,
     dropped_key,
     index_key,
-    lease_key,
     new_version,
     reference_key,
     sequence_key,
@@ -25,6 +24,7 @@ from argosy.sql.storage.key_encoding import (
     view_key,
 )
 from argosy.sql.storage.transaction import loading_of
+from argosy.sql.storage.unpublished.leases import allow_on_full_disk
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
 
@@ -32,11 +32,6 @@ FIRST_TABLE_ID = 16  # Lower ids are reserved for the catalog.
 ID_BYTES = 8
 
 Rng = Callable[[], float]
-
-
-def allow_on_full_disk(transaction: KvTransaction) -> None:
-    """Delete a key that never exists, because a full disk accepts a catalog change only along with a delete."""
-    transaction.delete(lease_key(b""))
 
 
 def allocate_id(transaction: KvTransaction) -> Coro[int]:

@@ -21,9 +21,11 @@ class GetStoragePlacement(PdService, Message, frozen=True, tag=Tag.GET_STORAGE_P
 
 
 class StoragePlacement(Message, frozen=True, tag=Tag.STORAGE_PLACEMENT):
-    """The storage `is_outside` if its table's rule requires labels, and its range is going to move to such nodes."""
+    """Where the storage lies. Nodes of release 0.6.0 send only the first field."""
 
-    is_outside: bool
+    is_outside: bool  # whether its range lacks the labels that the table's rule requires, and is going to move
+    is_pinned: bool = False  # whether the rule requires labels
+    is_stranded: bool = False  # whether its range lacks them, and cannot move
     since: ClassVar[int] = RULES_VERSION
 
 

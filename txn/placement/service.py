@@ -26,11 +26,14 @@ def answer(catalog: ClusterCatalog, message: object, unreadable: tuple[bytes, ..
         if rule is not None and rule.required:
             position = bisect_right(rule.spans, key, key=itemgetter(0))
             is_covered = position > 0 and key < rule.spans[position - 1][1]
-            return StoragePlacement(_will_move(catalog, key) if is_covered else not rule.name.endswith(INCOMPLETE))
+            if is_covered and not catalog.is_outside(key):
+                return StoragePlacement(is_outside=False, is_pinned=True)
+            can_move = _has_nodes(catalog, key) if is_covered else not rule.name.endswith(INCOMPLETE)
+            return StoragePlacement(is_outside=can_move, is_pinned=True, is_stranded=not can_move)
     return StoragePlacement(is_outside=False)
 
 
-def _will_move(catalog: ClusterCatalog, key: bytes) -> bool:
-    """Return whether a key lies outside its labels, although enough nodes have them."""
+def _has_nodes(catalog: ClusterCatalog, key: bytes) -> bool:
+    """Return whether enough nodes have the labels that a key requires."""
     policy = inherited_policy(catalog.load_rules().map.covering(key))._replace(preferences=())
-    return catalog.is_outside(key) and not shortage(ProjectedView(catalog.cluster_view), [policy])
+    return not shortage(ProjectedView(catalog.cluster_view), [policy])

@@ -21,7 +21,6 @@ from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.statements.privileges.owners import own_new_database, require_database_creator, require_database_owner
 from argosy.sql.statements.privileges.users import require_sharing_version
-from argosy.sql.storage.catalog_writes import allow_on_full_disk
 from argosy.sql.storage.databases import (
     DEFAULT_DATABASE_ID,
     DEFAULT_NAMES,
@@ -32,6 +31,7 @@ from argosy.sql.storage.databases import (
     missing_database,
 )
 from argosy.sql.storage.login_settings import change_database_setting, change_size_limit
+from argosy.sql.storage.unpublished.leases import allow_on_full_disk
 from argosy.sql.storage.versions import require_login_setting
 from argosy.sql.system.functions.session import parse_size
 from argosy.txn.client.cluster_version import fetch_cluster_version

@@ -14,10 +14,12 @@ from argosy.sql.planner.stored.long_decimals import long_entry_test
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.key_forms import with_key_form, with_key_forms
 from argosy.sql.storage.catalog import Index, Table
-from argosy.sql.storage.catalog_writes import allocate_id, allow_on_full_disk, mark_dropped, skip_ids
+from argosy.sql.storage.catalog_writes import allocate_id, mark_dropped, skip_ids
 from argosy.sql.storage.index_entries import IndexEncoder, entry_encoder, format_stored_key, split_by_terms
 from argosy.sql.storage.key_encoding import dropped_key, index_prefix, prefix_end, table_prefix
 from argosy.sql.storage.transaction import get_values
+from argosy.sql.storage.unpublished.leases import allow_on_full_disk
+from argosy.sql.storage.unpublished.placement import is_pinned
 from argosy.sql.storage.versions import require_long_entries
 
 # Added to an allocated id, this gives an index id that counting within a table never reaches.
@@ -27,7 +29,7 @@ UNPUBLISHED_INDEX_IDS = 1 << 23
 def with_new_storage(context: SchemaContext, table: Table) -> Coro[Table]:
     """Return the table with empty, unpublished storage. The caller discards the old storage."""
     storage_id = yield from allocate_id(context.transaction)
-    context.loading.add_storage(table_prefix(storage_id), table.id)
+    context.loading.add_storage(table_prefix(storage_id), table)
     context.state.schedule(new_storage=context.state.pending.new_storage | {storage_id})
     indexes = tuple(replace(each, building=False) for each in table.indexes)
     return (yield from with_key_forms(context, replace(table, storage_id=storage_id, past_layouts=(), indexes=indexes)))
@@ -93,7 +95,9 @@ def add_built_index(context: SchemaContext, table: Table, index: Index) -> Coro[
     if not context.loading.is_unpublished(table.prefix):
         limit = context.loading.limits.inline_index_rows + 1
         page = yield from transaction.scan_batch(table.prefix, prefix_end(table.prefix), limit)
-        if page.resume_key is not None:
+        if (page.rows or page.resume_key) and (yield from is_pinned(transaction, table)):
+            context.loading.must_spill = True
+        if page.resume_key is not None or context.loading.must_spill:
             index = replace(index, id=(yield from _allocate_index_id(context, table)))
             context.loading.add_storage(table.index_prefix(index))
     assert all(each.id != index.id for each in table.indexes), "a new index must have storage of its own"

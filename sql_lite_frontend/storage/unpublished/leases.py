@@ -26,6 +26,11 @@ from argosy.txn.protocol.errors import Aborted
 REVOKED_MESSAGE = "the transaction took too long, and the rows that it loaded were removed; retry it"
 
 
+def allow_on_full_disk(transaction: KvTransaction) -> None:
+    """Delete a key that never exists, because a full disk accepts a catalog change only along with a delete."""
+    transaction.delete(lease_key(b""))
+
+
 def take_leases(prefixes: Collection[bytes], table_ids: Mapping[bytes, int], transaction: KvTransaction) -> Coro[None]:
     """Write leases with the present timestamp. A READ COMMITTED holder has none of its own between two statements."""
     yield from transaction.ensure_start_ts()
@@ -33,6 +38,7 @@ def take_leases(prefixes: Collection[bytes], table_ids: Mapping[bytes, int], tra
     has_limits = yield from has_cluster_version(transaction.database, SHARING_VERSION)
     owner = (database_id_of(transaction),) if has_limits else ()
     has_rules = has_limits and (yield from has_cluster_version(transaction.database, RULES_VERSION))
+    allow_on_full_disk(transaction)  # TRUNCATE of a pinned table takes a lease.
     for prefix in prefixes:
         table = (table_ids.get(prefix, 0),) if has_rules else ()
         transaction.put(lease_key(prefix), encode_plain((transaction.start_ts, prefix, *owner, *table)))

@@ -1,17 +1,17 @@
 """The storage that a transaction has created, to which it can write any amount of data."""
 
 from bisect import bisect_left
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from functools import partial
 from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.sql.storage.descriptors import Table
-from argosy.sql.storage.key_encoding import ordered_prefix_of, table_prefix
+from argosy.sql.storage.key_encoding import ordered_prefix_of
 from argosy.sql.storage.unpublished.buffer import Changes, LoadBuffer
 from argosy.sql.storage.unpublished.leases import REVOKED_MESSAGE, end_leases, holds_leases, take_leases
-from argosy.sql.storage.unpublished.placement import is_outside, wait_until_placed
+from argosy.sql.storage.unpublished.placement import find_placement, wait_until_placed
 from argosy.sql.storage.unpublished.spilling import revert, write_in_batches
 from argosy.txn.client.locks.barriers import raise_barrier
 from argosy.txn.client.savepoint import Savepoint, UndoLog
@@ -54,7 +54,9 @@ class UnpublishedStorage:
     6. A savepoint has no entry in `_marks` if it precedes all storage. A read with a savepoint hides the later writes.
     """
 
-    def __init__(self, inner: KvTransaction, limits: LoadLimits, ended_leases: list[bytes]) -> None:
+    def __init__(
+        self, inner: KvTransaction, limits: LoadLimits, ended_leases: list[bytes], warn: Callable[[str], None]
+    ) -> None:
         """When `inner` ends, the prefixes that may still have a lease are appended to `ended_leases`."""
         self.database = inner.database
         self.limits = limits
@@ -62,11 +64,13 @@ class UnpublishedStorage:
         self.changed_tables: list[Table] = []
         self.locks_tables = False
         self.follows_scan = False  # whether an earlier attempt of the statement was aborted after it had read a table
+        self.must_spill = False  # whether the keys must stay out of the commit, however few they are
         self._inner = inner
+        self._warn = warn
         self._ended_leases = ended_leases
         self._prefixes: tuple[bytes, ...] = ()
         self._leased: list[bytes] = []
-        self._table_ids: dict[bytes, int] = {}
+        self._tables: dict[bytes, Table] = {}
         self._buffer = LoadBuffer(None)
         self._highest: dict[bytes, bytes] = {}
         self._marks: list[_Mark] = []
@@ -83,13 +87,13 @@ class UnpublishedStorage:
         writes: Changes = self._buffer.writes
         return writes
 
-    def add_storage(self, prefix: bytes, table_id: int = 0) -> None:
+    def add_storage(self, prefix: bytes, table: Table | None = None) -> None:
         """Treat the keys with `prefix` as unpublished. No other transaction may ever use that prefix.
 
-        `table_id` names the table of this database whose placement rule is to cover the keys.
+        `table` is the table of this database whose placement rule is to cover the keys.
         """
-        if table_id:
-            self._table_ids[prefix] = table_id
+        if table is not None:
+            self._tables[prefix] = table
         if not self.is_unpublished(prefix):
             self._prefixes += (prefix,)
 
@@ -142,7 +146,7 @@ class UnpublishedStorage:
     def copy_at(self, savepoint: Savepoint) -> "UnpublishedStorage":
         """Return a copy for reads at a savepoint, which later rollbacks leave alone."""
         buffer, hidden = self._content_at(savepoint)
-        copied = UnpublishedStorage(self._inner, self.limits, [])
+        copied = UnpublishedStorage(self._inner, self.limits, [], self._warn)
         copied._prefixes = self._prefixes
         copied._highest = self._highest
         copied._buffer = LoadBuffer(buffer.spilled)
@@ -226,9 +230,10 @@ class UnpublishedStorage:
         """Take the leases that are missing, and wait until placement rules have moved that storage."""
         if new := [each for each in self._prefixes if each not in self._leased]:
             self._leased += new
-            table_ids = {each: self._table_ids[each] for each in new if each in self._table_ids}
+            tables = {each: self._tables[each] for each in new if each in self._tables}
+            table_ids = {prefix: table.id for prefix, table in tables.items()}
             yield from self.database.run(partial(take_leases, new, table_ids))
-            yield from wait_until_placed(self._inner, table_ids)
+            yield from wait_until_placed(self._inner, tables, self._warn)
 
     def _snapshot(self) -> Coro[KvTransaction]:
         """Return a snapshot with all spilled rows. Raises Aborted if some may have been reclaimed."""
@@ -247,20 +252,21 @@ class UnpublishedStorage:
 
     def prepare_commit(self) -> Coro[None]:
         """Make the transaction ready to publish the storage with its commit."""
-        is_large = self._leased or self._buffer.size > self.limits.inline_bytes
-        must_ask = not is_large or (self.scanned_tables and not self._leased)
-        must_move = must_ask and (yield from is_outside(self._inner, self._rewritten()))
+        will_spill = self.must_spill or self._leased or self._buffer.size > self.limits.inline_bytes
+        must_ask = not will_spill or (self.scanned_tables and not self._leased)
+        must_move = must_ask and (yield from self._has_pinned_table())
         if must_move and self._inner.state.locker is not None:  # Any write during the move would abort the rewrite.
             for prefix in sorted(self.scanned_tables):
                 yield from raise_barrier(self._inner, self._inner.range_key(prefix))
-        if is_large or must_move or not self._write_inline():
+        if will_spill or must_move or not self._write_inline():
             yield from self._spill()
             yield from end_leases(self._prefixes, self._inner)
 
-    def _rewritten(self) -> dict[bytes, int]:
-        """Return the part of `_table_ids` that replaces earlier storage, unless there are no rows to write."""
-        tables = self._table_ids if self._buffer.writes else {}
-        return {prefix: table_id for prefix, table_id in tables.items() if prefix != table_prefix(table_id)}
+    def _has_pinned_table(self) -> Coro[bool]:
+        for prefix, table in self._tables.items():
+            if self.is_unpublished(prefix) and (yield from find_placement(self._inner, table, prefix)).is_pinned:
+                return True
+        return False
 
     def _write_inline(self) -> bool:
         """Add the buffer to the transaction, and return whether it fitted."""

@@ -1,6 +1,7 @@
 """Placement rules follow their data through schema changes, copies and backups."""
 
 from contextlib import suppress
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
@@ -13,13 +14,14 @@ from argosy.backup.jobs import run_job
 from argosy.backup.placement import fetch_rules, place_copy
 from argosy.backup.repository import Repository
 from argosy.node.base.codec import encode_plain
-from argosy.node.base.coroutine import Sleep, Spawn
+from argosy.node.base.coroutine import Gather, Sleep, Spawn
 from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE
 from argosy.ranges.base.sql_layout import DEFAULT_DATABASE_ID, CatalogPart, catalog_key
 from argosy.ranges.placement.catalog.rules import RuleCatalog
 from argosy.ranges.placement.protocol.admin import ListRanges
 from argosy.ranges.placement.protocol.messages import GetRoutes
 from argosy.ranges.placement.protocol.rules import RemovePlacementRule, SetPlacementRule
+from argosy.sql.statements import index
 from argosy.sql.storage.catalog import all_tables
 from argosy.sql.storage.key_encoding import lease_key, table_prefix
 from argosy.sql.storage.unpublished import storage
@@ -105,6 +107,72 @@ def spills(regions, monkeypatch):
     return found
 
 
+@pytest.fixture
+def without_waits(monkeypatch):
+    """Let CREATE TABLE commit at once, as a client of release 0.6.0 does."""
+    monkeypatch.setattr(storage.UnpublishedStorage, "_has_pinned_table", lambda _: ())
+
+
+FILL = "INSERT INTO {} SELECT 'secret' || g, 'secret' || -g, g FROM generate_series(1, 12) g"
+SCHEMA_CHANGES = (
+    "CREATE TABLE t (k text PRIMARY KEY, a text, n int)",
+    FILL.format("t"),
+    "CREATE INDEX by_a ON t (a)",
+    "CREATE UNIQUE INDEX ON t (a)",
+    "CREATE INDEX ON t (a) WHERE n < 0",
+    "BEGIN; CREATE UNIQUE INDEX ON t (a, n); COMMIT",
+    "ALTER TABLE t ADD UNIQUE (n, a)",
+    "REINDEX TABLE t",
+    "ALTER TABLE t ALTER n TYPE numeric",
+    "ALTER TABLE t ADD FOREIGN KEY (k) REFERENCES t",
+    "ANALYZE t",
+    "DROP INDEX by_a",
+    "CREATE TABLE copied AS SELECT * FROM t",
+    "TRUNCATE t; " + FILL.format("t"),
+    "TRUNCATE t",
+    FILL.format("t"),
+    "DROP TABLE t",
+)
+
+
+@pytest.mark.parametrize(("batch_rows", "isolation"), [(5, "serializable"), (50, "read committed")])
+def test_schema_changes_log_no_pinned_value_in_other_regions(regions, monkeypatch, batch_rows, isolation):
+    monkeypatch.setattr(index, "BACKFILL_BATCH_ROWS", batch_rows)
+    regions.sql(f"SET default_transaction_isolation = '{isolation}'")
+    regions.pin("eu", database="argosy")
+    seen_in = set()
+
+    def search(region, submit, record):
+        if "secret" in repr(record):
+            seen_in.add(region)
+        return submit(record)
+
+    for node in regions.cluster.nodes:
+        node.log_store.submit = partial(search, node.locality.region, node.log_store.submit)
+    for statement in SCHEMA_CHANGES:
+        regions.sql(statement)
+        assert seen_in <= {"eu"}, statement
+    regions.clear_dropped()
+    assert seen_in == {"eu"}
+
+
+def test_index_of_a_pinned_table_is_complete_beside_a_writer(regions, monkeypatch):
+    monkeypatch.setattr(index, "BACKFILL_BATCH_ROWS", 2)
+    regions.sql("; ".join(SCHEMA_CHANGES[:2]))
+    regions.pin("eu", table="t")
+
+    def write():
+        session = Gateways().connect(regions.core, {})
+        for number in range(1, 13, 2):
+            yield from query(session, f"UPDATE t SET a = 'x' || a WHERE n = {number}")
+
+    regions.execute(iter(Gather((write(), query(Gateways().connect(regions.core, {}), "CREATE INDEX by_a ON t (a)")))))
+    lookup = "SELECT k FROM t WHERE a = '{}'"
+    assert "by_a" in str(regions.sql("EXPLAIN " + lookup))
+    for key, value in regions.sql("SELECT k, a FROM t"):
+        assert regions.sql(lookup.format(value)) == [(key,)]
+
+
 def test_rules_follow_tables_until_their_rows_are_cleared(regions, spills):
     regions.sql(CREATE.format("orders"))
     regions.pin("asia", table="orders")
@@ -184,7 +252,7 @@ def test_restore_writes_rows_only_where_the_rules_allow(regions, tmp_path, monke
 
 
 @pytest.mark.parametrize("fault", ["read", "timeout", "change"])
-def test_wait_and_backup_fail_while_the_rules_cannot_follow(regions, tmp_path, monkeypatch, fault):
+def test_wait_and_backup_fail_while_the_rules_cannot_follow(regions, tmp_path, monkeypatch, fault, without_waits):
     def fail_to_read(_):
         yield Sleep(regions.core.timeout if fault == "timeout" else 0.1)
         raise argosy.Unavailable("the range has no quorum")
@@ -207,7 +275,7 @@ def pd_leader(regions):
     return next(leader for group_id, leader, _ in groups(regions.cluster) if not group_id)
 
 
-def test_deposed_leader_does_not_uncover_a_newer_table(regions, monkeypatch):
+def test_deposed_leader_does_not_uncover_a_newer_table(regions, monkeypatch, without_waits):
     regions.pin("eu", database="argosy")
     deposed, storage_spans = pd_leader(regions), follower.storage_spans
     paused = []
@@ -230,7 +298,7 @@ def test_deposed_leader_does_not_uncover_a_newer_table(regions, monkeypatch):
     assert not regions.world.run(8.0, lambda: not rules.covering(key))
 
 
-def test_damaged_descriptor_fails_a_wait_but_not_a_backup(regions, tmp_path):
+def test_damaged_descriptor_fails_a_wait_but_not_a_backup(regions, tmp_path, without_waits):
     regions.pin("eu", prefix="a")
     key = catalog_key(DEFAULT_DATABASE_ID, CatalogPart.TABLES) + b"damaged"
     catalog = regions.core.with_keyspace(SQL_SPACE)
@@ -251,7 +319,7 @@ def test_wait_fails_for_a_rule_that_cannot_cover_all_tables(regions, monkeypatch
         regions.db.wait_for_placement()
 
 
-def test_backup_covers_a_new_table_that_is_dropped_after_its_timestamp(regions, tmp_path, monkeypatch):
+def test_backup_covers_a_new_table_that_is_dropped_after_its_timestamp(regions, tmp_path, monkeypatch, without_waits):
     regions.pin("eu", database="argosy")
     regions.sql(CREATE.format("orders"))
     key, closed_timestamp = regions.prefixes()["orders"], create.closed_timestamp
@@ -270,7 +338,7 @@ def test_backup_covers_a_new_table_that_is_dropped_after_its_timestamp(regions, 
     assert any(start <= key < end for start, end in rule.spans)
 
 
-def test_wait_covers_a_table_that_was_just_created(regions):
+def test_wait_covers_a_table_that_was_just_created(regions, without_waits):
     regions.pin("eu", database="argosy")
     regions.sql(CREATE.format("orders"))
     with pytest.raises(argosy.Unavailable, match="not met after 0 s"):
@@ -297,13 +365,16 @@ def test_write_during_the_move_does_not_abort_a_rewrite(regions, monkeypatch, fo
     assert regions.sql("SELECT a FROM orders") == [(21,)]
 
 
-def test_rewrite_does_not_wait_for_a_rule_that_cannot_be_met(regions):
+def test_rewrite_warns_at_once_if_its_rule_cannot_be_met(regions, caplog):
     regions.sql(CREATE.format("orders"))
     rule = regions.execute(placement.find_data(regions.core, table="orders"))
     regions.order(SetPlacementRule(rule.replace(required=(("region", "eu"),)), is_forced=True))
     started_at = regions.world.now
     regions.sql("ALTER TABLE orders ALTER a TYPE text")
     assert regions.world.now - started_at < WAIT_SECONDS_MAX / 4
+    (notice,) = regions._session.state.notices
+    assert "'orders' are written outside" in notice.message
+    assert notice.message in caplog.messages
 
 
 def test_lease_of_an_earlier_release_is_not_claimed(regions):

@@ -17,6 +17,7 @@ from argosy.loading import PlainImporter
 if TYPE_CHECKING:
     from argosy.runtime.entry import DatabaseContext
     from argosy.testing import AsyncSimulatedCluster, SimulatedCluster
+    from argosy.testing.controls import NodeLabels
 
 SEED_KEY: "pytest.StashKey[int]" = pytest.StashKey()
 T = TypeVar("T")
@@ -28,11 +29,13 @@ class ClusterFactory:
     def __init__(self, seed: int) -> None:
         self.seed = seed
 
-    def __call__(self, nodes: int = 3) -> "DatabaseContext[SimulatedCluster, AsyncSimulatedCluster]":
+    def __call__(
+        self, nodes: int = 3, *, labels: "NodeLabels | None" = None
+    ) -> "DatabaseContext[SimulatedCluster, AsyncSimulatedCluster]":
         """Return a simulated cluster for `with`, or for `async with` under trio. See `argosy.testing.cluster`."""
         from argosy import testing
 
-        return testing.cluster(nodes, self.seed)
+        return testing.cluster(nodes, self.seed, labels=labels)
 
     def run(
         self,
@@ -40,11 +43,12 @@ class ClusterFactory:
         *,
         nodes: int = 3,
         library: Literal["trio", "asyncio"] = "trio",
+        labels: "NodeLabels | None" = None,
     ) -> T:
         """Run the async function `main` against a simulated cluster. See `argosy.testing.run`."""
         from argosy import testing
 
-        return testing.run(main, nodes=nodes, seed=self.seed, library=library)
+        return testing.run(main, nodes=nodes, seed=self.seed, library=library, labels=labels)
 
 
 Clusters = ClusterFactory  # An alias kept for backward compatibility.

@@ -54,6 +54,7 @@ from argosy.runtime.aio.host import running_library
 from argosy.runtime.entry import DatabaseContext
 from argosy.testing.async_cluster import AsyncSimulatedCluster
 from argosy.testing.checkers.history import Violation
+from argosy.testing.controls import NodeLabels
 from argosy.testing.sync_cluster import SimulatedCluster, open_sync_cluster
 
 __all__ = ["AsyncSimulatedCluster", "SimulatedCluster", "Violation", "cluster", "run"]
@@ -61,12 +62,16 @@ __all__ = ["AsyncSimulatedCluster", "SimulatedCluster", "Violation", "cluster", 
 T = TypeVar("T")
 
 
-def cluster(nodes: int = 3, seed: int = 0) -> "DatabaseContext[SimulatedCluster, AsyncSimulatedCluster]":
+def cluster(
+    nodes: int = 3, seed: int = 0, *, labels: NodeLabels | None = None
+) -> "DatabaseContext[SimulatedCluster, AsyncSimulatedCluster]":
     """Return a simulated in-process cluster. Enter it with `with` or, under trio, with `async with`.
 
     The same seed and the same program give the same history. Simulated time passes only while a call waits: in
     `run_for`, or until the database responds. Under an ordinary `trio.run`, `trio.sleep` and timeouts take real time,
     during which the cluster is frozen. Use `run` to simulate them too.
+
+    `labels` gives nodes the labels that placement rules refer to, as in `{1: {"region": "eu"}}`.
 
     Raises `Violation` at the end of the block if the database broke a guarantee, unless the block itself raised.
     `async with` raises RuntimeError under asyncio, whose running loop the simulator cannot control; use `run` there.
@@ -81,9 +86,9 @@ def cluster(nodes: int = 3, seed: int = 0) -> "DatabaseContext[SimulatedCluster,
         from argosy.testing.controls import ReadyCluster
         from argosy.testing.trio_cluster import open_async_cluster
 
-        return open_async_cluster(ReadyCluster(nodes, seed))
+        return open_async_cluster(ReadyCluster(nodes, seed, labels))
 
-    return DatabaseContext(lambda: open_sync_cluster(nodes, seed), asynchronous)
+    return DatabaseContext(lambda: open_sync_cluster(nodes, seed, labels), asynchronous)
 
 
 def run(
@@ -92,6 +97,7 @@ def run(
     nodes: int = 3,
     seed: int = 0,
     library: Literal["trio", "asyncio"] = "trio",
+    labels: NodeLabels | None = None,
 ) -> T:
     """Run `main(cluster)` under trio or asyncio, entirely in simulated time, and return its result.
 
@@ -108,11 +114,11 @@ def run(
     if library == "asyncio":
         from argosy.testing.asyncio_cluster import run_under_asyncio
 
-        return run_under_asyncio(main, nodes, seed)
+        return run_under_asyncio(main, nodes, seed, labels)
     from argosy.testing.trio_cluster import run_with_virtual_clock
 
     try:
-        return run_with_virtual_clock(main, nodes, seed)
+        return run_with_virtual_clock(main, nodes, seed, labels)
     except RuntimeError as error:
         if "no running event loop" in str(error):
             error.add_note('To run an asyncio program, pass library="asyncio" to argosy.testing.run.')

@@ -16,7 +16,7 @@ from argosy.runtime.entry import MEMORY_PATH, simulated_opener
 from argosy.runtime.handles.handle import DatabaseHandle, make_handle
 from argosy.testing.async_cluster import AsyncSimulatedCluster
 from argosy.testing.asyncio_loop import SimulatedLoop, ordered_coroutines, simulated_anyio_threads
-from argosy.testing.controls import ReadyCluster
+from argosy.testing.controls import NodeLabels, ReadyCluster
 from argosy.testing.runner.simulation import SimClient
 
 T = TypeVar("T")
@@ -118,9 +118,11 @@ def _refuse_sync_api() -> NoReturn:
     )
 
 
-def run_under_asyncio(main: Callable[[AsyncSimulatedCluster], Awaitable[T]], nodes: int, seed: int) -> T:
+def run_under_asyncio(
+    main: Callable[[AsyncSimulatedCluster], Awaitable[T]], nodes: int, seed: int, labels: NodeLabels | None = None
+) -> T:
     """Run `main(cluster)` on a simulated event loop. Tasks that outlive it are cancelled, as by `asyncio.run`."""
-    ready_cluster = ReadyCluster(nodes, seed)
+    ready_cluster = ReadyCluster(nodes, seed, labels)
     context = copy_context()
     context.run(simulated_opener.set, ClientOpener(ready_cluster))
 

@@ -6,7 +6,7 @@ passes.
 """
 
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, TypeVar
 
 from argosy.api.arguments import BytesOrStr, as_bytes
@@ -17,6 +17,7 @@ from argosy.node.raft.messages import Role
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit, ClusterStatusResponse, GetClusterStatus
 from argosy.ranges.placement.protocol.config import COOLDOWN_SECONDS
+from argosy.ranges.placement.protocol.requests import require_labels
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.testing.checkers.history import Violation
@@ -36,6 +37,7 @@ RETRY_SECONDS = 0.1
 CONVERGE_SECONDS = 3.0  # time to run after the block, with all faults healed, before replicas are compared
 
 T = TypeVar("T")
+NodeLabels = Mapping[int, Mapping[str, str]]  # node -> name -> value
 
 
 class ReadyCluster:
@@ -45,7 +47,7 @@ class ReadyCluster:
     2. An exception from the simulation is final. `finish` raises it again in case the program swallowed it.
     """
 
-    def __init__(self, nodes: int, seed: int) -> None:
+    def __init__(self, nodes: int, seed: int, labels: NodeLabels | None = None) -> None:
         if not isinstance(seed, int):
             raise TypeError(f"seed must be an integer, not {seed!r}")
         if not isinstance(nodes, int) or not 1 <= nodes <= NODES_MAX:
@@ -59,8 +61,21 @@ class ReadyCluster:
         self._advancing = False
         self._closed = False
         self._error: BaseException | None = None
+        self._give_labels(labels or {})
         simulation.bootstrap()
         self.run(_wait_for_replication(self.core.router, nodes))
+
+    def _give_labels(self, labels: NodeLabels) -> None:
+        if not isinstance(labels, Mapping) or not all(isinstance(each, Mapping) for each in labels.values()):
+            raise TypeError(f"labels must map nodes to labels, as in {{1: {{'region': 'eu'}}}}, not {labels!r}")
+        for node, named in labels.items():
+            if node not in range(1, len(self.cluster.nodes) + 1):
+                raise ValueError(f"there is no node {node!r} to label: the nodes are 1 to {len(self.cluster.nodes)}")
+            pairs = tuple(named.items())
+            if not all(isinstance(text, str) and text for pair in pairs for text in pair):
+                raise ValueError(f"the names and values of labels must be strings that are not empty, not {named!r}")
+            require_labels(pairs)
+            self.cluster.nodes[node - 1].given_labels = pairs
 
     @property
     def has_failed(self) -> bool:

@@ -17,6 +17,7 @@ from argosy.runtime.aio.trio import TrioFuture
 from argosy.testing.async_cluster import AsyncSimulatedCluster
 from argosy.testing.controls import (
     CALL_SECONDS_MAX,
+    NodeLabels,
     ReadyCluster,
     call_timeout_error,
 )
@@ -196,9 +197,11 @@ async def open_async_cluster(
         driver.close()
 
 
-def run_with_virtual_clock(main: Callable[[AsyncSimulatedCluster], Awaitable[T]], nodes: int, seed: int) -> T:
+def run_with_virtual_clock(
+    main: Callable[[AsyncSimulatedCluster], Awaitable[T]], nodes: int, seed: int, labels: NodeLabels | None = None
+) -> T:
     """Run `main(cluster)` under a trio clock that shows simulated time."""
-    ready_cluster = ReadyCluster(nodes, seed)
+    ready_cluster = ReadyCluster(nodes, seed, labels)
 
     async def run_main() -> T:
         async with open_async_cluster(ready_cluster, virtual_clock=True) as cluster:

@@ -66,7 +66,7 @@ class MembershipAdmin:
     def join(self, node: SimNode) -> Coro[None]:
         """Join a node to the cluster, and start it."""
         token = (b"%d" % node.node).ljust(JOIN_TOKEN_BYTES, b"\0")
-        request = JoinCluster(token, node.address, node.locality.labels(), node.supported_versions)
+        request = JoinCluster(token, node.address, node.labels, node.supported_versions)
         reply = yield from self._send_until_answered(request)
         assert isinstance(reply, JoinResponse), f"unexpected reply to a join: {reply}"
         assert reply.node == node.node, "node ids must be assigned in the order of joining"

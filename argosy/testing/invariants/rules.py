@@ -28,7 +28,7 @@ def _stacks(rules: Collection[PlacementRule], descriptor: RangeDescriptor) -> se
 
 
 def _has_labels(node: SimNode, stack: tuple[PlacementRule, ...]) -> bool:
-    return set(next((rule.required for rule in stack if rule.required), ())) <= set(node.locality.labels())
+    return set(next((rule.required for rule in stack if rule.required), ())) <= set(node.labels)
 
 
 def watch_new_replicas(cluster: SimCluster, store: Store) -> None:

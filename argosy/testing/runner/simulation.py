@@ -414,9 +414,7 @@ class Simulation:
     def bootstrap(self) -> None:
         """Bootstrap the cluster on the first node, and join the others to it."""
         first, *others = self.cluster.nodes
-        initial_data = bootstrap_data(
-            CLUSTER_ID, first.address, self.membership.cluster_settings, first.locality.labels()
-        )
+        initial_data = bootstrap_data(CLUSTER_ID, first.address, self.membership.cluster_settings, first.labels)
         for prefix, suffix, value in initial_data.rows:
             first.disk.put(prefix, suffix, value)
         first.disk.replica_states.update(initial_data.replica_states)
@@ -444,7 +442,7 @@ class Simulation:
     def _build_store(self, node: SimNode) -> Store:
         first, busy_at_start = self.cluster.nodes[0], node.stepper.busy_seconds
         store = build_store(
-            NodeIdentity(CLUSTER_ID, node.node, node.incarnation, node.address, node.locality.labels(), node.boot),
+            NodeIdentity(CLUSTER_ID, node.node, node.incarnation, node.address, node.labels, node.boot),
             node.log_store,
             node.state_store,
             Random(self.world.rng.random()).random,

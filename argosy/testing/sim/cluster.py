@@ -52,6 +52,7 @@ class SimNode(SimProcess):
         self.cluster = cluster
         self.address = f"{self.name}:4480"
         self.locality = cluster.world.network.place(self, node_id)
+        self.given_labels = cluster.vacant_labels.pop(0) if cluster.vacant_labels else ()
         self.disk = SimDisk()
         self.incarnation = 0
         self.boot = b""  # With a name, the node knows that its clock runs on across a restart.
@@ -84,6 +85,11 @@ class SimNode(SimProcess):
         """The store of the running node."""
         assert self.port is not None, f"{self.name} is down"
         return self.port
+
+    @property
+    def labels(self) -> tuple[tuple[str, str], ...]:
+        """The labels that a program has given to the node, or else those of its locality."""
+        return self.given_labels or self.locality.labels()
 
     def install(self, hardware: Hardware) -> None:
         """Give the node other hardware, before its first start."""
@@ -237,6 +243,7 @@ class SimNode(SimProcess):
         elif self.cluster.files is not None:
             self.cluster.files.close_node(self)
         self.dead = True
+        self.cluster.vacant_labels.append(self.given_labels)
         self.cluster.replace_node(self)
 
     def _notify_observers(self, store: Any) -> None:
@@ -332,6 +339,7 @@ class SimCluster:
         self.memtable_flush_seconds = Random(f"generations of {world.seed}").choice(MEMTABLE_FLUSH_SECONDS)
         self.files: RealFiles | None = None  # set if the nodes use the real log and state stores
         self.nodes: list[SimNode] = []
+        self.vacant_labels: list[tuple[tuple[str, str], ...]] = []  # those of lost nodes, for their replacements
         self.client_names: list[str] = []  # names of the processes that are not nodes
         self.log: Callable[[str], None] = lambda text: None
         self.supported_versions = CLUSTER_VERSIONS  # the cluster versions that new nodes support

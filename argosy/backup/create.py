@@ -7,19 +7,30 @@ from dataclasses import dataclass, field
 from functools import partial
 from math import ceil, inf
 
-from argosy.backup.export import Exporter, GcHold, call_pd, closed_timestamp, fetch_timeline, plan_streams
+from argosy.backup.dropped import CATALOGS, DroppedSpans
+from argosy.backup.export import (
+    Exporter,
+    GcHold,
+    RangeUnavailable,
+    call_pd,
+    closed_timestamp,
+    fetch_timeline,
+    plan_streams,
+    read_dropped,
+)
 from argosy.backup.jobs import Job, Progress
 from argosy.backup.manifest import BackupError, BackupInfo, Manifest, stored_users
 from argosy.backup.placement import fetch_rules
 from argosy.backup.repository import Repository, Secret, Staging
 from argosy.backup.storage.base import StrPath, Unreachable
 from argosy.node.base.clock import wall_time
+from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import ArgosyError
 from argosy.ranges.placement.protocol.access import GetAccessRules
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.gc.holds import HOLD_SECONDS_MAX
-from argosy.txn.protocol.errors import BadInput, HistoryCollected
+from argosy.txn.protocol.errors import BadInput, HistoryCollected, Unavailable
 
 FULL_ADVICE = "start a new chain with --full (full=True in Python)"
 
@@ -147,6 +158,8 @@ def _write(
         yield from _copy(Exporter(database, streams, after, read_ts, hold, options.throttle), staging, options.progress)
     except HistoryCollected as error:
         raise _history_error(base, error.safe_point) from error
+    except RangeUnavailable as error:
+        raise (yield _missing_data_error(database, error, read_ts, hold)) from None
     *files, leases = [each.describe() for each in staging.writers]
     unrestored_rows = yield staging.unrestored.total
     cluster_id, base_id = database.router.cluster.hex(), None if base is None else base.id
@@ -171,6 +184,23 @@ def _copy(exporter: Exporter, staging: Staging, progress: Progress) -> Job[None]
         yield written.result
 
 
+def _missing_data_error(database: KvDatabase, error: RangeUnavailable, read_ts: int, hold: GcHold) -> Coro[ArgosyError]:
+    """Return the error that names the data of an unavailable range."""
+    missing = database.router.range_cache.find(error.key)
+    if missing is None:
+        return Unavailable(str(error))
+    dropped = DroppedSpans(read_ts)
+    if not missing.start <= CATALOGS[0] < missing.end:
+        with suppress(Unavailable):
+            dropped = yield from read_dropped(database, read_ts, hold)
+    problem = (
+        f"the backup cannot read range {missing.group_id}, which holds {dropped.describe(missing.start, missing.end)}"
+    )
+    if dropped.keys.containing(error.key):
+        return ChainEnded(f"{problem}; that data was dropped since the last backup, so {FULL_ADVICE}")
+    return Unavailable(f"{problem}: {error}. If its nodes are lost, see `argosy recover`")
+
+
 def _history_error(base: Manifest | None, safe_point: int) -> BackupError:
     if base is None:
         return BackupError(
@@ -180,5 +210,6 @@ def _history_error(base: Manifest | None, safe_point: int) -> BackupError:
     return ChainEnded(
         f"backup {base.number} (timestamp {base.timestamp}) is older than the GC safe point ({safe_point}), so an "
         f"incremental backup would miss deletes; {FULL_ADVICE}. To keep more history, give each backup --keep-history "
-        "with the seconds until the next one, or start the nodes with a larger --retention-seconds"
+        "with the seconds until the next one, or start the nodes with a larger --retention-seconds. A chain "
+        "also ends when a lost range is given up"
     )

@@ -8,11 +8,11 @@ from bisect import bisect_left
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from argosy.node.base.spans import SpanSet
+from argosy.node.base.spans import SpanSet, after_prefix
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.sql_layout import CATALOG_END
 from argosy.txn.evaluation.export import Version
-from argosy.txn.protocol.drop_markers import DROP_MARKERS, is_storage, prefix_span
+from argosy.txn.protocol.drop_markers import DROP_MARKERS, is_storage
 from argosy.txn.protocol.reclaiming import SQL_CATALOG_PREFIX
 from argosy.txn.requests.export import ExportResponse
 from argosy.txn.sql_catalog.owners import Owners
@@ -59,8 +59,12 @@ class DroppedSpans:
                 _log.warning("%s was marked as dropped but is in use, so it is kept; check that it has its rows", owner)
                 self.false_markers.add(key)
             elif is_storage(prefix) and self._owners.is_unowned(prefix):
-                self.keys.add(*prefix_span(prefix))
+                self.keys.add(SQL_SPACE + prefix, after_prefix(SQL_SPACE + prefix))
         self._markers.clear()
+
+    def describe(self, start: bytes, end: bytes) -> str:
+        """Return a phrase for a span, with the tables and indexes that have keys in it at `read_ts`."""
+        return self._owners.describe(start, end)
 
     def filter_page(self, page: ExportResponse) -> ExportResponse:
         """Return a page without its dropped rows, and with a resume key that skips the rest of a dropped span."""

@@ -137,6 +137,14 @@ def plan_streams(database: KvDatabase) -> Coro[list[Span]]:
     return list(pairwise([*(ordered[index * len(ordered) // count] for index in range(count)), MAX_KEY]))
 
 
+class RangeUnavailable(Unavailable):
+    """The range of `key` did not return a page."""
+
+    def __init__(self, reason: str, key: bytes) -> None:
+        super().__init__(reason)
+        self.key = key
+
+
 class SpanReader:
     """The pages of some ascending spans, with the versions that `ExportVersions` selects."""
 
@@ -156,7 +164,21 @@ class SpanReader:
 
     def next_page(self, skipped: DroppedSpans | None = None) -> Coro[ExportResponse]:
         """Read the next page, which may be empty. Raises HistoryCollected or Unavailable."""
-        request, timeout = self._requests[0], PAGE_TIMEOUT_FACTOR * self._database.timeout
+        request = self._requests[0]
+        span = None if skipped is None else skipped.keys.containing(request.start)
+        if span is None:
+            page = yield from self._fetch(request)
+        else:  # The range of dropped rows may be unavailable.
+            page = ExportResponse((), 0, span[1], 0)
+        if skipped is not None:
+            page = skipped.filter_page(page)
+        self._requests.popleft()
+        if page.resume_key < request.end:
+            self._requests.appendleft(request.replace(start=page.resume_key, start_ts=page.resume_ts))
+        return page
+
+    def _fetch(self, request: ExportVersions) -> Coro[ExportResponse]:
+        timeout = PAGE_TIMEOUT_FACTOR * self._database.timeout
         if (yield from has_cluster_version(self._database, LEASE_NAMES_VERSION)):
             request = ExportWithLeases(**request.as_dict())
         result = yield from self._database.router.call(request.start, request, timeout)
@@ -164,13 +186,20 @@ class SpanReader:
         if type(page) is BelowSafePoint:
             raise HistoryCollected(page.safe_point)
         if type(page) is not ExportResponse:
-            raise read_error(result)
-        if skipped is not None:
-            page = skipped.filter_page(page)
-        self._requests.popleft()
-        if page.resume_key < request.end:
-            self._requests.appendleft(request.replace(start=page.resume_key, start_ts=page.resume_ts))
+            raise RangeUnavailable(str(read_error(result)), request.start)
         return page
+
+
+def read_dropped(database: KvDatabase, read_ts: int, hold: GcHold) -> Coro[DroppedSpans]:
+    """Read the catalogs, and return the spans that were dropped by `read_ts`."""
+    dropped = DroppedSpans(read_ts)
+    catalogs = SpanReader(database, [CATALOGS], 0, read_ts)
+    while not catalogs.done:
+        for version in (yield from catalogs.next_page()).versions:
+            dropped.add(version)
+        yield from hold.renew_if_due()
+    dropped.finish()
+    return dropped
 
 
 def _attachment_rows(page: ExportResponse) -> tuple[Version, ...]:
@@ -198,9 +227,9 @@ class Exporter:
             *(RowChecker(each, after, read_ts).check for each in streams),
             partial(check_lease_rows, newest=read_ts),
         ]
-        # An incremental backup keeps dropped rows, because it can be restored to a time before the drop.
-        self._catalogs = SpanReader(database, [] if after else [CATALOGS], 0, read_ts)
-        self._dropped = DroppedSpans(read_ts)
+        # An incremental backup keeps the rows of later drops, because it can be restored to a time before them.
+        self._dropped_by_ts = after or read_ts
+        self._dropped: DroppedSpans | None = None
         self._sampled_ts = read_ts + 1
         self._sampled_at = self._resumed_at = database.context.clock()
         self._is_busy = False
@@ -219,11 +248,8 @@ class Exporter:
         yield from self._hold.renew_if_due()
         if self._throttle:
             yield from self._pause()
-        while not self._catalogs.done:
-            for version in (yield from self._catalogs.next_page()).versions:
-                self._dropped.add(version)
-            yield from self._hold.renew_if_due()
-        self._dropped.finish()
+        if self._dropped is None:
+            self._dropped = yield from read_dropped(self._database, self._dropped_by_ts, self._hold)
         indexes = [index for index, reader in enumerate(self._readers) if not reader.done]
         indexes = indexes[:1] if self._is_busy else indexes
         pages = yield from Gather(tuple([self._readers[index].next_page(self._dropped) for index in indexes]))

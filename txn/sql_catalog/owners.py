@@ -10,7 +10,10 @@ from typing import Final, NamedTuple
 from argosy.node.base.codec import decode_plain
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import Malformed
+from argosy.node.base.spans import after_prefix
+from argosy.ranges.base.keys import SQL_SPACE, format_range_key
 from argosy.ranges.base.sql_layout import (
+    COUNTER_INDEX_ID,
     DEFAULT_DATABASE_ID,
     PRIMARY_INDEX_ID,
     CatalogPart,
@@ -68,6 +71,17 @@ class Owners:
     def prefixes(self) -> list[bytes]:
         """Return the prefixes of all tables, indexes and sequences."""
         return list(self._owners)
+
+    def describe(self, start: bytes, end: bytes) -> str:
+        """Return a phrase for a span of range keys, with the tables and indexes that have keys in it."""
+        names: dict[str, None] = {}
+        for prefix, owner in self._owners.items():
+            # A table's prefix also covers its indexes. Only its key counter has no other claim.
+            first = SQL_SPACE + prefix + (encode_ids(COUNTER_INDEX_ID) if id_end(prefix) == len(prefix) else b"")
+            if first < end and start < after_prefix(first):
+                names[owner] = None
+        keys = f"the keys [{format_range_key(start)}, {format_range_key(end)})"
+        return f"{keys}, with data of {', '.join(names)}" if names else keys
 
     def is_unowned(self, prefix: bytes) -> bool:
         """Return whether it is certain that a prefix has no owner."""

@@ -21,6 +21,7 @@ from argosy.sql.storage.index_entries import tuple_getter
 from argosy.sql.storage.row_decoder import KeyValues
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import Unavailable
 
 
 def _ignore_progress(stage: str, rows: int) -> Coro[None]:
@@ -71,6 +72,8 @@ class SqlCheck:
             except SqlError as error:
                 problem = "; ".join(filter(None, (error.message, error.hint)))
                 self.report.unchecked.append(Unchecked(database, name, problem))
+            except Unavailable as error:
+                self.report.unchecked.append(Unchecked(database, name, str(error)))
         self.report.databases += 1
 
     def _labelled_progress(self, label: str) -> Progress:

@@ -23,6 +23,7 @@ from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.terminal import format_size
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.locality import LEVELS
+from argosy.ranges.placement.protocol.admin import ListNodes
 from argosy.ranges.placement.protocol.config import SUSPECT_SECONDS
 from argosy.ranges.placement.protocol.decommission import (
     TARGET_STATES,
@@ -115,6 +116,9 @@ def _drain_or_decommission(
 
 def drain_or_decommission(session: AdminSession, options: DecommissionOptions) -> int:
     """Print the plan, ask for confirmation, start the operation and wait for it. Returns the exit status."""
+    if options.operation == "decommission" and not options.plan_only and _is_removed(session, options.node):
+        session.print_done(f"node {options.node} has already been removed")
+        return 0
     plan: NodePlanResponse = session.request(GetNodePlan(options.node, options.operation))
     if options.plan_only or plan.reason or not session.as_json:
         _print_plan(session, plan)
@@ -148,6 +152,10 @@ def drain_or_decommission(session: AdminSession, options: DecommissionOptions) -
         else f"node {options.node} has been removed; its process exits, and you can delete its data directory"
     )
     return 0
+
+
+def _is_removed(session: AdminSession, node: int) -> bool:
+    return any(each.node == node and each.state == "removed" for each in session.request(ListNodes()).nodes)
 
 
 def reactivate_node(session: AdminSession, node: int, operation: str) -> None:

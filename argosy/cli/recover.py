@@ -14,6 +14,7 @@ from typing import Any
 import click
 
 import argosy.runtime.preload  # noqa: F401  (registers the message types that Raft logs contain)
+from argosy.cli.support.give_up import give_up_command
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.errors import Malformed, NodeError
 from argosy.node.base.files import write_atomic
@@ -42,7 +43,7 @@ def recover_command() -> None:
     """Recover ranges that have permanently lost a majority of their replicas.
 
     Recovery can lose acknowledged writes. Use it only if the lost nodes cannot be brought back, and never start them
-    again afterwards.
+    again afterwards. If a range has no replica left, run `argosy recover give-up` first, while the cluster is running.
 
     \b
     1. Stop all surviving nodes.
@@ -54,6 +55,9 @@ def recover_command() -> None:
          argosy recover apply --data DIR plan.json
     5. Start the survivors as usual.
     """
+
+
+recover_command.add_command(give_up_command)
 
 
 @recover_command.command("collect")

@@ -144,6 +144,9 @@ def _status_lines(status: ClusterStatusResponse, certificates: "CertificateRepor
     groups = f"of {status.ranges + 1} Raft groups (the ranges and the placement driver)"
     if status.unavailable:
         yield f"no live majority: {status.unavailable} {groups}; if the nodes are lost, see `argosy recover`"
+    if status.unavailable_ranges:
+        ranges = output.format_ids("range", status.unavailable_ranges)
+        yield f"garbage collection waits for {ranges}; if no replica is left, see `argosy recover give-up`"
     if status.under_replicated:
         yield f"under-replicated: {status.under_replicated} {groups}"
     if status.leaderless:

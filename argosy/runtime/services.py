@@ -13,8 +13,10 @@ from argosy.node.protocol.messages import NotLeader, Refused
 from argosy.node.protocol.state_machine import Request
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.controller.controller import OperatorController
+from argosy.ranges.placement.controller.lost_ranges import create_range, find_replicas
 from argosy.ranges.placement.controller.timestamp_relay import TimestampRelay
 from argosy.ranges.placement.protocol.config import SUSPECT_SECONDS
+from argosy.ranges.placement.protocol.lost_ranges import CreateRange, FindReplicas
 from argosy.ranges.placement.protocol.messages import NodeHeartbeatResponse, RelayTimestamps
 from argosy.ranges.placement.protocol.outage import GetKnownRules
 from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
@@ -82,6 +84,8 @@ class NodeServices:
             **GatewayRelay(lambda: store, router.range_cache).services(),
             EndTxn: self._ender.serve,
             PollWatches: WatchEndpoint(lambda: store, parts.resolver.resolve, watch_limits),
+            FindReplicas: partial(find_replicas, store),
+            CreateRange: partial(create_range, store, router),
             GetKnownRules: self._rules.serve,
             RelayTimestamps: TimestampRelay(lambda: store, router).serve,
             **dict.fromkeys((ExportRules, GetStoragePlacement), self._serve_placement),

@@ -486,6 +486,15 @@ class Tag:
     EXPORT_RULES: Final = 982
     EXPORTED_RULES: Final = 983
 
+    # ranges/placement/protocol/lost_ranges.py and ranges/state/merge.py
+    GET_LOSS_PLAN: Final = 1_060
+    LOSS_PLAN: Final = 1_061
+    ADMIN_GIVE_UP: Final = 1_062
+    FIND_REPLICAS: Final = 1_063
+    REPLACE_RANGE: Final = 1_064
+    CREATE_RANGE: Final = 1_065
+    CHECK_HISTORY: Final = 1_066
+
     # txn/requests/pin.py
     PIN_KEY: Final = 588
     PIN: Final = 589

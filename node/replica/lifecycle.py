@@ -149,6 +149,10 @@ class ReplicaManager:
             elif widest is None or machine.span()[1] > widest.span()[1]:
                 widest = machine
 
+    def start_group(self, group_id: int, replica_state: bytes) -> None:
+        """Start the first replica of a group, whose initial state has just become durable."""
+        self._load_replica(group_id, INITIAL_ENTRY_ID.index, replica_state, RecoveredLog())
+
     def _load_replica(self, group_id: int, applied: int, replica_state: bytes, log: RecoveredLog) -> None:
         """Recreate a replica from its durable replica state and its log."""
         replica_id, configuration, machine_state, start = decode_replica_state(replica_state)

@@ -27,6 +27,7 @@ from argosy.node.protocol.versions import CONDITIONS_VERSION
 from argosy.node.raft.messages import (
     Configuration,
     EntryId,
+    Member,
     SnapshotApplied,
     SnapshotOffer,
     SnapshotRejected,
@@ -34,7 +35,7 @@ from argosy.node.raft.messages import (
 )
 from argosy.node.raft.progress import Progress, ProgressState
 from argosy.node.replica.context import PeerConnections, StoreContext
-from argosy.node.replica.lifecycle import ReplicaManager, initialized_replicas
+from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID, ReplicaManager, initial_replica_state, initialized_replicas
 from argosy.node.replica.replica import Replica
 from argosy.node.replica.snapshot_pacing import BURST_BYTES_MIN, Bursts, decode_position
 from argosy.node.storage.disk.space import disk_monitor_of
@@ -105,6 +106,7 @@ class SnapshotManager:
         self._last_export_id = 0
         self._incoming: dict[int, _IncomingSnapshot] = {}
         self._restoring: dict[int, tuple[EntryId, Configuration, list[int]]] = {}
+        self._creating: dict[int, bytes] = {}  # The replica states of new groups, until they are durable.
 
     def queue_snapshot(self, replica: Replica, follower: int) -> None:
         """Queue a snapshot for a follower, and start its export if the limit for the follower's node allows."""
@@ -324,7 +326,7 @@ class SnapshotManager:
             for pair in initialized_replicas(self._replicas.by_group)
             if pair[0] is not replica and _overlaps(first, last, pair[1])
         ]
-        if not all(state_machine.has_absorbed(other) for _, other in others):
+        if self._creating or not all(state_machine.has_absorbed(other) for _, other in others):
             replica.raft.step(SnapshotRejected())
             return
         removed = [(each.group_id, self._replicas.detach(each, each.replica_id)) for each, _ in others]
@@ -334,9 +336,22 @@ class SnapshotManager:
         replica_state = encode_replica_state(replica.replica_id, configuration, machine_state, base)
         self._state.restore(group_id, base.index, replica_state, first, last, incoming.chunks, removed)
 
+    def create_group(self, group_id: int, machine_state: bytes) -> None:
+        """Create a group without rows whose only voter is here, unless it has existed or overlaps one (rule LR4)."""
+        if group_id in self._creating or group_id in self._replicas.by_group or group_id in self._replicas.tombstones:
+            return
+        first, last = self._hooks.create_machine(group_id, machine_state, self._state).span()
+        if any(_overlaps(first, last, other) for _, other in initialized_replicas(self._replicas.by_group)):
+            return
+        single_voter = Configuration(1, 2, (Member(1, self._store.identity.node),))
+        self._creating[group_id] = initial_replica_state(single_voter, machine_state)
+        self._state.restore(group_id, INITIAL_ENTRY_ID.index, self._creating[group_id], first, last, [])
+
     def on_restored(self, group_id: int) -> None:
         """Restart the state machine and the Raft log from a snapshot that has become durable."""
         replica = self._replicas.by_group.get(group_id)
+        if group_id in self._creating:
+            self._replicas.start_group(group_id, self._creating.pop(group_id))
         if group_id not in self._restoring:
             return
         base, configuration, removed = self._restoring.pop(group_id)

@@ -16,9 +16,9 @@ from argosy.node.base.codec import Message
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, StopGroup, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import SUMMARIES_VERSION
+from argosy.node.protocol.versions import LOST_RANGES_VERSION, SUMMARIES_VERSION
 from argosy.ranges.base.descriptor import RangeDescriptor
-from argosy.ranges.state.requests import AllowedWhileFrozen, RangeCommand, RangeWide
+from argosy.ranges.state.requests import AllowedWhileFrozen, RangeCommand, RangeQuery, RangeWide
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.statistics import SUMMARY_FORMAT, unpack_summary
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
@@ -41,6 +41,17 @@ class _MergeCommand(RangeWide, RangeCommand):
         """Allow membership changes again, unless the range is frozen."""
         leader_state.merge_entries_in_flight -= 1
         return ()
+
+
+class CheckHistory(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.CHECK_HISTORY):
+    """A query for whether a range has its history from `safe_point` on. The reply is `Done` or `Refused`."""
+
+    safe_point: int
+    since: ClassVar[int] = LOST_RANGES_VERSION
+
+    def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer:
+        """Compare the range's own safe point."""
+        return Answer(Done() if machine.safe_point <= self.safe_point else Refused("its history begins later"))
 
 
 class PrepareMergeResponse(Message, frozen=True, tag=Tag.PREPARE_MERGE_RESPONSE):

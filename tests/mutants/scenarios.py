@@ -6,6 +6,7 @@ from argosy.testing.runner.simulation import Simulation
 from tests.simulator import (
     deadline_scenarios,
     load_scenarios,
+    loss_scenarios,
     outage_scenarios,
     rule_scenarios,
     test_counts,
@@ -29,7 +30,7 @@ SCENARIOS = {**load_scenarios.SCENARIOS, "upgrade": upgrade_scenario.rolling_upg
 SCENARIOS |= test_large_transactions.SCENARIOS | zone_scenarios.SCENARIOS | rule_scenarios.SCENARIOS
 SCENARIOS |= test_slow_reads.SCENARIOS | test_sampling.SCENARIOS | test_waves.SCENARIOS
 SCENARIOS |= test_ownership.SCENARIOS | outage_scenarios.SCENARIOS | deadline_scenarios.SCENARIOS
-SCENARIOS |= test_lock_order.SCENARIOS
+SCENARIOS |= test_lock_order.SCENARIOS | loss_scenarios.SCENARIOS
 SCENARIOS["sequences"] = lambda seed: Simulation(seed, SequenceWorkload, 10.0).run()
 SCENARIOS["free-locks"] = lambda seed: Simulation(seed, FreeLockWorkload, 10.0, large=False).run()
 SCENARIOS["counts"] = lambda seed: Simulation(seed, test_counts.CountWorkload).run()

@@ -9,6 +9,8 @@ the waiter's own clock, so no two clocks are compared.
     every key has an intent, refresh required      wait for the liveness timeout, write an aborted record (X3)
     a key has no intent                            wait, write a rollback record on that key, then abort (X3)
     the primary has no intent                      the same, with the primary as the missing key (X4)
+    the primary's range was given up               remove the intent (LR6)
+    another key's range was given up               commit if a key has a version, otherwise wait and abort (LR6)
 """
 
 from collections import deque
@@ -78,6 +80,7 @@ class _WriteSetStatus:
 
     missing_key: bytes | None
     commit_ts: int
+    is_known: bool = True  # False if a key's range was given up, and no other key proves a commit
 
 
 def _item_size(item: ResolveItem) -> int:
@@ -114,7 +117,10 @@ class IntentResolver:
             yield Sleep(RESOLVE_POLL_SECONDS)
         self._in_progress.add(txn_id)
         try:
-            txn = yield from self.finalize_txn(intent.primary, txn_id, intent.start_ts, self._liveness_timeout)
+            aborted = FinalizedTxn((), txn_id, intent.start_ts, 0)
+            txn = yield from self.finalize_txn(
+                intent.primary, txn_id, intent.start_ts, self._liveness_timeout, if_forgotten=aborted
+            )
             if txn is not None and not (yield from self.resolve_all([replace(txn, keys=(intent.key,))])):
                 if len(txn.keys) > EAGER_RESOLVE_THRESHOLD:
                     yield from self.resolve_all([txn])
@@ -145,11 +151,12 @@ class IntentResolver:
         start_ts: int,
         liveness_timeout: float = TXN_LIVENESS_SECONDS,
         timeout: float = STATUS_TIMEOUT_SECONDS,
+        if_forgotten: FinalizedTxn | None = None,
     ) -> Coro[FinalizedTxn | None]:
         """Return a transaction's final outcome, writing its transaction record if necessary.
 
         The result includes the write set if the primary's intent still exists. Returns None if a range did not respond
-        within about `timeout`, or if the record may have been garbage collected (rule F5). The outcome always comes
+        within about `timeout`, and `if_forgotten` if the record may be gone (rules F5 and LR6). Any other outcome comes
         from the primary's range, never from the intents alone.
         """
         router, started_at = self._router, self._router.now()
@@ -158,7 +165,7 @@ class IntentResolver:
             query = CheckTxnStatus(primary, txn_id, start_ts, wait)
             status = yield from self._call(primary, query, remaining, RPC_TIMEOUT_SECONDS + wait)
             if type(status) is not TxnStatusResponse:
-                return None
+                return if_forgotten if type(status) is StartTsTooOld else None
             intent = status.intent
             txn = FinalizedTxn(() if intent is None else intent.write_keys, txn_id, start_ts, status.commit_ts or 0)
             if status.commit_ts is not None:
@@ -173,7 +180,7 @@ class IntentResolver:
             if write_set is None:
                 return None
             implicit = intent is not None and (intent.reads_in_write_set or write_set.commit_ts == start_ts)
-            if write_set.missing_key is None and implicit:  # The transaction is implicitly committed (rule X2).
+            if write_set.missing_key is None and implicit and write_set.is_known:  # It has committed (rule X2).
                 return (yield from self._write_txn_record(primary, replace(txn, commit_ts=write_set.commit_ts)))
             if wait_left > 0:
                 wait = wait_left
@@ -245,19 +252,24 @@ class IntentResolver:
     def _query_write_set(self, intent: Intent) -> Coro[_WriteSetStatus | None]:
         """Query every key of the primary intent's write set (rule X2). Returns None if a query fails."""
         commit_ts, keys = intent.commit_ts, [key for key in intent.write_keys if key != intent.primary]
+        has_lost_key = has_version = False
         for index in range(0, len(keys), QUERY_INTENT_CONCURRENCY):
             batch = keys[index : index + QUERY_INTENT_CONCURRENCY]
             replies = yield from Gather(
                 tuple(self._call(key, QueryIntent(key, intent.txn_id, intent.start_ts)) for key in batch)
             )
             for key, reply in zip(batch, replies, strict=True):
+                if type(reply) is StartTsTooOld:
+                    has_lost_key = True
+                    continue
                 if type(reply) is not QueryIntentResponse:
                     return None
                 if not reply.commit_ts:
                     return _WriteSetStatus(key, 0)
                 commit_ts = max(commit_ts, reply.commit_ts)
+                has_version = has_version or not reply.is_intent
             yield Sleep(0.0)  # End the step, because local ranges answer without yielding to the event loop.
-        return _WriteSetStatus(None, commit_ts)
+        return _WriteSetStatus(None, commit_ts, is_known=has_version or not has_lost_key)
 
     def _write_txn_record(self, primary: bytes, txn: FinalizedTxn) -> Coro[FinalizedTxn | None]:
         """Propose a transaction record, and return the outcome that is actually stored, or None on failure."""

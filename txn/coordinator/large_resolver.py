@@ -5,6 +5,7 @@ from typing import Final
 
 from argosy.node.base.codec import Message
 from argosy.node.base.coroutine import Coro, Sleep
+from argosy.ranges.base.keys import MAX_KEY
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router
 from argosy.ranges.state.large_txns import NEVER, CommitBound, LargeTxnAgent
@@ -35,6 +36,8 @@ class LargeTxnResolver(LargeTxnAgent):
     def push(self, intent: Intent, read_ts: int) -> Coro[CommitBound | None]:
         """Return a bound that lets a read at `read_ts` pass the intent, or None if the primary did not answer."""
         status = yield from self._call(intent.primary, PushTxn(intent.primary, intent.txn_id, intent.start_ts))
+        if type(status) is StartTsTooOld and (yield from self._remove_orphans(intent)):
+            return None
         if type(status) is not LargeTxnStatus:
             yield Sleep(RETRY_SECONDS)
             return None
@@ -48,9 +51,16 @@ class LargeTxnResolver(LargeTxnAgent):
         """Wait a while for the outcome, and then resolve the keys that the waiting request needs."""
         txn_id, start_ts, keys = intent.txn_id, intent.start_ts, intent.write_keys or (intent.key,)
         status = yield from self._await_outcome(intent.primary, txn_id, start_ts, wants_spans=False)
+        if type(status) is StartTsTooOld and (yield from self._remove_orphans(intent)):
+            return
         commit_ts = status.commit_ts if type(status) is LargeTxnStatus else None
         if commit_ts is None or not (yield from self._resolve_keys(keys, txn_id, start_ts, commit_ts)):
             yield Sleep(RETRY_SECONDS)
+
+    def _remove_orphans(self, first: Intent) -> Coro[bool]:
+        """Remove a page of the intents whose primary was given up (rule LR6), and return whether that succeeded."""
+        page = yield from self._call(first.key, FindIntents(first.txn_id, first.key, MAX_KEY))
+        return type(page) is IntentKeys and (yield from self._resolve_keys(page.keys, first.txn_id, first.start_ts, 0))
 
     def finish(self, primary: bytes, txn_id: bytes, start_ts: int) -> Coro[None]:
         """Wait for the transaction's outcome, abort it if its owner falls silent, and resolve all its intents."""

@@ -29,6 +29,7 @@ def status_json(status: ClusterStatusResponse, hot_spots: Mapping[int, object]) 
         "full": status.write_stall_reasons,
         "short": status.under_replicated,
         "stopped": status.unavailable,
+        "unavailable_ranges": status.unavailable_ranges,
         "leaderless": status.leaderless,
         "moving": status.active_operators,
         "splitting": [{"range": group_id, "by_load": by_load} for group_id, by_load in status.splitting],

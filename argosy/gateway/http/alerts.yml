@@ -68,6 +68,11 @@ groups:
           unless argosy_internal_errors_total == argosy_internal_errors_total offset 1h
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has met a bug. Its log says where."}
+      - alert: ArgosyGarbageCollectionBlocked
+        expr: max by (job, range) (argosy_cluster_gc_blocking_range) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "Range {{ $labels.range }} is unavailable, so no range collects its garbage."}
       - alert: ArgosyGarbageCollectionFailing
         expr: >-
           sum by (job) (increase(argosy_gc_failed_passes_total[1h])) > 0

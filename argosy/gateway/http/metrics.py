@@ -217,6 +217,11 @@ def node_families(reply: NodeMetricsResponse) -> Iterator[Metric]:
     if reply.cluster is not None:
         yield from (_gauge(f"cluster_{name}", text, value) for name, text, value in _cluster_values(reply.cluster))
         yield from _condition_families([each for each in reply.nodes if each.state != "removed"])
+        text = "A range without a live majority, which holds back garbage collection. The value is always 1."
+        blocking = GaugeMetricFamily("argosy_cluster_gc_blocking_range", text, labels=["range"])
+        for group_id in reply.cluster.unavailable_ranges:
+            blocking.add_metric([str(group_id)], 1)
+        yield blocking
 
 
 def _condition_families(nodes: list[NodeStatus]) -> Iterator[Metric]:

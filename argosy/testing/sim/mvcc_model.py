@@ -24,7 +24,7 @@ from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.ranges.base.config import READ_BYTES_MAX
-from argosy.ranges.base.keys import INTENT_SUFFIX, SQL_SPACE, VERSION_SUFFIX, decode_key, version_commit_ts
+from argosy.ranges.base.keys import INTENT_SUFFIX, SQL_SPACE, VERSION_SUFFIX, decode_key, encode_key, version_commit_ts
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.placement.protocol.messages import RaiseGcBounds
 from argosy.ranges.state.mvcc import decode_intent
@@ -151,6 +151,11 @@ class MvccModel:
             self._min_start_ts[group_id] = self._pending_min_start_ts.pop(group_id)
         if group_id in self._pending_rollbacks:
             self._rollbacks.update(self._pending_rollbacks.pop(group_id))
+
+    def record_restore(self, group_id: int, first: bytes, last: bytes) -> None:
+        """Forget the intents of a span of encoded keys if a new group takes it over, as for a lost range (rule LR4)."""
+        if group_id not in self._applied:
+            self._intents = {key: each for key, each in self._intents.items() if not first <= encode_key(key) < last}
 
     def _record_version(self, key: bytes, txn_id: bytes) -> None:
         intent = self._intents.get(key)

@@ -303,6 +303,7 @@ class CheckedStateStore(MemoryStateStore):
             self._frozen.pop(each, None)
         self._applied_index[group_id] = index
         self._tombstones.update((group_id, decode_tombstone(tombstone)) for group_id, tombstone in tombstones)
+        self._safety.mvcc_model.record_restore(group_id, start, end)
         super().restore(group_id, index, replica_state, start, end, chunks, tombstones)
 
     def destroy_group(self, group_id: int, tombstone: bytes, span: tuple[bytes, bytes] | None) -> None:

@@ -28,6 +28,7 @@ from argosy.node.protocol.state_machine import (
 from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.node.raft.membership import EMPTY_CONFIGURATION, all_members
 from argosy.node.raft.messages import Configuration
+from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
 from argosy.ranges.placement.catalog.access import AccessCatalog
 from argosy.ranges.placement.catalog.heartbeats import new_descriptors, propose_update, record_range_stats
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
@@ -55,6 +56,7 @@ from argosy.ranges.placement.protocol.admin import GetClusterStatus, ListNodes, 
 from argosy.ranges.placement.protocol.backup import GetTimeline, SetRestoreMarker, TimelineResponse
 from argosy.ranges.placement.protocol.conditions import SetSnapshotRate
 from argosy.ranges.placement.protocol.config import (
+    BLOCKED_SHOWN_MAX,
     EXTEND_TIMEOUT_SECONDS,
     LOCALITIES_DIGEST_VERSION,
     POLL_SECONDS,
@@ -64,6 +66,7 @@ from argosy.ranges.placement.protocol.config import (
     WINDOW_TIMESTAMPS_MAX,
 )
 from argosy.ranges.placement.protocol.decommission import GetDrainProgress, NodeRemoved, NodeSuperseded
+from argosy.ranges.placement.protocol.lost_ranges import RANGE_VERSION_GAP, ReplaceRange
 from argosy.ranges.placement.protocol.merge import BeginMerge, EndMerge
 from argosy.ranges.placement.protocol.messages import (
     STALENESS_SECONDS_MAX,
@@ -93,7 +96,14 @@ from argosy.ranges.placement.protocol.rules import PlacementRule
 from argosy.ranges.placement.protocol.timeline import TIMELINE_VERSION, GetPastTimestamp, PastTimestamp, StoreIdlePeriod
 from argosy.ranges.placement.protocol.upgrade import FinalizeUpgrade, GetClusterVersion, HoldUpgrade, PutNodeVersions
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
-from argosy.ranges.placement.scheduler.health import cluster_status, list_nodes, list_ranges, machine_drain_progress
+from argosy.ranges.placement.scheduler.health import (
+    actual_placements,
+    alive_nodes,
+    cluster_status,
+    list_nodes,
+    list_ranges,
+    machine_drain_progress,
+)
 from argosy.ranges.placement.scheduler.nodes.distance import Distances
 from argosy.ranges.placement.scheduler.range_info import RangeStats
 from argosy.ranges.placement.scheduler.relays import DEFAULT_RELAY_LIMITS, assign_relays
@@ -168,6 +178,8 @@ class ClusterCatalog:
     def restore(self, machine_state: bytes) -> None:
         """Rebuild the in-memory state from the stored rows."""
         self.nodes: dict[int, NodeRecord] = {row.node: row for row in self._storage.nodes()}
+        self.removed_nodes = {row.node for row in self.nodes.values() if row.state == "removed"}
+        self.uncreated: dict[int, RangeDescriptor] = {}  # the replacements of lost ranges that have yet to report
         self.next_ids = self._storage.next_ids()
         self.settings = self._storage.settings()
         self.gc_bounds = self._storage.gc_bounds()
@@ -231,6 +243,8 @@ class ClusterCatalog:
                 return self.access.read(request.message, request.arrived_at, now)
             return Answer(Refused(f"the placement driver does not accept the query {type(request.message).__name__}"))
         if type(request.message) is GetTimestamps and self.leader_state is not None:
+            if self.removed_nodes and self.node_of_connection(request.conn_id) in self.removed_nodes:
+                return Answer(NodeRemoved())  # Its ranges may have been given up (rule LR8).
             self.leader_state.demand[request.conn_id] += request.message.count
         return query(self, request.message)
 
@@ -507,6 +521,23 @@ class ClusterCatalog:
         self.versions.advance()
         return ApplyResult(Done(), effects=NODES_CHANGED)
 
+    def _apply_replace_range(self, message: ReplaceRange) -> ApplyResult:
+        lost = message.lost
+        if self.range_index.overlapping(lost.start, lost.end) != ([lost] if lost.group_id else []):
+            return ApplyResult(Refused(f"range {lost.group_id} has changed"))
+        for node in sorted(self.nodes.keys() & message.nodes):
+            self._update_node(replace(self.nodes[node], state="removed"))
+        if lost.group_id:
+            self.merges.retire(lost.group_id)
+        for merge in list(self.merges.pending.values()):
+            if merge.left == lost.group_id and self.range_index.get(merge.right) is None:
+                self._apply_end_merge(EndMerge(merge.merge_id, True))
+        group_id = self._apply_allocate_group(AllocateGroup()).reply.group_id
+        voter = ReplicaDescriptor(message.target, 1, True)
+        descriptor = RangeDescriptor(group_id, lost.start, lost.end, message.range_version, 0, (voter,))
+        self._put_descriptor(RangeEntry(descriptor, next_replica_id=2))
+        return ApplyResult(Done(), effects=NODES_CHANGED)
+
     def _apply_put_descriptors(self, message: PutDescriptors) -> ApplyResult:
         entries = [RangeEntry(*pair) for pair in zip(message.descriptors, message.next_replica_ids, strict=True)]
         for entry in sorted(entries, key=lambda entry: (entry.descriptor.range_version, entry.descriptor.start)):
@@ -519,6 +550,7 @@ class ClusterCatalog:
             return
         for each in update.removed:
             self._storage.delete_range(each)
+            self.uncreated.pop(each.descriptor.group_id, None)
             if each.descriptor.group_id != entry.descriptor.group_id:
                 self.cluster_view.remove(each.descriptor.group_id)
         for each in update.written:
@@ -534,10 +566,14 @@ class ClusterCatalog:
         previous = self.nodes.get(row.node)
         self.nodes[row.node] = row
         self._storage.put_node(row)
+        if row.state == "removed":
+            self.removed_nodes.add(row.node)
         if self.leader_state is not None:
             self.leader_state.on_node_changed(row, previous)
 
     def _update_placement(self, entry: RangeEntry) -> None:
+        if not entry.descriptor.configuration_version and entry.descriptor.range_version >= RANGE_VERSION_GAP:
+            self.uncreated[entry.descriptor.group_id] = entry.descriptor
         replicas = entry.descriptor.replicas
         voters = [each.node for each in replicas if each.is_voter]
         self.cluster_view.set_members(
@@ -663,6 +699,7 @@ class ClusterCatalog:
             gateway_problems=problems,
             safe_point=self.gc_bounds.safe_point,
             fixed_pd_voters=self._fixed_pd_voters,
+            unavailable_ranges=_unavailable_ranges(self.cluster_view) if status.unavailable else (),
             snapshot_rate=self._snapshot_rate,
         )
         return Answer(status.replace(healthy=status.healthy and not marker and not problems))
@@ -762,6 +799,12 @@ class ClusterCatalog:
         leader_state.extending = False
 
 
+def _unavailable_ranges(cluster_view: ClusterView) -> tuple[int, ...]:
+    alive = alive_nodes(cluster_view)
+    groups = [members for placement, members in actual_placements(cluster_view) if placement.spare_voters(alive) < 0]
+    return tuple(sorted(each for members in groups for each in members if each != PD_GROUP_ID)[:BLOCKED_SHOWN_MAX])
+
+
 def _lookup_routes(
     cluster_view: ClusterView,
     range_index: RangeIndex,
@@ -796,6 +839,7 @@ _COMMANDS: dict[type, Callable[[ClusterCatalog, Any], ApplyResult]] = {
     StoreIdlePeriod: ClusterCatalog._apply_idle_period,
     RaiseGcBounds: ClusterCatalog._apply_gc_bounds,
     PutDescriptors: ClusterCatalog._apply_put_descriptors,
+    ReplaceRange: ClusterCatalog._apply_replace_range,
     SetRestoreMarker: ClusterCatalog._apply_restore_marker,
     UnsafeRecoverCluster: ClusterCatalog._apply_recovery,
 }

@@ -10,6 +10,7 @@
 - `rules`: the plans and the list of placement rules.
 - `merge`: the steps of a merge.
 - `decommission`: drain and decommission requests, and the removal of empty nodes.
+- `lost_ranges`: the replacement of ranges that have no replica left.
 - `consistency_check`: verification and comparison of a group's replicas.
 - `heartbeat_sender`: the heartbeat loop, which runs on every node.
 - `timestamp_relay`: the service by which a node fetches timestamps for others.

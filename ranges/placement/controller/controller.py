@@ -31,6 +31,7 @@ from argosy.ranges.placement.controller.consistency_check import check_group
 from argosy.ranges.placement.controller.decommission import Decommissioner
 from argosy.ranges.placement.controller.history import History
 from argosy.ranges.placement.controller.leader_context import LeaderContext
+from argosy.ranges.placement.controller.lost_ranges import handle_loss, request_creation
 from argosy.ranges.placement.controller.merge import resolve_merge, run_merge
 from argosy.ranges.placement.controller.pacing import poll_pauses, wait_for_next_round
 from argosy.ranges.placement.controller.repeats import RepeatedRequests
@@ -51,6 +52,7 @@ from argosy.ranges.placement.protocol.config import (
     SPLIT_KEY_PAUSE_SECONDS,
 )
 from argosy.ranges.placement.protocol.decommission import AdminNodeOperation, GetNodePlan
+from argosy.ranges.placement.protocol.lost_ranges import AdminGiveUp, GetLossPlan
 from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.messages import AllocateGroup, AllocateGroupResponse, PutDescriptors
 from argosy.ranges.placement.protocol.rules import GetPlacementPlan, ListPlacementRules
@@ -114,6 +116,8 @@ class OperatorController:
 
     def _run_round(self, context: LeaderContext, distances: Distances) -> Coro[None]:
         catalog = context.catalog
+        for descriptor in list(catalog.uncreated.values()):
+            yield Spawn(request_creation(descriptor))
         for merge in list(catalog.merges.pending.values()):
             if not {merge.left, merge.right} & catalog.cluster_view.target_placements.keys():
                 yield Spawn(_contained(self._resolve_merge(context, merge)))
@@ -136,8 +140,8 @@ class OperatorController:
     @property
     def services(self) -> dict[type, Callable[[Request], Coro[Any]]]:
         """The handlers of admin requests. A node that does not lead the placement driver answers `NotLeader`."""
-        requests = (AdminSplit, AdminMerge, MoveReplica, MoveLeader, GetNodePlan, AdminNodeOperation)
-        reports = (GetPlacementPlan, ListPlacementRules)
+        requests = (AdminSplit, AdminMerge, MoveReplica, MoveLeader, GetNodePlan, AdminNodeOperation, AdminGiveUp)
+        reports = (GetPlacementPlan, ListPlacementRules, GetLossPlan)
         return {GetHistory: self._get_history, **dict.fromkeys(requests + reports, self._handle_admin_request)}
 
     def _get_history(self, _: Request) -> Coro[HistoryResponse]:
@@ -153,6 +157,8 @@ class OperatorController:
         message = request.message
         if isinstance(message, GetPlacementPlan | ListPlacementRules):
             return (yield from report_rules(context, message, self._repeats))
+        if isinstance(message, GetLossPlan | AdminGiveUp):
+            return (yield from handle_loss(context, message))
         if isinstance(message, GetNodePlan):
             return (yield from self._decommissioner.handle(context, message))
         if self._repeats.is_repeat(context, message):

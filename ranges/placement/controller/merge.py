@@ -12,6 +12,7 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro, Send, Sleep
 from argosy.node.protocol.messages import Done, DurableStateResponse, GetDurableState
+from argosy.node.protocol.versions import LOST_RANGES_VERSION
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.placement.controller.leader_context import LeaderContext
@@ -24,10 +25,12 @@ from argosy.ranges.placement.protocol.config import (
     FREEZE_POLL_SECONDS,
     FREEZE_TIMEOUT_SECONDS,
 )
+from argosy.ranges.placement.protocol.lost_ranges import RANGE_VERSION_GAP
 from argosy.ranges.placement.protocol.merge import BeginMerge, BeginMergeResponse, EndMerge
 from argosy.ranges.placement.protocol.messages import PutDescriptors
 from argosy.ranges.state.merge import (
     AbortMerge,
+    CheckHistory,
     CommitMerge,
     MergeCommitted,
     PrepareMerge,
@@ -45,6 +48,8 @@ def run_merge(context: LeaderContext, group_id: int, left: int) -> Coro[bool]:
         entry = range_index.get(each)
         if entry is None or not (yield from _all_replicas_durable(context, entry.descriptor, 0, 1)):
             return False
+        if not (yield from _has_history(context, entry.descriptor)):
+            return False
     begin_reply = yield from context.call_pd(BeginMerge(left, group_id))
     if type(begin_reply) is not BeginMergeResponse:
         return False
@@ -53,6 +58,14 @@ def run_merge(context: LeaderContext, group_id: int, left: int) -> Coro[bool]:
     if type(response) is MergeCommitted:
         return (yield from _finish(context, pending, response))
     return (yield from resolve_merge(context, pending))
+
+
+def _has_history(context: LeaderContext, descriptor: RangeDescriptor) -> Coro[bool]:
+    """Return False if the range replaces a lost one, and its safe point is above the cluster's (rule LR5)."""
+    if descriptor.range_version < RANGE_VERSION_GAP or context.catalog.versions.version < LOST_RANGES_VERSION:
+        return True
+    query = CheckHistory(context.catalog.gc_bounds.safe_point)
+    return type((yield from _call_leader(context, descriptor.group_id, query))) is Done
 
 
 def _prepare_and_commit(context: LeaderContext, merge: PendingMerge) -> Coro[Any]:
@@ -129,6 +142,8 @@ def _all_replicas_durable(
 
 def _call_leader(context: LeaderContext, group_id: int, message: Any) -> Coro[Any]:
     """Send a request to the group's leader, following changes of its range version. Returns None without a reply."""
+    if group_id in context.catalog.merges.merged and isinstance(message, AbortMerge | RollbackMerge):
+        return Done()  # A range that was given up takes no further part in its merge (rule LR7).
     entry = context.catalog.range_index.get(group_id)
     descriptor = None if entry is None else entry.descriptor
     for _ in range(COMMAND_ATTEMPTS):

@@ -18,7 +18,7 @@ class MergeTracker:
     """The merges known to the catalog.
 
     `pending` mirrors the stored rows, and no group appears in two of its merges. `merged` holds the groups that were
-    merged away.
+    merged away or given up.
     """
 
     def __init__(self, storage: CatalogStorage) -> None:
@@ -57,14 +57,18 @@ class MergeTracker:
         self.merged.add(merge.right)
         return merge
 
+    def retire(self, group_id: int) -> None:
+        """Record permanently that a group is gone."""
+        self._storage.put_merged(PendingMerge(0, 0, group_id))
+        self.merged.add(group_id)
+
     def reset(self, merged: Iterable[int], pending: Iterable[PendingMerge]) -> None:
         """Replace the pending merges and add to the merged groups, after recovery from loss of quorum."""
         for each in self.pending.values():
             self._storage.delete_merge(each)
         self.pending = {}
         for group_id in merged:
-            self._storage.put_merged(PendingMerge(0, 0, group_id))
-            self.merged.add(group_id)
+            self.retire(group_id)
         for each in pending:
             self._storage.put_merge(each)
             self.pending[each.merge_id] = each

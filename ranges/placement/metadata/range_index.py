@@ -70,6 +70,11 @@ class RangeIndex:
         for start in self._by_start.irange(self._first_start(key)):
             yield self._by_start[start]
 
+    def overlapping(self, start: bytes, end: bytes) -> list[RangeDescriptor]:
+        """Return the descriptors that have keys in [start, end)."""
+        starts = self._by_start.irange(self._first_start(start), end, inclusive=(True, False))
+        return [self._by_start[each].descriptor for each in starts]
+
     def has_replica_on(self, node: int) -> bool:
         """Return whether any range has a replica on the node."""
         return any(node == each.node for entry in self._by_group.values() for each in entry.descriptor.replicas)

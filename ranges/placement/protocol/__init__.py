@@ -6,6 +6,7 @@
 - `conditions`: the space and speed of nodes, the rate of snapshots, and the scheduler's history.
 - `decommission`: draining, decommissioning and removing nodes.
 - `rules`: placement rules, with their plans and reports.
+- `lost_ranges`: giving up ranges that have no replica left.
 - `merge`: starting and ending merges.
 - `access`: users, their roles, and the requests that read and change them.
 - `backup`: the marker of an unfinished restore, and the oracle's samples.

@@ -170,6 +170,7 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     - `sick_nodes`: (node, description with the evidence) of the nodes that are much slower than their peers.
     - `warnings`: sentences about a coming lack of room, and unmet rules. They do not make the cluster unhealthy.
     - `snapshot_rate`: the limit that `SetSnapshotRate` has stored.
+    - `unavailable_ranges`: the first few ranges without a live majority, each of which holds back the safe point.
     """
 
     healthy: bool
@@ -208,3 +209,4 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     sick_nodes: tuple[tuple[int, str], ...] = ()
     warnings: tuple[str, ...] = ()
     snapshot_rate: int = 0
+    unavailable_ranges: tuple[int, ...] = ()

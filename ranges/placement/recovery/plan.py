@@ -256,7 +256,8 @@ class _RecoveryPlanner:
             catalog_ranges = "; ".join(str(each) for each in holders)
             raise RecoveryPlanError(
                 f"no surviving node holds the keys [{format_range_key(start)}, {format_range_key(end)}) (the "
-                f"placement driver lists: {catalog_ranges or 'nothing'}); add the data directory of a node that does"
+                f"placement driver lists: {catalog_ranges or 'nothing'}); add the data directory of a node that does, "
+                "or start the survivors and run `argosy recover give-up`"
             )
 
     def _is_outdated(self, survivor: _Survivor) -> bool:

@@ -53,6 +53,7 @@ tests:
       - {series: 'argosy_placement_driver_leader{job="argosy", instance="a"}', values: 1x40}
       - {series: 'argosy_placement_driver_leader{job="argosy", instance="b"}', values: 0x40}
       - {series: 'argosy_cluster_unavailable_ranges{job="argosy", instance="a"}', values: 2x40}
+      - {series: 'argosy_cluster_gc_blocking_range{job="argosy", instance="a", range="7"}', values: 1x40}
       - {series: 'argosy_cluster_under_replicated_ranges{job="argosy", instance="a"}', values: 3x40}
       - {series: 'argosy_cluster_quarantined_replicas{job="argosy", instance="a"}', values: 1x40}
       - {series: 'argosy_cluster_inconsistent_ranges{job="argosy", instance="a"}', values: 0x40}
@@ -84,6 +85,7 @@ tests:
           - {labels: '{alertname="ArgosyManyAborts"}', value: 1}
           - {labels: '{alertname="ArgosyDeletionRefused"}', value: 1}
           - {labels: '{alertname="ArgosyInternalError"}', value: 1}
+          - {labels: '{alertname="ArgosyGarbageCollectionBlocked"}', value: 1}
           - {labels: '{alertname="ArgosyGarbageCollectionFailing"}', value: 1}
           - {labels: '{alertname="ArgosyGarbageCollectionBehind"}', value: 1}
 

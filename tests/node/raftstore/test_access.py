@@ -87,6 +87,7 @@ CLIENT_REQUESTS = {
     *("LockAndRead", "ClaimPrefix", "ProbeLocks", "LockedCommit", "PinKey", "ListLockWaits"),
     *("ListMembers", "ListSessions", "SignalSession", "SignalOwnSession"),
     *("GetStoragePlacement", "ExportRules"),
+    *("GetLossPlan", "AdminGiveUp"),
     *("GetHoldTerms", "RenewHold", "ReleaseHold", "ListHolds"),
     *("ListStatements", "ResetStatements", "GetGatewayMetrics"),
     *("BeginLargeTxn", "LargePrewrite", "HeartbeatTxn", "LargeRefresh", "CommitLargeTxn"),
@@ -110,6 +111,7 @@ NODE_REQUESTS = {
         "ForgetEndings",
     ),
     *("PollQuestion", "AnswerQuestion"),
+    *("FindReplicas", "ReplaceRange", "CreateRange", "CheckHistory"),
     *("PushTxn", "AwaitLargeTxn", "FindIntents", "EndLargeTxn"),
     *(
         "JoinCluster",

@@ -1,0 +1,71 @@
+"""The command `argosy recover give-up`, which replaces the ranges that have lost all replicas with empty ones."""
+
+import sys
+
+import click
+
+from argosy.cli.support import output
+from argosy.cli.support.admin_client import AdminSession, list_ranges
+from argosy.cli.support.confirmation import EXIT_NOT_CONFIRMED, NOT_CONFIRMED, confirm, plan_options
+from argosy.cli.support.options import ID_TYPE, cluster_options
+from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.placement.protocol.lost_ranges import AdminGiveUp, GetLossPlan, LossPlan
+from argosy.txn.protocol.errors import Unavailable
+from argosy.txn.sql_catalog.owners import Owners, read_owners
+
+WARNING = """\
+This data and its history are lost for good. Transactions that also wrote elsewhere may be left in part.
+The lost nodes are removed permanently. Continue only if they are stopped, and never start them again."""
+NEXT_STEPS = """\
+Empty ranges have taken over these keys, and the lost nodes are removed. Next:
+ 1. Restore the tables and keys above with `argosy restore --table` or `--prefix`, or empty or drop them.
+ 2. Run REINDEX TABLE on each of those tables that you keep as it is.
+ 3. Run `argosy check --sql`, which finds broken indexes and foreign keys.
+ 4. Check the other data of the transactions that wrote these keys just before the loss.
+ 5. Run `argosy backup --full`, because earlier backups cannot be extended."""
+
+
+@click.command("give-up")
+@click.option("--lost", required=True, help="Treat these nodes as permanently lost: ids, separated by commas.")
+@plan_options
+@cluster_options
+def give_up_command(session: AdminSession, lost: str, plan: bool, yes: bool) -> None:
+    """Replace the ranges that have no replica left with empty ones.
+
+    The cluster keeps running. The command names the data that is lost, and asks you to confirm that the lost nodes are
+    stopped. It removes them permanently. If it is interrupted, run it again.
+    """
+    nodes = tuple(sorted({ID_TYPE.convert(each, None, None) for each in lost.split(",")}))
+    loss: LossPlan = session.request(GetLossPlan(nodes))
+    recoverable = [each.group_id for each in loss.recoverable]
+    advice = f"a replica of {output.format_ids('range', recoverable)} survives without a majority; see `argosy recover`"
+    if not loss.lost:
+        raise click.ClickException(advice if recoverable else "no range is lost, so there is nothing to give up")
+    names = _name_data(session, loss)
+    if session.as_json:
+        ranges = [{"range": group_id, "data": data} for group_id, data in names]
+        output.print_json({"nodes": nodes, "lost": ranges, "recoverable": recoverable})
+    lines = [f"plan to give up {output.format_ids('node', nodes)}:"]
+    lines += [f"  range {group_id} loses {data}" for group_id, data in names]
+    if recoverable:
+        lines.append(f"  not given up: {advice} afterwards")
+    click.echo("\n".join([*lines, WARNING]), err=session.as_json)
+    if plan:
+        return
+    if not yes and not confirm():
+        click.echo(NOT_CONFIRMED, err=True)
+        sys.exit(EXIT_NOT_CONFIRMED)
+    session.request(AdminGiveUp(nodes, loss.lost))
+    click.echo(NEXT_STEPS, err=session.as_json)
+
+
+def _name_data(session: AdminSession, loss: LossPlan) -> list[tuple[int, str]]:
+    """Return the group id of each lost range, with a phrase for its data and its placement rule."""
+    with session.connect() as (connection, driver):
+        try:
+            owners = driver.run(read_owners(connection.core.with_keyspace(SQL_SPACE).begin()))
+        except Unavailable:  # Offline recovery of the catalog is possible only once all keys have a replica.
+            click.echo("warning: the SQL catalog is unavailable, so tables and indexes are not named", err=True)
+            owners = Owners()
+    rules = {each.descriptor: f" (rule for {each.rule})" for each in list_ranges(session.request) if each.rule}
+    return [(each.group_id, owners.describe(each.start, each.end) + rules.get(each, "")) for each in loss.lost]

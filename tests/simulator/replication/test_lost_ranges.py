@@ -1,0 +1,157 @@
+"""The work of a cluster while one range is down, and the command that gives such a range up."""
+
+import json
+from contextlib import nullcontext
+from types import SimpleNamespace
+
+import pytest
+from click.testing import CliRunner
+
+import argosy
+import argosy.testing
+from argosy.backup.create import ChainEnded
+from argosy.cli import main
+from argosy.cli.support.target import Target
+from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE, USER_SPACE
+from argosy.ranges.placement.protocol.rules import SetPlacementRule
+from argosy.sql.watch.lookup import sql_database
+from argosy.testing.invariants.convergence import run_full_gc
+from argosy.testing.workloads.sql.connections import Gateways, query
+from argosy.txn.coordinator.intent_resolver import IntentResolver
+from argosy.txn.gc.worker import GcWorker
+from argosy.txn.size_limits.enforcement import find_full_databases
+from tests.simulator.loss_scenarios import SCENARIOS
+from tests.simulator.rule_scenarios import EAST
+
+GIVE_UP = "recover give-up --lost 4"
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+@pytest.mark.parametrize("seed", [1, *[pytest.param(each, marks=pytest.mark.long) for each in range(2, 7)]])
+def test_scenario(name, seed):
+    SCENARIOS[name](seed)
+
+
+class Site:
+    """A cluster whose node 4 alone holds the table `cache`."""
+
+    def __init__(self, cluster):
+        self.cluster = cluster
+        self.db = cluster.database
+        self.run = self.db.runner.run
+        self.core = cluster._ready_cluster.core
+        self.sql("CREATE TABLE cache (k int PRIMARY KEY, a int); CREATE INDEX by_a ON cache (a)")
+        self.sql("CREATE TABLE kept (k int PRIMARY KEY); INSERT INTO cache VALUES (1, 2); INSERT INTO kept VALUES (1)")
+        self.db.set_placement(table="cache", replicas=1, require="disk=cheap")
+        self.db.wait_for_placement()
+        cluster.run_for(5)
+
+    def sql(self, text):
+        return self.run(query(Gateways().connect(self.core, {}), text))
+
+    def stop_node(self):
+        self.cluster.crash(4)
+        self.cluster.run_for(5)
+
+
+@pytest.fixture
+def site(monkeypatch):
+    with argosy.testing.cluster(4, labels={4: {"disk": "cheap"}}) as cluster:
+        site = Site(cluster)
+        router = site.core.router
+        connection = SimpleNamespace(core=site.core, clock=router, admin_request=router.call_pd)
+        monkeypatch.setattr(Target, "open_connection", lambda _: nullcontext((connection, site)))
+        monkeypatch.setattr(Target, "open_database", lambda _, collect: nullcontext(site.db))
+        yield site
+
+
+def cli(words, status=0):
+    result = CliRunner().invoke(main, [*words.split(), "--connect", "127.0.0.1:1"], catch_exceptions=False)
+    assert result.exit_code == status, result.output
+    return result.stdout if "--json" in words else result.output
+
+
+def test_giving_up_names_the_data_and_resumes_collection_and_backups(site, tmp_path):
+    site.db.set_placement(prefix="session/", replicas=1, require="disk=cheap")
+    site.db.wait_for_placement()
+    site.db.put("session/1", "value", ttl=200)
+    site.db.backup(tmp_path, keep_history=3600)
+    before = site.run(site.core.router.get_timestamps())
+    assert "is running" in cli(GIVE_UP, 1)
+    site.stop_node()
+    assert "disk=cheap" in cli(GIVE_UP, 1)
+    site.cluster.restart(4)
+    site.cluster.lose_disk(4)
+    assert not site.run(GcWorker(site.core.router, IntentResolver(site.core.router)).advance(before))
+    lost = sorted(each["range"] for each in json.loads(cli(f"{GIVE_UP} --plan --json"))["lost"])
+    assert f"garbage collection waits for ranges {lost[0]}" in cli("status", 1)
+    plan = cli(GIVE_UP, 3)
+    assert all(each in plan for each in ("table 'cache'", "index 'by_a'", "prefix session/")) and "kept" not in plan
+    assert json.loads(cli("status --json", 1))["unavailable_ranges"] == lost
+    assert "backup --full" in cli(f"{GIVE_UP} --yes")
+    assert "nothing to give up" in cli(GIVE_UP, 1)
+    assert "already been removed" in cli("decommission 4")
+    assert site.cluster.leader("session/1") == 5
+    assert site.sql("SELECT (SELECT count(*) FROM cache), count(*) FROM kept") == [(0, 1)]
+    site.sql("REINDEX TABLE cache")
+    cli("check --sql")
+    with pytest.raises(argosy.HistoryCollected), site.db.watch(prefix="session/", after=before) as watch:
+        next(watch)
+    with pytest.raises(ChainEnded, match="given up"):
+        site.db.backup(tmp_path)
+    site.db.backup(tmp_path, full=True)
+    site.db.put("session/1", "permanent")
+    site.run(run_full_gc(site.core.router))
+    site.cluster.run_for(200)
+    assert site.db.get("session/1") == b"permanent"
+
+
+@pytest.mark.parametrize("span", [(MIN_KEY, USER_SPACE), (SQL_SPACE, SQL_SPACE + b"\x21"), (b"\x30", MAX_KEY)])
+def test_essential_keys_are_not_given_up(site, span):
+    rule = EAST.replace(spans=(span,), replicas=1, required=(("disk", "cheap"),))
+    site.db.remove_placement(table="cache")
+    site.run(site.core.router.call_pd(SetPlacementRule(rule), 10.0))
+    site.db.wait_for_placement()
+    site.cluster.run_for(5)
+    site.stop_node()
+    assert "cannot be given up" in cli(f"{GIVE_UP} --yes", 1)
+
+
+def test_backups_name_missing_data_and_skip_it_once_dropped(site, tmp_path):
+    site.db.backup(tmp_path)
+    site.stop_node()
+    for full in (False, True):
+        with pytest.raises(argosy.Unavailable, match=r"cannot read range .* table 'cache'.* index 'by_a'"):
+            site.db.backup(tmp_path, full=full)
+    site.sql("DROP TABLE cache")
+    with pytest.raises(ChainEnded, match="dropped since"):
+        site.db.backup(tmp_path)
+    site.db.backup(tmp_path, full=True)
+    site.db.backup(tmp_path)
+
+
+def test_other_tasks_pass_an_unavailable_range(site):
+    site.sql("CREATE DATABASE other")
+    gateways = Gateways()
+    gateways.engine_of(site.core).database = site.run(sql_database(site.core, "other"))
+    site.run(query(gateways.connect(site.core, {}), "CREATE TABLE t (k int PRIMARY KEY); INSERT INTO t VALUES (1)"))
+    site.stop_node()
+    for name in ("argosy", "other"):
+        site.sql(f"ALTER DATABASE {name} SET argosy.size_limit = 1")
+    (full,) = site.run(find_full_databases(site.core.with_keyspace(SQL_SPACE).begin(), ()))
+    assert "other" in full.reason
+    site.db.set_placement(table="kept", replicas=1)
+    site.sql("TRUNCATE kept")
+    site.cluster.run_for(30)
+    assert {len(each.replicas) for each in site.db.ranges() if "kept" in (each.rule or "")} == {1}
+    assert len(json.loads(cli("ranges --garbage --json"))) == len(site.db.ranges())
+    report = json.loads(cli("check --json", 1))
+    assert report["rows"] and {each["node"] for each in report["unchecked"]} == {4}
+    report = json.loads(cli("check --sql --json", 1))
+    assert (report["tables"], [each["table"] for each in report["unchecked"]]) == (2, ["cache"])
+
+
+@pytest.mark.parametrize("labels", [{4: {"a": "b"}}, {1: {"a": 1}}, {1: {"": "b"}}, {1: "a=b"}, [{"a": "b"}]])
+def test_invalid_labels_are_refused(labels):
+    with pytest.raises((TypeError, ValueError), match="label"), argosy.testing.cluster(labels=labels):
+        pass

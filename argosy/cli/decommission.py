@@ -116,10 +116,13 @@ def _drain_or_decommission(
 
 def drain_or_decommission(session: AdminSession, options: DecommissionOptions) -> int:
     """Print the plan, ask for confirmation, start the operation and wait for it. Returns the exit status."""
-    if options.operation == "decommission" and not options.plan_only and _is_removed(session, options.node):
+    try:
+        plan: NodePlanResponse = session.request(GetNodePlan(options.node, options.operation))
+    except click.ClickException:
+        if options.operation != "decommission" or options.plan_only or not _is_removed(session, options.node):
+            raise
         session.print_done(f"node {options.node} has already been removed")
         return 0
-    plan: NodePlanResponse = session.request(GetNodePlan(options.node, options.operation))
     if options.plan_only or plan.reason or not session.as_json:
         _print_plan(session, plan)
     if plan.reason:

@@ -65,6 +65,7 @@ def check_metrics(cluster):
     names = {key[0] for slot in cluster.ports for key in cluster.metrics(slot) if key[0].startswith("argosy_")}
     assert set(re.findall(r"argosy_\w+", ALERT_RULES.read_text())) - names == {
         "argosy_certificate_expiry_timestamp_seconds",
+        "argosy_cluster_gc_blocking_range",  # All ranges are available.
         "argosy_backup_interval_seconds",  # This and the next need --backup-to.
         "argosy_backup_timestamp_seconds",
     }

@@ -153,11 +153,10 @@ class IntentResolver:
         timeout: float = STATUS_TIMEOUT_SECONDS,
         if_forgotten: FinalizedTxn | None = None,
     ) -> Coro[FinalizedTxn | None]:
-        """Return a transaction's final outcome, writing its transaction record if necessary.
+        """Return the final outcome that the primary's range stores, writing the transaction record if necessary.
 
-        The result includes the write set if the primary's intent still exists. Returns None if a range did not respond
-        within about `timeout`, and `if_forgotten` if the record may be gone (rules F5 and LR6). Any other outcome comes
-        from the primary's range, never from the intents alone.
+        It includes the write set if the primary's intent still exists. Returns None if a range did not respond within
+        about `timeout`, and `if_forgotten` if the record may be gone (rules F5 and LR6).
         """
         router, started_at = self._router, self._router.now()
         wait = min(WAIT_DIE_GRACE_SECONDS, liveness_timeout)  # A live owner usually finishes without help.

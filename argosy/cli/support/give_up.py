@@ -35,7 +35,8 @@ def give_up_command(session: AdminSession, lost: str, plan: bool, yes: bool) -> 
     The cluster keeps running. The command names the data that is lost, and asks you to confirm that the lost nodes are
     stopped. It removes them permanently. If it is interrupted, run it again.
     """
-    nodes = tuple(sorted({ID_TYPE.convert(each, None, None) for each in lost.split(",")}))
+    numbers = {click.INT.convert(each, None, None) for each in lost.split(",")}
+    nodes = tuple([ID_TYPE.convert(each, None, None) for each in sorted(numbers)])
     loss: LossPlan = session.request(GetLossPlan(nodes))
     recoverable = [each.group_id for each in loss.recoverable]
     advice = f"a replica of {output.format_ids('range', recoverable)} survives without a majority; see `argosy recover`"

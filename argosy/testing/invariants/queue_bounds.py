@@ -57,6 +57,7 @@ RETAINED_WHEN_IDLE = {
     **dict.fromkeys(
         (
             "ClusterCatalog.nodes",
+            "ClusterCatalog.removed_nodes",
             "PendingRequests.node_by_replica",
             "ReplicaManager.by_group",
             "ReplicaManager.tombstones",
@@ -131,6 +132,7 @@ RETAINED_WITHOUT_LEASES = ("ReplicaTimers._deadlines", "ObservedStore.processed"
 """Further such containers for runs without leases, where no group quiesces and each has a heartbeat timer."""
 
 GROWS_WITH_DATA = (
+    "Dispatcher._services",  # It has an entry for each kind of service request, and never changes.
     "CheckedStateStore._rows",
     "RealStateStore._rows",
     "RaftLog.entries",

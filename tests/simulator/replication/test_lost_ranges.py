@@ -59,7 +59,7 @@ def site(monkeypatch):
     with argosy.testing.cluster(4, labels={4: {"disk": "cheap"}}) as cluster:
         site = Site(cluster)
         router = site.core.router
-        connection = SimpleNamespace(core=site.core, clock=router, admin_request=router.call_pd)
+        connection = SimpleNamespace(core=site.core, client=site.core, clock=router, admin_request=router.call_pd)
         monkeypatch.setattr(Target, "open_connection", lambda _: nullcontext((connection, site)))
         monkeypatch.setattr(Target, "open_database", lambda _, collect: nullcontext(site.db))
         yield site
@@ -77,6 +77,8 @@ def test_giving_up_names_the_data_and_resumes_collection_and_backups(site, tmp_p
     site.db.put("session/1", "value", ttl=200)
     site.db.backup(tmp_path, keep_history=3600)
     before = site.run(site.core.router.get_timestamps())
+    cli(f"{GIVE_UP},x", 2)
+    assert "does not exist" in cli("recover give-up --lost 9", 1)
     assert "is running" in cli(GIVE_UP, 1)
     site.stop_node()
     assert "disk=cheap" in cli(GIVE_UP, 1)

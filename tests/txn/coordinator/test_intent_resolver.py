@@ -186,7 +186,7 @@ def test_x4_missing_primary_is_rolled_back_as_primary():
 
 
 @pytest.mark.parametrize(
-    "replies", [[StartTsTooOld(0)], [TxnStatusResponse(None, primary_intent()), StartTsTooOld(0), StartTsTooOld(0)]]
+    "replies", [[StartTsTooOld(0)], [TxnStatusResponse(None, primary_intent()), *[StartTsTooOld(0)] * 3]]
 )
 def test_garbage_collected_transaction_has_an_unknown_outcome(replies):
     _, commit_ts = finalize_with(*replies)
@@ -329,7 +329,7 @@ def test_nothing_is_resolved_without_replies():
     assert ResolveIntents not in kinds(harness)
 
 
-@pytest.mark.parametrize("replies", [[StartTsTooOld(0)], [TxnStatusResponse(COMMIT_TS, None), StartTsTooOld(0)]])
+@pytest.mark.parametrize("replies", [[StartTsTooOld(0)] * 2, [TxnStatusResponse(COMMIT_TS, None), StartTsTooOld(0)]])
 def test_failed_resolution_pauses_so_waiters_do_not_spin(replies):
     harness = RouterHarness(scripted_responder(*replies))
     harness.run(IntentResolver(harness.router).resolve(INTENT))

@@ -9,10 +9,10 @@ relying on them as every read does. `docs/internals/ttl-leases.md` states the ru
 - `requests`: the commands and queries that grant, renew, inspect and expire leases.
 - `reaper`: the leader's task that expires leases and cleans up after them.
 - `cleanup`: the transactions that find and delete attached keys.
-- `naming/`: the batches that ranges delete or convert, and the endings of an open.
+- `naming/`: the batches that ranges delete, and the endings of an open.
 - `client`: `LeaseClient`, a connection's entry point.
 - `renewal`: `KvLease`, and the keep-alives in the background.
 - `attachments`: the writes of keys with a lease or a TTL.
 - `keeping`: the writes that keep those of a key, and its remaining time.
-- `legacy_search`: the lookup of a lease until an upgraded cluster has converted its keys.
+- `legacy/`: the search and the conversion for the keys of earlier releases.
 """

@@ -14,11 +14,8 @@ from argosy.txn.client.keyspace import check_value
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.evaluation.conditional import COUNTER_MAX, COUNTER_MIN, REFUSED_VALUE_BYTES, parse_counter
 from argosy.txn.leases.attachments import Lifetime, buffered_lifetime, is_lease_live, put_expiring
-from argosy.txn.leases.cleanup import may_see_names, read_leases
 from argosy.txn.leases.client import lease_client
-from argosy.txn.leases.legacy_search import search_lease
-from argosy.txn.leases.naming.conversion import conversion_position
-from argosy.txn.leases.records import CONVERTED
+from argosy.txn.leases.legacy.search import find_lease, named_lease, search_lease
 from argosy.txn.protocol.config import HEAD_BYTES_MAX
 from argosy.txn.protocol.errors import Aborted, VersionMismatch
 from argosy.txn.protocol.lease_names import is_window
@@ -143,7 +140,7 @@ def _replace(
 
     Returns None, and writes nothing, if the key's range can do that by now. Other writers cannot abort that.
     """
-    version, lease_id = yield from _named_lease(transaction, key)
+    version, lease_id = yield from named_lease(transaction, key)
     if version and lease_id is not None and (not lease_id or is_window(lease_id)):
         return None
     current = (yield from transaction.get(key)) if version else None
@@ -171,18 +168,5 @@ def _lifetime_of(transaction: KvTransaction, key: bytes) -> Coro[Lifetime | None
     """Return the lifetime of a key as the transaction sees it, or None if the key is missing."""
     if transaction.range_key(key) in transaction.state.writes:
         return None if (yield from transaction.get(key)) is None else buffered_lifetime(transaction, key)
-    version, lease_id = yield from _named_lease(transaction, key)
-    if version and lease_id is None:
-        lease_id = yield from search_lease(transaction, key, version)
-    return Lifetime(lease_id or 0) if version else None
-
-
-def _named_lease(transaction: KvTransaction, key: bytes) -> Coro[tuple[int, int | None]]:
-    """Return the stored version of a key, and its lease: 0 if it has none, or None if only a search can tell."""
-    if not (yield from may_see_names(transaction)):
-        return (yield from transaction.get_versioned(key))[1], None
-    client = lease_client(transaction.database)
-    is_converted = client.is_converted or (yield from conversion_position(transaction.database)) == CONVERTED
-    client.is_converted |= is_converted
-    ((version, lease_id),) = yield from read_leases(transaction, [transaction.range_key(key)])
-    return version, lease_id if lease_id or is_converted else None
+    lease_id = yield from find_lease(transaction, key)
+    return None if lease_id is None else Lifetime(lease_id)

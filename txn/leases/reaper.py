@@ -18,8 +18,8 @@ from argosy.ranges.state.state_machine import NO_OBSERVER, LeaderObserver, Range
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.checkpoints import LeaseClocks
 from argosy.txn.leases.cleanup import Pacer, clean_up, read_versions
-from argosy.txn.leases.naming import earlier_clients
-from argosy.txn.leases.naming.conversion import convert_page
+from argosy.txn.leases.legacy import earlier_clients
+from argosy.txn.leases.legacy.conversion import Converter
 from argosy.txn.leases.naming.ending import end_leases, is_worth_an_ending
 from argosy.txn.leases.records import LEASES_PER_MESSAGE_MAX, RECORDS_END, RECORDS_START, LeaseRecord, record_id
 from argosy.txn.leases.requests import ExpireLeases, StoreDeadlines, send_to
@@ -34,9 +34,6 @@ RETRY_SECONDS: Final = 0.5
 SETTLE_POLL_SECONDS: Final = 0.001
 STALL_SECONDS: Final = 10.0
 CLEANUPS_MAX: Final = 16  # concurrent cleanups per range
-CONVERTED_PAGES_AT_OPEN: Final = 4
-CONVERSION_PAUSE_SECONDS: Final = 0.02  # between two pages
-CONVERSION_RETRY_SECONDS: Final = 5.0
 
 
 class LeaseKeeper(LeaderObserver):
@@ -54,8 +51,7 @@ class LeaseKeeper(LeaderObserver):
         self._database: KvDatabase | None = None
         self.pacer = Pacer()
         self.next_observer = NO_OBSERVER  # It learns of each leadership after this keeper.
-        self._is_converting = False
-        self._is_converted = False
+        self._converter = Converter(lambda: self.database)
         self._tables: list[LeaseTable] = []
 
     @property
@@ -91,10 +87,9 @@ class LeaseKeeper(LeaderObserver):
         self, ended: dict[LeaseTable, list[int]], led_ranges: Callable[[], Iterable[RangeStateMachine]]
     ) -> Coro[None]:
         """Do a share of the conversion. If that is complete, and the leases have many keys, give them an ending."""
-        for _ in range(CONVERTED_PAGES_AT_OPEN):
-            self._is_converted = self._is_converted or (yield from convert_page(self.database))
+        is_converted = yield from self._converter.convert_at_open()
         lease_ids = sorted(chain.from_iterable(ended.values()))[:ENDED_LEASES_MAX]
-        if not self._is_converted or not is_worth_an_ending(list(led_ranges()), lease_ids):
+        if not is_converted or not is_worth_an_ending(list(led_ranges()), lease_ids):
             return
         for table, own_ids in ended.items():
             if not (yield from _await_records(table, own_ids, lambda record: record is None or record.expired)):
@@ -103,18 +98,8 @@ class LeaseKeeper(LeaderObserver):
 
     def start_conversion(self, machine: RangeStateMachine) -> Coro[None]:
         """Start the conversion in the background, if the cluster version allows it and it has not ended (rule E13)."""
-        is_due = not (self._is_converted or self._is_converting or self.is_held)
-        if is_due and machine.cluster_version >= LEASE_NAMES_VERSION:
-            self._is_converting = True
-            yield Spawn(self._convert())
-
-    def _convert(self) -> Coro[None]:
-        while not self._is_converted:
-            pause = CONVERSION_RETRY_SECONDS
-            with suppress(*OPERATION_ERRORS):
-                self._is_converted = yield from convert_page(self.database)
-                pause = CONVERSION_PAUSE_SECONDS
-            yield Sleep(pause)
+        if not self.is_held:
+            yield from self._converter.start(machine.cluster_version)
 
     def on_clock_reading(self, clock_id: int, milliseconds: int) -> None:
         """Remember the reading, by which this node can tell the age of that clock's checkpoints (rule E9)."""

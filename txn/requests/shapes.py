@@ -134,7 +134,7 @@ class WrappingQuery(RangeQuery):
 
 
 def serve_earlier_client(machine: RangeStateMachine, request: Request, message: object) -> Answer | Wait:
-    """Wait for the reply that txn/leases/naming/earlier_clients.py finds for `message`, and then answer with it."""
+    """Wait for the reply that txn/leases/legacy/earlier_clients.py finds for `message`, and then answer with it."""
     if request.progress is not None:
         return Answer(request.progress)
     token = "earlier client", request.conn_id, request.request_id

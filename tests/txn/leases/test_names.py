@@ -29,8 +29,9 @@ from argosy.txn.evaluation import export
 from argosy.txn.leases import keeping
 from argosy.txn.leases.checkpoints import stored_checkpoint
 from argosy.txn.leases.cleanup import read_leases
-from argosy.txn.leases.naming import conversion, earlier_clients
-from argosy.txn.leases.naming.batches import DeleteAttached, NameAttached
+from argosy.txn.leases.legacy import conversion, earlier_clients, search
+from argosy.txn.leases.legacy.commands import NameAttached
+from argosy.txn.leases.naming.batches import DeleteAttached
 from argosy.txn.leases.naming.ending import AddEnding
 from argosy.txn.leases.records import RECORDS_END, attachment_key, attachment_span
 from argosy.txn.leases.requests import InspectWindows
@@ -211,8 +212,8 @@ def test_earlier_releases_find_a_kept_ttl_by_comparing_versions(cluster, db, is_
     version = db.put("kept", "2", keep_ttl=True)
     detached_version = db.put("detached", "2")
     db.expire("moved", 6000)
-    assert db.runner.run(keeping.search_lease(db._core.begin(), b"kept", version)) == lease_id
-    assert db.runner.run(keeping.search_lease(db._core.begin(), b"detached", detached_version)) == 0
+    assert db.runner.run(search.search_lease(db._core.begin(), b"kept", version)) == lease_id
+    assert db.runner.run(search.search_lease(db._core.begin(), b"detached", detached_version)) == 0
     db.add("kept", keep_ttl=True)
     start, end = [COORDINATION_SPACE + bound for bound in attachment_span(lease_id)]
     scan = ScanRequest(start, end, version, 0, 0, False)
@@ -336,7 +337,8 @@ def test_an_upgraded_cluster_converts_its_keys(calm_network, monkeypatch):
             cluster.restart(node)
             cluster.run_for(5)
         cluster.run_for(15)
-        monkeypatch.delattr(keeping, "search_lease")
+        for module in keeping, search:
+            monkeypatch.delattr(module, "search_lease")
         assert list(map(db.get_versioned, "abcde")) == versions
         assert [db.add(key, ttl=5000) for key in "acd"] == [3, 2, 2]
         assert 50 < db.ttl("b") < 100

@@ -1,4 +1,4 @@
-"""The commands that delete or name a batch of attached keys in the range that holds them (rules E12 and E13)."""
+"""The commands that delete a batch of attached keys in the range that holds them (rule E12)."""
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence
@@ -28,7 +28,6 @@ from argosy.ranges.base.keys import (
     VERSION_KIND,
     count_fitting,
     decode_key,
-    encode_key,
     encode_keys,
     version_suffix,
 )
@@ -41,7 +40,7 @@ from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.ranges.state.version_rows import TOMBSTONE
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.evaluation.entry_bytes import TOO_MANY_BYTES, must_divide, rewritten_bytes
+from argosy.txn.evaluation.entry_bytes import TOO_MANY_BYTES
 from argosy.txn.evaluation.intents import locked_result, refuse_timestamp
 from argosy.txn.leases.records import LEASE_ID_MAX
 from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS
@@ -62,7 +61,7 @@ class _Attached(NamedTuple):
     newest_version: int
 
 
-class _AttachedCommand(RangeCommand):
+class AttachedCommand(RangeCommand):
     """The base class of commands on the ascending `attachments` of one range. Repeating one is harmless."""
 
     __slots__ = ()
@@ -116,7 +115,7 @@ class _AttachedCommand(RangeCommand):
         return _Attached(head_by_prefix, newest_version)
 
 
-class DeleteAttached(_AttachedCommand, Message, frozen=True, tag=Tag.DELETE_ATTACHED):
+class DeleteAttached(AttachedCommand, Message, frozen=True, tag=Tag.DELETE_ATTACHED):
     """A command that deletes, at one timestamp, those keys that are attached when it is applied (rule E12).
 
     Replies: Done, or Locked, TimestampPushed or StartTsTooOld, after which the command can be sent again.
@@ -130,7 +129,7 @@ class DeleteAttached(_AttachedCommand, Message, frozen=True, tag=Tag.DELETE_ATTA
 
     def check(self) -> None:
         """Validate the fields. A key of etcd needs a commit timestamp of its own (rule G1)."""
-        _AttachedCommand.check(self)
+        AttachedCommand.check(self)
         require(self.attachments[-1][0] < ETCD_SPACE, "a batch cannot delete keys of etcd")
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
@@ -171,68 +170,6 @@ class DeleteAttached(_AttachedCommand, Message, frozen=True, tag=Tag.DELETE_ATTA
     def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
         """Unregister the in-flight writes, and return the keys that have waiters."""
         return leader_state.release_writes(self.keys, commit_ts)
-
-
-def _propose_rewrite(
-    machine: RangeStateMachine, request: Request, rows: list[tuple[bytes, bytes]]
-) -> Proposal | Answer:
-    """Propose a command that copies the rows with these keys and suffixes, or answer TOO_MANY_BYTES."""
-    if must_divide(machine, len(rows), rewritten_bytes(machine.mvcc, rows)):
-        return Answer(TOO_MANY_BYTES)
-    return machine.propose(request)
-
-
-class NameAttached(_AttachedCommand, Message, frozen=True, tag=Tag.NAME_ATTACHED):
-    """A command that adds the lease to the version of each attached key, in place (rule E13).
-
-    Replies: Done, or Locked, after which the command can be sent again.
-    """
-
-    attachments: tuple[Attachment, ...]
-    since: ClassVar[int] = LEASE_NAMES_VERSION
-
-    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer:
-        """Propose the command. It changes no value and no version, so it needs no timestamp."""
-        rows = [(key, version_suffix(version)) for key, version, _ in self.attachments]
-        return _propose_rewrite(machine, request, rows)
-
-    def apply(
-        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
-    ) -> ApplyResult:
-        """Name the versions that are still the newest ones of their keys."""
-        attached = self.find_attached(machine.mvcc)
-        if isinstance(attached, Intent):
-            return locked_result(machine, attached)
-        for key, version, lease_id in self.attachments:
-            if version and machine.mvcc.get_lease(encode_key(key), TIMESTAMP_MAX) == (version, 0):
-                machine.mvcc.name_version(encode_key(key), version, lease_id)
-        return ApplyResult(Done())
-
-
-class NameIntents(_AttachedCommand, Message, frozen=True, tag=Tag.NAME_INTENTS):
-    """A command that adds the leases to the intents of a transaction (rule E10). It ignores the versions.
-
-    Replies: Done, or Refused if an intent is missing.
-    """
-
-    txn_id: bytes
-    attachments: tuple[Attachment, ...]
-    since: ClassVar[int] = LEASE_NAMES_VERSION
-
-    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer:
-        """Propose the command if all intents exist. Only an abort can remove one before the reply."""
-        intents = map(machine.mvcc.get_intent, self.keys)
-        if all(each is not None and each.txn_id == self.txn_id for each in intents):
-            return _propose_rewrite(machine, request, [(key, INTENT_SUFFIX) for key in self.keys])
-        return Answer(Refused("the transaction has not prewritten all of these keys"))
-
-    def apply(
-        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
-    ) -> ApplyResult:
-        """Name the intents."""
-        for key, _, lease_id in self.attachments:
-            machine.mvcc.name_intent(encode_key(key), self.txn_id, lease_id)
-        return ApplyResult(Done())
 
 
 def send_batches(

@@ -14,7 +14,8 @@ from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.evaluation.export import Version
 from argosy.txn.leases.cleanup import read_leases
-from argosy.txn.leases.naming.batches import NameIntents, send_batches
+from argosy.txn.leases.legacy.commands import NameIntents
+from argosy.txn.leases.naming.batches import send_batches
 from argosy.txn.leases.records import is_attachable
 from argosy.txn.protocol.errors import HistoryCollected, Unavailable
 from argosy.txn.protocol.lease_names import leases_named_by, window_of_row

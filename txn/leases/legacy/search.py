@@ -10,8 +10,11 @@ from argosy.node.base.spans import Span
 from argosy.ranges.base.keys import COORDINATION_SPACE
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.leases.cleanup import may_see_names, read_leases
 from argosy.txn.leases.client import lease_client
+from argosy.txn.leases.legacy.conversion import conversion_position
 from argosy.txn.leases.records import (
+    CONVERTED,
     LEASE_OWNER_SHIFT,
     RECORDS_END,
     RECORDS_START,
@@ -24,6 +27,25 @@ from argosy.txn.protocol.errors import Aborted, PermissionDenied
 
 FIRST_PAGE_LEASES: Final = 32
 PAGE_LEASES_MAX: Final = 1_024
+
+
+def named_lease(transaction: KvTransaction, key: bytes) -> Coro[tuple[int, int | None]]:
+    """Return the stored version of a key, and its lease: 0 if it has none, or None if only a search can tell."""
+    if not (yield from may_see_names(transaction)):
+        return (yield from transaction.get_versioned(key))[1], None
+    client = lease_client(transaction.database)
+    is_converted = client.is_converted or (yield from conversion_position(transaction.database)) == CONVERTED
+    client.is_converted |= is_converted
+    ((version, lease_id),) = yield from read_leases(transaction, [transaction.range_key(key)])
+    return version, lease_id if lease_id or is_converted else None
+
+
+def find_lease(transaction: KvTransaction, key: bytes) -> Coro[int | None]:
+    """Return the lease of a stored key, 0 if it is permanent, or None if it is missing."""
+    version, lease_id = yield from named_lease(transaction, key)
+    if not version:
+        return None
+    return (yield from search_lease(transaction, key, version)) if lease_id is None else lease_id
 
 
 def search_lease(transaction: KvTransaction, key: bytes, version: int) -> Coro[int]:

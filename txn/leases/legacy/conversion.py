@@ -1,10 +1,11 @@
 """The conversion of the keys that were attached below cluster version 15, whose versions name no lease (rule E13)."""
 
-from collections.abc import Sequence
-from typing import ClassVar
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import ClassVar, Final
 
 from argosy.node.base.codec import Message
-from argosy.node.base.coroutine import Coro, Send
+from argosy.node.base.coroutine import Coro, Send, Sleep, Spawn
 from argosy.node.base.footprint import Footprint, ScanWindow
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.messages import Done, GroupNotFound, NotLeader
@@ -20,12 +21,17 @@ from argosy.ranges.state.requests import RangeCommand, RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.leases.naming.batches import BATCH_KEYS, Attachment, NameAttached, send_batches
+from argosy.txn.leases.legacy.commands import NameAttached
+from argosy.txn.leases.naming.batches import BATCH_KEYS, Attachment, send_batches
 from argosy.txn.leases.records import CONVERSION_KEY, CONVERTED, attachment_lease_id, is_attachable
 from argosy.txn.leases.table import table_of
-from argosy.txn.protocol.errors import Unavailable
+from argosy.txn.protocol.errors import OPERATION_ERRORS, Unavailable
 from argosy.txn.protocol.validation import require
 from argosy.txn.requests.shapes import AtSpanStart
+
+CONVERTED_PAGES_AT_OPEN: Final = 4
+CONVERSION_PAUSE_SECONDS: Final = 0.02  # between two pages
+CONVERSION_RETRY_SECONDS: Final = 5.0
 
 
 class ConversionPosition(Message, frozen=True, tag=Tag.CONVERSION_POSITION):
@@ -125,6 +131,35 @@ class FindUnnamed(AtSpanStart, RangeQuery, Message, frozen=True, tag=Tag.FIND_UN
             if version and not lease_id:
                 rows.append((key, mvcc.get_versioned(prefix, version)[0] or b"", version))
         return Answer(UnnamedRows(tuple(rows), end))
+
+
+class Converter:
+    """A node's share of the conversion. `database` returns the node's own client."""
+
+    def __init__(self, database: Callable[[], KvDatabase]) -> None:
+        self._database = database
+        self._is_started = False
+        self._is_complete = False
+
+    def convert_at_open(self) -> Coro[bool]:
+        """Convert a few pages, and return whether none is left. Raises Unavailable."""
+        for _ in range(CONVERTED_PAGES_AT_OPEN):
+            self._is_complete = self._is_complete or (yield from convert_page(self._database()))
+        return self._is_complete
+
+    def start(self, cluster_version: int) -> Coro[None]:
+        """Convert the rest in the background, if the cluster version allows it."""
+        if not self._is_started and cluster_version >= LEASE_NAMES_VERSION:
+            self._is_started = True
+            yield Spawn(self._run())
+
+    def _run(self) -> Coro[None]:
+        while not self._is_complete:
+            pause = CONVERSION_RETRY_SECONDS
+            with suppress(*OPERATION_ERRORS):
+                self._is_complete = yield from convert_page(self._database())
+                pause = CONVERSION_PAUSE_SECONDS
+            yield Sleep(pause)
 
 
 def conversion_position(database: KvDatabase) -> Coro[bytes]:

@@ -277,6 +277,8 @@ class Tag:
     SCAN_ATTACHMENTS: Final = 929
     NAME_INTENTS: Final = 932
     COPYING_COMMIT_REQUEST: Final = 933
+    TRY_DELETE_ATTACHED: Final = 1_050
+    LOCKED_KEYS: Final = 1_051
 
     # txn/watch/messages.py
     CHANGES_REQUEST: Final = 230

@@ -35,6 +35,7 @@ PLANES_VERSION: Final = 14  # the one whose placement driver grows, and whose no
 SHARING_VERSION: Final = 14  # the one that has size limits, maximum timeouts and built-in roles
 CONDITIONS_VERSION: Final = 15  # the one whose heartbeats report disk space, sync times and round trips
 LEASE_NAMES_VERSION: Final = 15  # the one in which the version of a key names its TTL lease
+SWEEPS_VERSION: Final = 16  # the one whose ranges tell a sweep which of its keys are locked
 HOSTS_VERSION: Final = 15  # the one whose indexes record their Unicode and time zone data, and that has wide tables
 WINDOWS_VERSION: Final = 15  # the one whose leaders hand out the values of sequences
 DIVIDED_COMMANDS_VERSION: Final = 16  # the one whose nodes divide a command that would copy too many bytes

@@ -1,13 +1,14 @@
 """Leases with a time to live (TTL), and the keys that are deleted with them.
 
 These are the leases of applications. They are unrelated to the leader leases in `node/raft/lease.py`, apart from
-relying on them as every read does. `docs/internals/ttl-leases.md` states the rules E1 to E16 that comments cite.
+relying on them as every read does. `docs/internals/ttl-leases.md` states the rules E1 to E17 that comments cite.
 
 - `records`: the stored rows, and the limits.
 - `table`: the deadlines in the memory of a range's leader.
 - `checkpoints`: the stored deadlines, and the clocks that they count on.
 - `requests`: the commands and queries that grant, renew, inspect and expire leases.
 - `reaper`: the leader's task that expires leases and cleans up after them.
+- `pacer`: the queues in which cleanups start.
 - `cleanup`: the transactions that find and delete attached keys.
 - `naming/`: the batches that ranges delete, and the endings of an open.
 - `client`: `LeaseClient`, a connection's entry point.

@@ -3,21 +3,25 @@
 A `database` or `transaction` given to these functions must be on the coordination key space.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
+from math import inf
 from typing import Final
 
-from argosy.node.base.coroutine import Coro, Gather, Sleep
+from argosy.node.base.coroutine import Coro, Gather
 from argosy.node.protocol.versions import LEASE_NAMES_VERSION
-from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE, count_fitting
+from argosy.ranges.base.keys import COORDINATION_SPACE, count_fitting
+from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.leases.naming.batches import BATCH_KEYS, DeleteAttached, send_batches
+from argosy.txn.leases.naming.sweep import UNPACED_KEYS_MAX, Sweep
+from argosy.txn.leases.pacer import Pacer
 from argosy.txn.leases.records import (
     ATTACHMENTS_END,
     ATTACHMENTS_START,
+    AttachmentRow,
     attachment_lease_id,
     attachment_span,
     cleanup_marker_key,
@@ -25,37 +29,34 @@ from argosy.txn.leases.records import (
     record_key,
     unpack_record,
 )
-from argosy.txn.protocol.errors import PermissionDenied
+from argosy.txn.protocol.errors import PermissionDenied, Unavailable
 from argosy.txn.protocol.lease_names import is_window
-from argosy.txn.requests.read import ReadRequest, ScanRequest
-from argosy.txn.requests.versioned import ReadLeases, ScanAttachments
+from argosy.txn.requests.read import ReadRequest
+from argosy.txn.requests.versioned import ReadLeases
 
 ATOMIC_CLEANUP_KEYS_MAX: Final = 10_000
 PAGE_ROWS: Final = 1_000
 CONCURRENT_READS: Final = 32
-FIRST_SWEEP_KEYS: Final = 32  # A window with fewer keys needs no turn.
-SWEEP_PAUSE_SECONDS: Final = 0.002
-TURN_SECONDS_MAX: Final = 0.25
+CLEANUPS_MAX: Final = 2_048  # at a time, in one lane
+SWEEPS_MAX: Final = 512  # the same for window leases, whose cleanups send more requests
+LARGE_DELETIONS_MAX: Final = 16
+PAGES_MAX: Final = 64
+RETRY_PAUSE_SECONDS: Final = 0.02  # between two starts, so that an outage does not keep the node busy
+FIRST_SWEEP_TIMEOUT_SECONDS: Final = 1.0
 
-AttachmentRow = tuple[bytes, bytes, int]  # the row's key, the attached range key, and the row's version
 
+class Lane:
+    """The queues of one kind of cleanup, which waits for no other kind (rule E17).
 
-class Pacer:
-    """The turns of a node's sweeps. One page is deleted at a time, and requests go first in the pause before each."""
+    `cleanups` starts them. `bulk` starts the pages or the transactions of leases with many keys.
+    """
 
-    def __init__(self) -> None:
-        self._busy_until = 0.0
-
-    def run(self, now: Callable[[], float], page: Coro[bytes | None]) -> Coro[bytes | None]:
-        """Wait for a turn, and delete a page in it. A page that waits for an unavailable range loses its turn."""
-        yield Sleep(SWEEP_PAUSE_SECONDS)
-        while now() < self._busy_until:
-            yield Sleep(SWEEP_PAUSE_SECONDS)
-        self._busy_until = now() + TURN_SECONDS_MAX
-        try:
-            return (yield from page)
-        finally:
-            self._busy_until = now() + SWEEP_PAUSE_SECONDS
+    def __init__(self, for_windows: bool, for_retries: bool) -> None:
+        cleanups_max = SWEEPS_MAX if for_windows else CLEANUPS_MAX
+        bulk_max = PAGES_MAX if for_windows else LARGE_DELETIONS_MAX
+        self.cleanups = Pacer(cleanups_max, inf, RETRY_PAUSE_SECONDS) if for_retries else Pacer(cleanups_max, 1)
+        self.bulk = Pacer(bulk_max, inf, RETRY_PAUSE_SECONDS) if for_retries else Pacer(bulk_max, bulk_max)
+        self.sweep_timeout = RPC_TIMEOUT_SECONDS_MAX if for_retries else FIRST_SWEEP_TIMEOUT_SECONDS
 
 
 def read_leases(transaction: KvTransaction, range_keys: Sequence[bytes]) -> Coro[list[tuple[int, int]]]:
@@ -111,12 +112,19 @@ def prune(database: KvDatabase, lease_id: int) -> Coro[int]:
         start = rows[-1][0] + b"\x00"
 
 
-def clean_up(database: KvDatabase, lease_id: int, pacer: Pacer | None = None) -> Coro[None]:
+def clean_up(database: KvDatabase, lease_id: int, lane: Lane | None = None) -> Coro[None]:
     """Delete an expired lease with its attached keys. A lease that is live or already gone is left alone."""
+    pacer = lane.bulk if lane else Pacer(PAGES_MAX, PAGES_MAX)
+    deletion = _delete_lease(database, lease_id)
     if is_window(lease_id) and (yield from has_cluster_version(database, LEASE_NAMES_VERSION)):
-        yield from _sweep(database, lease_id, pacer or Pacer())
-    else:
-        yield from prune(database, lease_id)
+        if not (yield from Sweep(database, lease_id, pacer, lane.sweep_timeout if lane else database.timeout).run()):
+            raise Unavailable(f"some keys of lease {lease_id} are locked or unavailable; the cluster will try again")
+    elif (yield from prune(database, lease_id)) > UNPACED_KEYS_MAX:
+        deletion = pacer.run(deletion)
+    yield from deletion
+
+
+def _delete_lease(database: KvDatabase, lease_id: int) -> Coro[None]:
     while not (yield from database.run(partial(_delete_attached, lease_id))):
         pass
 
@@ -130,33 +138,6 @@ def delete_with_only_key(transaction: KvTransaction, lease_id: int, key: bytes) 
     transaction.delete(key)
     if [attached for _, attached in rows] == [transaction.range_key(key)]:
         transaction.write_many(dict.fromkeys([rows[0][0], cleanup_marker_key(lease_id), record_key(lease_id)]))
-
-
-def _sweep(database: KvDatabase, lease_id: int, pacer: Pacer) -> Coro[None]:
-    """Have the ranges delete the keys of an expired window lease, which no writer can starve (rule E12)."""
-    first = COORDINATION_SPACE + attachment_span(lease_id)[0]
-    start = yield from _sweep_page(database, lease_id, first, FIRST_SWEEP_KEYS)
-    while start is not None:
-        start = yield from pacer.run(database.router.now, _sweep_page(database, lease_id, start, BATCH_KEYS))
-
-
-def _sweep_page(database: KvDatabase, lease_id: int, start: bytes, limit: int) -> Coro[bytes | None]:
-    """Delete some keys and then their attachment rows. Returns the start of the next page, if there is one."""
-    snapshot = database.begin()
-    record = unpack_record((yield from snapshot.get(record_key(lease_id))))
-    if record is None or not record.expired:
-        return None
-    end = COORDINATION_SPACE + attachment_span(lease_id)[1]
-    query = ScanAttachments(ScanRequest(start, end, snapshot.start_ts, limit, 0, False))
-    reply = yield from snapshot.state.query(start, lambda _: query)
-    page = [(*row, version) for row, version in zip(reply.response.rows, reply.versions, strict=True)]
-    rows = [row for row in page if is_attachable(row[1]) and row[1] < ETCD_SPACE]
-    keys = {key: (key, version, lease_id) for _, key, version in rows}
-    yield from send_batches(database, DeleteAttached, keys.values())
-    unchanged_rows = [(row_key, version, 0) for row_key, _, version in rows]
-    yield from send_batches(database, DeleteAttached, unchanged_rows)
-    resume_key: bytes = reply.response.resume_key or end
-    return resume_key if resume_key < end else None
 
 
 def _delete_unchanged(rows: Sequence[AttachmentRow], transaction: KvTransaction) -> Coro[None]:

@@ -1,9 +1,8 @@
 """The background work of a leader that holds lease records: finding, expiring and cleaning up (E1, E4, E6, E8)."""
 
-from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from itertools import chain, islice
+from itertools import chain, islice, product
 from math import inf
 from typing import Final
 
@@ -17,15 +16,23 @@ from argosy.ranges.state.endings import ENDED_LEASES_MAX
 from argosy.ranges.state.state_machine import NO_OBSERVER, LeaderObserver, RangeStateMachine
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.checkpoints import LeaseClocks
-from argosy.txn.leases.cleanup import Pacer, clean_up, read_versions
+from argosy.txn.leases.cleanup import Lane, clean_up, read_versions
 from argosy.txn.leases.legacy import earlier_clients
 from argosy.txn.leases.legacy.conversion import Converter
 from argosy.txn.leases.naming.ending import end_leases, is_worth_an_ending
-from argosy.txn.leases.records import LEASES_PER_MESSAGE_MAX, RECORDS_END, RECORDS_START, LeaseRecord, record_id
+from argosy.txn.leases.records import (
+    LEASES_PER_MESSAGE_MAX,
+    RECORDS_END,
+    RECORDS_START,
+    LeaseRecord,
+    record_id,
+    record_range_key,
+)
 from argosy.txn.leases.requests import ExpireLeases, StoreDeadlines, send_to
 from argosy.txn.leases.table import CHECKPOINT_SECONDS, LeaseCounters, LeaseEntry, LeaseTable, stored_record
 from argosy.txn.protocol.config import TTL_SECONDS_MIN
 from argosy.txn.protocol.errors import OPERATION_ERRORS
+from argosy.txn.protocol.lease_names import is_window
 
 SCAN_PAGE_KEYS: Final = 1_000  # records that a new leader reads in one step
 # The shortest sleep of a reaper. Leases that become due within it share one step and one log entry.
@@ -33,7 +40,6 @@ REAP_INTERVAL_SECONDS: Final = 0.05
 RETRY_SECONDS: Final = 0.5
 SETTLE_POLL_SECONDS: Final = 0.001
 STALL_SECONDS: Final = 10.0
-CLEANUPS_MAX: Final = 16  # concurrent cleanups per range
 
 
 class LeaseKeeper(LeaderObserver):
@@ -49,7 +55,7 @@ class LeaseKeeper(LeaderObserver):
         self._rate_error = rate_error
         self.is_held = False  # No cleanup begins, because an open may give the leases an ending instead.
         self._database: KvDatabase | None = None
-        self.pacer = Pacer()
+        self.lanes = {kind: Lane(*kind) for kind in product((False, True), repeat=2)}
         self.next_observer = NO_OBSERVER  # It learns of each leadership after this keeper.
         self._converter = Converter(lambda: self.database)
         self._tables: list[LeaseTable] = []
@@ -217,8 +223,6 @@ class Reaper:
     def __init__(self, table: LeaseTable, keeper: LeaseKeeper) -> None:
         self._table = table
         self._keeper = keeper
-        self._awaiting_cleanup: deque[tuple[int, LeaseEntry]] = deque()
-        self._cleaner_count = 0
 
     def run(self) -> Coro[None]:
         """Handle each lease when it is due."""
@@ -226,9 +230,7 @@ class Reaper:
         yield from self._keeper.start_conversion(table.machine)
         while table.is_current and table.entries:
             due = table.pop_due(LEASES_PER_MESSAGE_MAX)
-            versions = self._triage(due)
-            for _ in range(min(len(self._awaiting_cleanup), CLEANUPS_MAX - self._cleaner_count)):
-                yield Spawn(self._clean())
+            versions = yield from self._triage(due)
             if versions:
                 yield from self._expire_or_store(versions)
             if due or table.is_loading:
@@ -239,23 +241,26 @@ class Reaper:
         table.has_reaper = False
         table.clear()
 
-    def _triage(self, due: list[tuple[int, LeaseEntry]]) -> dict[int, int]:
+    def _triage(self, due: list[tuple[int, LeaseEntry]]) -> Coro[dict[int, int]]:
         """Queue the expired leases for cleanup, and return the record version of each lease that is still live."""
         table = self._table
         versions: dict[int, int] = {}
+        expired = []
         for lease_id, entry in due:
             record, version = stored_record(table.machine, lease_id)
             if record is None:  # A client has cleaned up.
                 del table.entries[lease_id]
             elif record.expired:
                 entry.expired = True
-                self._awaiting_cleanup.append((lease_id, entry))
+                expired.append((lease_id, entry))
             else:
                 entry.expired = False
                 versions[lease_id] = version
                 seconds_left = entry.deadline - table.now()
                 pause = seconds_left if 0 < seconds_left < RETRY_SECONDS else RETRY_SECONDS
                 table.schedule(lease_id, entry, table.now() + pause)
+        if expired:
+            yield Spawn(self._queue_cleanups(expired))
         return versions
 
     def _expire_or_store(self, versions: dict[int, int]) -> Coro[None]:
@@ -266,28 +271,39 @@ class Reaper:
         table, now = self._table, self._table.now()
         ended = tuple(sorted([lease_id for lease_id in versions if table.entries[lease_id].deadline <= now]))
         others = tuple(sorted(versions.keys() - ended))
-        if ended:
-            yield send_to(table.machine, ExpireLeases(ended, tuple([versions[lease_id] for lease_id in ended]), False))
+        together = {}
+        for lease_id in ended:
+            if table.machine.mvcc.get_intent(record_range_key(lease_id)) is None:
+                together[lease_id] = versions[lease_id]
+            else:  # The command waits for the intent, whose transaction may depend on an unavailable range.
+                yield Spawn(self._expire({lease_id: versions[lease_id]}))
+        if together:
+            yield from self._expire(together)
         if others and table.machine.cluster_version >= StoreDeadlines.since:
             yield send_to(table.machine, StoreDeadlines(others))
         else:
             for entry in filter(None, map(table.entries.get, others)):
                 entry.checkpoint_at = now + CHECKPOINT_SECONDS
 
-    def _clean(self) -> Coro[None]:
-        table = self._table
-        self._cleaner_count += 1
+    def _expire(self, versions: dict[int, int]) -> Coro[None]:
+        yield send_to(self._table.machine, ExpireLeases(tuple(versions), tuple(versions.values()), False))
+
+    def _queue_cleanups(self, expired: list[tuple[int, LeaseEntry]]) -> Coro[None]:
         while self._keeper.is_held:
             yield Sleep(SETTLE_POLL_SECONDS)
-        while self._awaiting_cleanup and table.is_current:
-            lease_id, entry = self._awaiting_cleanup.popleft()
-            if stored_record(table.machine, lease_id)[0] is not None:
-                with suppress(*OPERATION_ERRORS):
-                    yield from clean_up(self._keeper.database, lease_id, self._keeper.pacer)
-            if not table.is_current or table.entries.get(lease_id) is not entry:
-                continue
-            if stored_record(table.machine, lease_id)[0] is None:
-                del table.entries[lease_id]
-            else:  # The next triage drops the entry, or tries again.
-                table.schedule(lease_id, entry, table.now() + RETRY_SECONDS)
-        self._cleaner_count -= 1
+        for lease_id, entry in expired:
+            lane = self._keeper.lanes[is_window(lease_id), entry.has_failed]
+            yield from lane.cleanups.submit(self._clean(lease_id, entry, lane))
+
+    def _clean(self, lease_id: int, entry: LeaseEntry, lane: Lane) -> Coro[None]:
+        table = self._table
+        if table.is_current and stored_record(table.machine, lease_id)[0] is not None:
+            with suppress(*OPERATION_ERRORS):
+                yield from clean_up(self._keeper.database, lease_id, lane)
+        if not table.is_current or table.entries.get(lease_id) is not entry:
+            return
+        if stored_record(table.machine, lease_id)[0] is None:
+            del table.entries[lease_id]
+        else:  # The next triage drops the entry, or tries again.
+            entry.has_failed = True
+            table.schedule(lease_id, entry, table.now() + RETRY_SECONDS)

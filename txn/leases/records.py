@@ -42,6 +42,8 @@ KEY_HASH_BYTES: Final = 16
 
 _RECORD: Final = Struct(">?Q")
 
+AttachmentRow = tuple[bytes, bytes, int]  # the row's key, the attached range key, and the row's version
+
 
 class LeaseRecord(NamedTuple):
     """The value of a record. It is written live, rewritten once as expired, and then deleted."""

@@ -79,6 +79,7 @@ CLIENT_REQUESTS = {
     *("VersionedRead", "FollowerVersionedRead", "Refresh", "ConditionalPut", "Add"),
     *("GrantLease", "KeepLeasesAlive", "ExpireLeases"),
     *("KeepingPut", "KeepingAdd", "ReadLeases", "InspectWindows", "DeleteAttached", "ReadConversion"),
+    "TryDeleteAttached",
     *("LargeNamingPrewrite", "ExportWithLeases", "CopyingCommitRequest", "LockedCommitRequest"),
     *("EtcdWrite", "ExactCommit", "ExactCommitRequest", "PauseWrites"),
     *("PollWatches", "FindLeader"),

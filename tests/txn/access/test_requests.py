@@ -139,6 +139,7 @@ def writes_of(key):
         make("KeepingPut", ID, 1, key, b"v", 0, False, True, True),
         make("KeepingAdd", ID, 1, key, 1, True, True),
         *([make("DeleteAttached", ((key, 1, 1),))] if key < ETCD_SPACE else []),
+        *([make("TryDeleteAttached", ((key, 1, 1),))] if key < ETCD_SPACE else []),
         *[make("LargeNamingPrewrite", ID, 1, 1, 2, ((key, b"v", False),), key, (), False, (1,))] * (key < ETCD_SPACE),
         *[make("CopyingCommitRequest", ID, 1, 1, 1.0, 0, (key,), (), ((key, b""),))] * key.startswith(USER_SPACE),
         make("LockedCommitRequest", ID, 1, 1, 1.0, 0, (key,), (), ((key, b"v"),), 0, (1,), ID, 9),

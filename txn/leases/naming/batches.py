@@ -1,13 +1,13 @@
 """The commands that delete a batch of attached keys in the range that holds them (rule E12)."""
 
-from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from operator import itemgetter
 from struct import pack
 from typing import ClassVar, Final, NamedTuple
 
 from argosy.node.base.codec import Message, UInt
-from argosy.node.base.coroutine import Coro
+from argosy.node.base.coroutine import Coro, Gather
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Done, Refused
@@ -21,19 +21,20 @@ from argosy.node.protocol.state_machine import (
     Wait,
 )
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION
+from argosy.node.protocol.versions import LEASE_NAMES_VERSION, SWEEPS_VERSION
 from argosy.ranges.base.keys import (
     ETCD_SPACE,
     INTENT_SUFFIX,
     VERSION_KIND,
-    count_fitting,
     decode_key,
     encode_keys,
+    key_weight,
     version_suffix,
 )
-from argosy.ranges.base.messages import Intent
+from argosy.ranges.base.messages import EpochNotMatch, Intent
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
-from argosy.ranges.routing.router import write_timeout
+from argosy.ranges.routing.fanout import for_keys
+from argosy.ranges.routing.router import MOVED, Router, write_timeout
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.ranges.state.requests import RangeCommand
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -45,13 +46,14 @@ from argosy.txn.evaluation.intents import locked_result, refuse_timestamp
 from argosy.txn.leases.records import LEASE_ID_MAX
 from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS
 from argosy.txn.protocol.errors import Unavailable
-from argosy.txn.protocol.replies import StartTsTooOld, TimestampPushed
+from argosy.txn.protocol.replies import Locked, StartTsTooOld, TimestampPushed
 from argosy.txn.protocol.validation import are_valid_keys, require
 
 BATCH_KEYS: Final = 500
 
 # A range key, the version of its attachment row, and the lease of that row. With the lease 0, only the version counts.
 Attachment = tuple[bytes, UInt, int]
+BatchKind = Callable[[tuple[Attachment, ...]], Message]
 
 
 class _Attached(NamedTuple):
@@ -172,30 +174,82 @@ class DeleteAttached(AttachedCommand, Message, frozen=True, tag=Tag.DELETE_ATTAC
         return leader_state.release_writes(self.keys, commit_ts)
 
 
-def send_batches(
-    database: KvDatabase, kind: Callable[[tuple[Attachment, ...]], Message], attachments: Iterable[Attachment]
-) -> Coro[None]:
-    """Apply a command to distinct keys, one range after the other. Raises Unavailable."""
-    router = database.router
-    pending = sorted(attachments)
-    keys_max = BATCH_KEYS
-    deadline = router.now() + database.timeout
-    while pending:
-        first = pending[0][0]
-        descriptor = router.range_cache.find(first) or (yield from router.locate(first, database.timeout))
-        count = 1 if descriptor is None else min(bisect_left(pending, (descriptor.end,)), keys_max)
-        count = count_fitting([each[0] for each in pending[:count]], keys_max)
-        result = yield from router.call(
-            first,
-            kind(tuple(pending[:count])),
-            deadline - router.now(),
-            follow_range_change=False,
-            rpc_timeout=write_timeout(count),
-        )
-        if type(result.reply) is Done:
-            del pending[:count]
-            deadline = router.now() + database.timeout
-        elif (type(result.reply) is DiskFull or result.reply == TOO_MANY_BYTES) and count > 1:
-            keys_max = count // 2
-        elif result.reply is None or isinstance(result.reply, DiskFull | Refused) or router.now() >= deadline:
-            raise Unavailable("a range did not accept a batch of a lease's keys in time; the cluster will try again")
+class LockedKeys(Message, frozen=True, tag=Tag.LOCKED_KEYS):
+    """The keys of a batch that have a lock or an intent. Nothing was deleted."""
+
+    keys: tuple[bytes, ...]
+    since: ClassVar[int] = SWEEPS_VERSION
+
+
+class TryDeleteAttached(DeleteAttached, Message, frozen=True, tag=Tag.TRY_DELETE_ATTACHED):
+    """A DeleteAttached that is answered with LockedKeys instead of waiting for them."""
+
+    since: ClassVar[int] = SWEEPS_VERSION
+
+    def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
+        """Report all locked keys at once."""
+        keys, gate = self.keys, machine.active_leader_state.write_gate
+        heads = machine.mvcc.view.first_heads(encode_keys(keys))
+        locked = [key for key, head in zip(keys, heads, strict=True) if head and head[HEAD_SUFFIX] == INTENT_SUFFIX]
+        if gate is not None and gate.delay([(key, None) for key in keys], 0, now, 0.0):
+            locked += [key for key in keys if isinstance(gate.delay([(key, None)], 0, now, 0.0), Answer)]
+        return Answer(LockedKeys(tuple(locked))) if locked else DeleteAttached.admit(self, machine, request, now)
+
+
+def send_batches(database: KvDatabase, kind: BatchKind, attachments: Iterable[Attachment]) -> Coro[None]:
+    """Apply a command to distinct keys. Raises Unavailable."""
+    if (yield from BatchSender(database.router, database.timeout).send(kind, attachments)):
+        raise Unavailable("a range did not accept a batch of a lease's keys in time; the cluster will try again")
+
+
+class BatchSender:
+    """The sender of one set of distinct keys to all their ranges at once. It tries each for about `timeout`."""
+
+    def __init__(self, router: Router, timeout: float) -> None:
+        self._router = router
+        self._timeout = timeout
+        self._deadlines: dict[bytes, float] = {}  # by the first key of a batch
+
+    def send(self, kind: BatchKind, attachments: Iterable[Attachment]) -> Coro[set[bytes]]:
+        """Apply a command, and return the keys to which it may not have been applied."""
+        process = partial(self._send_batch, kind)
+        failed = yield from for_keys(self._router, sorted(attachments), itemgetter(0), _weight, process, BATCH_KEYS)
+        return set().union(*failed)
+
+    def _send_batch(self, kind: BatchKind, batch: tuple[Attachment, ...]) -> Coro[set[bytes] | EpochNotMatch]:
+        router, first = self._router, batch[0][0]
+        deadline = self._deadlines.setdefault(first, router.now() + self._timeout)
+        while router.now() < deadline:
+            result = yield from router.call(
+                first, kind(batch), self._timeout, follow_range_change=False, rpc_timeout=write_timeout(len(batch))
+            )
+            reply = result.reply
+            if type(reply) is Done:
+                return set()
+            if reply is MOVED:
+                return MOVED
+            if type(reply) is LockedKeys:
+                return (yield from self._send_apart(kind, batch, set(reply.keys), deadline))
+            if type(reply) is Locked and kind is DeleteAttached and len(batch) > 1:
+                return (yield from self._send_apart(kind, batch, {reply.intent.key}, deadline))
+            if (type(reply) is DiskFull or reply == TOO_MANY_BYTES) and len(batch) > 1:
+                half = len(batch) // 2
+                if not (yield from self.send(kind, batch[:half])):
+                    return (yield from self.send(kind, batch[half:]))
+                break
+            if reply is None or isinstance(reply, DiskFull | Refused):
+                break
+        return {key for key, _, _ in batch}
+
+    def _send_apart(
+        self, kind: BatchKind, batch: tuple[Attachment, ...], locked: set[bytes], deadline: float
+    ) -> Coro[set[bytes]]:
+        """Delete the other keys now. The locked ones wait, which also resolves the intents of a dead client."""
+        self._deadlines.update({key: deadline for key, _, _ in batch})
+        free = self.send(kind, [each for each in batch if each[0] not in locked])
+        waiting = self.send(DeleteAttached, [each for each in batch if each[0] in locked])
+        return set().union(*(yield from Gather((free, waiting))))
+
+
+def _weight(attachment: Attachment) -> int:
+    return key_weight(attachment[0])

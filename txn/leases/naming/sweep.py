@@ -1,0 +1,79 @@
+"""The deletion of the keys of an expired window lease by their ranges, which no writer can starve (rule E12)."""
+
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import Final
+
+from argosy.node.base.coroutine import Coro, Gather
+from argosy.node.protocol.versions import SWEEPS_VERSION
+from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE
+from argosy.txn.client.cluster_version import has_cluster_version
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.leases.naming.batches import BATCH_KEYS, BatchSender, DeleteAttached, TryDeleteAttached
+from argosy.txn.leases.pacer import Pacer
+from argosy.txn.leases.records import AttachmentRow, attachment_span, is_attachable, record_key, unpack_record
+from argosy.txn.requests.read import ScanRequest
+from argosy.txn.requests.versioned import ScanAttachments
+
+UNPACED_KEYS_MAX: Final = 128  # A lease with fewer keys needs no turn.
+STRIPES_MAX: Final = 256
+HASH_POSITIONS: Final = 1 << 16  # the values of the first two bytes of a row's hash
+
+
+@dataclass(slots=True)
+class Sweep:
+    """One pass over a lease's attachment rows. It waits about `timeout` for a locked key or an unavailable range."""
+
+    database: KvDatabase
+    lease_id: int
+    pacer: Pacer
+    timeout: float
+    _is_complete: bool = True
+
+    def run(self) -> Coro[bool]:
+        """Delete the keys that can be deleted, and return whether that was all. Raises Aborted or Unavailable."""
+        start, end = [COORDINATION_SPACE + bound for bound in attachment_span(self.lease_id)]
+        rows, resume_key = yield from self._scan(start, end, UNPACED_KEYS_MAX)
+        if resume_key == end:
+            yield from self._delete(rows)
+            return self._is_complete
+        # The rows are in the order of hashes, so the first ones show how wide a stripe of about one page is.
+        scanned = int.from_bytes(resume_key[len(start) :].ljust(2, b"\x00")[:2], "big")
+        width = max(scanned * (BATCH_KEYS // UNPACED_KEYS_MAX), HASH_POSITIONS // STRIPES_MAX)
+        bounds = [start + position.to_bytes(2, "big") for position in range(width, HASH_POSITIONS, width)]
+        stripes = enumerate(pairwise([start, *bounds, end]))
+        yield from Gather(tuple([self._sweep_stripe(*span, rank) for rank, span in stripes]))
+        return self._is_complete
+
+    def _sweep_stripe(self, start: bytes, end: bytes, rank: int) -> Coro[None]:
+        """Delete the pages of a stripe. Its rank lets a smaller lease overtake this one."""
+        while start < end:
+            start = yield from self.pacer.run(self._sweep_page(start, end), rank)
+
+    def _sweep_page(self, start: bytes, end: bytes) -> Coro[bytes]:
+        rows, resume_key = yield from self._scan(start, end, BATCH_KEYS)
+        yield from self._delete(rows)
+        return resume_key
+
+    def _scan(self, start: bytes, end: bytes, limit: int) -> Coro[tuple[list[AttachmentRow], bytes]]:
+        """Return a page of rows and its end. A lease that is not expired in the same snapshot has no rows."""
+        snapshot = self.database.begin()
+        record = unpack_record((yield from snapshot.get(record_key(self.lease_id))))
+        if record is None or not record.expired:
+            return [], end
+        query = ScanAttachments(ScanRequest(start, end, snapshot.start_ts, limit, 0, False))
+        reply = yield from snapshot.state.query(start, lambda _: query)
+        page = [(*row, version) for row, version in zip(reply.response.rows, reply.versions, strict=True)]
+        rows = [row for row in page if is_attachable(row[1]) and row[1] < ETCD_SPACE]
+        return rows, min(reply.response.resume_key or end, end)
+
+    def _delete(self, rows: list[AttachmentRow]) -> Coro[None]:
+        """Delete keys, and then their rows. A key that is passed over keeps its row for the next sweep."""
+        router = self.database.router
+        kind = TryDeleteAttached if (yield from has_cluster_version(self.database, SWEEPS_VERSION)) else DeleteAttached
+        keys = {key: (key, version, self.lease_id) for _, key, version in rows}
+        keys_left = yield from BatchSender(router, self.timeout).send(kind, keys.values())
+        finished = [(row_key, version, 0) for row_key, key, version in rows if key not in keys_left]
+        rows_left = yield from BatchSender(router, self.timeout).send(DeleteAttached, finished)
+        if keys_left or rows_left:
+            self._is_complete = False

@@ -1,0 +1,68 @@
+"""The pace at which a node starts the work of cleanups (rule E17)."""
+
+from heapq import heappop, heappush
+from itertools import count
+from typing import Final, TypeVar
+
+from argosy.node.base.coroutine import Coro, Signal, Sleep, Spawn, Wait
+
+PAUSE_SECONDS: Final = 0.005
+BURST_MAX: Final = 16
+
+T = TypeVar("T")
+
+
+class Pacer:
+    """A queue whose jobs start in bursts, without waiting for earlier jobs to end unless `running_max` are running.
+
+    Requests go first in the pause after each burst. A burst has one job, and another for every `backlog_per_job` that
+    wait, so the jobs get more of a busy node as they fall behind.
+    """
+
+    def __init__(self, running_max: int, backlog_per_job: float, pause: float = PAUSE_SECONDS) -> None:
+        self._running_max = running_max
+        self._backlog_per_job = backlog_per_job
+        self._pause = pause
+        self._waiting: list[tuple[int, int, Coro[object]]] = []
+        self._serials = count()
+        self._running = 0
+        self._is_dispatching = False
+
+    def submit(self, job: Coro[object], rank: int = 0) -> Coro[None]:
+        """Run a job in the background. Those with a lower rank start first."""
+        heappush(self._waiting, (rank, next(self._serials), job))
+        if not self._is_dispatching:
+            self._is_dispatching = True
+            yield Spawn(self._dispatch())
+
+    def run(self, job: Coro[T], rank: int = 0) -> Coro[T]:
+        """Wait for a job's turn, and run it in the caller."""
+        may_start, has_ended = Signal(), Signal()
+        try:
+            yield from self.submit(_hold_turn(may_start, has_ended), rank)
+            yield from Wait(may_start)
+            return (yield from job)
+        finally:
+            has_ended.set()
+
+    def _dispatch(self) -> Coro[None]:
+        while self._waiting:
+            burst = min(1 + len(self._waiting) // self._backlog_per_job, BURST_MAX)
+            limit = min(self._running + burst, self._running_max)
+            while self._waiting and self._running < limit:
+                self._running += 1
+                _, _, job = heappop(self._waiting)
+                yield Spawn(self._count_out(job))
+            yield Sleep(self._pause)
+        self._is_dispatching = False
+
+    def _count_out(self, job: Coro[object]) -> Coro[None]:
+        try:
+            yield from job
+        finally:
+            self._running -= 1
+
+
+def _hold_turn(may_start: Signal, has_ended: Signal) -> Coro[None]:
+    may_start.set()
+    yield from Wait(has_ended)

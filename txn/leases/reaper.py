@@ -1,6 +1,6 @@
 """The background work of a leader that holds lease records: finding, expiring and cleaning up (E1, E4, E6, E8)."""
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from itertools import chain, islice, product
 from math import inf
@@ -9,7 +9,7 @@ from typing import Final
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import LEASE_NAMES_VERSION
-from argosy.ranges.base.keys import COORDINATION_SPACE, decode_key, encode_key
+from argosy.ranges.base.keys import COORDINATION_SPACE, DEADLINE_SUFFIX, decode_key, encode_key
 from argosy.ranges.base.messages import RangeNotReady
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.endings import ENDED_LEASES_MAX
@@ -21,6 +21,7 @@ from argosy.txn.leases.legacy import earlier_clients
 from argosy.txn.leases.legacy.conversion import Converter
 from argosy.txn.leases.naming.ending import end_leases, is_worth_an_ending
 from argosy.txn.leases.records import (
+    CONVERSION_KEY,
     LEASES_PER_MESSAGE_MAX,
     RECORDS_END,
     RECORDS_START,
@@ -40,6 +41,9 @@ REAP_INTERVAL_SECONDS: Final = 0.05
 RETRY_SECONDS: Final = 0.5
 SETTLE_POLL_SECONDS: Final = 0.001
 STALL_SECONDS: Final = 10.0
+DISTANT_SECONDS: Final = 3_600.0  # An open passes over the leases that have more time left.
+DEFERRAL_SECONDS: Final = 60.0  # They are loaded this much later.
+_CONVERSION_PREFIX: Final = encode_key(CONVERSION_KEY)  # Its deadline row is no checkpoint.
 
 
 class LeaseKeeper(LeaderObserver):
@@ -63,7 +67,7 @@ class LeaseKeeper(LeaderObserver):
     @property
     def lease_count(self) -> int:
         """The number of leases in the ranges that this node leads, including those that await cleanup."""
-        return sum([len(table.entries) for table in self._tables if table.is_current])
+        return sum([table.lease_count for table in self._tables if table.is_current])
 
     @property
     def database(self) -> KvDatabase:
@@ -80,7 +84,7 @@ class LeaseKeeper(LeaderObserver):
         ended: dict[LeaseTable, list[int]] = {}
         for table in self._tables:
             ended[table] = yield from _store_checkpoints(table)
-        if any(table.entries and table.machine.cluster_version >= LEASE_NAMES_VERSION for table in ended):
+        if any(table.lease_count and table.machine.cluster_version >= LEASE_NAMES_VERSION for table in ended):
             with suppress(*OPERATION_ERRORS):  # The ordinary cleanup takes over.
                 yield from self._end_many(ended, led_ranges)
         self.is_held = False
@@ -144,7 +148,7 @@ class LeaseKeeper(LeaderObserver):
         table = LeaseTable(machine, self._clocks, self._rate_error, self.counters, self._start_reaper)
         leader_state.ttl_leases = table
         self._tables = [*[each for each in self._tables if each.is_current], table]
-        if next(_record_keys(machine, first, last), None) is not None:
+        if next(machine.mvcc.scan_keys(encode_key(first), encode_key(last)), None) is not None:
             table.is_loading = True
             machine.start_leader_task(_load_records(table))
 
@@ -155,11 +159,6 @@ class LeaseKeeper(LeaderObserver):
 
 def _record_span(machine: RangeStateMachine) -> tuple[bytes, bytes]:
     return max(machine.start, COORDINATION_SPACE + RECORDS_START), min(machine.end, COORDINATION_SPACE + RECORDS_END)
-
-
-def _record_keys(machine: RangeStateMachine, first: bytes, last: bytes) -> Iterator[bytes]:
-    for prefix, _, _ in machine.mvcc.scan_keys(encode_key(first), encode_key(last)):
-        yield decode_key(prefix)
 
 
 def _store_checkpoints(table: LeaseTable) -> Coro[list[int]]:
@@ -199,22 +198,36 @@ def _await_records(
 
 
 def _load_records(table: LeaseTable) -> Coro[None]:
-    """Add the records that the leader has inherited to its table, one page in each step."""
+    """Add the records that the leader has inherited to its table. A short run never loads the distant ones."""
+    is_distant = table.clocks.distance_test(DISTANT_SECONDS) if table.clocks.is_alone() else None
+    table.deferred_count = yield from _load_pages(table, is_distant)
+    table.is_loading = False
+    if table.deferred_count:
+        yield Sleep(DEFERRAL_SECONDS)
+        table.deferred_count = 0
+        yield from _load_pages(table, None)
+
+
+def _load_pages(table: LeaseTable, is_distant: Callable[[bytes], bool] | None) -> Coro[int]:
+    """Load one page in each step, and return the number of leases that were passed over."""
     machine = table.machine
-    first, last = _record_span(machine)
+    first, last = map(encode_key, _record_span(machine))
+    distant_count = 0
     while table.is_current:
-        keys = list(islice(_record_keys(machine, first, last), SCAN_PAGE_KEYS + 1))
-        for key in keys[:SCAN_PAGE_KEYS]:
-            if lease_id := record_id(key[1:]):
+        rows = list(islice(machine.mvcc.scan_keys(first, last), SCAN_PAGE_KEYS + 1))
+        for prefix, suffix, row in rows[:SCAN_PAGE_KEYS]:
+            if is_distant and suffix == DEADLINE_SUFFIX and prefix != _CONVERSION_PREFIX and is_distant(row):
+                distant_count += 1
+            elif lease_id := record_id(decode_key(prefix)[1:]):
                 table.find(lease_id)
         # The replica starts a requested reaper only when it next handles a `Ready`, which an idle one never does.
         for task in machine.background_tasks(table.now()):
             yield Spawn(task)
-        if len(keys) <= SCAN_PAGE_KEYS:
-            table.is_loading = False
-            return
-        first = keys[-1]
+        if len(rows) <= SCAN_PAGE_KEYS:
+            break
+        first, _, _ = rows[-1]
         yield Sleep(0.0)
+    return distant_count
 
 
 class Reaper:

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 from heapq import heapify, heappop, heappush
-from math import inf
+from math import floor, inf, log2
 from typing import Final
 
 from argosy.ranges.base.keys import VERSION_SUFFIX, encode_key, version_commit_ts
@@ -60,7 +60,13 @@ class LeaseEntry:
         """Note that a checkpoint has been applied."""
         self.stored_until = until
         self.is_storing = False
-        self.checkpoint_at = now + max(CHECKPOINT_SECONDS, self.ttl_ms / 1000 / CHECKPOINTS_PER_TTL)
+        self.plan_checkpoint(now, now)
+
+    def plan_checkpoint(self, now: float, stored_at: float) -> None:
+        """Choose a round time for the next checkpoint, so that the leases with long TTLs share few log entries."""
+        interval = self.ttl_ms / 1000 / CHECKPOINTS_PER_TTL
+        step = 2.0 ** floor(log2(interval))
+        self.checkpoint_at = max(now + CHECKPOINT_SECONDS, (stored_at + interval) // step * step)
 
 
 class LeaseTable:
@@ -90,9 +96,15 @@ class LeaseTable:
         self.counters = counters
         self.entries: dict[int, LeaseEntry] = {}
         self.is_loading = False
+        self.deferred_count = 0  # the distant leases that an open has passed over (rule E1)
         self.has_reaper = False
         self._wake_reaper = wake_reaper
         self._heap: list[tuple[float, int]] = []
+
+    @property
+    def lease_count(self) -> int:
+        """The number of leases. A deferred one that a request has found counts twice until all are loaded."""
+        return len(self.entries) + self.deferred_count
 
     @property
     def is_current(self) -> bool:
@@ -136,7 +148,7 @@ class LeaseTable:
             entry.deadline = min(entry.deadline, now + max(remaining, 0.0 if is_alone else NEW_LEADER_GRACE_SECONDS))
             entry.stored_until = -inf
             if self.clocks.is_own(checkpoint.reading):
-                entry.checkpoint_at = now + CHECKPOINT_SECONDS
+                entry.plan_checkpoint(now, checkpoint.reading.boot_ms / 1000)
         self.schedule(lease_id, entry, now if record.expired else entry.next_event_at)
         return entry
 

@@ -17,6 +17,7 @@ from argosy.api.coordination.leases import (
     LeaseBase,
     LeaseInfo,
     PendingLease,
+    batch_writer,
     commit_add,
     commit_put,
     keep_put,
@@ -440,7 +441,11 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
                 self._runner.spawn(retries.leave_queues())
 
     async def batch(
-        self, rows: Iterable[tuple[BytesOrStr, BytesOrStr]], progress: Callable[[int], None] | None = None
+        self,
+        rows: Iterable[tuple[BytesOrStr, BytesOrStr]],
+        progress: Callable[[int], None] | None = None,
+        *,
+        ttl: Duration | None = None,
     ) -> int:
         """Bulk-load (key, value) pairs and return the number of rows written. Rows in key order load fastest.
 
@@ -449,11 +454,14 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
         The load is not atomic, but every row is durable when the call returns. `rows` is consumed in chunks, and
         `progress` is called after each chunk with the number of rows written so far. If a key is repeated, its last
         value wins. After an exception some rows may have been written; loading the same rows again is safe.
+
+        With `ttl`, each key is deleted that many seconds after it was written.
         """
+        write = batch_writer(ttl)
         written = 0
         with sorted_chunks(rows) as chunks:
             for chunk in chunks:
-                written += chunk.superseded + await self._runner.run(self._core.bulk_load(chunk.rows))
+                written += chunk.superseded + await self._runner.run(self._core.bulk_load(chunk.rows, write))
                 if progress is not None:
                     progress(written)
         return written

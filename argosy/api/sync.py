@@ -20,6 +20,7 @@ from argosy.api.coordination.leases import (
     Lease,
     LeaseBase,
     LeaseInfo,
+    batch_writer,
     commit_add,
     commit_put,
     keep_put,
@@ -506,7 +507,11 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
                     self._runner.run(retries.leave_queues())
 
     def batch(
-        self, rows: Iterable[tuple[BytesOrStr, BytesOrStr]], progress: Callable[[int], None] | None = None
+        self,
+        rows: Iterable[tuple[BytesOrStr, BytesOrStr]],
+        progress: Callable[[int], None] | None = None,
+        *,
+        ttl: Duration | None = None,
     ) -> int:
         """Bulk-load (key, value) pairs and return the number of rows written. Rows in key order load fastest.
 
@@ -516,11 +521,14 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         itself read from this database. `progress` is called after each chunk with the number of rows written so far. If
         a key is repeated, its last value wins. After an exception some rows may have been written; loading the same
         rows again is safe.
+
+        With `ttl`, each key is deleted that many seconds after it was written.
         """
+        write = batch_writer(ttl)
         written = 0
         with sorted_chunks(rows) as chunks:
             for chunk in chunks:
-                written += chunk.superseded + self._runner.run(self._core.bulk_load(chunk.rows))
+                written += chunk.superseded + self._runner.run(self._core.bulk_load(chunk.rows, write))
                 if progress is not None:
                     progress(written)
         return written

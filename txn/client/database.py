@@ -42,6 +42,7 @@ BULK_CONCURRENCY = 8
 GETS_REFUSED_SECONDS = 10.0  # how long reads take timestamps after a node of an earlier release has refused a get
 
 T = TypeVar("T")
+WriteRows = Callable[[dict[bytes, bytes], KvTransaction], Coro[None]]
 
 
 @mypyc_attr(serializable=True)  # Lets `with_keyspace` copy a compiled instance.
@@ -350,37 +351,39 @@ class KvDatabase:
         finally:
             del failure  # Its traceback refers to this frame, and the cycle would keep the transaction's memory.
 
-    def bulk_load(self, rows: Iterable[Row]) -> Coro[int]:
+    def bulk_load(self, rows: Iterable[Row], write: WriteRows | None = None) -> Coro[int]:
         """Write many rows in parallel batches and return their number. Rows in key order load fastest.
 
         Each transaction of the load is atomic, but the load as a whole is not. After OutcomeUnknown or Unavailable some
         rows may have been written; loading the same rows again is safe. If a key is repeated, either value may win.
+        `write` replaces the plain puts of each transaction.
         """
         batches = _batch_rows(rows)
-        counts = yield from Gather(tuple([self._bulk_worker(batches) for _ in range(BULK_CONCURRENCY)]))
+        workers = [self._bulk_worker(batches, write or _put_all) for _ in range(BULK_CONCURRENCY)]
+        counts = yield from Gather(tuple(workers))
         return sum(counts)
 
-    def _bulk_worker(self, batches: Generator[dict[bytes, bytes], None, None]) -> Coro[int]:
+    def _bulk_worker(self, batches: Generator[dict[bytes, bytes], None, None], write: WriteRows) -> Coro[int]:
         """Write batches from a generator shared with other workers. Returns the number of rows written here."""
         row_count = 0
         try:
             for batch in batches:
-                yield from self._write_batch(batch)
+                yield from self._write_batch(batch, write)
                 row_count += len(batch)
         finally:
             batches.close()  # After a failure, the other workers stop once their current batch is done.
         return row_count
 
-    def _write_batch(self, rows: dict[bytes, bytes]) -> Coro[None]:
+    def _write_batch(self, rows: dict[bytes, bytes], write: WriteRows) -> Coro[None]:
         """Write the rows in one blind transaction per range."""
         descriptor = self.router.range_cache.find(self.keyspace.range_key(min(rows)))
         if descriptor is not None and self.keyspace.range_key(max(rows)) < descriptor.end:
-            yield from self.run(partial(_put_all, rows))
+            yield from self.run(partial(write, rows))
             return
         keys = [self.keyspace.range_key(key) for key in sorted(rows)]
         groups = yield from self.router.batch_by_range(keys, bytes, len, BULK_BATCH_BYTES)
         for group in groups:
-            yield from self.run(partial(_put_all, {key[1:]: rows[key[1:]] for key in group}))
+            yield from self.run(partial(write, {key[1:]: rows[key[1:]] for key in group}))
 
 
 def _put_all(rows: dict[bytes, bytes], transaction: KvTransaction) -> Coro[None]:

@@ -127,6 +127,12 @@ def check_ttl(ttl: object) -> float:
     return float(ttl)
 
 
+def check_key_ttl(ttl: object) -> float:
+    """Return the TTL of a key like `check_ttl`, but round up what is left of a last second."""
+    seconds = to_seconds(ttl)
+    return check_ttl(TTL_SECONDS_MIN if isinstance(seconds, float) and 0 < seconds < TTL_SECONDS_MIN else seconds)
+
+
 def check_lease_id(lease_id: object) -> int:
     """Return a valid lease id. Raises BadInput."""
     if isinstance(lease_id, bool) or not isinstance(lease_id, int):

@@ -11,7 +11,7 @@ from argosy.api.runners import AsyncRunner, Runner
 from argosy.node.base.clock import Duration
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import NodeError
-from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.database import KvDatabase, WriteRows
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.leases.attachments import Lifetime, commit_expiring, put_expiring
 from argosy.txn.leases.client import LeaseInfo as LeaseInfo
@@ -24,7 +24,7 @@ from argosy.txn.leases.keeping import (
     set_lifetime,
     set_lifetime_last,
 )
-from argosy.txn.leases.records import check_lease_id, check_ttl
+from argosy.txn.leases.records import check_key_ttl, check_lease_id, check_ttl
 from argosy.txn.leases.renewal import KvLease
 from argosy.txn.protocol.errors import BadInput, BadType, Unavailable
 
@@ -172,7 +172,7 @@ def lease_id_of(lease: LeaseBase | int) -> int:
 
 def _lifetime(lease: LeaseBase | int | None, ttl: Duration | None) -> Lifetime:
     if lease is None:
-        return Lifetime(ttl=0.0 if ttl is None else check_ttl(ttl))
+        return Lifetime(ttl=0.0 if ttl is None else check_key_ttl(ttl))
     if ttl is not None:
         raise BadInput("a put takes either `lease` or `ttl`, not both")
     return Lifetime(lease_id_of(lease))
@@ -205,6 +205,17 @@ def commit_add(database: KvDatabase, key: BytesOrStr, amount: int, ttl: Duration
     return add_keeping(database, as_bytes(key), amount, _lifetime(None, ttl))
 
 
+def batch_writer(ttl: Duration | None) -> WriteRows | None:
+    """Return the body of a batch's transactions, or None for plain puts. Raises BadInput."""
+    return None if ttl is None else partial(_put_all_expiring, check_key_ttl(ttl))
+
+
+def _put_all_expiring(ttl: float, rows: dict[bytes, bytes], transaction: KvTransaction) -> Coro[None]:
+    yield from ()
+    for key, value in rows.items():
+        put_expiring(transaction, key, value, ttl=ttl)
+
+
 def keep_put(reader: KvDatabase | KvTransaction, key: bytes, value: bytes, ttl: Duration | None) -> Coro[object]:
     """Return the coroutine of a mapping's put that keeps the item's TTL, or gives a new item this one."""
     if isinstance(reader, KvDatabase):
@@ -220,7 +231,7 @@ def read_ttl(reader: KvDatabase | KvTransaction, key: BytesOrStr) -> Coro[float 
 
 def set_ttl(reader: KvDatabase | KvTransaction, key: BytesOrStr, ttl: Duration) -> Coro[bool]:
     """Return the coroutine of `expire`."""
-    return _set_lifetime(reader, as_bytes(key), Lifetime(ttl=check_ttl(ttl)))
+    return _set_lifetime(reader, as_bytes(key), Lifetime(ttl=check_key_ttl(ttl)))
 
 
 def remove_ttl(reader: KvDatabase | KvTransaction, key: BytesOrStr) -> Coro[bool]:

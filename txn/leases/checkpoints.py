@@ -81,30 +81,20 @@ class LeaseClocks:
             return 0.0
         return (seen_ms - reading.boot_ms) / 1000 + self.now() - seen_at
 
-    def distance_test(self, seconds: float) -> Callable[[bytes], bool]:
-        """Return a test of whether a deadline row has more than `seconds` left, on a node that is alone.
-
-        It is a faster form of `seconds_since`, and fails for a checkpoint whose age the clocks cannot tell.
-        """
-        own_id = self._clock_id
-        boot_now = self.now() * 1000
-        wall_now = boot_now + self._wall_offset * 1000
-
-        def is_distant(row: bytes) -> bool:
-            clock_id, boot_ms, wall_ms, remaining_ms = _CHECKPOINT.unpack_from(row, -_CHECKPOINT.size)
-            age_ms = boot_now - boot_ms if clock_id == own_id else wall_now - wall_ms
-            is_known = clock_id == own_id or wall_ms >= WALL_SECONDS_MIN * 1000
-            return bool(is_known and 0 <= age_ms < remaining_ms - seconds * 1000)
-
-        return is_distant
+    def outlasts(self, checkpoint: Checkpoint, seconds: float) -> bool:
+        """Return whether the time of a checkpoint is counting down, and has more than `seconds` left."""
+        return 0 < self.seconds_since(checkpoint.reading) < checkpoint.remaining_ms / 1000 - seconds
 
 
 def stored_checkpoint(machine: RangeStateMachine, lease_id: int) -> Checkpoint | None:
     """Return the checkpoint of a lease, if it has one."""
     value = machine.mvcc.get_deadline(record_range_key(lease_id))
-    if value is None:
-        return None
-    *reading, remaining_ms = _CHECKPOINT.unpack(value)
+    return None if value is None else unpack_checkpoint(value)
+
+
+def unpack_checkpoint(row: bytes) -> Checkpoint:
+    """Decode the checkpoint at the end of a deadline row."""
+    *reading, remaining_ms = _CHECKPOINT.unpack_from(row, -_CHECKPOINT.size)
     return Checkpoint(Reading(*reading), remaining_ms)
 
 

@@ -1,8 +1,9 @@
 """The operations of one connection on TTL leases: granting, sharing, renewing, inspecting and revoking."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
-from functools import partial
+from functools import cached_property, partial
 from math import ceil, floor, log2
 from typing import Final
 
@@ -39,6 +40,16 @@ from argosy.txn.leases.requests import (
     LeaseIdInUse,
     LeaseStatus,
 )
+from argosy.txn.leases.window_ids import (
+    DATE_SECONDS,
+    DATED_IDS,
+    DISTANT_SECONDS,
+    SERIALS,
+    SHARDS,
+    date_of,
+    dated_id,
+    sharded_id,
+)
 from argosy.txn.protocol.config import TTL_SECONDS_MAX
 from argosy.txn.protocol.errors import (
     OPERATION_ERRORS,
@@ -49,7 +60,7 @@ from argosy.txn.protocol.errors import (
     RequestRejected,
     Unavailable,
 )
-from argosy.txn.protocol.lease_names import as_window, is_window
+from argosy.txn.protocol.lease_names import is_window
 from argosy.txn.protocol.replies import StartTsTooOld, TxnAborted
 
 SHARED_TTL_SECONDS: Final = 10.0
@@ -99,6 +110,14 @@ class LeaseClient:
         self._attachments_until_prune: dict[int, int] = {}
         self.is_converted = False  # Every attached key is known to name its lease (rule E13).
         self._windows: dict[tuple[float, float], tuple[int, int]] = {}  # (end, rounded TTL) -> (lease id, key count)
+        self._dated_count = 0
+        self._wall_offset = 0.0  # from the router's clock to the dates
+        self._are_dates_ordered: bool | None = None
+
+    @cached_property
+    def _salt(self) -> int:
+        """The random number that gives the connection's window leases their shard and their first serial."""
+        return int(self._router.rng() * SERIALS)
 
     # -- Granting ----------------------------------------------------------------------------------------------------
 
@@ -116,7 +135,7 @@ class LeaseClient:
         while True:
             created_ts = yield from fresh_timestamp(router, deadline - router.now())
             lease_id, sent_at = chosen_id or self.first_id + (created_ts >> LOGICAL_BITS), router.now()
-            lease_id = as_window(lease_id) if for_window else lease_id
+            lease_id = sharded_id(lease_id, self._salt % SHARDS) if for_window else lease_id
             message = GrantLease(self._txn_ids.next(), created_ts, lease_id, ceil(seconds * 1000))
             try:
                 reply = yield from self._send_grant(message, deadline, attempts)
@@ -203,12 +222,36 @@ class LeaseClient:
         lease_id, used = self._windows.get(window, (0, 0))
         if not lease_id or used + key_count > (WINDOW_KEYS_MAX if is_window(lease_id) else LEGACY_WINDOW_KEYS_MAX):
             seconds = min(max(end - now, ttl), float(TTL_SECONDS_MAX))
-            lease = yield from self.grant(seconds, keep_alive=False, for_window=has_names)
+            lease = yield from (self._grant_window(seconds) if has_names else self.grant(seconds, keep_alive=False))
             lease_id, used = lease.id, 0
         self._windows[window] = lease_id, used + key_count
         if len(self._windows) > WINDOWS_MAX:
             del self._windows[next(iter(self._windows))]
         return lease_id
+
+    def _grant_window(self, seconds: float) -> Coro[KvLease]:
+        """Grant a window lease, with a dated id if that saves the opens of an embedded node work (rule E18)."""
+        router, lease_id = self._router, 0
+        is_alone = router.local_node and len(router.range_cache.nodes()) <= 1
+        if is_alone and seconds > DISTANT_SECONDS and (yield from self._may_date()):
+            self._dated_count += 1
+            lease_id = dated_id(router.now() + self._wall_offset + seconds, self._salt + self._dated_count)
+        if lease_id:
+            with suppress(LeaseIdInUse):
+                return (yield from self.grant(seconds, keep_alive=False, lease_id=lease_id))
+        return (yield from self.grant(seconds, keep_alive=False, for_window=True))
+
+    def _may_date(self) -> Coro[bool]:
+        """Read the wall clock once, and return whether it agrees with the stored dates, whose order must hold."""
+        if self._are_dates_ordered is None:
+            self._wall_offset = self._database.context.wall_clock() - self._router.now()
+            last = yield from self._database.scan(record_key(DATED_IDS.start), record_key(DATED_IDS.stop), 1, True)
+            error = 0.0
+            if last and (lease_id := record_id(last[0][0])):
+                remaining = yield from self.remaining(lease_id)
+                error = self._router.now() + self._wall_offset + remaining - date_of(lease_id)
+            self._are_dates_ordered = abs(error) <= DATE_SECONDS
+        return self._are_dates_ordered
 
     def forget(self, lease_id: int) -> None:
         """Stop using a lease that has ended or is about to."""

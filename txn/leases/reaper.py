@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
-from itertools import chain, islice, product
+from itertools import chain, product
 from math import inf
 from typing import Final
 
@@ -15,7 +15,7 @@ from argosy.ranges.routing.router import Router
 from argosy.ranges.state.endings import ENDED_LEASES_MAX
 from argosy.ranges.state.state_machine import NO_OBSERVER, LeaderObserver, RangeStateMachine
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.leases.checkpoints import LeaseClocks
+from argosy.txn.leases.checkpoints import LeaseClocks, unpack_checkpoint
 from argosy.txn.leases.cleanup import Lane, clean_up, read_versions
 from argosy.txn.leases.legacy import earlier_clients
 from argosy.txn.leases.legacy.conversion import Converter
@@ -31,6 +31,7 @@ from argosy.txn.leases.records import (
 )
 from argosy.txn.leases.requests import ExpireLeases, StoreDeadlines, send_to
 from argosy.txn.leases.table import CHECKPOINT_SECONDS, LeaseCounters, LeaseEntry, LeaseTable, stored_record
+from argosy.txn.leases.window_ids import DATED_IDS, DISTANT_SECONDS
 from argosy.txn.protocol.config import TTL_SECONDS_MIN
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 from argosy.txn.protocol.lease_names import is_window
@@ -41,8 +42,9 @@ REAP_INTERVAL_SECONDS: Final = 0.05
 RETRY_SECONDS: Final = 0.5
 SETTLE_POLL_SECONDS: Final = 0.001
 STALL_SECONDS: Final = 10.0
-DISTANT_SECONDS: Final = 3_600.0  # An open passes over the leases that have more time left.
-DEFERRAL_SECONDS: Final = 60.0  # They are loaded this much later.
+DEFERRAL_SECONDS: Final = 60.0  # An embedded node loads its distant leases this long after the open.
+_DATED_START: Final = encode_key(record_range_key(DATED_IDS.start))
+_DATED_END: Final = encode_key(record_range_key(DATED_IDS.stop))
 _CONVERSION_PREFIX: Final = encode_key(CONVERSION_KEY)  # Its deadline row is no checkpoint.
 
 
@@ -67,7 +69,7 @@ class LeaseKeeper(LeaderObserver):
     @property
     def lease_count(self) -> int:
         """The number of leases in the ranges that this node leads, including those that await cleanup."""
-        return sum([table.lease_count for table in self._tables if table.is_current])
+        return sum([len(table.entries) for table in self._tables if table.is_current])
 
     @property
     def database(self) -> KvDatabase:
@@ -84,7 +86,8 @@ class LeaseKeeper(LeaderObserver):
         ended: dict[LeaseTable, list[int]] = {}
         for table in self._tables:
             ended[table] = yield from _store_checkpoints(table)
-        if any(table.lease_count and table.machine.cluster_version >= LEASE_NAMES_VERSION for table in ended):
+        in_use = [table for table in ended if table.entries or table.has_deferred]
+        if any(table.machine.cluster_version >= LEASE_NAMES_VERSION for table in in_use):
             with suppress(*OPERATION_ERRORS):  # The ordinary cleanup takes over.
                 yield from self._end_many(ended, led_ranges)
         self.is_held = False
@@ -199,35 +202,42 @@ def _await_records(
 
 def _load_records(table: LeaseTable) -> Coro[None]:
     """Add the records that the leader has inherited to its table. A short run never loads the distant ones."""
-    is_distant = table.clocks.distance_test(DISTANT_SECONDS) if table.clocks.is_alone() else None
-    table.deferred_count = yield from _load_pages(table, is_distant)
+    yield from _load_pages(table, may_defer=table.clocks.is_alone())
     table.is_loading = False
-    if table.deferred_count:
+    if table.has_deferred:
         yield Sleep(DEFERRAL_SECONDS)
-        table.deferred_count = 0
-        yield from _load_pages(table, None)
+        yield from _load_pages(table, may_defer=False)
 
 
-def _load_pages(table: LeaseTable, is_distant: Callable[[bytes], bool] | None) -> Coro[int]:
-    """Load one page in each step, and return the number of leases that were passed over."""
-    machine = table.machine
-    first, last = map(encode_key, _record_span(machine))
-    distant_count = 0
-    while table.is_current:
-        rows = list(islice(machine.mvcc.scan_keys(first, last), SCAN_PAGE_KEYS + 1))
-        for prefix, suffix, row in rows[:SCAN_PAGE_KEYS]:
-            if is_distant and suffix == DEADLINE_SUFFIX and prefix != _CONVERSION_PREFIX and is_distant(row):
-                distant_count += 1
-            elif lease_id := record_id(decode_key(prefix)[1:]):
+def _load_pages(table: LeaseTable, may_defer: bool) -> Coro[None]:
+    """Load one page in each step."""
+    first, last = map(encode_key, _record_span(table.machine))
+    while table.is_current and first < last:
+        prefixes, first = _scan_page(table, first, last, may_defer)
+        for prefix in prefixes:
+            if lease_id := record_id(decode_key(prefix)[1:]):
                 table.find(lease_id)
         # The replica starts a requested reaper only when it next handles a `Ready`, which an idle one never does.
-        for task in machine.background_tasks(table.now()):
+        for task in table.machine.background_tasks(table.now()):
             yield Spawn(task)
-        if len(rows) <= SCAN_PAGE_KEYS:
-            break
-        first, _, _ = rows[-1]
-        yield Sleep(0.0)
-    return distant_count
+        if first < last:
+            yield Sleep(0.0)
+
+
+def _scan_page(table: LeaseTable, first: bytes, last: bytes, may_defer: bool) -> tuple[list[bytes], bytes]:
+    """Return the encoded keys of the records to load, and the start of the next page."""
+    prefixes: list[bytes] = []
+    for count, (prefix, suffix, row) in enumerate(table.machine.mvcc.scan_keys(first, last)):
+        if count == SCAN_PAGE_KEYS:
+            return prefixes, prefix
+        is_checkpoint = suffix == DEADLINE_SUFFIX and prefix != _CONVERSION_PREFIX
+        if not (may_defer and is_checkpoint and table.clocks.outlasts(unpack_checkpoint(row), DISTANT_SECONDS)):
+            prefixes.append(prefix)
+            continue
+        table.has_deferred = True
+        if _DATED_START <= prefix < _DATED_END:  # The leases with later dates are not due either (rule E18).
+            return prefixes, _DATED_END
+    return prefixes, last
 
 
 class Reaper:

@@ -125,7 +125,7 @@ class GrantLease(RangeCommand, Message, frozen=True, tag=Tag.GRANT_LEASE):
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Admit the grant like a put, but in a log entry of its own, whose header may have a checkpoint."""
         table = _active_table(machine)
-        if table.lease_count >= LEASES_PER_RANGE_MAX:
+        if len(table.entries) >= LEASES_PER_RANGE_MAX:
             return Answer(Refused(f"too many leases (the limit is {LEASES_PER_RANGE_MAX}); let more keys share one"))
         outcome = admit_put(machine, request, self.created_ts, record_range_key(self.lease_id), batch_puts)
         if not isinstance(outcome, Proposal):

@@ -96,15 +96,10 @@ class LeaseTable:
         self.counters = counters
         self.entries: dict[int, LeaseEntry] = {}
         self.is_loading = False
-        self.deferred_count = 0  # the distant leases that an open has passed over (rule E1)
+        self.has_deferred = False  # The open has passed over distant leases (rule E18).
         self.has_reaper = False
         self._wake_reaper = wake_reaper
         self._heap: list[tuple[float, int]] = []
-
-    @property
-    def lease_count(self) -> int:
-        """The number of leases. A deferred one that a request has found counts twice until all are loaded."""
-        return len(self.entries) + self.deferred_count
 
     @property
     def is_current(self) -> bool:

@@ -173,9 +173,12 @@ class MeteredCluster:
             if self._world.now > deadline:
                 raise BenchFailed(f"the simulated cluster got stuck while {activity}; try another --seed")
 
+    def _split_keys(self) -> list[bytes]:
+        return [USER_SPACE + key for key in self._layout.split_keys()]
+
     def _create_replicas(self) -> None:
         """Store every range as if the first one had been split and moved. The catalog learns of them by heartbeats."""
-        bounds = [MIN_KEY, *(USER_SPACE + key for key in self._layout.split_keys()), MAX_KEY]
+        bounds = [MIN_KEY, *self._split_keys(), MAX_KEY]
         for index, (start, end) in enumerate(pairwise(bounds)):
             holders = self._holders_of(index + 1)
             # The catalog's first descriptor has replica 1 on the first node, so that id is not used again.
@@ -206,7 +209,7 @@ class MeteredCluster:
         while True:
             yield Sleep(POLL_SECONDS)
             leaders = yield from self._list_leaders()
-            if len(leaders) < len(self._nodes):
+            if len(leaders) <= len(self._split_keys()):
                 continue
             wanted = {group_id: self._holders_of(group_id)[0].node for group_id in leaders}
             misplaced = [MoveLeader(group_id, node) for group_id, node in wanted.items() if leaders[group_id] != node]

@@ -279,6 +279,8 @@ class Tag:
     COPYING_COMMIT_REQUEST: Final = 933
     TRY_DELETE_ATTACHED: Final = 1_050
     LOCKED_KEYS: Final = 1_051
+    PEEK_ATTACHMENTS: Final = 1_052
+    ATTACHMENT_PAGE: Final = 1_053
 
     # txn/watch/messages.py
     CHANGES_REQUEST: Final = 230

@@ -79,7 +79,7 @@ CLIENT_REQUESTS = {
     *("VersionedRead", "FollowerVersionedRead", "Refresh", "ConditionalPut", "Add"),
     *("GrantLease", "KeepLeasesAlive", "ExpireLeases"),
     *("KeepingPut", "KeepingAdd", "ReadLeases", "InspectWindows", "DeleteAttached", "ReadConversion"),
-    "TryDeleteAttached",
+    *("TryDeleteAttached", "PeekAttachments"),
     *("LargeNamingPrewrite", "ExportWithLeases", "CopyingCommitRequest", "LockedCommitRequest"),
     *("EtcdWrite", "ExactCommit", "ExactCommitRequest", "PauseWrites"),
     *("PollWatches", "FindLeader"),

@@ -98,6 +98,7 @@ def reads_of(key):
         make("ScanHeads", scan, 0),
         make("ProbeScan", scan, False),
         make("ScanAttachments", scan),
+        make("PeekAttachments", scan),
         *[make(name, each, False) for name in ("FollowerQuery", "FollowerVersionedRead") for each in (read, scan)],
         make("Refresh", ID, 1, 1, 2, (key,), ()),
         make("Refresh", ID, 1, 1, 2, (), ((key, end),)),

@@ -10,10 +10,9 @@ from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.naming.batches import BATCH_KEYS, BatchSender, DeleteAttached, TryDeleteAttached
+from argosy.txn.leases.naming.pages import read_page
 from argosy.txn.leases.pacer import Pacer
 from argosy.txn.leases.records import AttachmentRow, attachment_span, is_attachable, record_key, unpack_record
-from argosy.txn.requests.read import ScanRequest
-from argosy.txn.requests.versioned import ScanAttachments
 
 UNPACED_KEYS_MAX: Final = 128  # A lease with fewer keys needs no turn.
 STRIPES_MAX: Final = 256
@@ -61,11 +60,8 @@ class Sweep:
         record = unpack_record((yield from snapshot.get(record_key(self.lease_id))))
         if record is None or not record.expired:
             return [], end
-        query = ScanAttachments(ScanRequest(start, end, snapshot.start_ts, limit, 0, False))
-        reply = yield from snapshot.state.query(start, lambda _: query)
-        page = [(*row, version) for row, version in zip(reply.response.rows, reply.versions, strict=True)]
-        rows = [row for row in page if is_attachable(row[1]) and row[1] < ETCD_SPACE]
-        return rows, min(reply.response.resume_key or end, end)
+        page = yield from read_page(snapshot, start, end, limit)
+        return [row for row in page.rows if is_attachable(row[1]) and row[1] < ETCD_SPACE], page.resume_key
 
     def _delete(self, rows: list[AttachmentRow]) -> Coro[None]:
         """Delete keys, and then their rows. A key that is passed over keeps its row for the next sweep."""

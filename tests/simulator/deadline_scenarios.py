@@ -13,6 +13,7 @@ from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.records import record_range_key
 from argosy.txn.leases.requests import StoreDeadlines
 from argosy.txn.leases.table import CHECKPOINT_SECONDS
+from tests.simulator.lateness_scenario import bound_lateness
 
 RIGHT_TIME = 1.8e9
 DAY = 86_400
@@ -121,3 +122,4 @@ def count_while_closed(seed):
 
 
 SCENARIOS = {"ttl-leaders": survive_leaders, "ttl-reboots": survive_reboots, "ttl-closed": count_while_closed}
+SCENARIOS["ttl-lateness"] = bound_lateness

@@ -423,6 +423,33 @@ def test_the_work_of_an_open_does_not_grow_with_the_expired_keys(next_run):
     assert work[1] < work[0] + 10 * (5_000 - 1_100)
 
 
+def test_the_work_of_an_open_does_not_grow_with_the_distant_leases(next_run):
+    def open_and_get():
+        with next_run(1, read_only=True) as db:
+            assert db.get("100") == b""
+
+    work = []
+    for hours in range(100, 150), range(150, 450):
+        with next_run(0) as db:
+            for each in hours:
+                db.put(str(each), "", ttl=each * HOUR)
+        open_and_get()
+        work.append(lines_of(open_and_get))
+    assert work[1] < work[0] + 20 * 300
+    with next_run(200 * HOUR + 600) as db:
+        assert [int(key) for key, _ in db.scan()] == list(range(201, 450))
+
+
+@pytest.mark.parametrize("clock_error", [-100 * HOUR, 0, 100 * HOUR, 1e10])
+def test_a_wrong_date_hides_no_lease_from_an_open(next_run, clock_error):
+    for hours, error in (10, 0), (5, clock_error), (50, clock_error), (60, 0):
+        with next_run(0) as db:
+            db._core.context.wall_clock = lambda error=error: time.time() + error
+            db.put(str(hours), "", ttl=hours * HOUR)
+    with next_run(20 * HOUR) as db:
+        assert [int(key) for key, _ in db.scan()] == [50, 60]
+
+
 def test_deleting_expired_keys_costs_no_more_than_writing_them():
     with argosy.open(":memory:") as db:
         fill_cache(db, 1)

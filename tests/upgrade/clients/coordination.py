@@ -68,6 +68,11 @@ class ExpiringKeys(Probe):
         self._deadlines[ttl] = time.monotonic() + ttl
         self._db.put(f"expiring/{self._name}/{ttl}", "", ttl=ttl)
 
+    def _fill_cache(self, tx: argosy.Transaction) -> None:
+        """Write enough keys for a sweep in stripes. The next step rewrites them while they expire."""
+        for number in range(150):
+            tx.put(f"expiring/{self._name}/cache/{number}", "", ttl=SHORT_SECONDS)
+
     def _has_expired(self, ttl: int) -> bool:
         is_gone = self._db.get(f"expiring/{self._name}/{ttl}") is None
         assert not is_gone or time.monotonic() >= self._deadlines[ttl], f"a key with a TTL of {ttl} s expired early"
@@ -75,11 +80,14 @@ class ExpiringKeys(Probe):
 
     def step(self, _attempt: Attempt) -> None:
         self._has_expired(LONG_SECONDS)
+        self._db.run(self._fill_cache)
         self._put(SHORT_SECONDS)
         wait_for("a key to expire", lambda: self._has_expired(SHORT_SECONDS), pause=0.5)
 
     def finish(self) -> None:
         wait_for("the key from the start to expire", lambda: self._has_expired(LONG_SECONDS), pause=0.5)
+        prefix = f"expiring/{self._name}/cache"
+        wait_for("the cache to expire", lambda: not list(self._db.scan(prefix + "/", prefix + "0")), pause=0.5)
         assert not self._has_expired(WHOLE_RUN_SECONDS)
 
 

@@ -127,15 +127,15 @@ def test_leases_belong_to_their_user(cluster, app):
 
 
 def test_an_add_with_a_ttl_is_retried_if_another_overtakes_it(cluster, app, monkeypatch):
-    named_lease = keeping._named_lease
+    named_lease = keeping.named_lease
 
     def read_before_another_add(*arguments):
-        monkeypatch.setattr(keeping, "_named_lease", named_lease)
+        monkeypatch.setattr(keeping, "named_lease", named_lease)
         found = yield from named_lease(*arguments)
         yield from keeping.add_keeping(app._core, b"app/calls", 1, keeping.Lifetime(ttl=5))
         return found
 
-    monkeypatch.setattr(keeping, "_named_lease", read_before_another_add)
+    monkeypatch.setattr(keeping, "named_lease", read_before_another_add)
     assert database_of(cluster, "app_writer").add("app/calls", ttl=600) == 2
     cluster.run_for(7)
     assert app.get("app/calls") is None

@@ -223,7 +223,7 @@ class BatchSender:
             result = yield from router.call(
                 first, kind(batch), self._timeout, follow_range_change=False, rpc_timeout=write_timeout(len(batch))
             )
-            reply = result.reply
+            reply: object = result.reply
             if type(reply) is Done:
                 return set()
             if reply is MOVED:

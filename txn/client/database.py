@@ -38,6 +38,7 @@ from argosy.txn.requests.read import ReadRequest
 
 BULK_BATCH_BYTES = 256 << 10  # keys and values per message of a bulk load
 BULK_BATCH_ROWS = 2_000  # rows per message of a bulk load
+EXPIRING_BATCH_ROWS = 200  # the same for rows with a TTL, which must be committed within the shortest one
 BULK_CONCURRENCY = 8
 GETS_REFUSED_SECONDS = 10.0  # how long reads take timestamps after a node of an earlier release has refused a get
 
@@ -356,9 +357,9 @@ class KvDatabase:
 
         Each transaction of the load is atomic, but the load as a whole is not. After OutcomeUnknown or Unavailable some
         rows may have been written; loading the same rows again is safe. If a key is repeated, either value may win.
-        `write` replaces the plain puts of each transaction.
+        For rows that expire, `write` replaces the plain puts of each transaction.
         """
-        batches = _batch_rows(rows)
+        batches = _batch_rows(rows, BULK_BATCH_ROWS if write is None else EXPIRING_BATCH_ROWS)
         workers = [self._bulk_worker(batches, write or _put_all) for _ in range(BULK_CONCURRENCY)]
         counts = yield from Gather(tuple(workers))
         return sum(counts)
@@ -391,13 +392,13 @@ def _put_all(rows: dict[bytes, bytes], transaction: KvTransaction) -> Coro[None]
     yield from ()
 
 
-def _batch_rows(rows: Iterable[Row]) -> Generator[dict[bytes, bytes], None, None]:
-    """Split rows into batches of at most BULK_BATCH_ROWS rows and about BULK_BATCH_BYTES bytes."""
+def _batch_rows(rows: Iterable[Row], rows_max: int) -> Generator[dict[bytes, bytes], None, None]:
+    """Split rows into batches of at most `rows_max` rows and about BULK_BATCH_BYTES bytes."""
     batch: dict[bytes, bytes] = {}
     size = 0
     for key, value in rows:
         check_value(value)
-        if batch and (len(batch) >= BULK_BATCH_ROWS or size + len(key) + len(value) > BULK_BATCH_BYTES):
+        if batch and (len(batch) >= rows_max or size + len(key) + len(value) > BULK_BATCH_BYTES):
             yield batch
             batch, size = {}, 0
         batch[key] = value

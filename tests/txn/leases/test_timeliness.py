@@ -159,3 +159,9 @@ def test_an_async_batch_takes_a_ttl(calm_network):
         assert 95 < await cluster.database.ttl("a") < 105
 
     argosy.testing.run(main, nodes=1, seed=1, library="asyncio")
+
+
+def test_a_batch_with_a_ttl_takes_small_transactions():
+    with argosy.open(":memory:") as db:
+        assert db.batch([(str(number), "") for number in range(1_000)], ttl=600) == 1_000
+        assert len({db.get_versioned(str(number))[1] for number in range(1_000)}) >= 5

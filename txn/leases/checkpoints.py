@@ -81,13 +81,20 @@ class LeaseClocks:
             return 0.0
         return (seen_ms - reading.boot_ms) / 1000 + self.now() - seen_at
 
+    def outlasts(self, checkpoint: Checkpoint, seconds: float) -> bool:
+        """Return whether the time of a checkpoint is counting down, and has more than `seconds` left."""
+        return 0 < self.seconds_since(checkpoint.reading) < checkpoint.remaining_ms / 1000 - seconds
+
 
 def stored_checkpoint(machine: RangeStateMachine, lease_id: int) -> Checkpoint | None:
     """Return the checkpoint of a lease, if it has one."""
     value = machine.mvcc.get_deadline(record_range_key(lease_id))
-    if value is None:
-        return None
-    *reading, remaining_ms = _CHECKPOINT.unpack(value)
+    return None if value is None else unpack_checkpoint(value)
+
+
+def unpack_checkpoint(row: bytes) -> Checkpoint:
+    """Decode the checkpoint at the end of a deadline row."""
+    *reading, remaining_ms = _CHECKPOINT.unpack_from(row, -_CHECKPOINT.size)
     return Checkpoint(Reading(*reading), remaining_ms)
 
 

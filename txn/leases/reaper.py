@@ -1,31 +1,40 @@
 """The background work of a leader that holds lease records: finding, expiring and cleaning up (E1, E4, E6, E8)."""
 
-from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
-from itertools import chain, islice
+from itertools import chain, product
 from math import inf
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import LEASE_NAMES_VERSION
-from argosy.ranges.base.keys import COORDINATION_SPACE, decode_key, encode_key
+from argosy.ranges.base.keys import COORDINATION_SPACE, DEADLINE_SUFFIX, decode_key, encode_key
 from argosy.ranges.base.messages import RangeNotReady
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.endings import ENDED_LEASES_MAX
 from argosy.ranges.state.state_machine import NO_OBSERVER, LeaderObserver, RangeStateMachine
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.leases.checkpoints import LeaseClocks
-from argosy.txn.leases.cleanup import Pacer, clean_up, read_versions
-from argosy.txn.leases.naming import earlier_clients
-from argosy.txn.leases.naming.conversion import convert_page
+from argosy.txn.leases.checkpoints import LeaseClocks, unpack_checkpoint
+from argosy.txn.leases.cleanup import Lane, clean_up, read_versions
+from argosy.txn.leases.legacy import earlier_clients
+from argosy.txn.leases.legacy.conversion import Converter
 from argosy.txn.leases.naming.ending import end_leases, is_worth_an_ending
-from argosy.txn.leases.records import LEASES_PER_MESSAGE_MAX, RECORDS_END, RECORDS_START, LeaseRecord, record_id
+from argosy.txn.leases.records import (
+    CONVERSION_KEY,
+    LEASES_PER_MESSAGE_MAX,
+    RECORDS_END,
+    RECORDS_START,
+    LeaseRecord,
+    record_id,
+    record_range_key,
+)
 from argosy.txn.leases.requests import ExpireLeases, StoreDeadlines, send_to
 from argosy.txn.leases.table import CHECKPOINT_SECONDS, LeaseCounters, LeaseEntry, LeaseTable, stored_record
+from argosy.txn.leases.window_ids import DATED_IDS, DISTANT_SECONDS
 from argosy.txn.protocol.config import TTL_SECONDS_MIN
 from argosy.txn.protocol.errors import OPERATION_ERRORS
+from argosy.txn.protocol.lease_names import is_window
 
 SCAN_PAGE_KEYS: Final = 1_000  # records that a new leader reads in one step
 # The shortest sleep of a reaper. Leases that become due within it share one step and one log entry.
@@ -33,10 +42,10 @@ REAP_INTERVAL_SECONDS: Final = 0.05
 RETRY_SECONDS: Final = 0.5
 SETTLE_POLL_SECONDS: Final = 0.001
 STALL_SECONDS: Final = 10.0
-CLEANUPS_MAX: Final = 16  # concurrent cleanups per range
-CONVERTED_PAGES_AT_OPEN: Final = 4
-CONVERSION_PAUSE_SECONDS: Final = 0.02  # between two pages
-CONVERSION_RETRY_SECONDS: Final = 5.0
+DEFERRAL_SECONDS: Final = 60.0  # An embedded node loads its distant leases this long after the open.
+_DATED_START: Final = encode_key(record_range_key(DATED_IDS.start))
+_DATED_END: Final = encode_key(record_range_key(DATED_IDS.stop))
+_CONVERSION_PREFIX: Final = encode_key(CONVERSION_KEY)  # Its deadline row is no checkpoint.
 
 
 class LeaseKeeper(LeaderObserver):
@@ -52,10 +61,9 @@ class LeaseKeeper(LeaderObserver):
         self._rate_error = rate_error
         self.is_held = False  # No cleanup begins, because an open may give the leases an ending instead.
         self._database: KvDatabase | None = None
-        self.pacer = Pacer()
+        self.lanes = {kind: Lane(*kind) for kind in product((False, True), repeat=2)}
         self.next_observer = NO_OBSERVER  # It learns of each leadership after this keeper.
-        self._is_converting = False
-        self._is_converted = False
+        self._converter = Converter(lambda: self.database)
         self._tables: list[LeaseTable] = []
 
     @property
@@ -78,7 +86,8 @@ class LeaseKeeper(LeaderObserver):
         ended: dict[LeaseTable, list[int]] = {}
         for table in self._tables:
             ended[table] = yield from _store_checkpoints(table)
-        if any(table.entries and table.machine.cluster_version >= LEASE_NAMES_VERSION for table in ended):
+        in_use = [table for table in ended if table.entries or table.has_deferred]
+        if any(table.machine.cluster_version >= LEASE_NAMES_VERSION for table in in_use):
             with suppress(*OPERATION_ERRORS):  # The ordinary cleanup takes over.
                 yield from self._end_many(ended, led_ranges)
         self.is_held = False
@@ -91,10 +100,9 @@ class LeaseKeeper(LeaderObserver):
         self, ended: dict[LeaseTable, list[int]], led_ranges: Callable[[], Iterable[RangeStateMachine]]
     ) -> Coro[None]:
         """Do a share of the conversion. If that is complete, and the leases have many keys, give them an ending."""
-        for _ in range(CONVERTED_PAGES_AT_OPEN):
-            self._is_converted = self._is_converted or (yield from convert_page(self.database))
+        is_converted = yield from self._converter.convert_at_open()
         lease_ids = sorted(chain.from_iterable(ended.values()))[:ENDED_LEASES_MAX]
-        if not self._is_converted or not is_worth_an_ending(list(led_ranges()), lease_ids):
+        if not is_converted or not is_worth_an_ending(list(led_ranges()), lease_ids):
             return
         for table, own_ids in ended.items():
             if not (yield from _await_records(table, own_ids, lambda record: record is None or record.expired)):
@@ -103,18 +111,8 @@ class LeaseKeeper(LeaderObserver):
 
     def start_conversion(self, machine: RangeStateMachine) -> Coro[None]:
         """Start the conversion in the background, if the cluster version allows it and it has not ended (rule E13)."""
-        is_due = not (self._is_converted or self._is_converting or self.is_held)
-        if is_due and machine.cluster_version >= LEASE_NAMES_VERSION:
-            self._is_converting = True
-            yield Spawn(self._convert())
-
-    def _convert(self) -> Coro[None]:
-        while not self._is_converted:
-            pause = CONVERSION_RETRY_SECONDS
-            with suppress(*OPERATION_ERRORS):
-                self._is_converted = yield from convert_page(self.database)
-                pause = CONVERSION_PAUSE_SECONDS
-            yield Sleep(pause)
+        if not self.is_held:
+            yield from self._converter.start(machine.cluster_version)
 
     def on_clock_reading(self, clock_id: int, milliseconds: int) -> None:
         """Remember the reading, by which this node can tell the age of that clock's checkpoints (rule E9)."""
@@ -153,7 +151,7 @@ class LeaseKeeper(LeaderObserver):
         table = LeaseTable(machine, self._clocks, self._rate_error, self.counters, self._start_reaper)
         leader_state.ttl_leases = table
         self._tables = [*[each for each in self._tables if each.is_current], table]
-        if next(_record_keys(machine, first, last), None) is not None:
+        if next(machine.mvcc.scan_keys(encode_key(first), encode_key(last)), None) is not None:
             table.is_loading = True
             machine.start_leader_task(_load_records(table))
 
@@ -164,11 +162,6 @@ class LeaseKeeper(LeaderObserver):
 
 def _record_span(machine: RangeStateMachine) -> tuple[bytes, bytes]:
     return max(machine.start, COORDINATION_SPACE + RECORDS_START), min(machine.end, COORDINATION_SPACE + RECORDS_END)
-
-
-def _record_keys(machine: RangeStateMachine, first: bytes, last: bytes) -> Iterator[bytes]:
-    for prefix, _, _ in machine.mvcc.scan_keys(encode_key(first), encode_key(last)):
-        yield decode_key(prefix)
 
 
 def _store_checkpoints(table: LeaseTable) -> Coro[list[int]]:
@@ -208,22 +201,43 @@ def _await_records(
 
 
 def _load_records(table: LeaseTable) -> Coro[None]:
-    """Add the records that the leader has inherited to its table, one page in each step."""
-    machine = table.machine
-    first, last = _record_span(machine)
-    while table.is_current:
-        keys = list(islice(_record_keys(machine, first, last), SCAN_PAGE_KEYS + 1))
-        for key in keys[:SCAN_PAGE_KEYS]:
-            if lease_id := record_id(key[1:]):
+    """Add the records that the leader has inherited to its table. A short run never loads the distant ones."""
+    yield from _load_pages(table, may_defer=table.clocks.is_alone())
+    table.is_loading = False
+    if table.has_deferred:
+        yield Sleep(DEFERRAL_SECONDS)
+        yield from _load_pages(table, may_defer=False)
+
+
+def _load_pages(table: LeaseTable, may_defer: bool) -> Coro[None]:
+    """Load one page in each step."""
+    first, last = map(encode_key, _record_span(table.machine))
+    while table.is_current and first < last:
+        prefixes, first = _scan_page(table, first, last, may_defer)
+        for prefix in prefixes:
+            if lease_id := record_id(decode_key(prefix)[1:]):
                 table.find(lease_id)
         # The replica starts a requested reaper only when it next handles a `Ready`, which an idle one never does.
-        for task in machine.background_tasks(table.now()):
+        for task in table.machine.background_tasks(table.now()):
             yield Spawn(task)
-        if len(keys) <= SCAN_PAGE_KEYS:
-            table.is_loading = False
-            return
-        first = keys[-1]
-        yield Sleep(0.0)
+        if first < last:
+            yield Sleep(0.0)
+
+
+def _scan_page(table: LeaseTable, first: bytes, last: bytes, may_defer: bool) -> tuple[list[bytes], bytes]:
+    """Return the encoded keys of the records to load, and the start of the next page."""
+    prefixes: list[bytes] = []
+    for count, (prefix, suffix, row) in enumerate(table.machine.mvcc.scan_keys(first, last)):
+        if count == SCAN_PAGE_KEYS:
+            return prefixes, prefix
+        is_checkpoint = suffix == DEADLINE_SUFFIX and prefix != _CONVERSION_PREFIX
+        if not (may_defer and is_checkpoint and table.clocks.outlasts(unpack_checkpoint(row), DISTANT_SECONDS)):
+            prefixes.append(prefix)
+            continue
+        table.has_deferred = True
+        if _DATED_START <= prefix < _DATED_END:  # The leases with later dates are not due either (rule E18).
+            return prefixes, _DATED_END
+    return prefixes, last
 
 
 class Reaper:
@@ -232,8 +246,6 @@ class Reaper:
     def __init__(self, table: LeaseTable, keeper: LeaseKeeper) -> None:
         self._table = table
         self._keeper = keeper
-        self._awaiting_cleanup: deque[tuple[int, LeaseEntry]] = deque()
-        self._cleaner_count = 0
 
     def run(self) -> Coro[None]:
         """Handle each lease when it is due."""
@@ -241,9 +253,7 @@ class Reaper:
         yield from self._keeper.start_conversion(table.machine)
         while table.is_current and table.entries:
             due = table.pop_due(LEASES_PER_MESSAGE_MAX)
-            versions = self._triage(due)
-            for _ in range(min(len(self._awaiting_cleanup), CLEANUPS_MAX - self._cleaner_count)):
-                yield Spawn(self._clean())
+            versions = yield from self._triage(due)
             if versions:
                 yield from self._expire_or_store(versions)
             if due or table.is_loading:
@@ -254,23 +264,26 @@ class Reaper:
         table.has_reaper = False
         table.clear()
 
-    def _triage(self, due: list[tuple[int, LeaseEntry]]) -> dict[int, int]:
+    def _triage(self, due: list[tuple[int, LeaseEntry]]) -> Coro[dict[int, int]]:
         """Queue the expired leases for cleanup, and return the record version of each lease that is still live."""
         table = self._table
         versions: dict[int, int] = {}
+        expired = []
         for lease_id, entry in due:
             record, version = stored_record(table.machine, lease_id)
             if record is None:  # A client has cleaned up.
                 del table.entries[lease_id]
             elif record.expired:
                 entry.expired = True
-                self._awaiting_cleanup.append((lease_id, entry))
+                expired.append((lease_id, entry))
             else:
                 entry.expired = False
                 versions[lease_id] = version
                 seconds_left = entry.deadline - table.now()
                 pause = seconds_left if 0 < seconds_left < RETRY_SECONDS else RETRY_SECONDS
                 table.schedule(lease_id, entry, table.now() + pause)
+        if expired:
+            yield Spawn(self._queue_cleanups(expired))
         return versions
 
     def _expire_or_store(self, versions: dict[int, int]) -> Coro[None]:
@@ -281,28 +294,39 @@ class Reaper:
         table, now = self._table, self._table.now()
         ended = tuple(sorted([lease_id for lease_id in versions if table.entries[lease_id].deadline <= now]))
         others = tuple(sorted(versions.keys() - ended))
-        if ended:
-            yield send_to(table.machine, ExpireLeases(ended, tuple([versions[lease_id] for lease_id in ended]), False))
+        together = {}
+        for lease_id in ended:
+            if table.machine.mvcc.get_intent(record_range_key(lease_id)) is None:
+                together[lease_id] = versions[lease_id]
+            else:  # The command waits for the intent, whose transaction may depend on an unavailable range.
+                yield Spawn(self._expire({lease_id: versions[lease_id]}))
+        if together:
+            yield from self._expire(together)
         if others and table.machine.cluster_version >= StoreDeadlines.since:
             yield send_to(table.machine, StoreDeadlines(others))
         else:
             for entry in filter(None, map(table.entries.get, others)):
                 entry.checkpoint_at = now + CHECKPOINT_SECONDS
 
-    def _clean(self) -> Coro[None]:
-        table = self._table
-        self._cleaner_count += 1
+    def _expire(self, versions: dict[int, int]) -> Coro[None]:
+        yield send_to(self._table.machine, ExpireLeases(tuple(versions), tuple(versions.values()), False))
+
+    def _queue_cleanups(self, expired: list[tuple[int, LeaseEntry]]) -> Coro[None]:
         while self._keeper.is_held:
             yield Sleep(SETTLE_POLL_SECONDS)
-        while self._awaiting_cleanup and table.is_current:
-            lease_id, entry = self._awaiting_cleanup.popleft()
-            if stored_record(table.machine, lease_id)[0] is not None:
-                with suppress(*OPERATION_ERRORS):
-                    yield from clean_up(self._keeper.database, lease_id, self._keeper.pacer)
-            if not table.is_current or table.entries.get(lease_id) is not entry:
-                continue
-            if stored_record(table.machine, lease_id)[0] is None:
-                del table.entries[lease_id]
-            else:  # The next triage drops the entry, or tries again.
-                table.schedule(lease_id, entry, table.now() + RETRY_SECONDS)
-        self._cleaner_count -= 1
+        for lease_id, entry in expired:
+            lane = self._keeper.lanes[is_window(lease_id), entry.has_failed]
+            yield from lane.cleanups.submit(self._clean(lease_id, entry, lane))
+
+    def _clean(self, lease_id: int, entry: LeaseEntry, lane: Lane) -> Coro[None]:
+        table = self._table
+        if table.is_current and stored_record(table.machine, lease_id)[0] is not None:
+            with suppress(*OPERATION_ERRORS):
+                yield from clean_up(self._keeper.database, lease_id, lane)
+        if not table.is_current or table.entries.get(lease_id) is not entry:
+            return
+        if stored_record(table.machine, lease_id)[0] is None:
+            del table.entries[lease_id]
+        else:  # The next triage drops the entry, or tries again.
+            entry.has_failed = True
+            table.schedule(lease_id, entry, table.now() + RETRY_SECONDS)

@@ -42,6 +42,8 @@ KEY_HASH_BYTES: Final = 16
 
 _RECORD: Final = Struct(">?Q")
 
+AttachmentRow = tuple[bytes, bytes, int]  # the row's key, the attached range key, and the row's version
+
 
 class LeaseRecord(NamedTuple):
     """The value of a record. It is written live, rewritten once as expired, and then deleted."""
@@ -123,6 +125,12 @@ def check_ttl(ttl: object) -> float:
     if not TTL_SECONDS_MIN <= ttl <= TTL_SECONDS_MAX:
         raise BadInput(f"ttl must be at least {TTL_SECONDS_MIN} second and at most ten years, not {ttl!r}")
     return float(ttl)
+
+
+def check_key_ttl(ttl: object) -> float:
+    """Return the TTL of a key like `check_ttl`, but round up what is left of a last second."""
+    seconds = to_seconds(ttl)
+    return check_ttl(TTL_SECONDS_MIN if isinstance(seconds, float) and 0 < seconds < TTL_SECONDS_MIN else seconds)
 
 
 def check_lease_id(lease_id: object) -> int:

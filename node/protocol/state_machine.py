@@ -279,6 +279,11 @@ class StateMachine(Protocol):
     may_have_tasks: bool  # While this is False, `background_tasks` need not be called.
 
     @property
+    def size(self) -> int:
+        """The approximate bytes of a snapshot, or 0 if they are not counted."""
+        ...
+
+    @property
     def membership_locked(self) -> bool:
         """Whether membership changes are forbidden because a merge depends on the current members."""
         ...

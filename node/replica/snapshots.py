@@ -7,6 +7,7 @@ The core then sends a `SnapshotOffer`, and the follower restores the chunks that
 from collections import defaultdict, deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from argosy.node.base.config import (
     CONCURRENT_SNAPSHOTS_MAX,
@@ -36,9 +37,16 @@ from argosy.node.raft.progress import Progress, ProgressState
 from argosy.node.replica.context import PeerConnections, StoreContext
 from argosy.node.replica.lifecycle import ReplicaManager, initialized_replicas
 from argosy.node.replica.replica import Replica
-from argosy.node.replica.snapshot_pacing import BURST_BYTES_MIN, Bursts, decode_position
+from argosy.node.replica.snapshot_pacing import BURST_BYTES_MIN, FIRST_BURST_BYTES, Bursts, decode_position
 from argosy.node.storage.disk.space import disk_monitor_of
 from argosy.node.storage.state.chunk_file import ChunkFile
+
+
+class _Lane(NamedTuple):
+    """The snapshots that share a queue and a limit."""
+
+    node: int
+    is_small: bool
 
 
 @dataclass(eq=False, slots=True)
@@ -50,6 +58,11 @@ class _OutgoingSnapshot:
     follower: int
     node: int  # The follower's node.
     span: tuple[bytes, bytes] = (b"", b"")  # The span that is exported.
+    is_small: bool = False
+
+    @property
+    def lane(self) -> _Lane:
+        return _Lane(self.node, self.is_small)
 
 
 @dataclass(slots=True)
@@ -77,7 +90,8 @@ class SnapshotManager:
        after the follower's node has answered a request that was sent after the previous one.
     4. At most CONCURRENT_SNAPSHOTS_MAX snapshots go to one node at a time, because a returning node may need one for
        every range and holds them in memory. The limit is per node, so a node that cannot restore anything, such as one
-       with a full disk, delays no other node.
+       with a full disk, delays no other node. Small ranges have a limit of their own, so that they never
+       wait for a long copy.
     5. A range's snapshot that does not fit on the disk is rejected. Its commit would block all later ones, including
        those that free space. The leader pauses before a snapshot that exceeds the room which the node reports.
     """
@@ -100,8 +114,8 @@ class SnapshotManager:
         self._replicas = replicas
         self._state = state
         self._exports: dict[int, _OutgoingSnapshot] = {}  # By export id.
-        self._queued: defaultdict[int, deque[_OutgoingSnapshot]] = defaultdict(deque)  # By target node.
-        self._active_nodes: list[int] = []  # The target node of each snapshot in progress.
+        self._queued: defaultdict[_Lane, deque[_OutgoingSnapshot]] = defaultdict(deque)
+        self._active_lanes: list[_Lane] = []  # The lane of each snapshot in progress.
         self._last_export_id = 0
         self._incoming: dict[int, _IncomingSnapshot] = {}
         self._restoring: dict[int, tuple[EntryId, Configuration, list[int]]] = {}
@@ -109,31 +123,32 @@ class SnapshotManager:
     def queue_snapshot(self, replica: Replica, follower: int) -> None:
         """Queue a snapshot for a follower, and start its export if the limit for the follower's node allows."""
         outgoing = _OutgoingSnapshot(replica, replica.raft.term, follower, replica.node_of(follower))
+        outgoing.is_small = replica.machine is not None and replica.machine.size < FIRST_BURST_BYTES
         if replica.group_id == PD_GROUP_ID:
-            self._queued[outgoing.node].appendleft(outgoing)
+            self._queued[outgoing.lane].appendleft(outgoing)
         else:
-            self._queued[outgoing.node].append(outgoing)
-        self._start_queued(outgoing.node)
+            self._queued[outgoing.lane].append(outgoing)
+        self._start_queued(outgoing.lane)
 
-    def _start_queued(self, node: int) -> None:
-        """Start the queued snapshots for a node, up to the limit. The placement driver's snapshot is exempt from it."""
-        queue, store = self._queued[node], self._store
+    def _start_queued(self, lane: _Lane) -> None:
+        """Start the queued snapshots of a lane, up to the limit. The placement driver's snapshot is exempt from it."""
+        queue, store = self._queued[lane], self._store
         limit = 1 if store.settings.memory_scale < TIGHT_SCALE else CONCURRENT_SNAPSHOTS_MAX
-        while queue and (self._active_nodes.count(node) < limit or queue[0].replica.group_id == PD_GROUP_ID):
+        while queue and (self._active_lanes.count(lane) < limit or queue[0].replica.group_id == PD_GROUP_ID):
             outgoing = queue.popleft()
             replica = outgoing.replica
-            if store.settings.leases and not replica.raft.support.is_live(node, store.now):
+            if store.settings.leases and not replica.raft.support.is_live(lane.node, store.now):
                 # The node may be down, and other snapshots would queue behind its timeout.
                 self._report_sent(outgoing, None)
             elif self._is_wanted(outgoing):
                 assert replica.machine is not None, "a leader must have a state machine"
-                self._active_nodes.append(node)
+                self._active_lanes.append(lane)
                 self._last_export_id += 1
                 self._exports[self._last_export_id] = outgoing
                 outgoing.span = replica.machine.span()
                 self._state.export_snapshot(self._last_export_id, replica.group_id, *outgoing.span)
         if not queue:
-            del self._queued[node]
+            del self._queued[lane]
 
     def on_exported(self, event: SnapshotExported) -> None:
         """Start sending a snapshot whose export has finished."""
@@ -148,8 +163,8 @@ class SnapshotManager:
             self._report_sent(outgoing, None)
         else:
             yield from self._send_chunks(outgoing, base, export)
-        self._active_nodes.remove(outgoing.node)
-        self._start_queued(outgoing.node)
+        self._active_lanes.remove(outgoing.lane)
+        self._start_queued(outgoing.lane)
 
     def _may_not_fit(self, outgoing: _OutgoingSnapshot, export: SnapshotExported) -> Coro[bool]:
         """Return whether an export exceeds the room that the follower's node has last reported."""

@@ -127,6 +127,7 @@ class ClusterCatalog:
         self._node = node
         self._configuration: Configuration = EMPTY_CONFIGURATION
         self.frozen_merge_id, self.membership_locked = 0, False  # constant for this group
+        self.size = 0
         self.may_have_tasks = True  # `background_tasks` also advances the leader's clock.
         # The maximum age of a stale read, and the retention period of old versions.
         self.max_staleness_seconds = self.retention_seconds = STALENESS_SECONDS_MAX

@@ -42,6 +42,7 @@ class EchoMachine:
 
     configuration = TWO_VOTERS
     frozen_merge_id = 0
+    size = 0
     membership_locked = False
     may_have_tasks = False
 

@@ -86,7 +86,7 @@ def test_snapshot_ends_when_its_follower_leaves_the_group() -> None:
     replica.raft.leader_state.set_configuration(replica.raft.configuration, 1)
     effects = node.step(Frame(CONN_ID, FrameKind.REPLIES, ((request_id, encode(NotLeader(GROUP, 2))),)))
     assert not chunk_positions(effects)
-    assert not node.store.snapshots._active_nodes
+    assert not node.store.snapshots._active_lanes
 
 
 def test_export_of_uninitialized_state_is_not_sent() -> None:
@@ -97,7 +97,7 @@ def test_export_of_uninitialized_state_is_not_sent() -> None:
     node.store.snapshots.queue_snapshot(replica, 1)
     replica.machine.span_of_state = unpack_range_state  # A range's decoder rejects an empty state.
     assert not chunk_positions(node.step(SnapshotExported(1, 0, encode_replica_state(2, EMPTY_CONFIGURATION, b""), ())))
-    assert not node.store.snapshots._active_nodes
+    assert not node.store.snapshots._active_lanes
 
 
 @pytest.mark.parametrize(("is_live", "others", "kept"), [(False, 0, 10), (True, 0, 40), (False, 63, 5), (True, 63, 5)])
@@ -160,6 +160,18 @@ def test_small_retained_log_takes_no_retention_budget() -> None:
         node.store.replicas.on_state_flushed(GROUP, last)
         assert raft.log.base.index == before
         assert node.store.replicas._lagging[False] == ({GROUP: None} if is_lagging else {})
+
+
+def test_small_snapshots_pass_large_ones_and_have_their_own_limit() -> None:
+    node, export_ids = Node(), []
+    replica = become_leader(node)
+    replica.raft.leader_state.set_configuration(TWO_VOTERS, 1)
+    node.state.export_snapshot = lambda export_id, *span: export_ids.append(export_id)  # type: ignore[method-assign]
+    for size in (8 << 20, 0):
+        replica.machine.size = size
+        for _ in range(CONCURRENT_SNAPSHOTS_MAX + 1):
+            node.store.snapshots.queue_snapshot(replica, 1)
+    assert len(export_ids) == 2 * CONCURRENT_SNAPSHOTS_MAX
 
 
 def test_concurrent_snapshots_are_limited_per_node() -> None:

@@ -81,6 +81,7 @@ class ScriptedMachine:
 
     configuration: Configuration | None = None
     frozen_merge_id = 0
+    size = 0
     membership_locked = False
     may_have_tasks = True
 

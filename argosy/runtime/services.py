@@ -28,7 +28,7 @@ from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.ending import EndTxn, TxnEnder
 from argosy.txn.gc.hold_service import HoldService
 from argosy.txn.placement.follower import STALE_RULES, RuleFollower
-from argosy.txn.placement.messages import ExportRules, GetStoragePlacement
+from argosy.txn.placement.messages import ExportRules, GetStoragePlacement, StoragePlacement
 from argosy.txn.placement.service import answer
 from argosy.txn.size_limits.monitor import enforce_sizes, monitor_sizes
 from argosy.txn.watch.endpoint import WatchEndpoint
@@ -97,10 +97,13 @@ class NodeServices:
         if not is_current:
             return Refused(STALE_RULES, retryable=True)
         unreadable = () if self._placement_follower is None else self._placement_follower.unreadable
-        return answer(context.catalog, request.message, unreadable)
+        reply = answer(context.catalog, request.message, unreadable)
+        if isinstance(reply, StoragePlacement) and reply.is_outside:  # The rule may have yet to gain the storage.
+            yield Spawn(self._rule_follower().poll(context))
+        return reply
 
     def _rule_follower(self) -> RuleFollower:
-        self._placement_follower = self._placement_follower or RuleFollower(self._router)
+        self._placement_follower = self._placement_follower or RuleFollower(self._router, self._controller.execute)
         return self._placement_follower
 
     def on_heartbeat_response(self, response: NodeHeartbeatResponse) -> None:

@@ -13,14 +13,23 @@ from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.sql_layout import id_end
 from argosy.ranges.placement.controller.leader_context import LeaderContext
-from argosy.ranges.placement.protocol.config import RULE_SPANS_MAX
+from argosy.ranges.placement.controller.new_storage import Execute, place_new_storage
+from argosy.ranges.placement.protocol.config import OPERATOR_BUDGET, RULE_SPANS_MAX
 from argosy.ranges.placement.protocol.rules import PlacementRule, RemovePlacementRule, SetRuleSpans
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction, Row
 from argosy.txn.gc.dropped_tables import LEASE_PREFIX
-from argosy.txn.placement.subjects import DROPPED, INCOMPLETE, SqlSubject, sql_name, sql_subject, storage_spans
+from argosy.txn.placement.subjects import (
+    DROPPED,
+    INCOMPLETE,
+    SqlSubject,
+    gained_starts,
+    sql_name,
+    sql_subject,
+    storage_spans,
+)
 from argosy.txn.placement.tables import DatabaseTables
 from argosy.txn.protocol.drop_markers import DROP_MARKER_PREFIX, PREFIX_END, is_storage
 from argosy.txn.sql_catalog.databases import database_names
@@ -75,7 +84,8 @@ class RuleFollower:
     `unreadable` has the subjects of the rules which that update left as they were, because of a damaged descriptor.
     """
 
-    def __init__(self, router: Router) -> None:
+    def __init__(self, router: Router, execute: Execute) -> None:
+        self._execute = execute
         self.unreadable: tuple[bytes, ...] = ()
         self._router = router
         self._database = KvDatabase(router, SQL_SPACE)
@@ -144,6 +154,9 @@ class RuleFollower:
                 command = self._change(rule, subject, names.get(subject.database_id), unlisted)
                 if command and (yield from context.call_pd(command)) != Done():
                     return False
+                if isinstance(command, SetRuleSpans):
+                    for key in gained_starts(rule.spans, command.spans)[-OPERATOR_BUDGET:]:
+                        yield Spawn(place_new_storage(context, key, self._execute))
                 if not subject.table_id:
                     yield Sleep(0.0)  # A database can have many tables.
         self.unreadable = tuple(each.encoded for each in rules if each.database_id not in readable)

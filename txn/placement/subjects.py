@@ -55,6 +55,14 @@ def storage_spans(prefixes: Iterable[bytes]) -> tuple[Span, ...]:
     return tuple(spans.spans())
 
 
+def gained_starts(before: tuple[Span, ...], after: tuple[Span, ...]) -> list[bytes]:
+    """Return the first key of each span that a rule has gained, in order."""
+    replaced = SpanSet()
+    for start, end in sorted(set(before).difference(after)):
+        replaced.add(start, end)
+    return [start for span in sorted(set(after).difference(before)) for start, _ in replaced.gaps(*span)]
+
+
 def joined_spans(rules: Iterable[PlacementRule]) -> tuple[Span, ...]:
     """Return the union of some rules' spans."""
     spans = SpanSet()

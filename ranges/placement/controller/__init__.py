@@ -3,6 +3,7 @@
 - `controller`: the scheduling loop and the execution of operators.
 - `vitals`: the disk space and delays that heartbeats report.
 - `history`: the recent operators and their reasons.
+- `new_storage`: the immediate split and move of a span that a rule has gained.
 - `pacing`: the pauses between scheduling rounds and between polls.
 - `leader_context`: sending of requests on behalf of one leadership term.
 - `admin`: validation of admin requests to split, merge and move ranges.

@@ -54,6 +54,7 @@ from argosy.ranges.placement.protocol.decommission import AdminNodeOperation, Ge
 from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.messages import AllocateGroup, AllocateGroupResponse, PutDescriptors
 from argosy.ranges.placement.protocol.rules import GetPlacementPlan, ListPlacementRules
+from argosy.ranges.placement.scheduler.goals import Reason
 from argosy.ranges.placement.scheduler.health import alive_nodes
 from argosy.ranges.placement.scheduler.nodes.distance import Distances
 from argosy.ranges.placement.scheduler.obstacles import obstacles
@@ -128,8 +129,8 @@ class OperatorController:
             return
         cluster_view.observe_load()
         operators = schedule(cluster_view)
-        for operator, reason in operators.items():
-            yield Spawn(_contained(self.execute(context, operator, reason)))
+        for operator, (reason, text) in operators.items():
+            yield Spawn(_contained(self.execute(context, operator, reason, text)))
         yield from self._decommissioner.remove_empty_nodes(context)
         yield from wait_for_next_round(cluster_view, list(operators))
 
@@ -183,11 +184,15 @@ class OperatorController:
             f"the change to range {operator.group_id} was not confirmed; run `argosy ranges` to check its state"
         )
 
-    def execute(self, context: LeaderContext, operator: Operator, reason: str = "requested by a client") -> Coro[bool]:
+    def execute(
+        self, context: LeaderContext, operator: Operator, reason: Reason = Reason.REQUEST, text: str = ""
+    ) -> Coro[bool]:
         """Execute one operator, and return whether it is known to have succeeded."""
         before = context.placement(operator.group_id) or Placement(())
-        entry = self.history.begin(operator, before, reason, context.catalog.now)
+        entry = self.history.begin(operator, before, text or reason.text, context.catalog.now)
         targets = _target_placements(context, operator)
+        if set((targets[operator.group_id] or before).voters).difference(before.voters):
+            context.catalog.cluster_view.copies[operator.group_id] = reason
         done = yield from self._run_exclusively(context, operator, targets, self._dispatch(context, operator))
         # The placement driver's own transfer ends the term in which it could be confirmed.
         has_handed_over = (
@@ -218,12 +223,13 @@ class OperatorController:
             cluster_view.begin_operator(group_id, target, operator)
         done = yield from _contained(action)
         for group_id in targets if context.is_current else ():
+            was_cancelled = group_id in cluster_view.cancelled
             cluster_view.end_operator(group_id, done)
             if done and not needs_cooldown:
                 # The catalog already holds both sides, so there is no heartbeat to wait for.
                 cluster_view.record_split(group_id)
             else:
-                short_cooldown = done or (yields_to_repair and _has_failing_voter(context, group_id))
+                short_cooldown = done or was_cancelled or (yields_to_repair and _has_failing_voter(context, group_id))
                 yield Spawn(
                     _release_after(context, group_id, COOLDOWN_SECONDS if short_cooldown else FAILURE_COOLDOWN_SECONDS)
                 )
@@ -304,10 +310,11 @@ class OperatorController:
             progress = yield from context.call_leader(group_id, GetProgress())
             if not context.is_current or not _has_voters(context, group_id, placement.voters):
                 return False
-            if not context.catalog.permits(group_id, added):
+            if not context.catalog.permits(group_id, added) or group_id in context.catalog.cluster_view.cancelled:
                 break
             if type(progress) is ProgressResponse and _has_caught_up(progress, added):
                 context.catalog.cluster_view.record_catch_up(added, context.catalog.now - started_at)
+                context.catalog.cluster_view.copies.pop(group_id, None)
                 return True
             if type(progress) is ProgressResponse and not set(added).isdisjoint(progress.copying_to):
                 copied_at = min(context.catalog.now, copy_deadline)
@@ -335,14 +342,14 @@ class OperatorController:
             return placement.voters
         nodes = context.catalog.refresh_view().nodes
         rank = context.catalog.cluster_view.topology.under(placement.policy).leader_rank
-        old_voters, staying = placement.voters, [node for node in voters if node in placement.voters and node in nodes]
+        alive = alive_nodes(context.catalog.cluster_view)
+        old_voters, staying = placement.voters, [node for node in voters if node in placement.voters and node in alive]
         if not staying:
-            # None of the current voters remains, so both the old and the new members vote temporarily.
+            # None of the live voters remains, so both the old and the new members vote temporarily.
             old_voters = tuple(sorted({*placement.voters, *voters}))
             if not (yield from self._change_members(context, group_id, placement.voters, old_voters, ())):
                 return ()
             staying = list(voters)
-        alive = alive_nodes(context.catalog.cluster_view)
         staying.sort(key=lambda node: (nodes[node].silent_seconds, node))
         conditions = context.catalog.cluster_view.conditions()
         new_leader = min(staying, key=lambda node: (node not in alive, not conditions[node].is_steady, rank(node)))
@@ -497,8 +504,10 @@ def _contained(action: Coro[bool]) -> Coro[bool]:
 
 
 def _release_after(context: LeaderContext, group_id: int, seconds: float) -> Coro[None]:
+    cooldowns = context.catalog.cluster_view.cooldowns
+    cooldowns[group_id] = token = object()
     yield Sleep(seconds)
-    if context.is_current:
+    if context.is_current and cooldowns.get(group_id) is token:
         context.catalog.cluster_view.release(group_id)
 
 

@@ -195,6 +195,7 @@ ALL_SPAN_BYTES_MAX = 4 << 20
 RULE_DEPTH_MAX = 16  # the rules that cover one key. Every bound lists them.
 RULE_SITES_MAX = 100  # combinations of required labels and preferred leaders. Each needs a search for the best nodes.
 REPORT_WAIT_SECONDS = 120.0  # the same as REPEAT_WAIT_SECONDS, for a plan or a list of rules
+NEW_STORAGE_SECONDS = 30.0  # how long new storage is placed outside the scheduler's rounds (rule PL6)
 SETTLED_SECONDS = 30.0  # how long a futile search for a better balance is not repeated (rule PL5)
 DISTANT_SECONDS = 0.02  # the least round trip to a distant region
 DEMAND_WINDOW_SECONDS = 20.0  # Demand is counted in windows of this length, in which a client reports twice.

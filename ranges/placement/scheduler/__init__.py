@@ -1,5 +1,6 @@
 """The scheduler, which derives operators from a view of the cluster without doing any I/O.
 
+- `goals`: the order of the goals, and the reasons for operators.
 - `policy`: the scheduling rules and their order.
 - `replica_balance`: the rules that make room, and even out bytes and replicas.
 - `nodes`: the condition of each node.

@@ -29,6 +29,7 @@ from argosy.ranges.placement.protocol.config import (
     USUAL_RANGE_BYTES,
 )
 from argosy.ranges.placement.protocol.messages import ClusterSettings
+from argosy.ranges.placement.scheduler.goals import Reason
 from argosy.ranges.placement.scheduler.load.view import LoadView, RangeLoad
 from argosy.ranges.placement.scheduler.merge_candidates import MergeCandidates
 from argosy.ranges.placement.scheduler.nodes.condition import Condition, condition_of
@@ -79,6 +80,9 @@ class ClusterView:
         self.target_placements: dict[int, Placement] = {}
         self.operator_costs: dict[int, int] = {}  # the cost of each group that is being changed
         self.operators: dict[int, Operator] = {}  # the running operators, for status reports
+        self.copies: dict[int, Reason] = {}  # the groups whose operator has yet to fill its learners, oldest first
+        self.cancelled: set[int] = set()  # the groups whose operator must give up its copy
+        self.cooldowns: dict[int, object] = {}  # a token for the present cooldown of each group
         self.quarantined: dict[int, set[int]] = {}  # the nodes on which a member of each group is damaged
         self.inconsistent: set[int] = set()  # the groups whose replicas differ without a majority
         self._interner = Interner[Any]()  # member lists, placements and statistics
@@ -351,6 +355,9 @@ class ClusterView:
             self.overloaded,
             self.operator_costs,
             self.operators,
+            self.copies,
+            self.cancelled,
+            self.cooldowns,
         ):
             table.clear()
         self.merge_candidates.clear()
@@ -411,11 +418,19 @@ class ClusterView:
             if node not in voters and view is not None and view.state == "up" and view.is_responsive:
                 self.load.record_departure(group_id, node)
 
+    def cancel_copy(self, group_id: int, reason: Reason) -> None:
+        """Tell the group's operator to give up its copy, if it has one that `reason` outranks (rule GO2)."""
+        if group_id in self.copies and reason.outranks(self.copies[group_id]):
+            del self.copies[group_id]
+            self.cancelled.add(group_id)
+
     def end_operator(self, group_id: int, done: bool) -> None:
         """Record the end of an operator. The group stays reserved until `release`, so that heartbeats can catch up."""
         assert group_id in self.target_placements, f"group {group_id} has no operator"
         del self.operator_costs[group_id]
         self.operators.pop(group_id, None)
+        self.copies.pop(group_id, None)
+        self.cancelled.discard(group_id)
         if not done:
             self.space.reservations.pop(group_id, None)
             self.target_placements[group_id] = self.placement(group_id) or Placement(())
@@ -424,6 +439,7 @@ class ClusterView:
     def release(self, group_id: int) -> None:
         """Index the group under its actual placement again, and allow new operators on it."""
         self.target_placements.pop(group_id, None)
+        self.cooldowns.pop(group_id, None)
         self.space.reservations.pop(group_id, None)
         self._refresh(group_id)
 

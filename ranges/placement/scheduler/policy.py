@@ -11,6 +11,7 @@ A round costs time in proportion to the work to do: about 1 ms for an idle clust
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain, islice, product
 from math import inf
+from typing import NamedTuple
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.protocol.config import (
@@ -24,6 +25,7 @@ from argosy.ranges.placement.protocol.config import (
     SETTLED_SECONDS,
 )
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
+from argosy.ranges.placement.scheduler.goals import Reason
 from argosy.ranges.placement.scheduler.load.rule import balance_load
 from argosy.ranges.placement.scheduler.nodes.condition import HEALTHY
 from argosy.ranges.placement.scheduler.operators import Operator, RemoveDamaged, SplitBySize
@@ -38,32 +40,38 @@ from argosy.ranges.placement.scheduler.replica_balance import (
 from argosy.ranges.placement.scheduler.topology import Penalty
 
 Rule = Callable[[ProjectedView], Iterator[Operator]]
-PREFER_PURPOSE = "follow --prefer-leaders"
 
 
-def schedule(cluster_view: ClusterView) -> dict[Operator, str]:
+class Explanation(NamedTuple):
+    """The reason for an operator, and the sentence that the history shows."""
+
+    reason: Reason
+    text: str
+
+
+def schedule(cluster_view: ClusterView) -> dict[Operator, Explanation]:
     """Return the operators to start now with their reasons, most urgent first. Of the view, only `settled` changes."""
     projection = ProjectedView(cluster_view)
     if (handover := _leave_sick_node(projection)) is not None:
-        return {handover: _explain(projection, handover, "evict leaders")}
-    operators: dict[Operator, str] = {}
+        return {handover: _explain(projection, handover, Reason.EVICTION)}
+    operators: dict[Operator, Explanation] = {}
     budget = OPERATOR_BUDGET - sum(cluster_view.operator_costs.values())
     circumstances = _circumstances(projection)
     skipped = SEARCHING_RULES if circumstances is not None and circumstances == cluster_view.settled else ()
-    for rule, rule_budget, purpose in SCHEDULING_RULES:
+    for rule, rule_budget, reason in SCHEDULING_RULES:
         if rule in skipped:
             continue
         candidates, reserved_budget = rule(projection), max(0, budget - rule_budget)
         while budget > reserved_budget and (operator := next(candidates, None)) is not None:
-            operators[operator] = _explain(projection, operator, purpose)
+            operators[operator] = _explain(projection, operator, reason)
             budget -= cluster_view.operator_cost(operator.group_id)
         if rule is repair:  # Moving a replica of an inconsistent group would destroy one of the differing copies.
             projection.reserved |= cluster_view.inconsistent
     transfers = (
-        (operator, purpose) for rule, purpose in LEADER_RULES if rule not in skipped for operator in rule(projection)
+        (operator, reason) for rule, reason in LEADER_RULES if rule not in skipped for operator in rule(projection)
     )
-    for operator, purpose in islice(transfers, LEADER_TRANSFERS_MAX):
-        operators[operator] = _explain(projection, operator, purpose)
+    for operator, reason in islice(transfers, LEADER_TRANSFERS_MAX):
+        operators[operator] = _explain(projection, operator, reason)
     cluster_view.settled = None if operators else circumstances
     return operators
 
@@ -76,18 +84,20 @@ def _circumstances(projection: ProjectedView) -> object:
     return projection.index.revision, projection.conditions, view.settings, view.now // SETTLED_SECONDS
 
 
-def _explain(projection: ProjectedView, operator: Operator, purpose: str) -> str:
-    """Return a rule's purpose, with the condition of each unwell node that the operator takes something from."""
+def _explain(projection: ProjectedView, operator: Operator, reason: Reason) -> Explanation:
+    """Return a rule's reason, with the condition of each unwell node that the operator takes something from."""
     before = projection.cluster_view.placement(operator.group_id) or Placement(())
     after = projection.target_placements.get(operator.group_id, before)
     sources = set(before.voters) - set(after.voters) or {before.leader} - {after.leader}
     conditions = [(node, projection.conditions.get(node, HEALTHY)) for node in sorted(sources)]
     topology = projection.topology.under(before.policy)
-    if purpose == PREFER_PURPOSE and not topology.preferences:
-        purpose = "lead near the placement driver"
+    shown = reason
+    if reason is Reason.PREFERENCE and not topology.preferences:
+        shown = Reason.NEAR_DRIVER
     if before.voters != after.voters and after.voters and not all(map(topology.permits, sources)):
-        purpose = "move to the required labels"
-    return "; ".join([purpose, *[each.describe(node) for node, each in conditions if each is not HEALTHY]])
+        shown = Reason.LABELS
+    findings = [each.describe(node) for node, each in conditions if each is not HEALTHY]
+    return Explanation(reason, "; ".join([shown.text, *findings]))
 
 
 def _leave_sick_node(projection: ProjectedView) -> Operator | None:
@@ -247,7 +257,7 @@ def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
         yield from _relay_leaders(projection, tolerance)
 
 
-# The rules in order of priority, each with its share of the operator budget and its purpose.
+# The rules in order of priority, each with its share of the operator budget and its reason.
 #
 # - Repair comes first, because one more failure can turn a missing replica into lost data.
 # - A large range is slow to move, so it is split before it is moved.
@@ -257,26 +267,26 @@ def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
 # - Merges wait until everything else is in order.
 #
 # Leadership transfers follow the replicas and copy no data, so `schedule` adds them last, with a separate limit.
-SCHEDULING_RULES: tuple[tuple[Rule, int, str], ...] = (
-    (remove_damaged, OPERATOR_BUDGET, "remove a corrupt replica"),
-    (repair, OPERATOR_BUDGET, "restore the number of replicas"),
-    (split_at_bounds, OPERATOR_BUDGET, "follow the bounds of a placement rule"),
-    (split_by_size, OPERATOR_BUDGET, "exceeds --split-bytes"),
-    (split_by_load, LOAD_SPLIT_BUDGET, "exceeds --split-load"),
-    (diversify, OPERATOR_BUDGET, "spread over failure domains"),
-    (make_room, OPERATOR_BUDGET, "make room"),
-    (balance_load, OPERATOR_BUDGET // 2, "relieve an overloaded node"),
-    (balance_bytes, OPERATOR_BUDGET // 2, "balance bytes"),
-    (balance_replicas, OPERATOR_BUDGET // 2, "balance replicas"),
-    (merge_idle, MERGE_BUDGET, "small and idle"),
+SCHEDULING_RULES: tuple[tuple[Rule, int, Reason], ...] = (
+    (remove_damaged, OPERATOR_BUDGET, Reason.DAMAGE),
+    (repair, OPERATOR_BUDGET, Reason.REPAIR),
+    (split_at_bounds, OPERATOR_BUDGET, Reason.BOUNDS),
+    (split_by_size, OPERATOR_BUDGET, Reason.SPLIT_BYTES),
+    (split_by_load, LOAD_SPLIT_BUDGET, Reason.SPLIT_LOAD),
+    (diversify, OPERATOR_BUDGET, Reason.SPREAD),
+    (make_room, OPERATOR_BUDGET, Reason.ROOM),
+    (balance_load, OPERATOR_BUDGET // 2, Reason.LOAD),
+    (balance_bytes, OPERATOR_BUDGET // 2, Reason.BYTES),
+    (balance_replicas, OPERATOR_BUDGET // 2, Reason.REPLICAS),
+    (merge_idle, MERGE_BUDGET, Reason.MERGE),
 )
 # Placement rules can keep the nodes uneven for good. These would then search in vain in every round.
 SEARCHING_RULES: tuple[Rule, ...] = (diversify, balance_bytes, balance_replicas, balance_leaders)
-LEADER_RULES: tuple[tuple[Rule, str], ...] = (
-    (drain_leaders, "evict leaders"),
-    (prefer_leaders, PREFER_PURPOSE),
-    (balance_leaders, "balance leaders"),
-    (follow_demand, "lead near the nodes that ask for timestamps"),
+LEADER_RULES: tuple[tuple[Rule, Reason], ...] = (
+    (drain_leaders, Reason.EVICTION),
+    (prefer_leaders, Reason.PREFERENCE),
+    (balance_leaders, Reason.LEADERS),
+    (follow_demand, Reason.NEAR_DEMAND),
 )
 
 
@@ -410,10 +420,39 @@ def _without(voters: tuple[int, ...], node: int) -> tuple[int, ...]:
     return tuple([each for each in voters if each != node])
 
 
+def labelled_voters(projection: ProjectedView, placement: Placement) -> tuple[int, ...] | None:
+    """Return voters that all have the labels which an empty range lacks, or None if there are too few (rule PL6).
+
+    Every new voter is responsive, so a silent old one is no obstacle. Draining nodes are the last resort, and are used
+    only if the range would outlast their stop.
+    """
+    topology = projection.topology.under(placement.policy)
+    if all(map(topology.permits, placement.voters)) or not projection.has_majority(placement.voters):
+        return None
+    view = projection.cluster_view
+    repaired = repaired_voters(projection, placement, False, 0) or placement.voters
+    voters = tuple(topology.permitted(repaired))
+    draining = [node for node in projection.yielding if view.nodes[node].state == "draining"]
+    usable = [node for node in topology.permitted(draining) if not view.nodes[node].write_stall_reason]
+    while len(voters) < len(repaired):
+        spare = (node for node in usable if view.machine(node) not in map(view.machine, voters))
+        target = projection.best_target(voters, 0, placement) or next(filter(projection.is_responsive, spare), None)
+        if target is None:
+            return None
+        voters += (target,)
+    lasting = set(filter(projection.is_responsive, voters)).difference(draining)
+    return tuple(sorted(voters)) if Placement(voters).spare_voters(lasting) >= 0 else None
+
+
 def diversified_voters(
     projection: ProjectedView, placement: Placement, is_pd: bool, size: int
 ) -> tuple[int, ...] | None:
-    """Return the voters after the one replacement that lowers the penalty most, or None if none lowers it."""
+    """Return the voters after the one replacement that lowers the penalty most, or None if none lowers it.
+
+    An empty range moves to its labels in one step.
+    """
+    if not size and placement.policy.required and (voters := labelled_voters(projection, placement)):
+        return voters
     if not projection.can_change(placement, is_pd):
         return None
     penalty = projection.topology.under(placement.policy).penalty

@@ -5,6 +5,7 @@ import pytest
 from argosy.ranges.placement.protocol.rules import GetPlacementPlan
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
 from argosy.testing.sim.zones import ZoneLayout, parse_sites
+from tests.simulator import goal_scenarios
 from tests.simulator.rule_scenarios import EAST, SCENARIOS, ask
 from tests.simulator.zone_scenarios import ZonedCluster
 
@@ -14,6 +15,12 @@ from tests.simulator.zone_scenarios import ZonedCluster
 )
 def test_scenario(name):
     SCENARIOS[name](1)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("name", goal_scenarios.SCENARIOS)
+def test_competing_goals(name):
+    goal_scenarios.SCENARIOS[name](1)
 
 
 def test_plan_that_outlasts_every_attempt_is_answered(monkeypatch):

@@ -69,7 +69,8 @@ from argosy.ranges.placement.scheduler.operators import (
     operator_groups,
 )
 from argosy.ranges.placement.scheduler.placement_index import Placement
-from argosy.ranges.placement.scheduler.policy import schedule
+from argosy.ranges.placement.scheduler.policy import new_leader, schedule
+from argosy.ranges.placement.scheduler.projection import ProjectedView
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.split import FindLoadSplitKey, FindSizeSplitKey, Split, SplitKeyResponse, SplitResponse
 
@@ -322,10 +323,21 @@ class OperatorController:
                 group_id, added, context.catalog.now - copied_at, timeout
             ):
                 break
+            if type(progress) is ProgressResponse and group_id != PD_GROUP_ID:
+                leader = _leader_node(progress, placement.voters)
+                yield from self._evict_leader(context, group_id, placement._replace(leader=leader))
             yield Sleep(pause)
         if _has_voters(context, group_id, placement.voters):
             yield from self._change_members(context, group_id, placement.voters, placement.voters, ())
         return False
+
+    def _evict_leader(self, context: LeaderContext, group_id: int, placement: Placement) -> Coro[None]:
+        """Move the leader off a sick or draining node during a copy, which the new leader starts again (rule GO3)."""
+        view = context.catalog.cluster_view
+        leader = view.nodes.get(placement.leader)
+        may_yield = leader is not None and (leader.state == "draining" or leader.node in view.sick_list.restricted)
+        if may_yield and (node := new_leader(ProjectedView(view), placement)):
+            yield from self._transfer_leader(context, group_id, node)
 
     def _move_leader_off(
         self, context: LeaderContext, group_id: int, placement: Placement, voters: tuple[int, ...]
@@ -352,8 +364,8 @@ class OperatorController:
             staying = list(voters)
         staying.sort(key=lambda node: (nodes[node].silent_seconds, node))
         conditions = context.catalog.cluster_view.conditions()
-        new_leader = min(staying, key=lambda node: (node not in alive, not conditions[node].is_steady, rank(node)))
-        return old_voters if (yield from self._transfer_leader(context, group_id, new_leader)) else ()
+        successor = min(staying, key=lambda node: (node not in alive, not conditions[node].is_steady, rank(node)))
+        return old_voters if (yield from self._transfer_leader(context, group_id, successor)) else ()
 
     def _change_members(
         self,

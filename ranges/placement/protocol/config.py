@@ -51,6 +51,7 @@ OPERATOR_BUDGET = 32  # the total cost of concurrent operators
 BACKLOG_OPERATORS = OPERATOR_BUDGET // 2  # A round that starts this many has probably left others waiting.
 LIGHT_RANGE_BYTES = 256 << 10  # a range up to this size costs 1, because its snapshot is sent at once
 HEAVY_RANGE_COST = 4  # the cost of any other range
+LIGHT_REPAIRS_MAX = 8  # These can run even while heavy ranges take the whole budget.
 SUSPECT_SECONDS = 3.0  # nothing is moved to a node that has been silent for this long
 SCATTER_WIDTH = 8  # soft limit on the other nodes with which a node shares groups (copysets)
 PAIRS_COMPARED_MAX = 32  # pairs of nodes or failure domains examined before a scheduling round stops balancing

@@ -1,6 +1,7 @@
 """The scheduler, which derives operators from a view of the cluster without doing any I/O.
 
 - `goals`: the order of the goals, and the reasons for operators.
+- `budget`: the limit on concurrent operators.
 - `policy`: the scheduling rules and their order.
 - `replica_balance`: the rules that make room, and even out bytes and replicas.
 - `nodes`: the condition of each node.

@@ -43,6 +43,7 @@ class Reason(Enum):
     def __init__(self, text: str, goal: Goal, is_pressing: bool = False) -> None:
         self.text = text
         self.goal = goal
+        self.is_pressing = is_pressing
         self.rank = (not is_pressing, goal)
 
     def outranks(self, other: "Reason") -> bool:

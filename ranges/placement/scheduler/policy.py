@@ -1,9 +1,7 @@
 """The scheduling rules, which derive the next operators from a cluster view.
 
-The rules aim for enough replicas, none on dead or decommissioning nodes, small ranges, replicas in separate failure
-domains, room on every disk, no leaders on sick nodes, leaders where they are preferred, no overloaded node, even bytes,
-even counts of replicas and leaders, and few partners per node (copysets). Scheduling converges because each operator
-improves one of these measures without worsening any that comes earlier in `SCHEDULING_RULES`.
+Each rule serves a `Goal`. Scheduling converges because each operator improves the measure of its rule without setting
+back an earlier goal. Within the goal of balance, load comes before bytes, and bytes before counts.
 
 A round costs time in proportion to the work to do: about 1 ms for an idle cluster of 100 nodes and 100,000 ranges.
 """
@@ -24,6 +22,7 @@ from argosy.ranges.placement.protocol.config import (
     PAIRS_COMPARED_MAX,
     SETTLED_SECONDS,
 )
+from argosy.ranges.placement.scheduler.budget import Budget
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.goals import Reason
 from argosy.ranges.placement.scheduler.load.rule import balance_load
@@ -50,22 +49,24 @@ class Explanation(NamedTuple):
 
 
 def schedule(cluster_view: ClusterView) -> dict[Operator, Explanation]:
-    """Return the operators to start now with their reasons, most urgent first. Of the view, only `settled` changes."""
+    """Return the operators to start now with their reasons, most urgent first, and cancel the copies in their way."""
     projection = ProjectedView(cluster_view)
     if (handover := _leave_sick_node(projection)) is not None:
         return {handover: _explain(projection, handover, Reason.EVICTION)}
     operators: dict[Operator, Explanation] = {}
-    budget = OPERATOR_BUDGET - sum(cluster_view.operator_costs.values())
+    _review_copies(projection)
+    budget = Budget(cluster_view)
     circumstances = _circumstances(projection)
     skipped = SEARCHING_RULES if circumstances is not None and circumstances == cluster_view.settled else ()
     for rule, rule_budget, reason in SCHEDULING_RULES:
         if rule in skipped:
             continue
-        candidates, reserved_budget = rule(projection), max(0, budget - rule_budget)
-        while budget > reserved_budget and (operator := next(candidates, None)) is not None:
+        for operator in budget.spend(rule(projection), rule_budget, reason):
             operators[operator] = _explain(projection, operator, reason)
-            budget -= cluster_view.operator_cost(operator.group_id)
-        if rule is repair:  # Moving a replica of an inconsistent group would destroy one of the differing copies.
+        if rule is repair:
+            for operator in islice(_repair_light(projection), budget.extra_light_repairs()):
+                operators[operator] = _explain(projection, operator, reason)
+            # Moving a replica of an inconsistent group would destroy one of the differing copies.
             projection.reserved |= cluster_view.inconsistent
     transfers = (
         (operator, reason) for rule, reason in LEADER_RULES if rule not in skipped for operator in rule(projection)
@@ -74,6 +75,29 @@ def schedule(cluster_view: ClusterView) -> dict[Operator, Explanation]:
         operators[operator] = _explain(projection, operator, reason)
     cluster_view.settled = None if operators else circumstances
     return operators
+
+
+def _review_copies(projection: ProjectedView) -> None:
+    """Cancel the copies that keep their own range from a more urgent change, or burden an unwell node (rule GO2)."""
+    view = projection.cluster_view
+    for group_id, reason in list(view.copies.items()):
+        placement = view.placement(group_id)
+        if placement is None or reason.is_pressing or group_id == PD_GROUP_ID:
+            continue
+        target = view.target_placements[group_id]
+        receivers = [projection.conditions[node] for node in target.voters if node not in placement.voters]
+        if group_id in view.quarantined:
+            view.cancel_copy(group_id, Reason.DAMAGE)
+        elif repaired_voters(projection, target, False, view.size(group_id)):
+            view.cancel_copy(group_id, Reason.REPAIR)
+        elif not projection.staying.issuperset(placement.voters):
+            view.copies[group_id] = Reason.REPAIR  # No repair would do better than this copy.
+        elif group_id in view.straddling:
+            view.cancel_copy(group_id, Reason.BOUNDS)
+        elif any(each.must_shed for each in receivers):
+            view.cancel_copy(group_id, Reason.ROOM)
+        elif any(each.is_sick for each in receivers):
+            view.cancel_copy(group_id, Reason.EVICTION)
 
 
 def _circumstances(projection: ProjectedView) -> object:
@@ -138,6 +162,21 @@ def repair(projection: ProjectedView) -> Iterator[Operator]:
         ),
         repaired_voters,
     )
+
+
+def _repair_light(projection: ProjectedView) -> Iterator[Operator]:
+    """Repair the light ranges among the first that need it. Their copies take no time."""
+    view = projection.cluster_view
+    placements = sorted(projection.unhealthy_placements())
+    ranges = ((group_id, placement) for placement in placements for group_id in projection.free_groups(placement))
+    stuck: set[Placement] = set()
+    for group_id, placement in islice(ranges, FUTILE_COMPARISONS_MAX):
+        if view.operator_cost(group_id) > 1 or placement in stuck:
+            continue
+        if voters := repaired_voters(projection, placement, False, view.size(group_id)):
+            yield projection.plan_replicas(group_id, placement, voters)
+        else:
+            stuck.add(placement)
 
 
 def split_at_bounds(projection: ProjectedView) -> Iterator[Operator]:

@@ -406,6 +406,8 @@ def repaired_voters(projection: ProjectedView, placement: Placement, is_pd: bool
     if projection.is_healthy(placement, is_pd) or not projection.has_majority(placement.voters):
         return None
     new_voters = _target_voters(projection, placement, projection.desired_voters(placement, is_pd), size)
+    if not projection.keeps_tolerance(placement.voters, new_voters):
+        new_voters = placement.voters
     if (new_voters == placement.voters and not placement.learners) or not projection.has_majority(new_voters):
         return None
     return new_voters
@@ -443,10 +445,15 @@ def _is_lost(projection: ProjectedView, node: int) -> bool:
 
 
 def _voter_to_remove(projection: ProjectedView, keep: tuple[int, ...], placement: Placement) -> int:
-    """Choose the voter without which the others have the least penalty."""
-    penalty = projection.topology.under(placement.policy).penalty
+    """Choose a voter that is down (rule GO4), or else the one without which the others meet the goals best."""
+    nodes = projection.cluster_view.nodes
+    down = [node for node in keep if not (nodes[node].is_responsive and nodes[node].connected)]
     return min(
-        keep, key=lambda node: (penalty(_without(keep, node)), _reasons_to_keep(projection, node, placement.leader))
+        down or keep,
+        key=lambda node: (
+            projection.defects(_without(keep, node), placement.policy),
+            _reasons_to_keep(projection, node, placement.leader),
+        ),
     )
 
 

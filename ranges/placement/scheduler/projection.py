@@ -12,6 +12,7 @@ from argosy.ranges.placement.protocol.config import (
     SCATTER_WIDTH,
 )
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
+from argosy.ranges.placement.scheduler.goals import Goal
 from argosy.ranges.placement.scheduler.load.pressure import ProjectedPressure
 from argosy.ranges.placement.scheduler.nodes.room import reserve, size_changes
 from argosy.ranges.placement.scheduler.operators import (
@@ -80,6 +81,23 @@ class ProjectedView:
     def has_majority(self, voters: tuple[int, ...]) -> bool:
         """Return whether a majority of the voters is responsive."""
         return sum([node in self._responsive for node in voters]) > len(voters) // 2
+
+    def keeps_tolerance(self, before: tuple[int, ...], after: tuple[int, ...]) -> bool:
+        """Return whether new voters outlast as many failures as the old, or all that their number can (rule GO4)."""
+        spare = Placement(before).spare_voters(self._responsive)
+        return Placement(after).spare_voters(self._responsive) >= min(spare, (len(after) - 1) // 2)
+
+    def defects(self, voters: tuple[int, ...], policy: Policy) -> list[int]:
+        """Return by how much the voters miss each goal, in the order of the goals."""
+        penalty = self.topology.under(policy).penalty(voters)
+        defects = {
+            Goal.LABELS: penalty.outside,
+            Goal.FAULT_TOLERANCE: penalty.crowding,
+            Goal.ROOM: sum([self.conditions[node].must_shed for node in voters]),
+            Goal.HEALTH: sum([not self.conditions[node].wants_replicas for node in voters]),
+            Goal.PREFERENCES: penalty.leader_rank,
+        }
+        return [defects[goal] for goal in sorted(defects)]
 
     def may_lead(self, node: int) -> bool:
         """Return whether a node may get one more leadership that does not have to move (rules IO3 and SN4)."""

@@ -29,6 +29,7 @@ class Reason(Enum):
     SPREAD = "spread over failure domains", Goal.FAULT_TOLERANCE
     ROOM = "make room", Goal.ROOM
     EVICTION = "evict leaders", Goal.HEALTH
+    PREFERRED_VOTER = "spread over failure domains", Goal.PREFERENCES
     PREFERENCE = "follow --prefer-leaders", Goal.PREFERENCES
     NEAR_DRIVER = "lead near the placement driver", Goal.PREFERENCES
     NEAR_DEMAND = "lead near the nodes that ask for timestamps", Goal.PREFERENCES

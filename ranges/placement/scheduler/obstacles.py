@@ -7,6 +7,7 @@ from argosy.node.base.terminal import format_size
 from argosy.ranges.placement.protocol.config import ABSORB_FACTOR
 from argosy.ranges.placement.protocol.rules import format_labels
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
+from argosy.ranges.placement.scheduler.goals import Goal
 from argosy.ranges.placement.scheduler.policy import diversified_voters, new_leader, repaired_voters
 from argosy.ranges.placement.scheduler.projection import ProjectedView
 from argosy.ranges.placement.scheduler.replica_balance import plan_shedding
@@ -44,7 +45,7 @@ def _stuck_ranges(projection: ProjectedView) -> Iterator[tuple[str, list[int]]]:
         elif repaired_voters(projection, placement, False, smallest) is None:
             labelled = f" with {format_labels(placement.policy.required)}" if placement.policy.required else ""
             yield f"cannot be repaired: no other machine{labelled} is in service and has room; add a node", group_ids
-    for placement in filter(projection.can_change, projection.misplaced_placements()):
+    for placement in filter(projection.can_change, projection.misplaced_placements(0, Goal.PREFERENCES)):
         group_ids = list(projection.free_groups(placement))
         if diversified_voters(projection, placement, False, min(map(cluster_view.size, group_ids), default=0)) is None:
             if all(map(projection.topology.under(placement.policy).permits, placement.voters)):

@@ -7,6 +7,7 @@ A round costs time in proportion to the work to do: about 1 ms for an idle clust
 """
 
 from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from itertools import chain, islice, product
 from math import inf
 from typing import NamedTuple
@@ -24,7 +25,7 @@ from argosy.ranges.placement.protocol.config import (
 )
 from argosy.ranges.placement.scheduler.budget import Budget
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
-from argosy.ranges.placement.scheduler.goals import Reason
+from argosy.ranges.placement.scheduler.goals import Goal, Reason
 from argosy.ranges.placement.scheduler.load.rule import balance_load
 from argosy.ranges.placement.scheduler.nodes.condition import HEALTHY
 from argosy.ranges.placement.scheduler.operators import Operator, RemoveDamaged, SplitBySize
@@ -240,12 +241,18 @@ def merge_idle(projection: ProjectedView) -> Iterator[Operator]:
             yield projection.plan_merge(group_id, left, placement)
 
 
-def diversify(projection: ProjectedView) -> Iterator[Operator]:
-    """Move each group to its required labels, and spread it with a voter where leaders are preferred (rule FD1)."""
+def diversify(projection: ProjectedView, goal: Goal = Goal.FAULT_TOLERANCE) -> Iterator[Operator]:
+    """Move each group to its required labels, and spread it over the failure domains (rule FD1)."""
     # A full domain can block thousands of placements. Only a few of those are searched for ranges that still fit.
-    first = projection.misplaced_placements()[: FUTILE_COMPARISONS_MAX // max(1, len(projection.targets))]
-    with_room = projection.misplaced_placements(projection.cluster_view.usual_size()) if first else []
-    return _change_voters(projection, dict.fromkeys(first + with_room), diversified_voters)
+    first = projection.misplaced_placements(0, goal)[: FUTILE_COMPARISONS_MAX // max(1, len(projection.targets))]
+    with_room = projection.misplaced_placements(projection.cluster_view.usual_size(), goal) if first else []
+    return _change_voters(projection, dict.fromkeys(first + with_room), partial(diversified_voters, goal=goal))
+
+
+def prefer_voters(projection: ProjectedView) -> Iterator[Operator]:
+    """Give each group a voter where leaders are preferred, on a node that has the room and the health for it."""
+    if any(penalty.leader_rank for _, penalty, _ in projection.index.by_penalty):
+        yield from diversify(projection, Goal.PREFERENCES)
 
 
 def drain_leaders(projection: ProjectedView) -> Iterator[Operator]:
@@ -296,12 +303,10 @@ def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
         yield from _relay_leaders(projection, tolerance)
 
 
-# The rules in order of priority, each with its share of the operator budget and its reason.
+# The rules, each with its share of the operator budget. Those that copy data are in the order of `Reason.rank`.
 #
-# - Repair comes first, because one more failure can turn a missing replica into lost data.
 # - A large range is slow to move, so it is split before it is moved.
 # - A load split first samples for some seconds and may find no key, so these get only a small budget.
-# - The spread over failure domains affects safety, room affects availability, and balance only speed.
 # - Load comes before bytes and counts, which only stand in for it. Their rules never undo its moves.
 # - Merges wait until everything else is in order.
 #
@@ -314,13 +319,14 @@ SCHEDULING_RULES: tuple[tuple[Rule, int, Reason], ...] = (
     (split_by_load, LOAD_SPLIT_BUDGET, Reason.SPLIT_LOAD),
     (diversify, OPERATOR_BUDGET, Reason.SPREAD),
     (make_room, OPERATOR_BUDGET, Reason.ROOM),
+    (prefer_voters, OPERATOR_BUDGET, Reason.PREFERRED_VOTER),
     (balance_load, OPERATOR_BUDGET // 2, Reason.LOAD),
     (balance_bytes, OPERATOR_BUDGET // 2, Reason.BYTES),
     (balance_replicas, OPERATOR_BUDGET // 2, Reason.REPLICAS),
     (merge_idle, MERGE_BUDGET, Reason.MERGE),
 )
 # Placement rules can keep the nodes uneven for good. These would then search in vain in every round.
-SEARCHING_RULES: tuple[Rule, ...] = (diversify, balance_bytes, balance_replicas, balance_leaders)
+SEARCHING_RULES: tuple[Rule, ...] = (diversify, prefer_voters, balance_bytes, balance_replicas, balance_leaders)
 LEADER_RULES: tuple[tuple[Rule, Reason], ...] = (
     (drain_leaders, Reason.EVICTION),
     (prefer_leaders, Reason.PREFERENCE),
@@ -491,7 +497,7 @@ def labelled_voters(projection: ProjectedView, placement: Placement) -> tuple[in
 
 
 def diversified_voters(
-    projection: ProjectedView, placement: Placement, is_pd: bool, size: int
+    projection: ProjectedView, placement: Placement, is_pd: bool, size: int, goal: Goal = Goal.PREFERENCES
 ) -> tuple[int, ...] | None:
     """Return the voters after the one replacement that lowers the penalty most, or None if none lowers it.
 
@@ -506,7 +512,11 @@ def diversified_voters(
     for source in placement.voters:
         rest = _without(placement.voters, source)
         target = projection.best_target(rest, size, placement)
-        if target is not None and (after := penalty((*rest, target))) < penalty(placement.voters):
+        if target is None:
+            continue
+        after = penalty((*rest, target))
+        justifying = goal if projection.welcomes(target, size) else Goal.FAULT_TOLERANCE
+        if after.up_to(justifying) < penalty(placement.voters).up_to(justifying):
             choices.append((after, _reasons_to_keep(projection, source, placement.leader), (*rest, target)))
     return min(choices)[-1] if choices else None
 

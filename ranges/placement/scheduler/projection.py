@@ -23,7 +23,7 @@ from argosy.ranges.placement.scheduler.operators import (
     SplitBySize,
 )
 from argosy.ranges.placement.scheduler.placement_index import Placement
-from argosy.ranges.placement.scheduler.topology import DEFAULT_POLICY, Domain, Penalty, Policy
+from argosy.ranges.placement.scheduler.topology import DEFAULT_POLICY, Domain, Policy
 
 
 def desired_voter_count(replicas: int, node_count: int, voter_count: int) -> int:
@@ -157,18 +157,19 @@ class ProjectedView:
     def best_target(self, keep: tuple[int, ...], size: int, placement: Placement) -> int | None:
         """Return the best node with the labels and the room for a replica in addition to those on `keep`, if any.
 
-        In order of importance, prefer the least penalty, a node that welcomes it, an existing learner, few excess
-        partners, few replicas and a low id. A machine never gets a second replica, which would share its disk.
+        In order of importance, prefer the best spread, a node that welcomes it, a preferred leader, an existing
+        learner, few excess partners, few replicas and a low id. A machine never gets a second replica.
         """
         machine = self.cluster_view.machine
         taken = set(map(machine, keep))
         topology = self.topology.under(placement.policy)
         candidates = [node for node in self.targets_with_room(size, placement.policy) if machine(node) not in taken]
 
-        def rank(node: int) -> tuple[Penalty, bool, bool, int, int, int]:
+        def rank(node: int) -> tuple[int, ...]:
             penalty, is_reluctant = topology.penalty((*keep, node)), not self.welcomes(node, size)
             excess_partners, _ = self.new_partners(node, keep)
-            return penalty, is_reluctant, node not in placement.learners, excess_partners, self.replicas[node], node
+            by_goal = (*penalty.up_to(Goal.ROOM), is_reluctant, penalty.leader_rank)
+            return *by_goal, node not in placement.learners, excess_partners, self.replicas[node], node
 
         return min(candidates, key=rank, default=None)
 
@@ -237,8 +238,10 @@ class ProjectedView:
             return all(busy(node) < BUSY_PERCENT for node in placement.voters)
         return placement.leader not in self._senders or busy(placement.leader) < BUSY_PERCENT
 
-    def replaced_voter(self, placement: Placement, source: int, target: int) -> tuple[int, ...] | None:
-        """Return the voters with `target` in place of `source`, or None if balancing must not make that change.
+    def replaced_voter(
+        self, placement: Placement, source: int, target: int, goal: Goal = Goal.BALANCE
+    ) -> tuple[int, ...] | None:
+        """Return the voters with `target` in place of `source`, or None if `goal` does not justify that change.
 
         An unreplicated range stays on its machine until there are enough machines to replicate it. If such ranges were
         spread over two machines, the failure of either one would stop some of them.
@@ -255,7 +258,9 @@ class ProjectedView:
         ):
             return None
         voters = (*[node for node in placement.voters if node != source], target)
-        return voters if topology.penalty(voters) <= topology.penalty(placement.voters) else None
+        return (
+            voters if topology.penalty(voters).up_to(goal) <= topology.penalty(placement.voters).up_to(goal) else None
+        )
 
     def free_pd_placement(self) -> Placement | None:
         """Return the placement of the placement driver's group, or None if that group is reserved."""
@@ -278,13 +283,15 @@ class ProjectedView:
         unhealthy -= {placement for placement in unhealthy if index.groups[placement] == {PD_GROUP_ID}}
         return unhealthy
 
-    def misplaced_placements(self, size: int = 0) -> list[Placement]:
+    def misplaced_placements(self, size: int = 0, goal: Goal = Goal.FAULT_TOLERANCE) -> list[Placement]:
         """Return the placements with a higher penalty than the targets with this room allow, the highest first.
 
         Without a size, the result also has those that lack their labels and have no machine to move to.
         """
         machine = self.cluster_view.machine
         targets = self.targets_with_room(size)
+        if size and goal > Goal.ROOM:
+            targets = [node for node in targets if self.welcomes(node, size)]
         result: list[Placement] = []
         for (count, penalty, policy), placements in sorted(self.index.by_penalty.items(), reverse=True):
             topology = self.topology.under(policy)
@@ -292,7 +299,7 @@ class ProjectedView:
             if penalty.outside and size:
                 machines = set(map(machine, topology.permitted(targets)))
                 result += sorted(each for each in placements if machines.difference(map(machine, each.voters)))
-            elif penalty.outside or (ideal and topology.penalty(ideal) < penalty):
+            elif penalty.outside or (ideal and topology.penalty(ideal).up_to(goal) < penalty.up_to(goal)):
                 result += sorted(placements)
         return result
 

@@ -13,6 +13,7 @@ from argosy.ranges.placement.protocol.config import (
     SHED_MARGIN,
     SOURCES_COMPARED_MAX,
 )
+from argosy.ranges.placement.scheduler.goals import Goal
 from argosy.ranges.placement.scheduler.operators import Operator
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.placement.scheduler.projection import ProjectedView
@@ -61,13 +62,13 @@ def plan_shedding(projection: ProjectedView, source: int, failures: Counter[tupl
             and pd_placement is not None
             and source in pd_placement.voters
             and projection.can_change(pd_placement, is_pd=True)
-            and (voters := projection.replaced_voter(pd_placement, source, target))
+            and (voters := projection.replaced_voter(pd_placement, source, target, Goal.ROOM))
         ):
             return projection.plan_replicas(PD_GROUP_ID, pd_placement, voters)
         moves = [
             (size_of(group_id), group_id, placement, voters)
             for placement in projection.movable_placements(source)
-            if (voters := projection.replaced_voter(placement, source, target))
+            if (voters := projection.replaced_voter(placement, source, target, Goal.ROOM))
             for group_id in projection.free_groups(placement)
         ]
         for size, group_id, placement, voters in sorted(moves, reverse=True):

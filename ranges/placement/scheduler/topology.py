@@ -8,6 +8,7 @@ Crowding is a sum of convex functions over nested sets. Adding the best node one
 crowding, and a set that does not have the least can always be improved by replacing a single voter.
 """
 
+from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from hashlib import blake2b
@@ -16,6 +17,7 @@ from typing import NamedTuple
 
 from argosy.ranges.base.locality import LEVELS, NO_LOCALITY, Locality
 from argosy.ranges.placement.protocol.config import RULES_MAX
+from argosy.ranges.placement.scheduler.goals import Goal
 
 DEPTH = len(LEVELS) + 1
 PAIR_BITS = 8  # for the pairs of one level; a group has at most 14 voters, during a change
@@ -45,6 +47,13 @@ class Penalty(NamedTuple):
     outside: int
     crowding: int
     leader_rank: int
+
+    def up_to(self, goal: Goal) -> tuple[int, ...]:
+        """Return the defects that a change for the sake of `goal` must respect (rule GO1)."""
+        return self[: bisect_right(_PENALTY_GOALS, goal)]
+
+
+_PENALTY_GOALS = (Goal.LABELS, Goal.FAULT_TOLERANCE, Goal.PREFERENCES)  # the goal behind each field of a `Penalty`
 
 
 class Topology:

@@ -6,7 +6,7 @@ estimate.
 """
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from dataclasses import replace
 
 from argosy.node.base.config import PD_GROUP_ID
@@ -67,6 +67,8 @@ def plan_node_operation(cluster_view: ClusterView, node: int, operation: str) ->
         if count % PLAN_OPERATORS_PER_STEP == 0:
             yield None
     blocked = [item for each in nodes for item in _blocked_groups(projection, each, operation).items()]
+    if operation == "decommission" and not blocked:
+        blocked = yield from _stranded_groups(cluster_view, projection)
     blockers = sorted((group_id, reason) for reason, groups in blocked for group_id in groups)
     placements = {placement for each in nodes for placement in hypothetical.index.by_node.get(each, ())}
     held_groups = [hypothetical.groups_by_placement[placement] for placement in placements]
@@ -117,6 +119,26 @@ def _final_placements(projection: ProjectedView) -> set[Placement]:
 
 
 # -- reasons for refusal ---------------------------------------------------------------------------------------------
+
+
+def _stranded_groups(
+    cluster_view: ClusterView, after: ProjectedView
+) -> Generator[None, None, list[tuple[str, list[int]]]]:
+    """Return the groups, by reason, that would hold up an earlier decommission which can finish as things are."""
+    leaving = [node for node, view in cluster_view.nodes.items() if view.state == "leaving"]
+    stuck = {node: groups for node in leaving if (groups := _blocked_groups(after, node, "decommission"))}
+    if not stuck:
+        return []
+    before = ProjectedView(cluster_view.hypothetical(cluster_view.nodes))
+    for count, _ in enumerate(repair(before), 1):
+        if count % PLAN_OPERATORS_PER_STEP == 0:
+            yield None
+    return [
+        (f"it could then not leave node {node}, which is being decommissioned: {reason}", group_ids)
+        for node, groups in stuck.items()
+        if not _blocked_groups(before, node, "decommission")
+        for reason, group_ids in groups.items()
+    ]
 
 
 def _blocked_groups(projection: ProjectedView, node: int, operation: str) -> dict[str, list[int]]:

@@ -337,7 +337,7 @@ class ClusterView:
 
     def _set_stats(self, info: RangeInfo, stats: RangeStats) -> None:
         if info.placement is not None and stats.size != info.stats.size:
-            self.space.count(info.placement.nodes, stats.size - info.stats.size)
+            self.space.count(info.placement, stats.size - info.stats.size)
         info.stats = stats
 
     def update_settings(self, settings: ClusterSettings) -> None:
@@ -468,7 +468,7 @@ class ClusterView:
         assert not seen, "only known groups may be indexed"
         recounted = SpaceView()
         for info in self._ranges.values():
-            recounted.count(info.placement.nodes if info.placement else (), info.stats.size)
+            recounted.count(info.placement or Placement(()), info.stats.size)
         assert recounted.range_bytes == self.space.range_bytes, "the bytes of each node must match its ranges"
         self._index.check()
         self.merge_candidates.check()
@@ -513,11 +513,11 @@ class ClusterView:
             return
         if previous is not None:
             self._index.discard(group_id, previous)
-            self.space.count(previous.nodes, -info.stats.size)
+            self.space.count(previous, -info.stats.size)
         info.placement = placement = self._interner.intern(placement)
         if placement is not None:
             self._index.add(group_id, placement)
-            self.space.count(placement.nodes, info.stats.size)
+            self.space.count(placement, info.stats.size)
 
     def _update_merge_candidate(self, right: int) -> None:
         """Update whether, and since when, the group and its left neighbor are a merge candidate."""

@@ -1,8 +1,9 @@
 """Explanations of what the scheduler wants but cannot do, and warnings of a coming lack of room."""
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 
+from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.terminal import format_size
 from argosy.ranges.placement.protocol.config import ABSORB_FACTOR
 from argosy.ranges.placement.protocol.rules import format_labels
@@ -11,7 +12,7 @@ from argosy.ranges.placement.scheduler.goals import Goal
 from argosy.ranges.placement.scheduler.policy import diversified_voters, new_leader, repaired_voters
 from argosy.ranges.placement.scheduler.projection import ProjectedView
 from argosy.ranges.placement.scheduler.replica_balance import plan_shedding
-from argosy.ranges.placement.scheduler.topology import Domain
+from argosy.ranges.placement.scheduler.topology import Domain, Policy
 
 
 def obstacles(cluster_view: ClusterView) -> Iterator[str]:
@@ -70,11 +71,11 @@ def room_warnings(projection: ProjectedView) -> Iterator[str]:
     stores: dict[int, list[int]] = {}
     for node in sorted(projection.staying, key=lambda node: (-projection.range_bytes[node], node)):
         stores.setdefault(cluster_view.machine(node), []).append(node)
-    if not 1 < cluster_view.settings.replicas < len(stores):  # Without a spare machine, nothing is ever rebuilt.
-        return
+    spare = {node: max(0.0, projection.rooms[node].spare()) for node in projection.staying}
+    eligible = {policy: _rebuilding_nodes(projection, policy) for policy in projection.index.policies()}
     for machine, lost in stores.items():
         size = sum([projection.range_bytes[node] for node in lost])
-        if not _can_absorb(projection, lost, size * ABSORB_FACTOR):
+        if size * ABSORB_FACTOR > min(spare.values()) and not _can_absorb(projection, lost, eligible, spare.copy()):
             yield (
                 f"if node {machine} failed, the others would have little or no room to rebuild its "
                 f"{format_size(size)}; add a node"
@@ -82,13 +83,29 @@ def room_warnings(projection: ProjectedView) -> Iterator[str]:
             return
 
 
-def _can_absorb(projection: ProjectedView, lost: list[int], size: float) -> bool:
-    """Estimate whether the other nodes can take `size` bytes. Each can take only ranges that it does not hold."""
-    replicas = max(1, sum([projection.replicas[node] for node in lost]))
-    missing = size
-    for node in projection.staying.difference(lost):
-        held = sum([projection.shared_groups(node, each) for each in lost])
-        missing -= min(max(0.0, projection.rooms[node].spare()), size * (1 - held / replicas))
-        if missing < 1:
-            return True
-    return False
+def _rebuilding_nodes(projection: ProjectedView, policy: Policy) -> list[int]:
+    """Return the nodes that a policy permits. Without a spare machine or a second replica, nothing is ever rebuilt."""
+    view = projection.cluster_view
+    nodes = projection.topology.under(policy).permitted(sorted(projection.staying))
+    return nodes if 1 < (policy.replicas or view.settings.replicas) < len(set(map(view.machine, nodes))) else []
+
+
+def _can_absorb(
+    projection: ProjectedView, lost: list[int], eligible: dict[Policy, list[int]], spare: dict[int, float]
+) -> bool:
+    """Estimate whether the lost ranges fit into `spare`. The policies with the fewest nodes take their room first."""
+    held: defaultdict[Policy, Counter[int]] = defaultdict(Counter)  # A node cannot take the ranges that it holds.
+    for placement in {each for node in lost for each in projection.index.by_node.get(node, ())}:
+        groups = projection.index.groups[placement]
+        held[placement.policy].update(dict.fromkeys(placement.nodes, len(groups) - (PD_GROUP_ID in groups)))
+    for policy in sorted(filter(eligible.get, held), key=lambda policy: (len(eligible[policy]), policy)):
+        replicas = max(1, sum([held[policy][node] for node in lost]))
+        size = ABSORB_FACTOR * sum([projection.cluster_view.space.policy_bytes[node, policy] for node in lost])
+        missing = size
+        for node in sorted(set(eligible[policy]).difference(lost), key=spare.__getitem__, reverse=True):
+            taken = min(missing, spare[node], size * (1 - held[policy][node] / replicas))
+            spare[node] -= taken
+            missing -= taken
+        if missing >= 1:
+            return False
+    return True

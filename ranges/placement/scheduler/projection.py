@@ -140,10 +140,6 @@ class ProjectedView:
             self._permitted[policy] = self.topology.under(policy).permitted(self.targets)
         return [node for node in self._permitted[policy] if not size or self.rooms[node].fits(size)]
 
-    def shared_groups(self, one: int, other: int) -> int:
-        """Return the number of ranges with a replica on both nodes."""
-        return self._counts.pairs[_ordered_pair(one, other)]
-
     def new_partners(self, node: int, others: tuple[int, ...]) -> tuple[int, int]:
         """Count the partnerships that placing `node` with `others` would create (copysets).
 

@@ -18,6 +18,8 @@ from argosy.ranges.placement.protocol.config import (
     REPAIR_FILL,
 )
 from argosy.ranges.placement.scheduler.nodes.view import NodeView
+from argosy.ranges.placement.scheduler.placement_index import Placement
+from argosy.ranges.placement.scheduler.topology import Policy
 
 
 @dataclass(slots=True)
@@ -68,19 +70,23 @@ class Room:
 class SpaceView:
     """The bytes of ranges on each node, their growth, and the room that running operators have reserved.
 
-    `range_bytes` counts each range for the placement under which it is indexed.
+    `range_bytes` and `policy_bytes` count each range for the placement under which it is indexed.
     """
 
     def __init__(self) -> None:
         self.range_bytes: Counter[int] = Counter()
+        self.policy_bytes: Counter[tuple[int, Policy]] = Counter()
         self.reservations: dict[int, dict[int, int]] = {}  # group id -> the bytes that each node gains or loses
         self._written: dict[int, float] = {}  # node -> the growth of its ranges, in which older bytes count less
         self._now = 0.0
 
-    def count(self, nodes: Iterable[int], size: int) -> None:
-        """Count a range on these nodes. The size may be negative."""
-        for node in nodes:
+    def count(self, placement: Placement, size: int) -> None:
+        """Count a range on its nodes. The size may be negative."""
+        for node in placement.nodes:
             self.range_bytes[node] += size
+            self.policy_bytes[node, placement.policy] += size
+            if not self.policy_bytes[node, placement.policy]:
+                del self.policy_bytes[node, placement.policy]
 
     def record_growth(self, nodes: Iterable[int], size: int) -> None:
         """Record that writes have changed the size of a range on these nodes."""

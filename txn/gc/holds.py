@@ -10,9 +10,9 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 
 from argosy.node.base.codec import decode_plain, encode_plain
-from argosy.node.base.config import DISK_STALL_TEXT, NO_SNAPSHOT_ROOM_TEXT
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import Malformed
+from argosy.node.base.stalls import Stall, decode_stall
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus
 from argosy.txn.client.database import KvDatabase
@@ -133,7 +133,7 @@ class HoldMonitor:
     def _is_disk_full(self) -> Coro[bool]:
         status = yield from self._database.router.call_pd(GetClusterStatus(), self._database.timeout)
         reasons = status.write_stall_reasons if isinstance(status, ClusterStatusResponse) else ()
-        return any(DISK_STALL_TEXT not in each and NO_SNAPSHOT_ROOM_TEXT not in each for each in reasons)
+        return Stall.FULL_DISK in map(decode_stall, reasons)
 
     def _backup_limit(self, rows: _VersionedRows) -> Coro[int]:
         now = self._wall_clock()

@@ -4,7 +4,8 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Set
 from itertools import chain, islice
 
-from argosy.node.base.config import NO_SNAPSHOT_ROOM_TEXT, PD_GROUP_ID
+from argosy.node.base.config import PD_GROUP_ID
+from argosy.node.base.stalls import Stall, decode_stall
 from argosy.node.liveness.delays import MICROSECONDS
 from argosy.ranges.base.keys import HEAVY_KEY_BYTES, key_weight
 from argosy.ranges.placement.metadata.format import NodeRecord, PendingMerge
@@ -283,6 +284,6 @@ def format_node_state(node: NodeStatus) -> str:
     if node.dead or node.silent_milliseconds > SUSPECT_SECONDS * 1000:
         silence = "dead" if node.dead else "silent"
         return silence if node.state == "up" else f"{node.state}, {silence}"
-    if NO_SNAPSHOT_ROOM_TEXT in node.write_stall_reason:
+    if decode_stall(node.write_stall_reason) is Stall.NO_SNAPSHOT_ROOM:
         return f"{node.state}, low on space"
     return f"{node.state}, no writes" if node.write_stall_reason else node.state

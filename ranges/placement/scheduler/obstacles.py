@@ -66,7 +66,7 @@ def room_warnings(projection: ProjectedView) -> Iterator[str]:
     """Warn of nodes that must shed, and of the largest machine whose replicas could soon not be rebuilt."""
     cluster_view = projection.cluster_view
     for node, condition in projection.conditions.items():
-        if condition.name == "nearly full":
+        if condition.must_shed and condition.may_receive and not condition.is_sick:  # The status lists the others.
             yield f"node {node} is nearly full: {condition.reason}"
     stores: dict[int, list[int]] = {}
     for node in sorted(projection.staying, key=lambda node: (-projection.range_bytes[node], node)):

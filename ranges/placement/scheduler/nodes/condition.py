@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from argosy.node.base.config import DISK_STALL_TEXT
+from argosy.node.base.stalls import Stall, decode_stall
 from argosy.node.base.terminal import format_size
 from argosy.ranges.placement.protocol.conditions import Sickness
 from argosy.ranges.placement.protocol.config import LOW_FILL, SHED_FILL, SICK_SECONDS
@@ -35,10 +35,11 @@ class Condition:
     must_yield: bool = False
     must_shed: bool = False
     is_sick: bool = False
+    verb: str = "is"
 
     def describe(self, node: int) -> str:
         """Return a clause such as "node 2 is full" or "node 2 has a slow disk"."""
-        return f"node {node} {'has a' if self.name.endswith(('disk', 'link')) else 'is'} {self.name}"
+        return f"node {node} {self.verb} {self.name}"
 
     def restricted_by(self, other: "Condition") -> "Condition":
         """Return this condition with the restrictions of another too."""
@@ -57,6 +58,9 @@ class Condition:
 HEALTHY = Condition()
 _LAST_RESORT = Condition(wants_replicas=False, is_steady=False, leader_share=0.0)
 _OUT_OF_SERVICE = replace(_LAST_RESORT, may_receive=False)
+_FULL = replace(_OUT_OF_SERVICE, name="full")
+_HUNG = replace(_OUT_OF_SERVICE, name="hung disk", verb="has a")
+_SICK = replace(_LAST_RESORT, verb="has a", must_yield=True, is_sick=True)
 
 
 def condition_of(view: NodeView, room: Room, sickness: Sickness | None, is_dead: bool, is_lagging: bool) -> Condition:
@@ -72,15 +76,15 @@ def condition_of(view: NodeView, room: Room, sickness: Sickness | None, is_dead:
 def _findings(view: NodeView, room: Room, sickness: Sickness | None, is_lagging: bool) -> Iterator[Condition]:
     """Yield each thing that restricts a node, the gravest first."""
     if sickness is not None and sickness.age < SICK_SECONDS:
-        yield replace(_LAST_RESORT, name=sickness.name, reason=sickness.evidence, must_yield=True, is_sick=True)
+        yield replace(_SICK, name=sickness.name, reason=sickness.evidence)
     if not view.is_responsive:
         yield replace(_OUT_OF_SERVICE, name="silent", reason=f"it has been silent for {view.silent_seconds:.0f} s")
     if view.state != "up":
         is_draining = view.state == "draining"
         yield replace(_OUT_OF_SERVICE, name=view.state, may_keep=is_draining, must_yield=is_draining)
     if view.write_stall_reason:  # Such a node transfers its leaderships by itself.
-        name = "hung disk" if DISK_STALL_TEXT in view.write_stall_reason and room.free > 0 else "full"
-        yield replace(_OUT_OF_SERVICE, name=name, reason=view.write_stall_reason)
+        is_hung = decode_stall(view.write_stall_reason) is Stall.HUNG_DISK and room.free > 0
+        yield replace(_HUNG if is_hung else _FULL, reason=view.write_stall_reason)
     if (fill := room.fill(-room.incoming)) >= LOW_FILL:  # without the running moves
         reason = f"it stores {format_size(room.used)}, and has room for {format_size(max(0, room.free))} more"
         must_shed = fill >= SHED_FILL

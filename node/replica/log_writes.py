@@ -13,6 +13,8 @@ from argosy.node.replica.replica import Replica
 RECORDS_IN_FLIGHT_MAX: Final = 4
 SLOW_SYNC_SECONDS: Final = 0.004  # A faster disk is done before the entries of other leaders can arrive.
 GATHER_FRACTION: Final = 0.1  # of a sync, for which a slow disk waits for such entries
+HEALTHY_BYTES_PER_SECOND: Final = 16e6  # A disk that writes this much is busy, and not slow (rule SN1).
+LONG_SYNC_SECONDS: Final = 0.025  # A shorter sync is no symptom, so its bytes need not be counted.
 # Each waiter is a replica, its last term and index at the time of the write, and the messages to send after the sync.
 SyncWaiters = list[tuple[Replica, int, int, AddressedMessages]]
 LogWrite = tuple[Replica, GroupRecord, AddressedMessages]  # A change, and the messages to send when it is durable.
@@ -39,6 +41,7 @@ class LogWriteBatcher:
         self._sync_count = 0  # The syncs since the last `take_sync_seconds`, and their total time.
         self._sync_total = 0.0
         self._sync_mean = 0.0
+        self._unsynced: dict[int, LogRecord] = {}
 
     @property
     def stall_seconds(self) -> float:
@@ -46,12 +49,22 @@ class LogWriteBatcher:
         return self._store.now - self._last_progress_at if self._in_flight else 0.0
 
     def take_sync_seconds(self) -> float:
-        """Return the mean time of the syncs since the last call, or the previous result if there were none."""
+        """Return the mean time of the syncs since the last call, or the previous result if there were none.
+
+        The time that the size of a long write explains is left out, so that busy and idle disks can be compared.
+        """
         if self._sync_count:
             self._sync_mean = self._sync_total / self._sync_count
         self._sync_count = 0
         self._sync_total = 0.0
-        return max(self._sync_mean, self.stall_seconds)
+        return max(self._sync_mean, self._unexplained(self.stall_seconds))
+
+    def _unexplained(self, seconds: float) -> float:
+        """Return a wait for the records in flight, less the time that a healthy disk may need for their bytes."""
+        size = sum(
+            [len(entry.body) for each in self._unsynced.values() for group in each.groups for entry in group.entries]
+        )
+        return min(seconds, max(LONG_SYNC_SECONDS, seconds - size / HEALTHY_BYTES_PER_SECOND))
 
     def expect_entries(self) -> None:
         """Let an idle, slow disk wait briefly for entries that other leaders are about to send (rule C10)."""
@@ -76,6 +89,7 @@ class LogWriteBatcher:
         if not self._in_flight:
             self._last_progress_at = self._store.now
         self._in_flight[self._next_sequence] = self._batch_waiters
+        self._unsynced[self._next_sequence] = record
         self._next_sequence += 1
         self.held_until = 0.0
         self.batch, self._batch_waiters = [], []
@@ -87,12 +101,14 @@ class LogWriteBatcher:
         store, replicas = self._store, self._store.replicas.by_group
         if store.now > self._last_progress_at:  # One sync can be reported by several events.
             self._sync_count += 1
-            self._sync_total += store.now - self._last_progress_at
+            seconds = store.now - self._last_progress_at
+            self._sync_total += seconds if seconds < LONG_SYNC_SECONDS else self._unexplained(seconds)
         self._last_progress_at = now = store.now
         synced: list[Replica] = []
         advanced: list[Replica] = []
         outgoing: list[OutgoingMessages] = []
         for sequence in range(self._next_sequence - len(self._in_flight), synced_sequence + 1):
+            del self._unsynced[sequence]
             for replica, term, index, messages in self._in_flight.pop(sequence):
                 if replicas.get(replica.group_id) is replica:
                     raft = replica.raft

@@ -19,9 +19,9 @@ from argosy.gateway.base.workers import ABSENT, WorkerSlot, open_worker_slots
 from argosy.gateway.process.listeners import Listeners
 from argosy.gateway.process.supervisor import ProcessSupervisor
 from argosy.node.base.child_process import start_child
-from argosy.node.base.errors import AddressError, NodeError
+from argosy.node.base.errors import AddressError, DirectoryError, NodeError
 from argosy.node.base.pinned_path import DataPath, PinnedPath, for_child
-from argosy.node.storage.disk.data_dir import created_directory, store_directories
+from argosy.node.storage.disk.data_dir import created_directory, store_directories, stored_identity
 from argosy.node.transport.address import format_address, parse_address
 from argosy.node.transport.sockets import open_listening_socket
 from argosy.ranges.placement.protocol.config import FIRST_STORE_LABEL
@@ -38,7 +38,8 @@ def run_stores(options: Mapping[str, Any], listeners: Listeners, log: Log) -> No
     """
     root = PinnedPath.of(Path(options["data"]).absolute())
     directories = store_directories(root, options["cores"])
-    if not any(label.startswith("host=") for label in options["labels"]):
+    keeps_labels = not options["labels"] and _has_joined(root)  # Any label would replace all the stored ones.
+    if not keeps_labels and not any(label.startswith("host=") for label in options["labels"]):
         options = {**options, "labels": [*options["labels"], f"host={os.uname().nodename}"]}
     plans = {number: _store_options(options, number, path) for number, path in directories.items()}
     stores: list[_Store] = []
@@ -54,6 +55,14 @@ def run_stores(options: Mapping[str, Any], listeners: Listeners, log: Log) -> No
         trio.run(_supervise, stores, stop_all)
     if failure := next(filter(None, [store.failure for store in stores]), None):
         raise NodeError(failure)
+
+
+def _has_joined(directory: DataPath) -> bool:
+    try:
+        identity = stored_identity(directory)
+    except DirectoryError:  # The store reports this when it starts.
+        return False
+    return identity is not None and identity.node > 0
 
 
 def _store_options(options: Mapping[str, Any], number: int, directory: DataPath) -> dict[str, Any]:
@@ -113,6 +122,7 @@ class _Store(ProcessSupervisor):
         self.node, self.address, self.failure = 0, "", ""
         self._number, self._options, self._listeners, self._slot = number, options, listeners, slot
         self._earlier, self._stop_all = earlier, stop_all
+        self._needs_labels = bool(options["labels"]) or not _has_joined(options["data"])
         self._settled = threading.Event()  # It is set when the store serves, or has ended without doing so.
 
     def run(self) -> None:
@@ -125,7 +135,8 @@ class _Store(ProcessSupervisor):
             (first if os.path.exists(self._options["data"]) else self._earlier[-1])._settled.wait()
             if not first.node:
                 self.stop()
-            self._options["labels"] = [*self._options["labels"], f"{FIRST_STORE_LABEL}={first.node}"]
+            if self._needs_labels:
+                self._options["labels"] = [*self._options["labels"], f"{FIRST_STORE_LABEL}={first.node}"]
             self._options["join"] = ",".join(filter(None, [first.address, self._options["join"]]))
         try:
             super().run()

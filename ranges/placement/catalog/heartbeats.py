@@ -1,10 +1,19 @@
 """Extraction of new descriptors and range statistics from a node heartbeat, on the placement driver's leader."""
 
+from collections.abc import Mapping
+
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Sleep
 from argosy.node.protocol.messages import Done
+from argosy.ranges.placement.metadata.format import NodeRecord
 from argosy.ranges.placement.metadata.range_index import RangeEntry, RangeIndex, min_next_replica_id
-from argosy.ranges.placement.protocol.config import COMMAND_TIMEOUT_SECONDS, POLL_SECONDS, RANGES_PER_HEARTBEAT_MAX
+from argosy.ranges.placement.protocol.config import (
+    COMMAND_TIMEOUT_SECONDS,
+    FIRST_STORE_LABEL,
+    LABELS_MAX,
+    POLL_SECONDS,
+    RANGES_PER_HEARTBEAT_MAX,
+)
 from argosy.ranges.placement.protocol.messages import NodeHeartbeat, PutDescriptors, PutNode
 from argosy.ranges.placement.protocol.upgrade import PutNodeVersions
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
@@ -20,6 +29,15 @@ def new_descriptors(range_index: RangeIndex, heartbeat: NodeHeartbeat) -> PutDes
     reported += [RangeEntry(each, min_next_replica_id(each)) for each in heartbeat.split_siblings]
     newer = [entry for entry in reported if range_index.is_newer(entry.descriptor)][:RANGES_PER_HEARTBEAT_MAX]
     return PutDescriptors(tuple(entry.descriptor for entry in newer), tuple(entry.next_replica_id for entry in newer))
+
+
+def started_node(nodes: Mapping[int, NodeRecord], heartbeat: NodeHeartbeat) -> PutNode:
+    """Return the command that records a start. A further store without labels gets those of its first store."""
+    labels = heartbeat.labels
+    match labels or nodes[heartbeat.node].labels:
+        case [(name, first)] if name == FIRST_STORE_LABEL and first.isdecimal() and int(first) in nodes:
+            labels = tuple(dict([*nodes[int(first)].labels[: LABELS_MAX - 1], (name, first)]).items())
+    return PutNode(heartbeat.node, heartbeat.incarnation, heartbeat.address, labels)
 
 
 def propose_update(command: PutNode | PutDescriptors | PutNodeVersions) -> Coro[None]:

@@ -29,7 +29,7 @@ from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.node.raft.membership import EMPTY_CONFIGURATION, all_members
 from argosy.node.raft.messages import Configuration
 from argosy.ranges.placement.catalog.access import AccessCatalog
-from argosy.ranges.placement.catalog.heartbeats import new_descriptors, propose_update, record_range_stats
+from argosy.ranges.placement.catalog.heartbeats import new_descriptors, propose_update, record_range_stats, started_node
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
 from argosy.ranges.placement.catalog.restore import apply_restore_marker
 from argosy.ranges.placement.catalog.rules import RuleCatalog
@@ -689,7 +689,7 @@ class ClusterCatalog:
         leader_state.record_vitals(heartbeat, self.now)
         leader_state.connectivity.record(heartbeat, self.now)
         if (record.incarnation, record.address) != (heartbeat.incarnation, heartbeat.address):
-            command = PutNode(heartbeat.node, heartbeat.incarnation, heartbeat.address, heartbeat.labels)
+            command = started_node(self.nodes, heartbeat)
             return Wait(("life", heartbeat.node), propose_update(command))
         if leader_state.accept_heartbeat(heartbeat):
             changes = new_descriptors(self.range_index, heartbeat)

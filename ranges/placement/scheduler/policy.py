@@ -371,9 +371,14 @@ def _change_leaders(
     The placement driver's own leadership moves last, because its leader executes these transfers.
     """
     for placement in sorted(placements):
-        while (node := choose_leader(projection, placement)) and (
-            group_id := projection.next_free_group(placement)
-        ) is not None:
+        must_move = placement.leader in projection.yielding or projection.topology.under(placement.policy).preferences
+        while node := choose_leader(projection, placement):
+            if must_move:
+                group_id = projection.next_free_group(placement)
+            else:  # Mere nearness yields to load, as the counts do.
+                group_id = projection.group_to_even_counts(placement, placement._replace(leader=node))
+            if group_id is None:
+                break
             yield projection.plan_leader(group_id, placement, node)
     pd_placement = projection.free_pd_placement()
     if pd_placement is not None and (node := choose_leader(projection, pd_placement)):
@@ -395,6 +400,8 @@ def _preferred_leader(projection: ProjectedView, placement: Placement) -> int:
     """Return the best voter that is more preferred than the leader, or 0 if the leader stays."""
     rank = projection.topology.under(placement.policy).leader_rank
     better = [node for node in placement.voters if projection.may_lead(node) and rank(node) < rank(placement.leader)]
+    if not projection.topology.under(placement.policy).preferences:
+        better = list(filter(projection.has_spare_time, better))
     return _best_leader(projection, placement, better) if placement.leader else 0
 
 

@@ -7,6 +7,7 @@ from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.config import (
     BUSY_PERCENT,
+    COUNT_MOVE_BUSY_PERCENT,
     LOW_FILL,
     PD_VOTERS_FROM_MACHINES,
     SCATTER_WIDTH,
@@ -107,7 +108,22 @@ class ProjectedView:
     def may_hand_over(self, leader: int, node: int, policy: Policy) -> bool:
         """Return whether balancing may move a leadership to `node`, which must be as preferred (rule FD3)."""
         rank = self.topology.under(policy).leader_rank
-        return self.may_lead(node) and rank(node) <= rank(leader)
+        return self.may_lead(node) and (rank(node) <= rank(leader) or self._must_lead_afar(leader, policy))
+
+    def _must_lead_afar(self, leader: int, policy: Policy) -> bool:
+        """Return whether an overloaded node can be relieved only by distant ones (rule FD5)."""
+        topology = self.topology.under(policy)
+        if topology.preferences or leader not in self.cluster_view.load.overloaded:
+            return False
+        return not any(
+            self.has_spare_time(node) for node in topology.permitted(self.steady) if node not in topology.distant
+        )
+
+    def has_spare_time(self, node: int) -> bool:
+        """Return whether a node's load lets it take leaderships just because it is near (rule FD5)."""
+        view = self.cluster_view
+        is_strained = view.load.busy(node) >= COUNT_MOVE_BUSY_PERCENT or view.load.was_overloaded(node)
+        return not (is_strained and view.settings.balance_load)
 
     def may_hand_over_any(self, leader: int, node: int) -> bool:
         """Return False if `may_hand_over` fails for all groups. Where rules set policies, each must be asked."""
@@ -218,8 +234,11 @@ class ProjectedView:
         """Return the first wanted, unreserved range with this placement that can move to `target` (rules LB5, LB8)."""
         ignores_load = not self.cluster_view.settings.balance_load
         added = [node for node in target.voters if node not in placement.voters]
+        burdened = added if target.leader == placement.leader else [*added, target.leader]
         for group_id in filter(is_wanted, self.free_groups(placement)):
             if self.cluster_view.load.is_return(group_id, added):
+                continue
+            if not ignores_load and self.cluster_view.load.may_overload_again(group_id, burdened):
                 continue
             if ignores_load or self.pressure.allows_count_move(group_id, target):
                 return group_id

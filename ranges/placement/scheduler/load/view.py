@@ -92,6 +92,8 @@ class LoadView:
         self._pd_node, self._pd_work = 0, 0.0
         self._handicaps: dict[int, float] = {}
         self._overloaded_since: dict[int, float] = {}
+        self._overloaded_at: dict[int, float] = {}  # the last overload of each node
+        self._warm_at: dict[int, float] = {}  # the last overload, of any node, during which each range was warm
         self._holds: dict[int, _Hold] = {}
         self._departures: OrderedDict[tuple[int, int], float] = OrderedDict()  # (group, node) -> time, oldest first
         self._verdicts: dict[int, _Verdict] = {}
@@ -126,6 +128,14 @@ class LoadView:
     def is_return(self, group_id: int, voters: Iterable[int]) -> bool:
         """Return whether one of the nodes has given up its replica of the range too recently to get one (rule LB8)."""
         return any((group_id, node) in self._departures for node in voters)
+
+    def was_overloaded(self, node: int) -> bool:
+        """Return whether the node has been overloaded within RETURN_SECONDS."""
+        return self._now - self._overloaded_at.get(node, -inf) < RETURN_SECONDS
+
+    def may_overload_again(self, group_id: int, nodes: Iterable[int]) -> bool:
+        """Return whether the range was warm during a recent overload, and one of the nodes has had one (rule LB9)."""
+        return group_id in self._warm_at and any(map(self.was_overloaded, nodes))
 
     def may_sample(self, group_id: int) -> bool:
         """Return False for a while after a sampling of the range found no split key (rule LB6)."""
@@ -213,11 +223,15 @@ class LoadView:
             self.overloaded = [
                 node for node, since in self._overloaded_since.items() if now - since >= OVERLOAD_SECONDS
             ]
+        if self.overloaded:
+            self._overloaded_at.update(dict.fromkeys(self.overloaded, now))
+            self._warm_at.update(dict.fromkeys(self.ranges, now))
 
     def _expire(self, elapsed: float) -> None:
         now, decay = self._now, exp(-elapsed / HANDICAP_DECAY_SECONDS)
         self._handicaps = {node: 1 + (handicap - 1) * decay for node, handicap in self._handicaps.items()}
         self._holds = {group: hold for group, hold in self._holds.items() if now - hold.until < LOAD_HOLD_SECONDS_MAX}
+        self._warm_at = {group: at for group, at in self._warm_at.items() if now - at < RETURN_SECONDS}
         while self._departures and now - next(iter(self._departures.values())) >= RETURN_SECONDS:
             self._departures.popitem(last=False)
         self._verdicts = {

@@ -8,7 +8,12 @@ import pytest
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.base.messages import HOT_KEY, HotSpot
 from argosy.ranges.placement.protocol.admin import MoveLeader
-from argosy.ranges.placement.protocol.config import HOT_SPOT_EXPIRY_SECONDS, OVERLOAD_SECONDS, RESAMPLE_SECONDS
+from argosy.ranges.placement.protocol.config import (
+    HOT_SPOT_EXPIRY_SECONDS,
+    OVERLOAD_SECONDS,
+    RESAMPLE_SECONDS,
+    RETURN_SECONDS,
+)
 from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS, ClusterSettings
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MoveByLoad, Operator, SplitByLoad
 from argosy.ranges.placement.scheduler.range_info import RangeStats
@@ -243,3 +248,34 @@ def test_range_with_few_but_costly_requests_is_not_merged() -> None:
     assert model.cluster_view.is_mergeable(1)
     model.cluster_view.update_stats(1, RangeStats(9, 1, 0, 0, work=500))
     assert not model.cluster_view.is_mergeable(1)
+
+
+def test_counts_do_not_undo_moves_by_load_during_a_lull() -> None:
+    model = LoadModel(3)
+    model.follower_fraction = 0.0
+    for leader in (1, 1, 1, 2, 2, 2, 3, 3, 3):
+        model.add_loaded(0, leader, *{1, 2, 3} - {leader})
+    model.add_range(PD_GROUP_ID, 1, 2, 3, leader=1)
+    moves = []
+    for level in (1, 0) * 3:
+        model.work = dict.fromkeys(model.work, 100 * level)
+        model.oracle_work = 600 * level
+        moves.append(len(model.run(30)))
+    assert moves[0] and not any(moves[1:]), moves
+
+
+@pytest.mark.parametrize("first_leaders", [(1, 1, 1), (1, 2, 3)])
+def test_near_leaders_give_way_to_load_and_return_after_it(first_leaders: tuple[int, ...]) -> None:
+    model = LoadModel(3)
+    model.follower_fraction = 0.0
+    model.cluster_view.distant = frozenset((2, 3))
+    for leader in first_leaders * 4:
+        model.add_loaded(90, leader, *{1, 2, 3} - {leader})
+    moves = Counter(each.group_id for each in model.run(30))
+    assert model.true_work()[1] < 0.6 * CAPACITY
+    assert max(moves.values(), default=0) <= 1
+    assert model.run(30) == []
+    model.work = dict.fromkeys(model.work, 10)
+    model.cluster_view.now += RETURN_SECONDS
+    model.run(3)
+    assert model.leader_counts()[1] == 12

@@ -23,6 +23,7 @@ decimals.py       decimal contexts that do not depend on the program's
 dates.py          date classes that freezegun does not replace
 intern.py         deduplication of equal values
 imports.py        imports without the cyclic collector, and never from another release
+stalls.py         the kinds of trouble with a disk
 spans.py          sets of keys, stored as spans
 version.py        the lookup of `argosy.__version__`
 terminal.py       formatting of text for terminals

@@ -140,6 +140,18 @@ def check_stopped_directory(data, tmp_path):
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("host", [{}, {"host": "named"}])
+def test_restart_without_labels_keeps_them_for_all_stores(machine, host):
+    one = machine()
+    one.start(1, "--label=region=eu", *[f"--label=host={name}" for name in host.values()])
+    one.stop()
+    one.start(2)
+    first = {"region": "eu", "host": os.uname().nodename, **host}
+    expected = [first, {**first, "first-store": "1"}]
+    wait_for("the labels", lambda: [each["labels"] for each in one.ask("nodes")] == expected)
+
+
+@pytest.mark.long
 def test_directory_grows_to_two_cores_and_shrinks_again(machine, tmp_path):
     one, (pg_port, http_port) = machine(), free_ports(2)
     with argosy.open(one.data) as db:

@@ -6,7 +6,7 @@ import re
 import signal
 import subprocess
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -21,10 +21,10 @@ from argosy.gateway.process.supervisor import ProcessSupervisor
 from argosy.node.base.child_process import start_child
 from argosy.node.base.errors import AddressError, DirectoryError, NodeError
 from argosy.node.base.pinned_path import DataPath, PinnedPath, for_child
-from argosy.node.storage.disk.data_dir import created_directory, store_directories, stored_identity
+from argosy.node.storage.disk.data_dir import StoredIdentity, created_directory, store_directories, stored_identity
 from argosy.node.transport.address import format_address, parse_address
 from argosy.node.transport.sockets import open_listening_socket
-from argosy.ranges.placement.protocol.config import FIRST_STORE_LABEL
+from argosy.ranges.placement.protocol.config import DEFAULT_HOST_LABEL, DEFAULT_HOST_VERSION, FIRST_STORE_LABEL
 
 STORE_MODULE: Final = "argosy.cli.store"
 PORT_MAX: Final = 65_535
@@ -38,9 +38,7 @@ def run_stores(options: Mapping[str, Any], listeners: Listeners, log: Log) -> No
     """
     root = PinnedPath.of(Path(options["data"]).absolute())
     directories = store_directories(root, options["cores"])
-    keeps_labels = not options["labels"] and _has_joined(root)  # Any label would replace all the stored ones.
-    if not keeps_labels and not any(label.startswith("host=") for label in options["labels"]):
-        options = {**options, "labels": [*options["labels"], f"host={os.uname().nodename}"]}
+    options = {**options, "labels": _with_default_host(options["labels"], root)}
     plans = {number: _store_options(options, number, path) for number, path in directories.items()}
     stores: list[_Store] = []
 
@@ -57,12 +55,21 @@ def run_stores(options: Mapping[str, Any], listeners: Listeners, log: Log) -> No
         raise NodeError(failure)
 
 
-def _has_joined(directory: DataPath) -> bool:
+def _with_default_host(labels: Sequence[str], root: DataPath) -> list[str]:
+    """Return the labels to start with. A restart without any must not replace those that the cluster has stored."""
+    host = os.uname().nodename
+    if not labels and (identity := _member_identity(root)):
+        return [f"{DEFAULT_HOST_LABEL}={host}"] if identity.cluster_version >= DEFAULT_HOST_VERSION else []
+    return list(labels) if any(label.startswith("host=") for label in labels) else [*labels, f"host={host}"]
+
+
+def _member_identity(directory: DataPath) -> StoredIdentity | None:
+    """Return the identity of a store that has joined its cluster."""
     try:
         identity = stored_identity(directory)
     except DirectoryError:  # The store reports this when it starts.
-        return False
-    return identity is not None and identity.node > 0
+        return None
+    return identity if identity is not None and identity.node else None
 
 
 def _store_options(options: Mapping[str, Any], number: int, directory: DataPath) -> dict[str, Any]:
@@ -122,7 +129,7 @@ class _Store(ProcessSupervisor):
         self.node, self.address, self.failure = 0, "", ""
         self._number, self._options, self._listeners, self._slot = number, options, listeners, slot
         self._earlier, self._stop_all = earlier, stop_all
-        self._needs_labels = bool(options["labels"]) or not _has_joined(options["data"])
+        self._needs_labels = bool(options["labels"]) or not _member_identity(options["data"])
         self._settled = threading.Event()  # It is set when the store serves, or has ended without doing so.
 
     def run(self) -> None:

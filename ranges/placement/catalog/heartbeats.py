@@ -9,6 +9,7 @@ from argosy.ranges.placement.metadata.format import NodeRecord
 from argosy.ranges.placement.metadata.range_index import RangeEntry, RangeIndex, min_next_replica_id
 from argosy.ranges.placement.protocol.config import (
     COMMAND_TIMEOUT_SECONDS,
+    DEFAULT_HOST_LABEL,
     FIRST_STORE_LABEL,
     LABELS_MAX,
     POLL_SECONDS,
@@ -32,11 +33,16 @@ def new_descriptors(range_index: RangeIndex, heartbeat: NodeHeartbeat) -> PutDes
 
 
 def started_node(nodes: Mapping[int, NodeRecord], heartbeat: NodeHeartbeat) -> PutNode:
-    """Return the command that records a start. A further store without labels gets those of its first store."""
+    """Return the command that records a start. A store without labels of its own gets those of its machine."""
     labels = heartbeat.labels
-    match labels or nodes[heartbeat.node].labels:
-        case [(name, first)] if name == FIRST_STORE_LABEL and first.isdecimal() and int(first) in nodes:
-            labels = tuple(dict([*nodes[int(first)].labels[: LABELS_MAX - 1], (name, first)]).items())
+    given = dict(labels)
+    if given and given.keys() <= {FIRST_STORE_LABEL, DEFAULT_HOST_LABEL}:
+        host = given.pop(DEFAULT_HOST_LABEL, "")
+        first = (row for row in nodes.values() if str(row.node) == given.get(FIRST_STORE_LABEL))
+        kept = given | dict(next(first, nodes[heartbeat.node]).labels)
+        if host:
+            kept.setdefault("host", host)
+        labels = tuple(kept.items())[:LABELS_MAX]
     return PutNode(heartbeat.node, heartbeat.incarnation, heartbeat.address, labels)
 
 

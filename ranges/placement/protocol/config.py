@@ -14,6 +14,9 @@ LEADER_PREFERENCES_MAX = 8
 JOIN_TOKEN_BYTES = 16
 # The further stores of `argosy start --cores` have this label. Its value is the node id of their machine's first store.
 FIRST_STORE_LABEL = "first-store"
+# A store that restarts without labels sends this one. It keeps its labels, and gains a `host` if it has none.
+DEFAULT_HOST_LABEL = "default-host"
+DEFAULT_HOST_VERSION = 16  # the cluster version from which the placement driver knows that label
 
 # Timestamp oracle
 WINDOW_TIMESTAMPS = 1 << 20  # There is room for 2**28 windows of this size, and a leader change wastes at most two.

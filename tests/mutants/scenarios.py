@@ -3,6 +3,7 @@
 import hypothesis
 
 from argosy.testing.runner.simulation import Simulation
+from tests.ranges.support import goal_checks
 from tests.simulator import (
     deadline_scenarios,
     goal_scenarios,
@@ -28,7 +29,7 @@ from tests.txn.watch.test_structures import test_buffer_delivers_each_change_onc
 
 SCENARIOS = {**load_scenarios.SCENARIOS, "upgrade": upgrade_scenario.rolling_upgrade, "pins": test_pins.run_pins}
 SCENARIOS |= test_large_transactions.SCENARIOS | zone_scenarios.SCENARIOS | rule_scenarios.SCENARIOS
-SCENARIOS |= goal_scenarios.SCENARIOS
+SCENARIOS |= goal_scenarios.SCENARIOS | goal_checks.SCENARIOS
 SCENARIOS |= test_slow_reads.SCENARIOS | test_sampling.SCENARIOS | test_waves.SCENARIOS
 SCENARIOS |= test_ownership.SCENARIOS | outage_scenarios.SCENARIOS | deadline_scenarios.SCENARIOS
 SCENARIOS |= test_lock_order.SCENARIOS

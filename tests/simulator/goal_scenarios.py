@@ -3,12 +3,16 @@
 from types import SimpleNamespace
 
 import argosy
-from argosy.ranges.placement.protocol.config import SCHEDULE_INTERVAL_SECONDS, SUSPECT_SECONDS
+from argosy.ranges.placement.protocol.admin import ListRanges, MoveLeader
+from argosy.ranges.placement.protocol.conditions import SetSnapshotRate
+from argosy.ranges.placement.protocol.config import SCHEDULE_INTERVAL_SECONDS, SNAPSHOT_RATE_MIN, SUSPECT_SECONDS
 from argosy.ranges.placement.protocol.decommission import AdminNodeOperation
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
+from argosy.ranges.placement.protocol.rules import SetPlacementRule
+from argosy.testing.invariants.rules import check_rules_met
 from argosy.testing.sim.zones import ZoneLayout, parse_sites
 from argosy.testing.workloads.sql.connections import Gateways, query
-from tests.simulator.rule_scenarios import require
+from tests.simulator.rule_scenarios import EAST, RULE, START, ask, require
 from tests.simulator.zone_scenarios import ZonedCluster
 
 
@@ -42,4 +46,27 @@ def new_storage(seed: int) -> None:
     reload()
 
 
-SCENARIOS = {each.__name__: each for each in (new_storage,)}
+def long_copy(seed: int) -> None:
+    """Check that a long copy for a rule holds up neither the eviction of its leader nor a split at a new bound."""
+    zoned = ZonedCluster(seed, ZoneLayout(parse_sites("west/a west/b west/c east/a"), region_seconds=0.001), ranges=1)
+    zoned.order(MoveLeader(0, 4))  # A drain of the placement driver's leader would end the copy.
+    zoned.order(SetPlacementRule(RULE.replace(required=(("region", "west"),))))
+    check_rules_met(zoned.cluster)
+    for number in range(8):
+        zoned.execute(zoned.admin_client.database.put(b"p%d" % number, bytes(1 << 20)))
+    zoned.order(SetSnapshotRate(SNAPSHOT_RATE_MIN))
+    zoned.order(SetPlacementRule(EAST, is_forced=True))
+
+    def range_after(seconds: float):
+        zoned.world.run(seconds)
+        return ask(zoned, ListRanges(START, 1)).ranges[0]
+
+    copied = range_after(6)
+    require(len(copied.descriptor.replicas) == 4, copied)
+    zoned.order(AdminNodeOperation(copied.leader, "drain"))
+    require(range_after(3).leader != copied.leader, "the drained node still leads")
+    zoned.order(SetPlacementRule(RULE.replace(subject=b"\xffq", spans=((START, START + b"4"),)), is_forced=True))
+    require(range_after(7).descriptor.end == START + b"4", "the split waits for the copy")
+
+
+SCENARIOS = {each.__name__: each for each in (new_storage, long_copy)}

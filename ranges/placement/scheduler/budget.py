@@ -18,7 +18,7 @@ class Budget:
     def spend(self, candidates: Iterator[Operator], share: int, reason: Reason) -> Iterator[Operator]:
         """Yield the operators that fit. A heavy copy cancels the newest of the least urgent ones, if it must."""
         copies = self._view.copies
-        outranked = [group for group in copies if self._costs[group] > 1 and reason.outranks(copies[group])]
+        outranked = [group for group in copies if self._costs.get(group, 0) > 1 and reason.outranks(copies[group])]
         outranked.sort(key=lambda group: copies[group].rank)
         allowance = min(share, self._remaining() + HEAVY_RANGE_COST * len(outranked))
         while allowance > 0 and (operator := next(candidates, None)) is not None:

@@ -273,9 +273,8 @@ class ProjectedView:
         ):
             return None
         voters = (*[node for node in placement.voters if node != source], target)
-        return (
-            voters if topology.penalty(voters).up_to(goal) <= topology.penalty(placement.voters).up_to(goal) else None
-        )
+        limit = topology.penalty(placement.voters).up_to(goal)
+        return voters if topology.penalty(voters).up_to(goal) <= limit else None
 
     def free_pd_placement(self) -> Placement | None:
         """Return the placement of the placement driver's group, or None if that group is reserved."""

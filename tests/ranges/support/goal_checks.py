@@ -193,6 +193,8 @@ def full_preferred_node(seed: int) -> None:
     cluster.fill(1)
     cluster.settle()
     cluster.check_full_nodes_have_shed()
+    cluster.change(2, state="draining")  # The full node is now the only one that could take its place.
+    cluster.settle()
 
 
 SCENARIOS = {each.__name__: each for each in (competing_goals, shrinking_range, full_preferred_node)}

@@ -30,7 +30,7 @@ from argosy.node.raft.membership import EMPTY_CONFIGURATION, all_members
 from argosy.node.raft.messages import Configuration
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
 from argosy.ranges.placement.catalog.access import AccessCatalog
-from argosy.ranges.placement.catalog.heartbeats import new_descriptors, propose_update, record_range_stats
+from argosy.ranges.placement.catalog.heartbeats import new_descriptors, propose_update, record_range_stats, started_node
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
 from argosy.ranges.placement.catalog.restore import apply_restore_marker
 from argosy.ranges.placement.catalog.rules import RuleCatalog
@@ -137,6 +137,7 @@ class ClusterCatalog:
         self._node = node
         self._configuration: Configuration = EMPTY_CONFIGURATION
         self.frozen_merge_id, self.membership_locked = 0, False  # constant for this group
+        self.size = 0
         self.may_have_tasks = True  # `background_tasks` also advances the leader's clock.
         # The maximum age of a stale read, and the retention period of old versions.
         self.max_staleness_seconds = self.retention_seconds = STALENESS_SECONDS_MAX
@@ -725,7 +726,7 @@ class ClusterCatalog:
         leader_state.record_vitals(heartbeat, self.now)
         leader_state.connectivity.record(heartbeat, self.now)
         if (record.incarnation, record.address) != (heartbeat.incarnation, heartbeat.address):
-            command = PutNode(heartbeat.node, heartbeat.incarnation, heartbeat.address, heartbeat.labels)
+            command = started_node(self.nodes, heartbeat)
             return Wait(("life", heartbeat.node), propose_update(command))
         if leader_state.accept_heartbeat(heartbeat):
             changes = new_descriptors(self.range_index, heartbeat)

@@ -56,6 +56,7 @@ from argosy.ranges.placement.protocol.lost_ranges import AdminGiveUp, GetLossPla
 from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.messages import AllocateGroup, AllocateGroupResponse, PutDescriptors
 from argosy.ranges.placement.protocol.rules import GetPlacementPlan, ListPlacementRules
+from argosy.ranges.placement.scheduler.goals import Reason
 from argosy.ranges.placement.scheduler.health import alive_nodes
 from argosy.ranges.placement.scheduler.nodes.distance import Distances
 from argosy.ranges.placement.scheduler.obstacles import obstacles
@@ -70,7 +71,8 @@ from argosy.ranges.placement.scheduler.operators import (
     operator_groups,
 )
 from argosy.ranges.placement.scheduler.placement_index import Placement
-from argosy.ranges.placement.scheduler.policy import schedule
+from argosy.ranges.placement.scheduler.policy import new_leader, schedule
+from argosy.ranges.placement.scheduler.projection import ProjectedView
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.split import FindLoadSplitKey, FindSizeSplitKey, Split, SplitKeyResponse, SplitResponse
 
@@ -132,8 +134,8 @@ class OperatorController:
             return
         cluster_view.observe_load()
         operators = schedule(cluster_view)
-        for operator, reason in operators.items():
-            yield Spawn(_contained(self.execute(context, operator, reason)))
+        for operator, (reason, text) in operators.items():
+            yield Spawn(_contained(self.execute(context, operator, reason, text)))
         yield from self._decommissioner.remove_empty_nodes(context)
         yield from wait_for_next_round(cluster_view, list(operators))
 
@@ -189,11 +191,15 @@ class OperatorController:
             f"the change to range {operator.group_id} was not confirmed; run `argosy ranges` to check its state"
         )
 
-    def execute(self, context: LeaderContext, operator: Operator, reason: str = "requested by a client") -> Coro[bool]:
+    def execute(
+        self, context: LeaderContext, operator: Operator, reason: Reason = Reason.REQUEST, text: str = ""
+    ) -> Coro[bool]:
         """Execute one operator, and return whether it is known to have succeeded."""
         before = context.placement(operator.group_id) or Placement(())
-        entry = self.history.begin(operator, before, reason, context.catalog.now)
+        entry = self.history.begin(operator, before, text or reason.text, context.catalog.now)
         targets = _target_placements(context, operator)
+        if set((targets[operator.group_id] or before).voters).difference(before.voters):
+            context.catalog.cluster_view.copies[operator.group_id] = reason
         done = yield from self._run_exclusively(context, operator, targets, self._dispatch(context, operator))
         # The placement driver's own transfer ends the term in which it could be confirmed.
         has_handed_over = (
@@ -224,12 +230,13 @@ class OperatorController:
             cluster_view.begin_operator(group_id, target, operator)
         done = yield from _contained(action)
         for group_id in targets if context.is_current else ():
+            was_cancelled = group_id in cluster_view.cancelled
             cluster_view.end_operator(group_id, done)
             if done and not needs_cooldown:
                 # The catalog already holds both sides, so there is no heartbeat to wait for.
                 cluster_view.record_split(group_id)
             else:
-                short_cooldown = done or (yields_to_repair and _has_failing_voter(context, group_id))
+                short_cooldown = done or was_cancelled or (yields_to_repair and _has_failing_voter(context, group_id))
                 yield Spawn(
                     _release_after(context, group_id, COOLDOWN_SECONDS if short_cooldown else FAILURE_COOLDOWN_SECONDS)
                 )
@@ -310,10 +317,11 @@ class OperatorController:
             progress = yield from context.call_leader(group_id, GetProgress())
             if not context.is_current or not _has_voters(context, group_id, placement.voters):
                 return False
-            if not context.catalog.permits(group_id, added):
+            if not context.catalog.permits(group_id, added) or group_id in context.catalog.cluster_view.cancelled:
                 break
             if type(progress) is ProgressResponse and _has_caught_up(progress, added):
                 context.catalog.cluster_view.record_catch_up(added, context.catalog.now - started_at)
+                context.catalog.cluster_view.copies.pop(group_id, None)
                 return True
             if type(progress) is ProgressResponse and not set(added).isdisjoint(progress.copying_to):
                 copied_at = min(context.catalog.now, copy_deadline)
@@ -321,10 +329,21 @@ class OperatorController:
                 group_id, added, context.catalog.now - copied_at, timeout
             ):
                 break
+            if type(progress) is ProgressResponse and group_id != PD_GROUP_ID:
+                leader = _leader_node(progress, placement.voters)
+                yield from self._evict_leader(context, group_id, placement._replace(leader=leader))
             yield Sleep(pause)
         if _has_voters(context, group_id, placement.voters):
             yield from self._change_members(context, group_id, placement.voters, placement.voters, ())
         return False
+
+    def _evict_leader(self, context: LeaderContext, group_id: int, placement: Placement) -> Coro[None]:
+        """Move the leader off a sick or draining node during a copy, which the new leader starts again (rule GO3)."""
+        view = context.catalog.cluster_view
+        leader = view.nodes.get(placement.leader)
+        may_yield = leader is not None and (leader.state == "draining" or leader.node in view.sick_list.restricted)
+        if may_yield and (node := new_leader(ProjectedView(view), placement)):
+            yield from self._transfer_leader(context, group_id, node)
 
     def _move_leader_off(
         self, context: LeaderContext, group_id: int, placement: Placement, voters: tuple[int, ...]
@@ -341,18 +360,18 @@ class OperatorController:
             return placement.voters
         nodes = context.catalog.refresh_view().nodes
         rank = context.catalog.cluster_view.topology.under(placement.policy).leader_rank
-        old_voters, staying = placement.voters, [node for node in voters if node in placement.voters and node in nodes]
+        alive = alive_nodes(context.catalog.cluster_view)
+        old_voters, staying = placement.voters, [node for node in voters if node in placement.voters and node in alive]
         if not staying:
-            # None of the current voters remains, so both the old and the new members vote temporarily.
+            # None of the live voters remains, so both the old and the new members vote temporarily.
             old_voters = tuple(sorted({*placement.voters, *voters}))
             if not (yield from self._change_members(context, group_id, placement.voters, old_voters, ())):
                 return ()
             staying = list(voters)
-        alive = alive_nodes(context.catalog.cluster_view)
         staying.sort(key=lambda node: (nodes[node].silent_seconds, node))
         conditions = context.catalog.cluster_view.conditions()
-        new_leader = min(staying, key=lambda node: (node not in alive, not conditions[node].is_steady, rank(node)))
-        return old_voters if (yield from self._transfer_leader(context, group_id, new_leader)) else ()
+        successor = min(staying, key=lambda node: (node not in alive, not conditions[node].is_steady, rank(node)))
+        return old_voters if (yield from self._transfer_leader(context, group_id, successor)) else ()
 
     def _change_members(
         self,
@@ -503,8 +522,10 @@ def _contained(action: Coro[bool]) -> Coro[bool]:
 
 
 def _release_after(context: LeaderContext, group_id: int, seconds: float) -> Coro[None]:
+    cooldowns = context.catalog.cluster_view.cooldowns
+    cooldowns[group_id] = token = object()
     yield Sleep(seconds)
-    if context.is_current:
+    if context.is_current and cooldowns.get(group_id) is token:
         context.catalog.cluster_view.release(group_id)
 
 

@@ -14,6 +14,9 @@ LEADER_PREFERENCES_MAX = 8
 JOIN_TOKEN_BYTES = 16
 # The further stores of `argosy start --cores` have this label. Its value is the node id of their machine's first store.
 FIRST_STORE_LABEL = "first-store"
+# A store that restarts without labels sends this one. It keeps its labels, and gains a `host` if it has none.
+DEFAULT_HOST_LABEL = "default-host"
+DEFAULT_HOST_VERSION = 16  # the cluster version from which the placement driver knows that label
 
 # Timestamp oracle
 WINDOW_TIMESTAMPS = 1 << 20  # There is room for 2**28 windows of this size, and a leader change wastes at most two.
@@ -51,6 +54,7 @@ OPERATOR_BUDGET = 32  # the total cost of concurrent operators
 BACKLOG_OPERATORS = OPERATOR_BUDGET // 2  # A round that starts this many has probably left others waiting.
 LIGHT_RANGE_BYTES = 256 << 10  # a range up to this size costs 1, because its snapshot is sent at once
 HEAVY_RANGE_COST = 4  # the cost of any other range
+LIGHT_REPAIRS_MAX = 8  # These can run even while heavy ranges take the whole budget.
 SUSPECT_SECONDS = 3.0  # nothing is moved to a node that has been silent for this long
 SCATTER_WIDTH = 8  # soft limit on the other nodes with which a node shares groups (copysets)
 PAIRS_COMPARED_MAX = 32  # pairs of nodes or failure domains examined before a scheduling round stops balancing
@@ -195,6 +199,7 @@ ALL_SPAN_BYTES_MAX = 4 << 20
 RULE_DEPTH_MAX = 16  # the rules that cover one key. Every bound lists them.
 RULE_SITES_MAX = 100  # combinations of required labels and preferred leaders. Each needs a search for the best nodes.
 REPORT_WAIT_SECONDS = 120.0  # the same as REPEAT_WAIT_SECONDS, for a plan or a list of rules
+NEW_STORAGE_SECONDS = 30.0  # how long new storage is placed outside the scheduler's rounds (rule PL6)
 SETTLED_SECONDS = 30.0  # how long a futile search for a better balance is not repeated (rule PL5)
 DISTANT_SECONDS = 0.02  # the least round trip to a distant region
 DEMAND_WINDOW_SECONDS = 20.0  # Demand is counted in windows of this length, in which a client reports twice.

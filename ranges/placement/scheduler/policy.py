@@ -1,16 +1,16 @@
 """The scheduling rules, which derive the next operators from a cluster view.
 
-The rules aim for enough replicas, none on dead or decommissioning nodes, small ranges, replicas in separate failure
-domains, room on every disk, no leaders on sick nodes, leaders where they are preferred, no overloaded node, even bytes,
-even counts of replicas and leaders, and few partners per node (copysets). Scheduling converges because each operator
-improves one of these measures without worsening any that comes earlier in `SCHEDULING_RULES`.
+Each rule serves a `Goal`. Scheduling converges because each operator improves the measure of its rule without setting
+back an earlier goal. Within the goal of balance, load comes before bytes, and bytes before counts.
 
 A round costs time in proportion to the work to do: about 1 ms for an idle cluster of 100 nodes and 100,000 ranges.
 """
 
 from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from itertools import chain, islice, product
 from math import inf
+from typing import NamedTuple
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.protocol.config import (
@@ -23,7 +23,9 @@ from argosy.ranges.placement.protocol.config import (
     PAIRS_COMPARED_MAX,
     SETTLED_SECONDS,
 )
+from argosy.ranges.placement.scheduler.budget import Budget
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
+from argosy.ranges.placement.scheduler.goals import Goal, Reason
 from argosy.ranges.placement.scheduler.load.rule import balance_load
 from argosy.ranges.placement.scheduler.nodes.condition import HEALTHY
 from argosy.ranges.placement.scheduler.operators import Operator, RemoveDamaged, SplitBySize
@@ -38,34 +40,65 @@ from argosy.ranges.placement.scheduler.replica_balance import (
 from argosy.ranges.placement.scheduler.topology import Penalty
 
 Rule = Callable[[ProjectedView], Iterator[Operator]]
-PREFER_PURPOSE = "follow --prefer-leaders"
 
 
-def schedule(cluster_view: ClusterView) -> dict[Operator, str]:
-    """Return the operators to start now with their reasons, most urgent first. Of the view, only `settled` changes."""
+class Explanation(NamedTuple):
+    """The reason for an operator, and the sentence that the history shows."""
+
+    reason: Reason
+    text: str
+
+
+def schedule(cluster_view: ClusterView) -> dict[Operator, Explanation]:
+    """Return the operators to start now with their reasons, most urgent first, and cancel the copies in their way."""
     projection = ProjectedView(cluster_view)
     if (handover := _leave_sick_node(projection)) is not None:
-        return {handover: _explain(projection, handover, "evict leaders")}
-    operators: dict[Operator, str] = {}
-    budget = OPERATOR_BUDGET - sum(cluster_view.operator_costs.values())
+        return {handover: _explain(projection, handover, Reason.EVICTION)}
+    operators: dict[Operator, Explanation] = {}
+    _review_copies(projection)
+    budget = Budget(cluster_view)
     circumstances = _circumstances(projection)
     skipped = SEARCHING_RULES if circumstances is not None and circumstances == cluster_view.settled else ()
-    for rule, rule_budget, purpose in SCHEDULING_RULES:
+    for rule, rule_budget, reason in SCHEDULING_RULES:
         if rule in skipped:
             continue
-        candidates, reserved_budget = rule(projection), max(0, budget - rule_budget)
-        while budget > reserved_budget and (operator := next(candidates, None)) is not None:
-            operators[operator] = _explain(projection, operator, purpose)
-            budget -= cluster_view.operator_cost(operator.group_id)
-        if rule is repair:  # Moving a replica of an inconsistent group would destroy one of the differing copies.
+        for operator in budget.spend(rule(projection), rule_budget, reason):
+            operators[operator] = _explain(projection, operator, reason)
+        if rule is repair:
+            for operator in islice(_repair_light(projection), budget.extra_light_repairs()):
+                operators[operator] = _explain(projection, operator, reason)
+            # Moving a replica of an inconsistent group would destroy one of the differing copies.
             projection.reserved |= cluster_view.inconsistent
     transfers = (
-        (operator, purpose) for rule, purpose in LEADER_RULES if rule not in skipped for operator in rule(projection)
+        (operator, reason) for rule, reason in LEADER_RULES if rule not in skipped for operator in rule(projection)
     )
-    for operator, purpose in islice(transfers, LEADER_TRANSFERS_MAX):
-        operators[operator] = _explain(projection, operator, purpose)
+    for operator, reason in islice(transfers, LEADER_TRANSFERS_MAX):
+        operators[operator] = _explain(projection, operator, reason)
     cluster_view.settled = None if operators else circumstances
     return operators
+
+
+def _review_copies(projection: ProjectedView) -> None:
+    """Cancel the copies that keep their own range from a more urgent change, or burden an unwell node (rule GO2)."""
+    view = projection.cluster_view
+    for group_id, reason in list(view.copies.items()):
+        placement = view.placement(group_id)
+        if placement is None or reason.is_pressing or group_id == PD_GROUP_ID:
+            continue
+        target = view.target_placements[group_id]
+        receivers = [projection.conditions[node] for node in target.voters if node not in placement.voters]
+        if group_id in view.quarantined:
+            view.cancel_copy(group_id, Reason.DAMAGE)
+        elif repaired_voters(projection, target, False, view.size(group_id)):
+            view.cancel_copy(group_id, Reason.REPAIR)
+        elif not projection.staying.issuperset(placement.voters):
+            view.copies[group_id] = Reason.REPAIR  # No repair would do better than this copy.
+        elif group_id in view.straddling:
+            view.cancel_copy(group_id, Reason.BOUNDS)
+        elif any(each.must_shed for each in receivers):
+            view.cancel_copy(group_id, Reason.ROOM)
+        elif any(each.is_sick for each in receivers):
+            view.cancel_copy(group_id, Reason.EVICTION)
 
 
 def _circumstances(projection: ProjectedView) -> object:
@@ -76,18 +109,20 @@ def _circumstances(projection: ProjectedView) -> object:
     return projection.index.revision, projection.conditions, view.settings, view.now // SETTLED_SECONDS
 
 
-def _explain(projection: ProjectedView, operator: Operator, purpose: str) -> str:
-    """Return a rule's purpose, with the condition of each unwell node that the operator takes something from."""
+def _explain(projection: ProjectedView, operator: Operator, reason: Reason) -> Explanation:
+    """Return a rule's reason, with the condition of each unwell node that the operator takes something from."""
     before = projection.cluster_view.placement(operator.group_id) or Placement(())
     after = projection.target_placements.get(operator.group_id, before)
     sources = set(before.voters) - set(after.voters) or {before.leader} - {after.leader}
     conditions = [(node, projection.conditions.get(node, HEALTHY)) for node in sorted(sources)]
     topology = projection.topology.under(before.policy)
-    if purpose == PREFER_PURPOSE and not topology.preferences:
-        purpose = "lead near the placement driver"
+    shown = reason
+    if reason is Reason.PREFERENCE and not topology.preferences:
+        shown = Reason.NEAR_DRIVER
     if before.voters != after.voters and after.voters and not all(map(topology.permits, sources)):
-        purpose = "move to the required labels"
-    return "; ".join([purpose, *[each.describe(node) for node, each in conditions if each is not HEALTHY]])
+        shown = Reason.LABELS
+    findings = [each.describe(node) for node, each in conditions if each is not HEALTHY]
+    return Explanation(reason, "; ".join([shown.text, *findings]))
 
 
 def _leave_sick_node(projection: ProjectedView) -> Operator | None:
@@ -128,6 +163,21 @@ def repair(projection: ProjectedView) -> Iterator[Operator]:
         ),
         repaired_voters,
     )
+
+
+def _repair_light(projection: ProjectedView) -> Iterator[Operator]:
+    """Repair the light ranges among the first that need it. Their copies take no time."""
+    view = projection.cluster_view
+    placements = sorted(projection.unhealthy_placements())
+    ranges = ((group_id, placement) for placement in placements for group_id in projection.free_groups(placement))
+    stuck: set[Placement] = set()
+    for group_id, placement in islice(ranges, FUTILE_COMPARISONS_MAX):
+        if view.operator_cost(group_id) > 1 or placement in stuck:
+            continue
+        if voters := repaired_voters(projection, placement, False, view.size(group_id)):
+            yield projection.plan_replicas(group_id, placement, voters)
+        else:
+            stuck.add(placement)
 
 
 def split_at_bounds(projection: ProjectedView) -> Iterator[Operator]:
@@ -191,12 +241,18 @@ def merge_idle(projection: ProjectedView) -> Iterator[Operator]:
             yield projection.plan_merge(group_id, left, placement)
 
 
-def diversify(projection: ProjectedView) -> Iterator[Operator]:
-    """Move each group to its required labels, and spread it with a voter where leaders are preferred (rule FD1)."""
+def diversify(projection: ProjectedView, goal: Goal = Goal.FAULT_TOLERANCE) -> Iterator[Operator]:
+    """Move each group to its required labels, and spread it over the failure domains (rule FD1)."""
     # A full domain can block thousands of placements. Only a few of those are searched for ranges that still fit.
-    first = projection.misplaced_placements()[: FUTILE_COMPARISONS_MAX // max(1, len(projection.targets))]
-    with_room = projection.misplaced_placements(projection.cluster_view.usual_size()) if first else []
-    return _change_voters(projection, dict.fromkeys(first + with_room), diversified_voters)
+    first = projection.misplaced_placements(0, goal)[: FUTILE_COMPARISONS_MAX // max(1, len(projection.targets))]
+    with_room = projection.misplaced_placements(projection.cluster_view.usual_size(), goal) if first else []
+    return _change_voters(projection, dict.fromkeys(first + with_room), partial(diversified_voters, goal=goal))
+
+
+def prefer_voters(projection: ProjectedView) -> Iterator[Operator]:
+    """Give each group a voter where leaders are preferred, on a node that has the room and the health for it."""
+    if any(penalty.leader_rank for _, penalty, _ in projection.index.by_penalty):
+        yield from diversify(projection, Goal.PREFERENCES)
 
 
 def drain_leaders(projection: ProjectedView) -> Iterator[Operator]:
@@ -247,36 +303,35 @@ def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
         yield from _relay_leaders(projection, tolerance)
 
 
-# The rules in order of priority, each with its share of the operator budget and its purpose.
+# The rules, each with its share of the operator budget. Those that copy data are in the order of `Reason.rank`.
 #
-# - Repair comes first, because one more failure can turn a missing replica into lost data.
 # - A large range is slow to move, so it is split before it is moved.
 # - A load split first samples for some seconds and may find no key, so these get only a small budget.
-# - The spread over failure domains affects safety, room affects availability, and balance only speed.
 # - Load comes before bytes and counts, which only stand in for it. Their rules never undo its moves.
 # - Merges wait until everything else is in order.
 #
 # Leadership transfers follow the replicas and copy no data, so `schedule` adds them last, with a separate limit.
-SCHEDULING_RULES: tuple[tuple[Rule, int, str], ...] = (
-    (remove_damaged, OPERATOR_BUDGET, "remove a corrupt replica"),
-    (repair, OPERATOR_BUDGET, "restore the number of replicas"),
-    (split_at_bounds, OPERATOR_BUDGET, "follow the bounds of a placement rule"),
-    (split_by_size, OPERATOR_BUDGET, "exceeds --split-bytes"),
-    (split_by_load, LOAD_SPLIT_BUDGET, "exceeds --split-load"),
-    (diversify, OPERATOR_BUDGET, "spread over failure domains"),
-    (make_room, OPERATOR_BUDGET, "make room"),
-    (balance_load, OPERATOR_BUDGET // 2, "relieve an overloaded node"),
-    (balance_bytes, OPERATOR_BUDGET // 2, "balance bytes"),
-    (balance_replicas, OPERATOR_BUDGET // 2, "balance replicas"),
-    (merge_idle, MERGE_BUDGET, "small and idle"),
+SCHEDULING_RULES: tuple[tuple[Rule, int, Reason], ...] = (
+    (remove_damaged, OPERATOR_BUDGET, Reason.DAMAGE),
+    (repair, OPERATOR_BUDGET, Reason.REPAIR),
+    (split_at_bounds, OPERATOR_BUDGET, Reason.BOUNDS),
+    (split_by_size, OPERATOR_BUDGET, Reason.SPLIT_BYTES),
+    (split_by_load, LOAD_SPLIT_BUDGET, Reason.SPLIT_LOAD),
+    (diversify, OPERATOR_BUDGET, Reason.SPREAD),
+    (make_room, OPERATOR_BUDGET, Reason.ROOM),
+    (prefer_voters, OPERATOR_BUDGET, Reason.PREFERRED_VOTER),
+    (balance_load, OPERATOR_BUDGET // 2, Reason.LOAD),
+    (balance_bytes, OPERATOR_BUDGET // 2, Reason.BYTES),
+    (balance_replicas, OPERATOR_BUDGET // 2, Reason.REPLICAS),
+    (merge_idle, MERGE_BUDGET, Reason.MERGE),
 )
 # Placement rules can keep the nodes uneven for good. These would then search in vain in every round.
-SEARCHING_RULES: tuple[Rule, ...] = (diversify, balance_bytes, balance_replicas, balance_leaders)
-LEADER_RULES: tuple[tuple[Rule, str], ...] = (
-    (drain_leaders, "evict leaders"),
-    (prefer_leaders, PREFER_PURPOSE),
-    (balance_leaders, "balance leaders"),
-    (follow_demand, "lead near the nodes that ask for timestamps"),
+SEARCHING_RULES: tuple[Rule, ...] = (diversify, prefer_voters, balance_bytes, balance_replicas, balance_leaders)
+LEADER_RULES: tuple[tuple[Rule, Reason], ...] = (
+    (drain_leaders, Reason.EVICTION),
+    (prefer_leaders, Reason.PREFERENCE),
+    (balance_leaders, Reason.LEADERS),
+    (follow_demand, Reason.NEAR_DEMAND),
 )
 
 
@@ -316,9 +371,14 @@ def _change_leaders(
     The placement driver's own leadership moves last, because its leader executes these transfers.
     """
     for placement in sorted(placements):
-        while (node := choose_leader(projection, placement)) and (
-            group_id := projection.next_free_group(placement)
-        ) is not None:
+        must_move = placement.leader in projection.yielding or projection.topology.under(placement.policy).preferences
+        while node := choose_leader(projection, placement):
+            if must_move:
+                group_id = projection.next_free_group(placement)
+            else:  # Mere nearness yields to load, as the counts do.
+                group_id = projection.group_to_even_counts(placement, placement._replace(leader=node))
+            if group_id is None:
+                break
             yield projection.plan_leader(group_id, placement, node)
     pd_placement = projection.free_pd_placement()
     if pd_placement is not None and (node := choose_leader(projection, pd_placement)):
@@ -340,6 +400,8 @@ def _preferred_leader(projection: ProjectedView, placement: Placement) -> int:
     """Return the best voter that is more preferred than the leader, or 0 if the leader stays."""
     rank = projection.topology.under(placement.policy).leader_rank
     better = [node for node in placement.voters if projection.may_lead(node) and rank(node) < rank(placement.leader)]
+    if not projection.topology.under(placement.policy).preferences:
+        better = list(filter(projection.has_spare_time, better))
     return _best_leader(projection, placement, better) if placement.leader else 0
 
 
@@ -357,6 +419,8 @@ def repaired_voters(projection: ProjectedView, placement: Placement, is_pd: bool
     if projection.is_healthy(placement, is_pd) or not projection.has_majority(placement.voters):
         return None
     new_voters = _target_voters(projection, placement, projection.desired_voters(placement, is_pd), size)
+    if not projection.keeps_tolerance(placement.voters, new_voters):
+        new_voters = placement.voters
     if (new_voters == placement.voters and not placement.learners) or not projection.has_majority(new_voters):
         return None
     return new_voters
@@ -394,10 +458,15 @@ def _is_lost(projection: ProjectedView, node: int) -> bool:
 
 
 def _voter_to_remove(projection: ProjectedView, keep: tuple[int, ...], placement: Placement) -> int:
-    """Choose the voter without which the others have the least penalty."""
-    penalty = projection.topology.under(placement.policy).penalty
+    """Choose a voter that is down (rule GO4), or else the one without which the others meet the goals best."""
+    nodes = projection.cluster_view.nodes
+    down = [node for node in keep if not (nodes[node].is_responsive and nodes[node].connected)]
     return min(
-        keep, key=lambda node: (penalty(_without(keep, node)), _reasons_to_keep(projection, node, placement.leader))
+        down or keep,
+        key=lambda node: (
+            projection.defects(_without(keep, node), placement.policy),
+            _reasons_to_keep(projection, node, placement.leader),
+        ),
     )
 
 
@@ -410,10 +479,39 @@ def _without(voters: tuple[int, ...], node: int) -> tuple[int, ...]:
     return tuple([each for each in voters if each != node])
 
 
+def labelled_voters(projection: ProjectedView, placement: Placement) -> tuple[int, ...] | None:
+    """Return voters that all have the labels which an empty range lacks, or None if there are too few (rule PL6).
+
+    Every new voter is responsive, so a silent old one is no obstacle. Draining nodes are the last resort, and are used
+    only if the range would outlast their stop.
+    """
+    topology = projection.topology.under(placement.policy)
+    if all(map(topology.permits, placement.voters)) or not projection.has_majority(placement.voters):
+        return None
+    view = projection.cluster_view
+    repaired = repaired_voters(projection, placement, False, 0) or placement.voters
+    voters = tuple(topology.permitted(repaired))
+    draining = [node for node in projection.yielding if view.nodes[node].state == "draining"]
+    usable = [node for node in topology.permitted(draining) if not view.nodes[node].write_stall_reason]
+    while len(voters) < len(repaired):
+        spare = (node for node in usable if view.machine(node) not in map(view.machine, voters))
+        target = projection.best_target(voters, 0, placement) or next(filter(projection.is_responsive, spare), None)
+        if target is None:
+            return None
+        voters += (target,)
+    lasting = set(filter(projection.is_responsive, voters)).difference(draining)
+    return tuple(sorted(voters)) if Placement(voters).spare_voters(lasting) >= 0 else None
+
+
 def diversified_voters(
-    projection: ProjectedView, placement: Placement, is_pd: bool, size: int
+    projection: ProjectedView, placement: Placement, is_pd: bool, size: int, goal: Goal = Goal.PREFERENCES
 ) -> tuple[int, ...] | None:
-    """Return the voters after the one replacement that lowers the penalty most, or None if none lowers it."""
+    """Return the voters after the one replacement that lowers the penalty most, or None if none lowers it.
+
+    An empty range moves to its labels in one step.
+    """
+    if not size and placement.policy.required and (voters := labelled_voters(projection, placement)):
+        return voters
     if not projection.can_change(placement, is_pd):
         return None
     penalty = projection.topology.under(placement.policy).penalty
@@ -421,7 +519,11 @@ def diversified_voters(
     for source in placement.voters:
         rest = _without(placement.voters, source)
         target = projection.best_target(rest, size, placement)
-        if target is not None and (after := penalty((*rest, target))) < penalty(placement.voters):
+        if target is None:
+            continue
+        after = penalty((*rest, target))
+        justifying = goal if projection.welcomes(target, size) else Goal.FAULT_TOLERANCE
+        if after.up_to(justifying) < penalty(placement.voters).up_to(justifying):
             choices.append((after, _reasons_to_keep(projection, source, placement.leader), (*rest, target)))
     return min(choices)[-1] if choices else None
 

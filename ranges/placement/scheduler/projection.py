@@ -7,11 +7,13 @@ from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.config import (
     BUSY_PERCENT,
+    COUNT_MOVE_BUSY_PERCENT,
     LOW_FILL,
     PD_VOTERS_FROM_MACHINES,
     SCATTER_WIDTH,
 )
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
+from argosy.ranges.placement.scheduler.goals import Goal
 from argosy.ranges.placement.scheduler.load.pressure import ProjectedPressure
 from argosy.ranges.placement.scheduler.nodes.room import reserve, size_changes
 from argosy.ranges.placement.scheduler.operators import (
@@ -22,7 +24,7 @@ from argosy.ranges.placement.scheduler.operators import (
     SplitBySize,
 )
 from argosy.ranges.placement.scheduler.placement_index import Placement
-from argosy.ranges.placement.scheduler.topology import DEFAULT_POLICY, Domain, Penalty, Policy
+from argosy.ranges.placement.scheduler.topology import DEFAULT_POLICY, Domain, Policy
 
 
 def desired_voter_count(replicas: int, node_count: int, voter_count: int) -> int:
@@ -81,6 +83,23 @@ class ProjectedView:
         """Return whether a majority of the voters is responsive."""
         return sum([node in self._responsive for node in voters]) > len(voters) // 2
 
+    def keeps_tolerance(self, before: tuple[int, ...], after: tuple[int, ...]) -> bool:
+        """Return whether new voters outlast as many failures as the old, or all that their number can (rule GO4)."""
+        spare = Placement(before).spare_voters(self._responsive)
+        return Placement(after).spare_voters(self._responsive) >= min(spare, (len(after) - 1) // 2)
+
+    def defects(self, voters: tuple[int, ...], policy: Policy) -> list[int]:
+        """Return by how much the voters miss each goal, in the order of the goals."""
+        penalty = self.topology.under(policy).penalty(voters)
+        defects = {
+            Goal.LABELS: penalty.outside,
+            Goal.FAULT_TOLERANCE: penalty.crowding,
+            Goal.ROOM: sum([self.conditions[node].must_shed for node in voters]),
+            Goal.HEALTH: sum([not self.conditions[node].wants_replicas for node in voters]),
+            Goal.PREFERENCES: penalty.leader_rank,
+        }
+        return [defects[goal] for goal in sorted(defects)]
+
     def may_lead(self, node: int) -> bool:
         """Return whether a node may get one more leadership that does not have to move (rules IO3 and SN4)."""
         share = self.conditions[node].leader_share if node in self.conditions else 0.0
@@ -89,7 +108,22 @@ class ProjectedView:
     def may_hand_over(self, leader: int, node: int, policy: Policy) -> bool:
         """Return whether balancing may move a leadership to `node`, which must be as preferred (rule FD3)."""
         rank = self.topology.under(policy).leader_rank
-        return self.may_lead(node) and rank(node) <= rank(leader)
+        return self.may_lead(node) and (rank(node) <= rank(leader) or self._must_lead_afar(leader, policy))
+
+    def _must_lead_afar(self, leader: int, policy: Policy) -> bool:
+        """Return whether an overloaded node can be relieved only by distant ones (rule FD5)."""
+        topology = self.topology.under(policy)
+        if topology.preferences or leader not in self.cluster_view.load.overloaded:
+            return False
+        return not any(
+            self.has_spare_time(node) for node in topology.permitted(self.steady) if node not in topology.distant
+        )
+
+    def has_spare_time(self, node: int) -> bool:
+        """Return whether a node's load lets it take leaderships just because it is near (rule FD5)."""
+        view = self.cluster_view
+        is_strained = view.load.busy(node) >= COUNT_MOVE_BUSY_PERCENT or view.load.was_overloaded(node)
+        return not (is_strained and view.settings.balance_load)
 
     def may_hand_over_any(self, leader: int, node: int) -> bool:
         """Return False if `may_hand_over` fails for all groups. Where rules set policies, each must be asked."""
@@ -122,10 +156,6 @@ class ProjectedView:
             self._permitted[policy] = self.topology.under(policy).permitted(self.targets)
         return [node for node in self._permitted[policy] if not size or self.rooms[node].fits(size)]
 
-    def shared_groups(self, one: int, other: int) -> int:
-        """Return the number of ranges with a replica on both nodes."""
-        return self._counts.pairs[_ordered_pair(one, other)]
-
     def new_partners(self, node: int, others: tuple[int, ...]) -> tuple[int, int]:
         """Count the partnerships that placing `node` with `others` would create (copysets).
 
@@ -139,18 +169,19 @@ class ProjectedView:
     def best_target(self, keep: tuple[int, ...], size: int, placement: Placement) -> int | None:
         """Return the best node with the labels and the room for a replica in addition to those on `keep`, if any.
 
-        In order of importance, prefer the least penalty, a node that welcomes it, an existing learner, few excess
-        partners, few replicas and a low id. A machine never gets a second replica, which would share its disk.
+        In order of importance, prefer the best spread, a node that welcomes it, a preferred leader, an existing
+        learner, few excess partners, few replicas and a low id. A machine never gets a second replica.
         """
         machine = self.cluster_view.machine
         taken = set(map(machine, keep))
         topology = self.topology.under(placement.policy)
         candidates = [node for node in self.targets_with_room(size, placement.policy) if machine(node) not in taken]
 
-        def rank(node: int) -> tuple[Penalty, bool, bool, int, int, int]:
+        def rank(node: int) -> tuple[int, ...]:
             penalty, is_reluctant = topology.penalty((*keep, node)), not self.welcomes(node, size)
             excess_partners, _ = self.new_partners(node, keep)
-            return penalty, is_reluctant, node not in placement.learners, excess_partners, self.replicas[node], node
+            by_goal = (*penalty.up_to(Goal.ROOM), is_reluctant, penalty.leader_rank)
+            return *by_goal, node not in placement.learners, excess_partners, self.replicas[node], node
 
         return min(candidates, key=rank, default=None)
 
@@ -203,8 +234,11 @@ class ProjectedView:
         """Return the first wanted, unreserved range with this placement that can move to `target` (rules LB5, LB8)."""
         ignores_load = not self.cluster_view.settings.balance_load
         added = [node for node in target.voters if node not in placement.voters]
+        burdened = added if target.leader == placement.leader else [*added, target.leader]
         for group_id in filter(is_wanted, self.free_groups(placement)):
             if self.cluster_view.load.is_return(group_id, added):
+                continue
+            if not ignores_load and self.cluster_view.load.may_overload_again(group_id, burdened):
                 continue
             if ignores_load or self.pressure.allows_count_move(group_id, target):
                 return group_id
@@ -219,8 +253,10 @@ class ProjectedView:
             return all(busy(node) < BUSY_PERCENT for node in placement.voters)
         return placement.leader not in self._senders or busy(placement.leader) < BUSY_PERCENT
 
-    def replaced_voter(self, placement: Placement, source: int, target: int) -> tuple[int, ...] | None:
-        """Return the voters with `target` in place of `source`, or None if balancing must not make that change.
+    def replaced_voter(
+        self, placement: Placement, source: int, target: int, goal: Goal = Goal.BALANCE
+    ) -> tuple[int, ...] | None:
+        """Return the voters with `target` in place of `source`, or None if `goal` does not justify that change.
 
         An unreplicated range stays on its machine until there are enough machines to replicate it. If such ranges were
         spread over two machines, the failure of either one would stop some of them.
@@ -237,7 +273,8 @@ class ProjectedView:
         ):
             return None
         voters = (*[node for node in placement.voters if node != source], target)
-        return voters if topology.penalty(voters) <= topology.penalty(placement.voters) else None
+        limit = topology.penalty(placement.voters).up_to(goal)
+        return voters if topology.penalty(voters).up_to(goal) <= limit else None
 
     def free_pd_placement(self) -> Placement | None:
         """Return the placement of the placement driver's group, or None if that group is reserved."""
@@ -260,13 +297,15 @@ class ProjectedView:
         unhealthy -= {placement for placement in unhealthy if index.groups[placement] == {PD_GROUP_ID}}
         return unhealthy
 
-    def misplaced_placements(self, size: int = 0) -> list[Placement]:
+    def misplaced_placements(self, size: int = 0, goal: Goal = Goal.FAULT_TOLERANCE) -> list[Placement]:
         """Return the placements with a higher penalty than the targets with this room allow, the highest first.
 
         Without a size, the result also has those that lack their labels and have no machine to move to.
         """
         machine = self.cluster_view.machine
         targets = self.targets_with_room(size)
+        if size and goal > Goal.ROOM:
+            targets = [node for node in targets if self.welcomes(node, size)]
         result: list[Placement] = []
         for (count, penalty, policy), placements in sorted(self.index.by_penalty.items(), reverse=True):
             topology = self.topology.under(policy)
@@ -274,7 +313,7 @@ class ProjectedView:
             if penalty.outside and size:
                 machines = set(map(machine, topology.permitted(targets)))
                 result += sorted(each for each in placements if machines.difference(map(machine, each.voters)))
-            elif penalty.outside or (ideal and topology.penalty(ideal) < penalty):
+            elif penalty.outside or (ideal and topology.penalty(ideal).up_to(goal) < penalty.up_to(goal)):
                 result += sorted(placements)
         return result
 

@@ -24,8 +24,6 @@ from argosy.txn.requests.conditional import KeepingAdd, KeepingPut
 from argosy.txn.requests.read import ScanRequest
 from argosy.txn.requests.versioned import ScanHeads
 
-REMAINING_SECONDS_MIN = 0.001  # The result of `ttl` must be valid for a put, which refuses 0.
-
 Change = Callable[[bytes | None], bytes]  # from a key's value, or None, to its new value
 
 
@@ -74,8 +72,7 @@ def remaining_time(transaction: KvTransaction, key: bytes) -> Coro[float | None]
     if lifetime is None:
         return None
     if lifetime.lease_id:
-        seconds = yield from lease_client(transaction.database).remaining(lifetime.lease_id)
-        return max(seconds, REMAINING_SECONDS_MIN)
+        return (yield from lease_client(transaction.database).remaining(lifetime.lease_id))
     return lifetime.ttl or inf
 
 

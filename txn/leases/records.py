@@ -128,9 +128,12 @@ def check_ttl(ttl: object) -> float:
 
 
 def check_key_ttl(ttl: object) -> float:
-    """Return the TTL of a key like `check_ttl`, but round up what is left of a last second."""
+    """Return the TTL of a key like `check_ttl`, but round up what is left of a last second, even 0.0.
+
+    The integer 0 is refused. `ttl(key)` never returns it, and other stores take it to mean permanent.
+    """
     seconds = to_seconds(ttl)
-    return check_ttl(TTL_SECONDS_MIN if isinstance(seconds, float) and 0 < seconds < TTL_SECONDS_MIN else seconds)
+    return check_ttl(TTL_SECONDS_MIN if isinstance(seconds, float) and 0 <= seconds < TTL_SECONDS_MIN else seconds)
 
 
 def check_lease_id(lease_id: object) -> int:

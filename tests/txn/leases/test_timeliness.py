@@ -141,13 +141,14 @@ def test_the_remaining_time_is_a_valid_ttl_to_the_end(cluster, db, seconds):
     with db.transaction() as tx:
         tx.get("a", for_update=True)
         cluster.run_for(seconds)
-        assert db.ttl("a") < 1
+        assert 0 < db.ttl("a") < 1 if seconds < 2 else db.ttl("a") == 0
         db.put("b", "", ttl=db.ttl("a"))
+        assert "b" in db
     cluster.run_for(2)
     assert db.count() == 0
 
 
-@pytest.mark.parametrize("ttl", [0, 0.0, -0.5, float("nan"), True, "1"])
+@pytest.mark.parametrize("ttl", [0, -0.5, float("nan"), True, "1"])
 def test_a_batch_refuses_an_invalid_ttl(ttl):
     with argosy.open(":memory:") as db, pytest.raises(argosy.BadInput):
         db.batch([], ttl=ttl)

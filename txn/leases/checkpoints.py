@@ -35,6 +35,11 @@ class Checkpoint(NamedTuple):
     reading: Reading
     remaining_ms: int
 
+    @property
+    def wall_deadline(self) -> float:
+        """The end of that time on the reading's wall clock."""
+        return (self.reading.wall_ms + self.remaining_ms) / 1000
+
 
 class LeaseClocks:
     """A node's clocks, and what it knows of others. `is_alone` returns whether it is embedded and has no peer."""
@@ -82,8 +87,9 @@ class LeaseClocks:
         return (seen_ms - reading.boot_ms) / 1000 + self.now() - seen_at
 
     def outlasts(self, checkpoint: Checkpoint, seconds: float) -> bool:
-        """Return whether the time of a checkpoint is counting down, and has more than `seconds` left."""
-        return 0 < self.seconds_since(checkpoint.reading) < checkpoint.remaining_ms / 1000 - seconds
+        """Return whether a checkpoint counts on the running boot clock, and has more than `seconds` left."""
+        reading = checkpoint.reading
+        return self.is_own(reading) and self.seconds_since(reading) + seconds < checkpoint.remaining_ms / 1000
 
 
 def stored_checkpoint(machine: RangeStateMachine, lease_id: int) -> Checkpoint | None:

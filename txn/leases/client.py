@@ -40,16 +40,7 @@ from argosy.txn.leases.requests import (
     LeaseIdInUse,
     LeaseStatus,
 )
-from argosy.txn.leases.window_ids import (
-    DATE_SECONDS,
-    DATED_IDS,
-    DISTANT_SECONDS,
-    SERIALS,
-    SHARDS,
-    date_of,
-    dated_id,
-    sharded_id,
-)
+from argosy.txn.leases.window_ids import DATED_IDS, DISTANT_SECONDS, SERIALS, SHARDS, dated_id, has_date, sharded_id
 from argosy.txn.protocol.config import TTL_SECONDS_MAX
 from argosy.txn.protocol.errors import (
     OPERATION_ERRORS,
@@ -246,11 +237,11 @@ class LeaseClient:
         if self._are_dates_ordered is None:
             self._wall_offset = self._database.context.wall_clock() - self._router.now()
             last = yield from self._database.scan(record_key(DATED_IDS.start), record_key(DATED_IDS.stop), 1, True)
-            error = 0.0
+            agrees = True
             if last and (lease_id := record_id(last[0][0])):
                 remaining = yield from self.remaining(lease_id)
-                error = self._router.now() + self._wall_offset + remaining - date_of(lease_id)
-            self._are_dates_ordered = abs(error) <= DATE_SECONDS
+                agrees = has_date(lease_id, self._router.now() + self._wall_offset + remaining)
+            self._are_dates_ordered = agrees
         return self._are_dates_ordered
 
     def forget(self, lease_id: int) -> None:

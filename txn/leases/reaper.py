@@ -15,7 +15,7 @@ from argosy.ranges.routing.router import Router
 from argosy.ranges.state.endings import ENDED_LEASES_MAX
 from argosy.ranges.state.state_machine import NO_OBSERVER, LeaderObserver, RangeStateMachine
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.leases.checkpoints import LeaseClocks, unpack_checkpoint
+from argosy.txn.leases.checkpoints import WALL_SECONDS_MIN, LeaseClocks, unpack_checkpoint
 from argosy.txn.leases.cleanup import Lane, clean_up, read_versions
 from argosy.txn.leases.legacy import earlier_clients
 from argosy.txn.leases.legacy.conversion import Converter
@@ -31,7 +31,7 @@ from argosy.txn.leases.records import (
 )
 from argosy.txn.leases.requests import ExpireLeases, StoreDeadlines, send_to
 from argosy.txn.leases.table import CHECKPOINT_SECONDS, LeaseCounters, LeaseEntry, LeaseTable, stored_record
-from argosy.txn.leases.window_ids import DATED_IDS, DISTANT_SECONDS
+from argosy.txn.leases.window_ids import DATED_IDS, DISTANT_SECONDS, has_date
 from argosy.txn.protocol.config import TTL_SECONDS_MIN
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 from argosy.txn.protocol.lease_names import is_window
@@ -43,7 +43,6 @@ RETRY_SECONDS: Final = 0.5
 SETTLE_POLL_SECONDS: Final = 0.001
 STALL_SECONDS: Final = 10.0
 DEFERRAL_SECONDS: Final = 60.0  # An embedded node loads its distant leases this long after the open.
-_DATED_START: Final = encode_key(record_range_key(DATED_IDS.start))
 _DATED_END: Final = encode_key(record_range_key(DATED_IDS.stop))
 _CONVERSION_PREFIX: Final = encode_key(CONVERSION_KEY)  # Its deadline row is no checkpoint.
 
@@ -175,9 +174,10 @@ def _store_checkpoints(table: LeaseTable) -> Coro[list[int]]:
             ended.append(lease_id)
         elif entry.stored_until == inf or entry.checkpoint_at <= now:
             unstored.append(lease_id)
+    # The last ids go first, because a new checkpoint hides the later dates from the open after a crash.
     while unstored and table.machine.cluster_version >= StoreDeadlines.since:
-        yield send_to(table.machine, StoreDeadlines(tuple(unstored[:LEASES_PER_MESSAGE_MAX])))
-        del unstored[:LEASES_PER_MESSAGE_MAX]
+        yield send_to(table.machine, StoreDeadlines(tuple(unstored[-LEASES_PER_MESSAGE_MAX:])))
+        del unstored[-LEASES_PER_MESSAGE_MAX:]
     return ended
 
 
@@ -235,8 +235,9 @@ def _scan_page(table: LeaseTable, first: bytes, last: bytes, may_defer: bool) ->
             prefixes.append(prefix)
             continue
         table.has_deferred = True
-        if _DATED_START <= prefix < _DATED_END:  # The leases with later dates are not due either (rule E18).
-            return prefixes, _DATED_END
+        deadline = unpack_checkpoint(row).wall_deadline
+        if deadline >= WALL_SECONDS_MIN and has_date(record_id(decode_key(prefix)[1:]), deadline):
+            return prefixes, _DATED_END  # The leases with later dates are not due either (rule E18).
     return prefixes, last
 
 

@@ -29,6 +29,7 @@ def dated_id(wall_deadline: float, serial: int) -> int:
     return lease_id if lease_id in DATED_IDS else 0
 
 
-def date_of(lease_id: int) -> float:
-    """Return the rounded deadline in a dated id."""
-    return (lease_id - DATED_IDS.start) // SERIALS * DATE_SECONDS
+def has_date(lease_id: int, wall_deadline: float) -> bool:
+    """Return whether an id has a date, and that agrees with a deadline on the wall clock."""
+    date = (lease_id - DATED_IDS.start) // SERIALS * DATE_SECONDS
+    return lease_id in DATED_IDS and abs(date - wall_deadline) <= DATE_SECONDS

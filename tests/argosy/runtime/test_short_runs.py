@@ -28,6 +28,7 @@ from argosy.ranges.state.split import FindSizeSplitKey
 from argosy.runtime import housekeeping, local_node
 from argosy.txn.client.context import MemoryLimits
 from argosy.txn.gc import collector, safe_point, survey
+from argosy.txn.leases.checkpoints import LeaseClocks
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.naming import ending
 from argosy.txn.leases.records import CONVERSION_KEY
@@ -40,15 +41,15 @@ ROWS, VALUE_BYTES = 50, 10_000
 
 @pytest.fixture
 def next_run(tmp_path, monkeypatch):
-    """Return a function that opens the directory some time after the last run, and after a boot."""
+    """Return a function that opens the directory some time after the last run, and by default after a boot."""
     passed = 0
 
     @contextmanager
-    def run(seconds=HOUR, killed=False, **options):
+    def run(seconds=HOUR, killed=False, boot=b"", **options):
         nonlocal passed
         passed += seconds
         monkeypatch.setattr(local_node, "wall_time", lambda: time.time() + passed)
-        monkeypatch.setattr(local_node, "boot_name", lambda: b"%d" % passed)
+        monkeypatch.setattr(local_node, "boot_name", lambda: boot or b"%d" % passed)
         with argosy.open(tmp_path, **options) as db:
             yield db
             if killed:
@@ -425,7 +426,7 @@ def test_the_work_of_an_open_does_not_grow_with_the_expired_keys(next_run):
 
 def test_the_work_of_an_open_does_not_grow_with_the_distant_leases(next_run):
     def open_and_get():
-        with next_run(1, read_only=True) as db:
+        with next_run(0, read_only=True) as db:
             assert db.get("100") == b""
 
     work = []
@@ -440,13 +441,37 @@ def test_the_work_of_an_open_does_not_grow_with_the_distant_leases(next_run):
         assert [int(key) for key, _ in db.scan()] == list(range(201, 450))
 
 
+def test_setting_the_time_ends_no_distant_lease_from_an_earlier_boot(next_run):
+    with next_run(0) as db:
+        for hours in 10, 20:
+            db.put(str(hours), "", ttl=hours * HOUR)
+    for seconds in HOUR, 100 * HOUR:
+        with next_run(seconds, boot=b"second") as db:
+            assert db.count() == 2
+
+
+def test_a_lease_that_has_lost_time_hides_no_later_date_from_an_open(next_run, monkeypatch):
+    for closed, hours in (0, 30), (28, 3):
+        with next_run(closed * HOUR, boot=b"first") as db:
+            client = lease_client(db._core)
+            client._are_dates_ordered = True  # The boot clock has not moved on with the wall clock.
+            client._wall_offset = local_node.wall_time() - db.router.now()
+            db.put(str(hours), "", ttl=hours * HOUR)
+    with next_run(-100 * HOUR):
+        pass
+    monkeypatch.setattr(LeaseClocks, "seconds_since", lambda clocks, reading: 4 * HOUR)
+    with next_run(0) as db:
+        assert list(db.scan()) == [(b"30", b"")]
+
+
 @pytest.mark.parametrize("clock_error", [-100 * HOUR, 0, 100 * HOUR, 1e10])
-def test_a_wrong_date_hides_no_lease_from_an_open(next_run, clock_error):
+def test_a_wrong_date_hides_no_lease_from_an_open(next_run, monkeypatch, clock_error):
     for hours, error in (10, 0), (5, clock_error), (50, clock_error), (60, 0):
         with next_run(0) as db:
             db._core.context.wall_clock = lambda error=error: time.time() + error
             db.put(str(hours), "", ttl=hours * HOUR)
-    with next_run(20 * HOUR) as db:
+    monkeypatch.setattr(LeaseClocks, "seconds_since", lambda clocks, reading: 20 * HOUR)
+    with next_run(0) as db:
         assert [int(key) for key, _ in db.scan()] == [50, 60]
 
 

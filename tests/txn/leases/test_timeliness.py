@@ -104,6 +104,16 @@ def test_an_intent_holds_up_no_other_key(cluster, db, monkeypatch, place):
     assert internal_rows(db) == list(db.scan()) == []
 
 
+def test_a_sweep_does_not_stop_for_the_writers_of_detached_keys(cluster, db, monkeypatch):
+    monkeypatch.delattr(BatchSender, "_send_apart")
+    db.batch([(key, "") for key in "ab"], ttl=2)
+    db.put("a", "rewritten")
+    with db.transaction() as tx:
+        tx.get("a", for_update=True)
+        cluster.run_for(3)
+        assert (list(db.scan()), internal_rows(db)) == ([(b"a", b"rewritten")], [])
+
+
 def test_connections_spread_their_windows(db):
     for _ in range(8):
         db.runner.run(commit_expiring(KvDatabase(db.router), b"a", b"", ttl=600))

@@ -187,13 +187,19 @@ class TryDeleteAttached(DeleteAttached, Message, frozen=True, tag=Tag.TRY_DELETE
     since: ClassVar[int] = SWEEPS_VERSION
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
-        """Report all locked keys at once."""
+        """Report all locked keys at once, except the detached ones, whose writers could starve the batch."""
         keys, gate = self.keys, machine.active_leader_state.write_gate
         heads = machine.mvcc.view.first_heads(encode_keys(keys))
-        locked = [key for key, head in zip(keys, heads, strict=True) if head and head[HEAD_SUFFIX] == INTENT_SUFFIX]
+        locked = {key for key, head in zip(keys, heads, strict=True) if head and head[HEAD_SUFFIX] == INTENT_SUFFIX}
         if gate is not None and gate.delay([(key, None) for key in keys], 0, now, 0.0):
-            locked += [key for key in keys if isinstance(gate.delay([(key, None)], 0, now, 0.0), Answer)]
-        return Answer(LockedKeys(tuple(locked))) if locked else DeleteAttached.admit(self, machine, request, now)
+            locked |= {key for key in keys if isinstance(gate.delay([(key, None)], 0, now, 0.0), Answer)}
+        blocking = [each[0] for each in self.attachments if each[0] in locked and _may_be_attached(machine.mvcc, each)]
+        return Answer(LockedKeys(tuple(blocking))) if blocking else DeleteAttached.admit(self, machine, request, now)
+
+
+def _may_be_attached(mvcc: MvccStorage, attachment: Attachment) -> bool:
+    attached = DeleteAttached((attachment,)).find_attached(mvcc)
+    return isinstance(attached, Intent) or bool(attached.head_by_prefix)
 
 
 def send_batches(database: KvDatabase, kind: BatchKind, attachments: Iterable[Attachment]) -> Coro[None]:

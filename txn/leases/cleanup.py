@@ -29,7 +29,7 @@ from argosy.txn.leases.records import (
     record_key,
     unpack_record,
 )
-from argosy.txn.protocol.errors import PermissionDenied, Unavailable
+from argosy.txn.protocol.errors import PermissionDenied
 from argosy.txn.protocol.lease_names import is_window
 from argosy.txn.requests.read import ReadRequest
 from argosy.txn.requests.versioned import ReadLeases
@@ -117,8 +117,7 @@ def clean_up(database: KvDatabase, lease_id: int, lane: Lane | None = None) -> C
     pacer = lane.bulk if lane else Pacer(PAGES_MAX, PAGES_MAX)
     deletion = _delete_lease(database, lease_id)
     if is_window(lease_id) and (yield from has_cluster_version(database, LEASE_NAMES_VERSION)):
-        if not (yield from Sweep(database, lease_id, pacer, lane.sweep_timeout if lane else database.timeout).run()):
-            raise Unavailable(f"some keys of lease {lease_id} are locked or unavailable; the cluster will try again")
+        yield from Sweep(database, lease_id, pacer, lane.sweep_timeout if lane else database.timeout).run()
     elif (yield from prune(database, lease_id)) > UNPACED_KEYS_MAX:
         deletion = pacer.run(deletion)
     yield from deletion

@@ -1,7 +1,7 @@
 """The pace at which a node starts the work of cleanups (rule E17)."""
 
-from heapq import heappop, heappush
-from itertools import count
+from collections import OrderedDict, deque
+from collections.abc import Hashable
 from typing import Final, TypeVar
 
 from argosy.node.base.coroutine import Coro, Signal, Sleep, Spawn, Wait
@@ -23,36 +23,49 @@ class Pacer:
         self._running_max = running_max
         self._backlog_per_job = backlog_per_job
         self._pause = pause
-        self._waiting: list[tuple[int, int, Coro[object]]] = []
-        self._serials = count()
+        self._waiting: OrderedDict[Hashable, deque[Coro[object]]] = OrderedDict()
+        self._backlog = 0
+        self._extra_starts = 0
         self._running = 0
         self._is_dispatching = False
 
-    def submit(self, job: Coro[object], rank: int = 0) -> Coro[None]:
-        """Run a job in the background. Those with a lower rank start first."""
-        heappush(self._waiting, (rank, next(self._serials), job))
+    def submit(self, job: Coro[object], group: Hashable = None) -> Coro[None]:
+        """Run a job in the background. The groups of jobs take turns."""
+        self._waiting.setdefault(group, deque()).append(job)
+        self._backlog += 1
         if not self._is_dispatching:
             self._is_dispatching = True
             yield Spawn(self._dispatch())
 
-    def run(self, job: Coro[T], rank: int = 0) -> Coro[T]:
+    def run(self, job: Coro[T], group: Hashable = None) -> Coro[T]:
         """Wait for a job's turn, and run it in the caller."""
         may_start, has_ended = Signal(), Signal()
         try:
-            yield from self.submit(_hold_turn(may_start, has_ended), rank)
+            yield from self.submit(_hold_turn(may_start, has_ended), group)
             yield from Wait(may_start)
             return (yield from job)
         finally:
             has_ended.set()
 
+    def accelerate(self) -> None:
+        """Add two jobs to the next burst. If each job calls this, the pace keeps doubling."""
+        self._extra_starts += 2
+
+    def _take_next(self) -> Coro[object]:
+        group, jobs = self._waiting.popitem(last=False)
+        if len(jobs) > 1:
+            self._waiting[group] = jobs
+        self._backlog -= 1
+        return jobs.popleft()
+
     def _dispatch(self) -> Coro[None]:
         while self._waiting:
-            burst = min(1 + len(self._waiting) // self._backlog_per_job, BURST_MAX)
+            burst = min(1 + self._extra_starts + self._backlog // self._backlog_per_job, BURST_MAX)
+            self._extra_starts = 0
             limit = min(self._running + burst, self._running_max)
             while self._waiting and self._running < limit:
                 self._running += 1
-                _, _, job = heappop(self._waiting)
-                yield Spawn(self._count_out(job))
+                yield Spawn(self._count_out(self._take_next()))
             yield Sleep(self._pause)
         self._is_dispatching = False
 

@@ -20,6 +20,7 @@ from argosy.txn.leases.cleanup import Lane, clean_up, read_versions
 from argosy.txn.leases.legacy import earlier_clients
 from argosy.txn.leases.legacy.conversion import Converter
 from argosy.txn.leases.naming.ending import end_leases, is_worth_an_ending
+from argosy.txn.leases.naming.sweep import KeysLeft
 from argosy.txn.leases.records import (
     CONVERSION_KEY,
     LEASES_PER_MESSAGE_MAX,
@@ -316,18 +317,20 @@ class Reaper:
         while self._keeper.is_held:
             yield Sleep(SETTLE_POLL_SECONDS)
         for lease_id, entry in expired:
-            lane = self._keeper.lanes[is_window(lease_id), entry.has_failed]
-            yield from lane.cleanups.submit(self._clean(lease_id, entry, lane))
+            lane = self._keeper.lanes[is_window(lease_id), entry.obstacle is not None]
+            yield from lane.cleanups.submit(self._clean(lease_id, entry, lane), entry.obstacle)
 
     def _clean(self, lease_id: int, entry: LeaseEntry, lane: Lane) -> Coro[None]:
         table = self._table
         if table.is_current and stored_record(table.machine, lease_id)[0] is not None:
-            with suppress(*OPERATION_ERRORS):
+            try:
                 yield from clean_up(self._keeper.database, lease_id, lane)
+                lane.cleanups.accelerate()  # An outage may have ended.
+            except OPERATION_ERRORS as error:
+                entry.obstacle = error.group_ids if isinstance(error, KeysLeft) else type(error)
         if not table.is_current or table.entries.get(lease_id) is not entry:
             return
         if stored_record(table.machine, lease_id)[0] is None:
             del table.entries[lease_id]
         else:  # The next triage drops the entry, or tries again.
-            entry.has_failed = True
             table.schedule(lease_id, entry, table.now() + RETRY_SECONDS)

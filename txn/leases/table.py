@@ -1,6 +1,6 @@
 """The deadlines of the TTL leases in one range, in the memory of its leader (rule E1)."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from heapq import heapify, heappop, heappush
 from math import floor, inf, log2
@@ -39,11 +39,11 @@ class LeaseEntry:
     A keep-alive may promise nothing beyond `stored_until`, and nothing at all while `is_storing` (rule E8).
     """
 
-    __slots__ = ("checkpoint_at", "deadline", "due_at", "expired", "has_failed", "is_storing", "stored_until", "ttl_ms")
+    __slots__ = ("checkpoint_at", "deadline", "due_at", "expired", "is_storing", "obstacle", "stored_until", "ttl_ms")
 
     def __init__(self, record: LeaseRecord, deadline: float) -> None:
         self.expired = record.expired
-        self.has_failed = False  # A cleanup has left the record.
+        self.obstacle: Hashable = None  # why the last cleanup has left the record (rule E17)
         self.ttl_ms = record.ttl_ms
         self.deadline = deadline
         self.due_at = inf  # when the reaper looks at the lease next

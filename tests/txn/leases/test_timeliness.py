@@ -9,7 +9,7 @@ import argosy.testing
 from argosy.node.base.coroutine import CoroutineRunner, Sleep
 from argosy.ranges.base.keys import COORDINATION_SPACE, USER_SPACE
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.leases import reaper
+from argosy.txn.leases import cleanup, reaper
 from argosy.txn.leases.attachments import commit_expiring
 from argosy.txn.leases.naming import pages, sweep
 from argosy.txn.leases.naming.batches import BatchSender
@@ -34,16 +34,16 @@ def db(cluster):
     return cluster.database
 
 
-def test_a_pacer_starts_low_ranks_first_and_bounds_the_running_jobs():
-    def job(rank):
-        started.append(rank)
+def test_a_pacer_lets_groups_take_turns_and_bounds_the_running_jobs():
+    def job(group):
+        started.append(group)
         yield Sleep(1.0)
 
     started = []
     runner, pacer = CoroutineRunner(None), Pacer(3, inf)
-    for rank in 0, 4, 3, 2, 1:
-        runner.start(pacer.run(job(rank), rank))
-    for end, expected in (0.9, [0, 1, 2]), (inf, [0, 1, 2, 3, 4]):
+    for group in 0, 1, 1, 1, 2:
+        runner.start(pacer.run(job(group), group))
+    for end, expected in (0.9, [0, 1, 2]), (inf, [0, 1, 2, 1, 1]):
         while runner.wake_at < end:
             runner.step(runner.wake_at)
         assert started == expected
@@ -112,6 +112,28 @@ def test_a_sweep_does_not_stop_for_the_writers_of_detached_keys(cluster, db, mon
         tx.get("a", for_update=True)
         cluster.run_for(3)
         assert (list(db.scan()), internal_rows(db)) == ([(b"a", b"rewritten")], [])
+
+
+def test_stuck_leases_hold_up_no_other_retry_and_go_soon_after_the_outage(calm_network, monkeypatch):
+    def send_unless_stuck(sender, kind, batch):
+        if batch[0][0][1:2] in stuck:
+            return {key for key, _, _ in batch}
+        return (yield from send(sender, kind, batch))
+
+    send, stuck = BatchSender._send_batch, {b"c", b"x"}
+    monkeypatch.setattr(BatchSender, "_send_batch", send_unless_stuck)
+    monkeypatch.setattr(cleanup, "RETRY_PAUSE_SECONDS", 0.5)  # Each lease stands for 25.
+    with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+        db = cluster.database
+        cluster.split("m")
+        for number in range(40):
+            db.runner.run(commit_expiring(KvDatabase(db.router), b"c%d" % number, b"", ttl=1))
+        db.put("x", "", ttl=2)
+        cluster.run_for(3)
+        for prefix, seconds, keys_left in (b"x", 2, 40), (b"c", 4, 0):
+            stuck.remove(prefix)
+            cluster.run_for(seconds)
+            assert db.count() == keys_left
 
 
 def test_connections_spread_their_windows(db):

@@ -1,6 +1,6 @@
 """The deletion of the keys of an expired window lease by their ranges, which no writer can starve (rule E12)."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Final
 
@@ -13,10 +13,19 @@ from argosy.txn.leases.naming.batches import BATCH_KEYS, BatchSender, DeleteAtta
 from argosy.txn.leases.naming.pages import read_page
 from argosy.txn.leases.pacer import Pacer
 from argosy.txn.leases.records import AttachmentRow, attachment_span, is_attachable, record_key, unpack_record
+from argosy.txn.protocol.errors import Unavailable
 
 UNPACED_KEYS_MAX: Final = 128  # A lease with fewer keys needs no turn.
 STRIPES_MAX: Final = 256
 HASH_POSITIONS: Final = 1 << 16  # the values of the first two bytes of a row's hash
+
+
+class KeysLeft(Unavailable):
+    """A sweep has passed over keys in the ranges with these `group_ids`."""
+
+    def __init__(self, group_ids: frozenset[int]) -> None:
+        super().__init__("some keys of the lease are locked or unavailable; the cluster will try again")
+        self.group_ids = group_ids
 
 
 @dataclass(slots=True)
@@ -27,27 +36,29 @@ class Sweep:
     lease_id: int
     pacer: Pacer
     timeout: float
-    _is_complete: bool = True
+    _ranges_left: set[int] = field(default_factory=set)
 
-    def run(self) -> Coro[bool]:
-        """Delete the keys that can be deleted, and return whether that was all. Raises Aborted or Unavailable."""
+    def run(self) -> Coro[None]:
+        """Delete the keys that can be deleted. Raises KeysLeft, Aborted or Unavailable."""
         start, end = [COORDINATION_SPACE + bound for bound in attachment_span(self.lease_id)]
         rows, resume_key = yield from self._scan(start, end, UNPACED_KEYS_MAX)
         if resume_key == end:
             yield from self._delete(rows)
-            return self._is_complete
+        else:
+            yield from self._sweep_stripes(start, resume_key, end)
+        if self._ranges_left:
+            raise KeysLeft(frozenset(self._ranges_left))
+
+    def _sweep_stripes(self, start: bytes, resume_key: bytes, end: bytes) -> Coro[None]:
         # The rows are in the order of hashes, so the first ones show how wide a stripe of about one page is.
         scanned = int.from_bytes(resume_key[len(start) :].ljust(2, b"\x00")[:2], "big")
         width = max(scanned * (BATCH_KEYS // UNPACED_KEYS_MAX), HASH_POSITIONS // STRIPES_MAX)
         bounds = [start + position.to_bytes(2, "big") for position in range(width, HASH_POSITIONS, width)]
-        stripes = enumerate(pairwise([start, *bounds, end]))
-        yield from Gather(tuple([self._sweep_stripe(*span, rank) for rank, span in stripes]))
-        return self._is_complete
+        yield from Gather(tuple([self._sweep_stripe(*span) for span in pairwise([start, *bounds, end])]))
 
-    def _sweep_stripe(self, start: bytes, end: bytes, rank: int) -> Coro[None]:
-        """Delete the pages of a stripe. Its rank lets a smaller lease overtake this one."""
+    def _sweep_stripe(self, start: bytes, end: bytes) -> Coro[None]:
         while start < end:
-            start = yield from self.pacer.run(self._sweep_page(start, end), rank)
+            start = yield from self.pacer.run(self._sweep_page(start, end), self.lease_id)
 
     def _sweep_page(self, start: bytes, end: bytes) -> Coro[bytes]:
         rows, resume_key = yield from self._scan(start, end, BATCH_KEYS)
@@ -71,5 +82,5 @@ class Sweep:
         keys_left = yield from BatchSender(router, self.timeout).send(kind, keys.values())
         finished = [(row_key, version, 0) for row_key, key, version in rows if key not in keys_left]
         rows_left = yield from BatchSender(router, self.timeout).send(DeleteAttached, finished)
-        if keys_left or rows_left:
-            self._is_complete = False
+        for descriptor in map(router.range_cache.find, keys_left | rows_left):
+            self._ranges_left.add(descriptor.group_id if descriptor else 0)

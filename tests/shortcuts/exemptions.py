@@ -40,7 +40,7 @@ EXEMPTIONS = {
         sql.postgres.engine:PostgresEngine.feed sql.session.resources:EngineResources.counters
         sqlalchemy.joining:_AsyncOwner.info txn.contention.lock_table:LockTable.owners
         txn.contention.lock_table:LockTable.queues txn.gc.hold_service:HoldService._database
-        txn.watch.hub:WatchHub._repairs txn.watch.hub:WatchHub.by_message
+        txn.watch.hub:WatchHub._repairs txn.watch.hub:WatchHub.by_message txn.leases.client:LeaseClient._salt
         txn.sequences.windows:SequenceWindows._database txn.watch.service:WatchService._subscriptions""",
     "These are the view that one statement, request or round has of its inputs, and end with it.": """
         ranges.placement.scheduler.projection:ProjectedView._movable_by_node

@@ -102,6 +102,7 @@ class NodeParts:
     busy_seconds: Callable[[], float]
     resolver: IntentResolver
     watch_limits: WatchLimits | None
+    is_confirmed_member: bool = False  # whether the placement driver has accepted a heartbeat since the start
     gc_worker: GcWorker = field(init=False)
     store: Store = field(init=False)
     lease_keeper: LeaseKeeper = field(init=False)
@@ -183,7 +184,7 @@ def _range_factory(
     return partial(
         RangeStateMachine,
         resolve_intent=parts.resolver.resolve,
-        get_timestamps=router.get_timestamps,
+        get_timestamps=partial(_leader_timestamps, parts),
         leader_observer=parts.lease_keeper,
         large_txn_agent=parts.resolver.large,
         cluster=ClusterKnowledge(
@@ -194,6 +195,12 @@ def _range_factory(
             lambda: parts.sequence_windows,
         ),
     )
+
+
+def _leader_timestamps(parts: NodeParts, count: int) -> Coro[int | None]:
+    """Fetch timestamps for a range's leader. Returns None if a proxy may have hidden this node's removal (rule LR8)."""
+    first_ts = yield from parts.router.get_timestamps(count)
+    return first_ts if parts.is_confirmed_member or not parts.store.outbox.has_used_proxy else None
 
 
 def _store_hooks(
@@ -216,6 +223,7 @@ def _start_tasks(parts: NodeParts, addresses: SavedAddresses, silent_seconds: di
     router.is_reachable = lambda node: store.outbox.is_reachable(node, store.now)
 
     def on_response(response: NodeHeartbeatResponse) -> None:
+        parts.is_confirmed_member = True
         parts.collector.on_safe_point(response.safe_point)
         router.timestamp_relay = response.timestamp_relay
         parts.services.on_heartbeat_response(response)

@@ -70,6 +70,7 @@ class Outbox(PeerConnections):
         self.unfragmented: set[int] = set()  # The connections whose wire version has no fragments.
         self.detector = FailureDetector()
         self.is_unused = False  # An embedded node has nothing to send until its first dial or connection.
+        self.has_used_proxy = False
         self.rejections = 0  # The frames of which some or all requests were rejected.
 
     def is_reachable(self, node: int, now: float) -> bool:
@@ -191,6 +192,7 @@ class Outbox(PeerConnections):
         """Send a request through a third node. Returns False if no healthy connection exists."""
         others = [other for other, conn_id in self.connection_by_node.items() if conn_id not in self.detector.suspects]
         if others:
+            self.has_used_proxy = True
             proxy, wrapped = wrap_for_proxy(node, row, others)
             self._requests.setdefault(proxy, []).append(wrapped)
         return bool(others)

@@ -5,6 +5,7 @@ from io import BytesIO
 from random import Random
 from unittest.mock import patch
 
+from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.controller.heartbeat_sender import LocalReplicas
@@ -199,6 +200,17 @@ def frozen_neighbor(seed: int) -> None:
     require(region.rows() == {b"a": b"old", b"z": b"old"}, region.rows())
 
 
+def return_behind_proxy(seed: int) -> None:
+    """Restart a lost node that reaches the placement driver's leader only through other nodes (rule LR8)."""
+    region = PinnedRegion(seed)
+    region.lose_region()
+    region.give_up()
+    (returning,) = region.east
+    (leader,) = [each for each in region.survivors if not each.store.replicas.by_group[PD_GROUP_ID].is_follower]
+    region.world.network.block([(returning.name, leader.name), (leader.name, returning.name)])
+    region.let_region_return()
+
+
 def surviving_replica(seed: int) -> None:
     """Check that a range is kept while another node holds it or may hold it."""
     region = PinnedRegion(seed, replicas=3)
@@ -217,5 +229,5 @@ def surviving_replica(seed: int) -> None:
 
 SCENARIOS = {
     each.__name__: each
-    for each in (lost_region, stranded_intents, unreported_split, frozen_neighbor, surviving_replica)
+    for each in (lost_region, stranded_intents, unreported_split, frozen_neighbor, return_behind_proxy, surviving_replica)
 }

@@ -43,8 +43,10 @@ def _with_hint(node: plan.Node, count: Expression, is_exact: bool) -> plan.Node:
             return replace(node, source=_for_runs(node.source, count))
         case plan.Project() if is_exact and any(map(effects.is_volatile, node.expressions)):
             return replace(node, source=plan.Limit(_with_hint(node.source, count, is_exact), count, None))
-        case plan.Project() | plan.Apply() | plan.Limit(limit=None, offset=None):
+        case plan.Project() | plan.Apply():
             return replace(node, source=_with_hint(node.source, count, is_exact))
+        case plan.Limit(limit=None) if not effects.has_effect((node.offset,)):
+            return replace(node, source=_with_hint(node.source, rows_needed(count, node.offset), is_exact))
         case plan.Lock():
             skips = any(each.policy == "skip" for each in node.targets)
             if is_exact and node.limit is None:

@@ -18,8 +18,9 @@ This data and its history are lost for good. Transactions that also wrote elsewh
 The lost nodes are removed permanently. Continue only if they are stopped, and never start them again."""
 NEXT_STEPS = """\
 Empty ranges have taken over these keys, and the lost nodes are removed. Next:
- 1. Restore the tables and keys above with `argosy restore --table` or `--prefix`, or empty or drop them.
- 2. Run REINDEX TABLE on each of those tables that you keep as it is.
+ 1. Run TRUNCATE or DROP on each table above, or REINDEX TABLE to keep its remaining rows. If such a kept table has
+    no primary key, restart the gateways and programs that insert into it, because their row ids may collide.
+ 2. Run `argosy restore BACKUP --table NAME --to UNUSED_NAME`, or the same with `--prefix`, and copy the rows back.
  3. Run `argosy check --sql`, which finds broken indexes and foreign keys.
  4. Check the other data of the transactions that wrote these keys just before the loss.
  5. Run `argosy backup --full`, because earlier backups cannot be extended."""

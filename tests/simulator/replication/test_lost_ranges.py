@@ -12,8 +12,10 @@ import argosy.testing
 from argosy.backup.create import ChainEnded
 from argosy.cli import main
 from argosy.cli.support.target import Target
+from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE, USER_SPACE
 from argosy.ranges.placement.protocol.rules import SetPlacementRule
+from argosy.sql.storage.catalog import all_tables
 from argosy.sql.watch.lookup import sql_database
 from argosy.testing.invariants.convergence import run_full_gc
 from argosy.testing.workloads.sql.connections import Gateways, query
@@ -106,6 +108,26 @@ def test_giving_up_names_the_data_and_resumes_collection_and_backups(site, tmp_p
     site.run(run_full_gc(site.core.router))
     site.cluster.run_for(200)
     assert site.db.get("session/1") == b"permanent"
+
+
+def test_the_advice_repairs_a_table_whose_index_has_survived(site, tmp_path):
+    site.sql("ALTER TABLE kept ADD u int UNIQUE; UPDATE kept SET u = 7")
+    tables = site.run(all_tables(site.core.with_keyspace(SQL_SPACE).begin()))
+    (rows,) = [SQL_SPACE + each.prefix for each in tables if each.name == "kept"]
+    rule = EAST.replace(spans=((rows, after_prefix(rows)),), replicas=1, required=(("disk", "cheap"),))
+    site.run(site.core.router.call_pd(SetPlacementRule(rule), 10.0))
+    site.db.wait_for_placement()
+    site.db.backup(tmp_path)
+    site.cluster.run_for(5)
+    site.cluster.lose_disk(4)
+    site.cluster.run_for(5)
+    advice = cli(f"{GIVE_UP} --yes")
+    assert advice.index("REINDEX TABLE") < advice.index("restore BACKUP --table NAME --to")
+    assert "kept_u_key" in cli("check --sql", 1)
+    site.sql("REINDEX TABLE kept")
+    site.db.restore_copy(source=tmp_path, table="kept", to="saved")
+    assert site.sql("INSERT INTO kept SELECT * FROM saved ON CONFLICT DO NOTHING RETURNING u") == [(7,)]
+    cli("check --sql")
 
 
 @pytest.mark.parametrize("span", [(MIN_KEY, USER_SPACE), (SQL_SPACE, SQL_SPACE + b"\x21"), (b"\x30", MAX_KEY)])

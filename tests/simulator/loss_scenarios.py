@@ -229,5 +229,12 @@ def surviving_replica(seed: int) -> None:
 
 SCENARIOS = {
     each.__name__: each
-    for each in (lost_region, stranded_intents, unreported_split, frozen_neighbor, return_behind_proxy, surviving_replica)
+    for each in (
+        lost_region,
+        stranded_intents,
+        unreported_split,
+        frozen_neighbor,
+        return_behind_proxy,
+        surviving_replica,
+    )
 }

@@ -8,11 +8,17 @@ from argosy.cli.support import output
 from argosy.cli.support.admin_client import AdminSession, list_ranges
 from argosy.cli.support.confirmation import EXIT_NOT_CONFIRMED, NOT_CONFIRMED, confirm, plan_options
 from argosy.cli.support.options import ID_TYPE, cluster_options
+from argosy.node.base.errors import ClusterTooOld
+from argosy.node.protocol.versions import LOST_RANGES_VERSION
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.placement.protocol.lost_ranges import AdminGiveUp, GetLossPlan, LossPlan
 from argosy.txn.protocol.errors import Unavailable
 from argosy.txn.sql_catalog.owners import Owners, read_owners
 
+TOO_OLD = (
+    f"giving up a range needs cluster version {LOST_RANGES_VERSION}, and a lost node keeps the version from rising; "
+    "restore a backup into a new cluster. If only tables are lost, drop them, and `argosy backup --full` saves the rest"
+)
 WARNING = """\
 This data and its history are lost for good. Transactions that also wrote elsewhere may be left in part.
 The lost nodes are removed permanently. Continue only if they are stopped, and never start them again."""
@@ -38,7 +44,10 @@ def give_up_command(session: AdminSession, lost: str, plan: bool, yes: bool) -> 
     """
     numbers = {click.INT.convert(each, None, None) for each in lost.split(",")}
     nodes = tuple([ID_TYPE.convert(each, None, None) for each in sorted(numbers)])
-    loss: LossPlan = session.request(GetLossPlan(nodes))
+    try:
+        loss: LossPlan = session.request(GetLossPlan(nodes))
+    except ClusterTooOld:
+        raise click.ClickException(TOO_OLD) from None
     recoverable = [each.group_id for each in loss.recoverable]
     advice = f"a replica of {output.format_ids('range', recoverable)} survives without a majority; see `argosy recover`"
     if not loss.lost:

@@ -8,18 +8,25 @@ from argosy.cli.support import output
 from argosy.cli.support.admin_client import AdminSession, list_ranges
 from argosy.cli.support.confirmation import EXIT_NOT_CONFIRMED, NOT_CONFIRMED, confirm, plan_options
 from argosy.cli.support.options import ID_TYPE, cluster_options
+from argosy.node.base.errors import ClusterTooOld
+from argosy.node.protocol.versions import LOST_RANGES_VERSION
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.placement.protocol.lost_ranges import AdminGiveUp, GetLossPlan, LossPlan
 from argosy.txn.protocol.errors import Unavailable
 from argosy.txn.sql_catalog.owners import Owners, read_owners
 
+TOO_OLD = (
+    f"giving up a range needs cluster version {LOST_RANGES_VERSION}, and a lost node keeps the version from rising; "
+    "restore a backup into a new cluster. If only tables are lost, drop them, and `argosy backup --full` saves the rest"
+)
 WARNING = """\
 This data and its history are lost for good. Transactions that also wrote elsewhere may be left in part.
 The lost nodes are removed permanently. Continue only if they are stopped, and never start them again."""
 NEXT_STEPS = """\
 Empty ranges have taken over these keys, and the lost nodes are removed. Next:
- 1. Restore the tables and keys above with `argosy restore --table` or `--prefix`, or empty or drop them.
- 2. Run REINDEX TABLE on each of those tables that you keep as it is.
+ 1. Run TRUNCATE or DROP on each table above, or REINDEX TABLE to keep its remaining rows. If such a kept table has
+    no primary key, restart the gateways and programs that insert into it, because their row ids may collide.
+ 2. Run `argosy restore BACKUP --table NAME --to UNUSED_NAME`, or the same with `--prefix`, and copy the rows back.
  3. Run `argosy check --sql`, which finds broken indexes and foreign keys.
  4. Check the other data of the transactions that wrote these keys just before the loss.
  5. Run `argosy backup --full`, because earlier backups cannot be extended."""
@@ -37,7 +44,10 @@ def give_up_command(session: AdminSession, lost: str, plan: bool, yes: bool) -> 
     """
     numbers = {click.INT.convert(each, None, None) for each in lost.split(",")}
     nodes = tuple([ID_TYPE.convert(each, None, None) for each in sorted(numbers)])
-    loss: LossPlan = session.request(GetLossPlan(nodes))
+    try:
+        loss: LossPlan = session.request(GetLossPlan(nodes))
+    except ClusterTooOld:
+        raise click.ClickException(TOO_OLD) from None
     recoverable = [each.group_id for each in loss.recoverable]
     advice = f"a replica of {output.format_ids('range', recoverable)} survives without a majority; see `argosy recover`"
     if not loss.lost:

@@ -19,7 +19,7 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.schema import privileges
-from argosy.sql.parser.schema.changes import CreateTableAs
+from argosy.sql.parser.schema.changes import CreateIndex, CreateTableAs
 from argosy.sql.parser.utility.postgres_ast import Listen, Maintenance, Notify
 from argosy.sql.session.explain import execute_explain
 from argosy.sql.session.loading import schema_context
@@ -31,7 +31,7 @@ from argosy.sql.statements.definition.foreign_keys import ORPHAN_COLUMNS, find_o
 from argosy.sql.statements.maintenance import maintain
 from argosy.sql.statements.schema.requirements import require_storable_writes
 from argosy.sql.statements.schema.spelling import respelled_text
-from argosy.sql.statements.schema.writers import lock_changed_tables
+from argosy.sql.statements.schema.writers import lock_changed_tables, protect_retry
 from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, table_prefix
@@ -105,6 +105,8 @@ def _execute_schema_change(
     context = replace(schema_context(state, engine), dialect=parsed.dialect)
     if context.rules.needs_postgres_version or creates_non_finite(parsed):
         yield from require_postgres_version(engine)
+    if not (isinstance(parsed.statement, CreateIndex) and state.scope.autocommit):  # An online build lets writers pass.
+        yield from protect_retry(context.transaction)
     if context.rules.ignores_case:
         text = yield from respelled_text(context, parsed.statement, parsed.text)
         parsed = parsed if text == parsed.text else engine.parse(text)

@@ -100,7 +100,7 @@ def commit_revalidating(transaction: "KvTransaction", find_conflict: bool) -> Co
         yield from transaction.release_locks()
     if state.locker is not None and failure is None:
         state.locker.contested = frozenset()
-    elif state.locker is not None and state.is_large and isinstance(failure, Aborted):
+    elif state.locker is not None and (state.is_large or state.is_delayed) and isinstance(failure, Aborted):
         prefix = _contested_prefix(transaction, failure)
         if prefix is not None and not state.is_read_committed:
             state.locker.contested |= {prefix}

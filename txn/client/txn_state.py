@@ -157,6 +157,7 @@ class TxnState:
         self.locks: HeldLocks | None = None
         self.revalidation: Revalidation | None = None
         self.is_read_committed = False
+        self.is_delayed = False  # Steady writers can abort a delayed commit every time, like a large one (rule N16).
         self.earlier_reads: tuple[ReadSet, ...] = ()
         self.reads: dict[bytes, None] = {}
         self.spans: list[tuple[bytes, bytes]] = []

@@ -6,6 +6,7 @@ from argosy.sql.executor.restart import Restart, StaleSnapshot
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.compatibility import keeps_writes_valid
+from argosy.txn.client.locks.barriers import raise_barrier, wants_barrier
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention.modes import PREFIX_EXCLUSIVE, PREFIX_SHARE_UPDATE_EXCLUSIVE
 from argosy.txn.protocol.errors import LockTimeout
@@ -27,6 +28,17 @@ def lock_changed_tables(context: SchemaContext) -> Coro[None]:
         mode = PREFIX_SHARE_UPDATE_EXCLUSIVE if new is not None and keeps_writes_valid(old, new) else PREFIX_EXCLUSIVE
         if (yield from lock_storage(transaction, old, mode)).is_stale:
             raise Restart(StaleSnapshot())
+
+
+def protect_retry(transaction: KvTransaction) -> Coro[None]:
+    """Keep out the writers that have aborted the session's last commits, and take a later snapshot (rule N16)."""
+    locker = transaction.state.locker
+    if locker is None or transaction.state.is_read_committed:
+        return
+    if missing := [each for each in sorted(locker.contested) if not wants_barrier(transaction, each)]:
+        for prefix in missing:
+            yield from raise_barrier(transaction, prefix)
+        yield from transaction.refresh()
 
 
 def lock_between_writers(transaction: KvTransaction, table: Table) -> Coro[bool]:

@@ -252,13 +252,13 @@ class UnpublishedStorage:
 
     def prepare_commit(self) -> Coro[None]:
         """Make the transaction ready to publish the storage with its commit."""
-        will_spill = self.must_spill or self._leased or self._buffer.size > self.limits.inline_bytes
-        must_ask = not will_spill or (self.scanned_tables and not self._leased)
-        must_move = must_ask and (yield from self._has_pinned_table())
-        if must_move and self._inner.state.locker is not None:  # Any write during the move would abort the rewrite.
+        is_large = self._leased or self._buffer.size > self.limits.inline_bytes
+        is_pinned = not self._leased and (self.must_spill or (yield from self._has_pinned_table()))
+        if is_pinned and self._inner.state.locker is not None:  # Any write during the delay would abort a rewrite.
+            self._inner.state.is_delayed = True
             for prefix in sorted(self.scanned_tables):
                 yield from raise_barrier(self._inner, self._inner.range_key(prefix))
-        if will_spill or must_move or not self._write_inline():
+        if is_large or is_pinned or not self._write_inline():
             yield from self._spill()
             yield from end_leases(self._prefixes, self._inner)
 

@@ -365,6 +365,21 @@ def test_write_during_the_move_does_not_abort_a_rewrite(regions, monkeypatch, fo
     assert regions.sql("SELECT a FROM orders") == [(21,)]
 
 
+def test_retry_keeps_out_the_writer_that_aborted_a_copy_of_its_table(regions):
+    regions.sql(CREATE.format("orders"))
+    regions.pin("eu", database="argosy")
+    ranges = len(regions.db.ranges())
+
+    def write():
+        session = Gateways().connect(regions.core, {})
+        while True:
+            yield from query(session, "UPDATE orders SET a = a + 1")
+
+    regions.admin_client.spawn(write())
+    regions.sql("CREATE TABLE copied AS SELECT * FROM orders")
+    assert len(regions.db.ranges()) <= ranges + 2
+
+
 def test_rewrite_warns_at_once_if_its_rule_cannot_be_met(regions, caplog):
     regions.sql(CREATE.format("orders"))
     rule = regions.execute(placement.find_data(regions.core, table="orders"))

@@ -36,8 +36,8 @@ class Locker:
        call may raise an ArgosyError to end it.
     4. `blocked` holds the kind of lock and the parties that the session is known to wait for. `on_waited` gets the
        seconds of each wait that has ended.
-    5. `contested` holds the prefixes whose writers have aborted the session's large transactions since its last
-       commit. Its next write raises barriers there (rule N16).
+    5. `contested` holds the prefixes whose writers have aborted the session's large or delayed transactions since its
+       last commit. Its next write or schema change raises barriers there (rule N16).
     6. `rank` is the place of the statement's first wait, or 0. It keeps that place in the queues of further keys.
     """
 

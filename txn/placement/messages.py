@@ -21,11 +21,14 @@ class GetStoragePlacement(PdService, Message, frozen=True, tag=Tag.GET_STORAGE_P
 
 
 class StoragePlacement(Message, frozen=True, tag=Tag.STORAGE_PLACEMENT):
-    """Where the storage lies. Nodes of release 0.6.0 send only the first field."""
+    """Where the storage lies. Nodes of release 0.6.0 send only the first field.
+
+    Storage that both `is_outside` and `is_stranded` moves once a full or long-silent node has recovered.
+    """
 
     is_outside: bool  # whether its range lacks the labels that the table's rule requires, and is going to move
     is_pinned: bool = False  # whether the rule requires labels
-    is_stranded: bool = False  # whether its range lacks them, and cannot move
+    is_stranded: bool = False  # whether its range lacks them, and cannot move now
     since: ClassVar[int] = RULES_VERSION
 
 

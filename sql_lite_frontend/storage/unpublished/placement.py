@@ -22,6 +22,7 @@ class Placement(NamedTuple):
     is_pinned: bool = False  # whether the table's rule requires labels
     is_outside: bool = False
     will_move: bool = False
+    is_stranded: bool = False  # whether a node must first recover or be added
 
 
 def find_placement(transaction: KvTransaction, table: Table, prefix: bytes) -> Coro[Placement]:
@@ -39,6 +40,7 @@ def find_placement(transaction: KvTransaction, table: Table, prefix: bytes) -> C
         is_pinned=reply.is_pinned or reply.is_outside,
         is_outside=reply.is_outside or reply.is_stranded,
         will_move=reply.is_outside,
+        is_stranded=reply.is_stranded,
     )
 
 
@@ -48,13 +50,15 @@ def is_pinned(transaction: KvTransaction, table: Table) -> Coro[bool]:
 
 
 def wait_until_placed(
-    transaction: KvTransaction, tables: Mapping[bytes, Table], warn: Callable[[str], None]
+    transaction: KvTransaction, tables: Mapping[bytes, Table], warn: Callable[[str], None], has_rows: bool
 ) -> Coro[None]:
     """Give the cluster time to move the empty ranges of leased prefixes, and warn of those that stay outside."""
     now = transaction.database.router.now
     deadline = now() + WAIT_SECONDS_MAX
     for prefix, table in tables.items():
         while (placement := (yield from find_placement(transaction, table, prefix))).will_move and now() < deadline:
+            if placement.is_stranded and not has_rows:
+                break
             transaction.state.activity.note()
             yield Sleep(POLL_SECONDS)
         if placement.is_outside:

@@ -218,7 +218,7 @@ class UnpublishedStorage:
             if self._diverged:
                 for prefix in filter(self.is_unpublished, self._leased):
                     yield from revert(self.database, prefix, self._buffer.spilled)
-            yield from self.lease()
+            yield from self.lease(has_rows=bool(keys))
             yield from write_in_batches(self.database, self._prefixes, keys, writes)
             snapshot = yield from self._snapshot()
         except OutcomeUnknown as error:
@@ -226,14 +226,14 @@ class UnpublishedStorage:
         self._record_highest(keys)
         self._buffer, self._diverged, self._broken = LoadBuffer(snapshot), False, False
 
-    def lease(self) -> Coro[None]:
+    def lease(self, has_rows: bool = True) -> Coro[None]:
         """Take the leases that are missing, and wait until placement rules have moved that storage."""
         if new := [each for each in self._prefixes if each not in self._leased]:
             self._leased += new
             tables = {each: self._tables[each] for each in new if each in self._tables}
             table_ids = {prefix: table.id for prefix, table in tables.items()}
             yield from self.database.run(partial(take_leases, new, table_ids))
-            yield from wait_until_placed(self._inner, tables, self._warn)
+            yield from wait_until_placed(self._inner, tables, self._warn, has_rows)
 
     def _snapshot(self) -> Coro[KvTransaction]:
         """Return a snapshot with all spilled rows. Raises Aborted if some may have been reclaimed."""

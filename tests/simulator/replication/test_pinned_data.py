@@ -19,7 +19,7 @@ from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE
 from argosy.ranges.base.sql_layout import DEFAULT_DATABASE_ID, CatalogPart, catalog_key
 from argosy.ranges.placement.catalog.rules import RuleCatalog
 from argosy.ranges.placement.protocol.admin import ListRanges
-from argosy.ranges.placement.protocol.messages import GetRoutes
+from argosy.ranges.placement.protocol.messages import ClusterSettings, GetRoutes, SetSettings
 from argosy.ranges.placement.protocol.rules import RemovePlacementRule, SetPlacementRule
 from argosy.sql.statements import index
 from argosy.sql.storage.catalog import all_tables
@@ -53,8 +53,8 @@ def range_of(database, key):
 class Regions(ZonedCluster):
     """One node in each of three regions, so a rule with one replica names its node."""
 
-    def __init__(self):
-        super().__init__(1, ZoneLayout(parse_sites("us/a eu/a asia/a")), ranges=1)
+    def __init__(self, sites="us/a eu/a asia/a"):
+        super().__init__(1, ZoneLayout(parse_sites(sites)), ranges=1)
         self.core = self.admin_client.open_core()
         self.db = argosy.Database(self.core, SimpleNamespace(run=self.execute, try_read=lambda _: None))
         self._session = Gateways().connect(self.core, {})
@@ -378,6 +378,36 @@ def test_retry_keeps_out_the_writer_that_aborted_a_copy_of_its_table(regions):
     regions.admin_client.spawn(write())
     regions.sql("CREATE TABLE copied AS SELECT * FROM orders")
     assert len(regions.db.ranges()) <= ranges + 2
+
+
+def test_truncate_does_not_wait_on_full_disks(regions):
+    regions.sql(CREATE.format("orders"))
+    regions.pin("eu", table="orders")
+    for key in "ab":
+        regions.db[key] = bytes(1_000_000)
+    regions.world.run(3.0)
+    for node in regions.cluster.nodes:
+        node.disk.capacity = 2 << 20
+    regions.world.run(5.0)
+    with pytest.raises(argosy.Aborted, match="disk full"):
+        regions.sql("INSERT INTO orders VALUES (2, 2)")
+    started_at = regions.world.now
+    regions.sql("TRUNCATE orders")
+    assert regions.world.now - started_at < WAIT_SECONDS_MAX / 4
+
+
+def test_only_rows_wait_for_a_node_that_stays_away():
+    regions = Regions("us/a us/b eu/a asia/a")
+    regions.order(SetSettings(ClusterSettings()))
+    (spare,) = (each for each in regions.cluster.nodes if each.node not in regions.db.ranges()[0].replicas)
+    regions.pin(f"us,zone={spare.locality.zone}", database="argosy")
+    spare.crash()
+    regions.world.run(WAIT_SECONDS_MAX + 2)
+    for statement, waits in (("CREATE TABLE t (k int)", False), (CREATE.format("orders"), True)):
+        started_at = regions.world.now
+        regions.sql(statement)
+        assert (regions.world.now - started_at >= WAIT_SECONDS_MAX) == waits
+        assert "written outside" in regions._session.state.notices.pop().message
 
 
 def test_rewrite_warns_at_once_if_its_rule_cannot_be_met(regions, caplog):

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 
 from argosy.node.base.coroutine import Coro, Sleep
+from argosy.ranges.base.keys import COORDINATION_SPACE
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.placement.controller.leader_context import LeaderContext
 from argosy.ranges.placement.controller.pacing import poll_pauses
@@ -41,9 +42,13 @@ def _claim(context: LeaderContext, key: bytes) -> Operator | None:
     is_merging = any(group_id in (each.left, each.right) for each in catalog.merges.pending.values())
     if placement is None or is_merging or group_id in view.quarantined or group_id in view.inconsistent:
         return None
-    if group_id in view.straddling:
-        operator: Operator = SplitBySize(group_id, view.straddling[group_id])
-    elif view.stats(group_id).size <= LIGHT_RANGE_BYTES and (voters := labelled_voters(ProjectedView(view), placement)):
+    is_light = view.stats(group_id).size <= LIGHT_RANGE_BYTES
+    if not is_light and entry.descriptor.end > COORDINATION_SPACE:
+        # All new storage lies at the end of SQL's keys. Each would otherwise cancel a repair of the data behind it.
+        operator: Operator = SplitBySize(group_id, COORDINATION_SPACE)
+    elif group_id in view.straddling:
+        operator = SplitBySize(group_id, view.straddling[group_id])
+    elif is_light and (voters := labelled_voters(ProjectedView(view), placement)):
         operator = ChangeReplicas(group_id, voters)
     else:
         return None

@@ -15,7 +15,7 @@ from argosy.backup.placement import fetch_rules, place_copy
 from argosy.backup.repository import Repository
 from argosy.node.base.codec import encode_plain
 from argosy.node.base.coroutine import Gather, Sleep, Spawn
-from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE
+from argosy.ranges.base.keys import ETCD_SPACE, SQL_SPACE, USER_SPACE
 from argosy.ranges.base.sql_layout import DEFAULT_DATABASE_ID, CatalogPart, catalog_key
 from argosy.ranges.placement.catalog.rules import RuleCatalog
 from argosy.ranges.placement.protocol.admin import ListRanges
@@ -408,6 +408,17 @@ def test_only_rows_wait_for_a_node_that_stays_away():
         regions.sql(statement)
         assert (regions.world.now - started_at >= WAIT_SECONDS_MAX) == waits
         assert "written outside" in regions._session.state.notices.pop().message
+
+
+def test_new_storage_disturbs_the_data_behind_it_only_once(regions):
+    """Each split cancels a repair of its range, which could then never finish."""
+    regions.execute(regions.core.with_keyspace(ETCD_SPACE).put(b"k", bytes(300_000)))
+    regions.pin("eu", database="argosy")
+    regions.world.run(3.0)
+    regions.sql(CREATE.format("orders"))
+    before = regions.execute(range_of(regions.core, ETCD_SPACE)).descriptor
+    regions.sql("TRUNCATE orders")
+    assert regions.execute(range_of(regions.core, ETCD_SPACE)).descriptor == before
 
 
 def test_rewrite_warns_at_once_if_its_rule_cannot_be_met(regions, caplog):

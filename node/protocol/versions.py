@@ -41,6 +41,7 @@ WINDOWS_VERSION: Final = 15  # the one whose leaders hand out the values of sequ
 DIVIDED_COMMANDS_VERSION: Final = 16  # the one whose nodes divide a command that would copy too many bytes
 CLAIMS_VERSION: Final = 16  # the one that has the claims of table locks, and the probes of SKIP LOCKED
 LOST_RANGES_VERSION: Final = 16  # the one in which a lost range can be given up
+SYNC_TIMES_VERSION: Final = 16  # the one whose heartbeats report a sync time both with and without its bytes
 PROBES_VERSION: Final = 16  # the one whose ranges answer probes
 SEQUENCE_DATA_VERSION: Final = 16  # the one that has `pg_get_sequence_data`
 LEASED_WRITES_VERSION: Final = 15  # the one in which a single command puts an etcd key with a lease

@@ -1,7 +1,7 @@
 """Batching of log writes into one record per step for all groups, and the messages that wait for its sync."""
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from argosy.node.base.config import BATCH_WAIT_SECONDS
 from argosy.node.protocol.events import GroupRecord, LogRecord
@@ -18,6 +18,18 @@ LONG_SYNC_SECONDS: Final = 0.025  # A shorter sync is no symptom, so its bytes n
 # Each waiter is a replica, its last term and index at the time of the write, and the messages to send after the sync.
 SyncWaiters = list[tuple[Replica, int, int, AddressedMessages]]
 LogWrite = tuple[Replica, GroupRecord, AddressedMessages]  # A change, and the messages to send when it is durable.
+
+
+class SyncTime(NamedTuple):
+    """The seconds of a sync. `unexplained` leaves out what its bytes take, so that busy and idle disks compare."""
+
+    measured: float
+    unexplained: float
+
+
+def _write_seconds(record: LogRecord) -> float:
+    """Return the time that a healthy disk may need for the bytes of a record."""
+    return sum([len(entry.body) for group in record.groups for entry in group.entries]) / HEALTHY_BYTES_PER_SECOND
 
 
 class LogWriteBatcher:
@@ -38,9 +50,12 @@ class LogWriteBatcher:
         self._in_flight: dict[int, SyncWaiters] = {}
         self._last_progress_at = 0.0  # The time of the last sync, or of the first write after the log store was idle.
         self._batch_waiters: SyncWaiters = []
-        self._sync_count = 0  # The syncs since the last `take_sync_seconds`, and their total time.
+        self._sync_count = 0  # The syncs since the last `take_sync_time`, and their total time.
         self._sync_total = 0.0
         self._sync_mean = 0.0
+        self._explained_total = 0.0  # The parts of those two times that the written bytes explain.
+        self._explained_mean = 0.0
+        self._excess_seconds = 0.0  # The part of the last sync that further records of it could explain.
         self._unsynced: dict[int, LogRecord] = {}
 
     @property
@@ -48,23 +63,19 @@ class LogWriteBatcher:
         """The time for which the log store has had records in flight without completing a sync."""
         return self._store.now - self._last_progress_at if self._in_flight else 0.0
 
-    def take_sync_seconds(self) -> float:
-        """Return the mean time of the syncs since the last call, or the previous result if there were none.
-
-        The time that the size of a long write explains is left out, so that busy and idle disks can be compared.
-        """
+    def take_sync_time(self) -> SyncTime:
+        """Return the mean time of the syncs since the last call, or the previous result if there were none."""
         if self._sync_count:
             self._sync_mean = self._sync_total / self._sync_count
+            self._explained_mean = self._explained_total / self._sync_count
         self._sync_count = 0
         self._sync_total = 0.0
-        return max(self._sync_mean, self._unexplained(self.stall_seconds))
-
-    def _unexplained(self, seconds: float) -> float:
-        """Return a wait for the records in flight, less the time that a healthy disk may need for their bytes."""
-        size = sum(
-            [len(entry.body) for each in self._unsynced.values() for group in each.groups for entry in group.entries]
-        )
-        return min(seconds, max(LONG_SYNC_SECONDS, seconds - size / HEALTHY_BYTES_PER_SECOND))
+        self._explained_total = 0.0
+        self._excess_seconds = 0.0
+        stall = self.stall_seconds
+        allowance = sum([_write_seconds(each) for each in self._unsynced.values()])
+        unexplained_stall = min(stall, max(LONG_SYNC_SECONDS, stall - allowance))
+        return SyncTime(max(self._sync_mean, stall), max(self._sync_mean - self._explained_mean, unexplained_stall))
 
     def expect_entries(self) -> None:
         """Let an idle, slow disk wait briefly for entries that other leaders are about to send (rule C10)."""
@@ -102,13 +113,18 @@ class LogWriteBatcher:
         if store.now > self._last_progress_at:  # One sync can be reported by several events.
             self._sync_count += 1
             seconds = store.now - self._last_progress_at
-            self._sync_total += seconds if seconds < LONG_SYNC_SECONDS else self._unexplained(seconds)
+            self._sync_total += seconds
+            self._excess_seconds = seconds - LONG_SYNC_SECONDS
         self._last_progress_at = now = store.now
         synced: list[Replica] = []
         advanced: list[Replica] = []
         outgoing: list[OutgoingMessages] = []
         for sequence in range(self._next_sequence - len(self._in_flight), synced_sequence + 1):
-            del self._unsynced[sequence]
+            record = self._unsynced.pop(sequence)
+            if self._excess_seconds > 0:
+                explained = min(self._excess_seconds, _write_seconds(record))
+                self._excess_seconds -= explained
+                self._explained_total += explained
             for replica, term, index, messages in self._in_flight.pop(sequence):
                 if replicas.get(replica.group_id) is replica:
                     raft = replica.raft

@@ -1,6 +1,7 @@
 """The measurements of disk space and delays that a node sends with its heartbeats."""
 
 from argosy.node.liveness.delays import SYNC_WINDOW, DelayMeter
+from argosy.node.protocol.versions import SYNC_TIMES_VERSION
 from argosy.node.raftstore.store import Store
 from argosy.node.storage.disk.space import UNLIMITED_BYTES, disk_monitor_of
 from argosy.ranges.placement.protocol.conditions import NodeVitals
@@ -13,6 +14,7 @@ class VitalsMeter:
     def __init__(self, store: Store) -> None:
         self._store = store
         self._syncs = DelayMeter(SYNC_WINDOW)
+        self._measured_syncs = DelayMeter(SYNC_WINDOW)
         self._next_sample_at = 0.0
 
     def measure(self) -> NodeVitals:
@@ -20,11 +22,15 @@ class VitalsMeter:
         store = self._store
         if store.now >= self._next_sample_at:
             self._next_sample_at = store.now + NODE_HEARTBEAT_SECONDS / 2
-            self._syncs.add(store.log_batcher.take_sync_seconds())
+            sync = store.log_batcher.take_sync_time()
+            self._syncs.add(sync.unexplained)
+            self._measured_syncs.add(sync.measured)
         support = store.liveness.support
         vitals = NodeVitals(
             sync=self._syncs.summary(), lag=support.lag.summary(), round_trips=support.round_trips(ROUND_TRIPS_MAX)
         )
+        if store.hooks.versions.version >= SYNC_TIMES_VERSION:
+            vitals = vitals.replace(measured_sync=self._measured_syncs.summary().recent)
         disk = disk_monitor_of(store.state)
         is_full = bool(store.replicas.write_stall_reason())
         if disk is None or disk.capacity == UNLIMITED_BYTES:

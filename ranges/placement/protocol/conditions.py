@@ -4,7 +4,7 @@ from typing import ClassVar, NamedTuple
 
 from argosy.node.base.codec import Message, UInt
 from argosy.node.base.permissions import Permission
-from argosy.node.liveness.delays import Delay
+from argosy.node.liveness.delays import MICROSECONDS, Delay
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import CONDITIONS_VERSION
@@ -20,7 +20,8 @@ class NodeVitals(Message, frozen=True, tag=Tag.NODE_VITALS):
     - `room`: how much more it can store. This is negative inside the reserve.
     - `reusable`, `free`: its own free pages, and the blocks above the reserve that it shares with all users of
       `file_system`. Their sum can exceed `room`.
-    - `sync`: the time that a write to its log takes.
+    - `sync`: the time that a write to its log takes, less what its size explains (rule SN1).
+    - `measured_sync`: the recent microseconds of such a write in full, or 0 before SYNC_TIMES_VERSION.
     - `lag`: the lateness of its timers, by which a busy event loop also lengthens the other delays.
     - `round_trips`: the time that each partner takes to grant support.
     """
@@ -34,7 +35,13 @@ class NodeVitals(Message, frozen=True, tag=Tag.NODE_VITALS):
     sync: Delay = Delay()
     lag: Delay = Delay()
     round_trips: tuple[tuple[int, Delay], ...] = ()
+    measured_sync: UInt = 0
     since: ClassVar[int] = CONDITIONS_VERSION
+
+    @property
+    def sync_seconds(self) -> float:
+        """The sync time that reports show."""
+        return max(self.measured_sync, self.sync.recent) / MICROSECONDS
 
 
 class Sickness(NamedTuple):

@@ -6,7 +6,6 @@ from itertools import chain, islice
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.stalls import Stall, decode_stall
-from argosy.node.liveness.delays import MICROSECONDS
 from argosy.ranges.base.keys import HEAVY_KEY_BYTES, key_weight
 from argosy.ranges.placement.metadata.format import NodeRecord, PendingMerge
 from argosy.ranges.placement.metadata.range_index import RangeIndex
@@ -80,7 +79,7 @@ def list_nodes(cluster_view: ClusterView, rows: Mapping[int, NodeRecord]) -> Lis
             work=cluster_view.load.work(node) if node in alive else 0,
             condition="silent" if is_lost else conditions[node].name,
             condition_reason="its connection has closed" if is_lost else conditions[node].reason,
-            sync_seconds=None if view.vitals is None else view.vitals.sync.recent / MICROSECONDS,
+            sync_seconds=None if view.vitals is None else view.vitals.sync_seconds,
         )
         if view.vitals is not None and view.vitals.capacity:
             status = status.replace(capacity=view.vitals.capacity, used=view.vitals.used, room=max(0, rooms[node].free))

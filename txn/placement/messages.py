@@ -21,7 +21,7 @@ class GetStoragePlacement(PdService, Message, frozen=True, tag=Tag.GET_STORAGE_P
 
 
 class StoragePlacement(Message, frozen=True, tag=Tag.STORAGE_PLACEMENT):
-    """Where the storage lies. Nodes of release 0.6.0 send only the first field.
+    """The position of the storage. Nodes of release 0.6.0 send only the first field.
 
     Storage that both `is_outside` and `is_stranded` moves once a full or long-silent node has recovered.
     """

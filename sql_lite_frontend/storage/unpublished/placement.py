@@ -17,7 +17,7 @@ WAIT_SECONDS_MAX: Final = 30.0  # A rule that cannot be met must not prevent sch
 
 
 class Placement(NamedTuple):
-    """What the placement driver knows about some storage of a table."""
+    """The placement driver's report on some storage of a table."""
 
     is_pinned: bool = False  # whether the table's rule requires labels
     is_outside: bool = False

@@ -218,7 +218,7 @@ class UnpublishedStorage:
             if self._diverged:
                 for prefix in filter(self.is_unpublished, self._leased):
                     yield from revert(self.database, prefix, self._buffer.spilled)
-            yield from self.lease()
+            yield from self.lease(has_rows=bool(keys))
             yield from write_in_batches(self.database, self._prefixes, keys, writes)
             snapshot = yield from self._snapshot()
         except OutcomeUnknown as error:
@@ -226,14 +226,14 @@ class UnpublishedStorage:
         self._record_highest(keys)
         self._buffer, self._diverged, self._broken = LoadBuffer(snapshot), False, False
 
-    def lease(self) -> Coro[None]:
+    def lease(self, has_rows: bool = True) -> Coro[None]:
         """Take the leases that are missing, and wait until placement rules have moved that storage."""
         if new := [each for each in self._prefixes if each not in self._leased]:
             self._leased += new
             tables = {each: self._tables[each] for each in new if each in self._tables}
             table_ids = {prefix: table.id for prefix, table in tables.items()}
             yield from self.database.run(partial(take_leases, new, table_ids))
-            yield from wait_until_placed(self._inner, tables, self._warn)
+            yield from wait_until_placed(self._inner, tables, self._warn, has_rows)
 
     def _snapshot(self) -> Coro[KvTransaction]:
         """Return a snapshot with all spilled rows. Raises Aborted if some may have been reclaimed."""
@@ -252,13 +252,13 @@ class UnpublishedStorage:
 
     def prepare_commit(self) -> Coro[None]:
         """Make the transaction ready to publish the storage with its commit."""
-        will_spill = self.must_spill or self._leased or self._buffer.size > self.limits.inline_bytes
-        must_ask = not will_spill or (self.scanned_tables and not self._leased)
-        must_move = must_ask and (yield from self._has_pinned_table())
-        if must_move and self._inner.state.locker is not None:  # Any write during the move would abort the rewrite.
+        is_large = self._leased or self._buffer.size > self.limits.inline_bytes
+        is_pinned = not self._leased and (self.must_spill or (yield from self._has_pinned_table()))
+        if is_pinned and self._inner.state.locker is not None:  # Any write during the delay would abort a rewrite.
+            self._inner.state.is_delayed = True
             for prefix in sorted(self.scanned_tables):
                 yield from raise_barrier(self._inner, self._inner.range_key(prefix))
-        if will_spill or must_move or not self._write_inline():
+        if is_large or is_pinned or not self._write_inline():
             yield from self._spill()
             yield from end_leases(self._prefixes, self._inner)
 

@@ -15,11 +15,11 @@ from argosy.backup.placement import fetch_rules, place_copy
 from argosy.backup.repository import Repository
 from argosy.node.base.codec import encode_plain
 from argosy.node.base.coroutine import Gather, Sleep, Spawn
-from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE
+from argosy.ranges.base.keys import ETCD_SPACE, SQL_SPACE, USER_SPACE
 from argosy.ranges.base.sql_layout import DEFAULT_DATABASE_ID, CatalogPart, catalog_key
 from argosy.ranges.placement.catalog.rules import RuleCatalog
 from argosy.ranges.placement.protocol.admin import ListRanges
-from argosy.ranges.placement.protocol.messages import GetRoutes
+from argosy.ranges.placement.protocol.messages import ClusterSettings, GetRoutes, SetSettings
 from argosy.ranges.placement.protocol.rules import RemovePlacementRule, SetPlacementRule
 from argosy.sql.statements import index
 from argosy.sql.storage.catalog import all_tables
@@ -53,8 +53,8 @@ def range_of(database, key):
 class Regions(ZonedCluster):
     """One node in each of three regions, so a rule with one replica names its node."""
 
-    def __init__(self):
-        super().__init__(1, ZoneLayout(parse_sites("us/a eu/a asia/a")), ranges=1)
+    def __init__(self, sites="us/a eu/a asia/a"):
+        super().__init__(1, ZoneLayout(parse_sites(sites)), ranges=1)
         self.core = self.admin_client.open_core()
         self.db = argosy.Database(self.core, SimpleNamespace(run=self.execute, try_read=lambda _: None))
         self._session = Gateways().connect(self.core, {})
@@ -363,6 +363,62 @@ def test_write_during_the_move_does_not_abort_a_rewrite(regions, monkeypatch, fo
     regions.sql(form.format("ALTER TABLE orders ALTER a TYPE bigint USING a * 10"))
     regions.world.run(SETTLE_SECONDS)
     assert regions.sql("SELECT a FROM orders") == [(21,)]
+
+
+def test_retry_keeps_out_the_writer_that_aborted_a_copy_of_its_table(regions):
+    regions.sql(CREATE.format("orders"))
+    regions.pin("eu", database="argosy")
+    ranges = len(regions.db.ranges())
+
+    def write():
+        session = Gateways().connect(regions.core, {})
+        while True:
+            yield from query(session, "UPDATE orders SET a = a + 1")
+
+    regions.admin_client.spawn(write())
+    regions.sql("CREATE TABLE copied AS SELECT * FROM orders")
+    assert len(regions.db.ranges()) <= ranges + 2
+
+
+def test_truncate_does_not_wait_on_full_disks(regions):
+    regions.sql(CREATE.format("orders"))
+    regions.pin("eu", table="orders")
+    for key in "ab":
+        regions.db[key] = bytes(1_000_000)
+    regions.world.run(3.0)
+    for node in regions.cluster.nodes:
+        node.disk.capacity = 2 << 20
+    regions.world.run(5.0)
+    with pytest.raises(argosy.Aborted, match="disk full"):
+        regions.sql("INSERT INTO orders VALUES (2, 2)")
+    started_at = regions.world.now
+    regions.sql("TRUNCATE orders")
+    assert regions.world.now - started_at < WAIT_SECONDS_MAX / 4
+
+
+def test_only_rows_wait_for_a_node_that_stays_away():
+    regions = Regions("us/a us/b eu/a asia/a")
+    regions.order(SetSettings(ClusterSettings()))
+    (spare,) = (each for each in regions.cluster.nodes if each.node not in regions.db.ranges()[0].replicas)
+    regions.pin(f"us,zone={spare.locality.zone}", database="argosy")
+    spare.crash()
+    regions.world.run(WAIT_SECONDS_MAX + 2)
+    for statement, waits in (("CREATE TABLE t (k int)", False), (CREATE.format("orders"), True)):
+        started_at = regions.world.now
+        regions.sql(statement)
+        assert (regions.world.now - started_at >= WAIT_SECONDS_MAX) == waits
+        assert "written outside" in regions._session.state.notices.pop().message
+
+
+def test_new_storage_disturbs_the_data_behind_it_only_once(regions):
+    """Each split cancels a repair of its range, which could then never finish."""
+    regions.execute(regions.core.with_keyspace(ETCD_SPACE).put(b"k", bytes(300_000)))
+    regions.pin("eu", database="argosy")
+    regions.world.run(3.0)
+    regions.sql(CREATE.format("orders"))
+    before = regions.execute(range_of(regions.core, ETCD_SPACE)).descriptor
+    regions.sql("TRUNCATE orders")
+    assert regions.execute(range_of(regions.core, ETCD_SPACE)).descriptor == before
 
 
 def test_rewrite_warns_at_once_if_its_rule_cannot_be_met(regions, caplog):

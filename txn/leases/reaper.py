@@ -327,7 +327,7 @@ class Reaper:
                 yield from clean_up(self._keeper.database, lease_id, lane)
                 lane.cleanups.accelerate()  # An outage may have ended.
             except OPERATION_ERRORS as error:
-                entry.obstacle = error.group_ids if isinstance(error, KeysLeft) else type(error)
+                entry.obstacle = error.group_ids if isinstance(error, KeysLeft) else type(error).__name__
         if not table.is_current or table.entries.get(lease_id) is not entry:
             return
         if stored_record(table.machine, lease_id)[0] is None:

@@ -42,8 +42,11 @@ def give_up_command(session: AdminSession, lost: str, plan: bool, yes: bool) -> 
     The cluster keeps running. The command names the data that is lost, and asks you to confirm that the lost nodes are
     stopped. It removes them permanently. If it is interrupted, run it again.
     """
-    numbers = {click.INT.convert(each, None, None) for each in lost.split(",")}
-    nodes = tuple([ID_TYPE.convert(each, None, None) for each in sorted(numbers)])
+    try:
+        numbers = sorted(set(map(int, lost.split(","))))
+    except ValueError:
+        raise click.BadParameter("give node ids, separated by commas, as in 4,5,6", param_hint="--lost") from None
+    nodes = tuple([ID_TYPE.convert(each, None, None) for each in numbers])
     try:
         loss: LossPlan = session.request(GetLossPlan(nodes))
     except ClusterTooOld:

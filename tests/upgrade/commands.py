@@ -25,6 +25,7 @@ EXEMPT = {
 }
 MAX_AGE_VERSION = 14
 RULES_VERSION = 15
+LOST_RANGES_VERSION = 16
 SCRIPTS: dict[Callable, set[str]] = {}
 
 
@@ -150,6 +151,13 @@ def placement_rules(shell: Shell) -> None:
         shell.run("placement set", "--prefix=yak/", "--replicas=3", "--yes", "--no-wait", refusal=refusal)
         shell.run("placement list", shows="prefix yak/", refusal=refusal)
         shell.run("placement remove", "--prefix=yak/", "--yes", refusal=refusal)
+
+
+@covers("recover give-up")
+def lost_ranges(shell: Shell) -> None:
+    if "recover give-up" in shell.known:
+        refusal = "needs cluster version" if shell.cluster_version < LOST_RANGES_VERSION else "is running"
+        shell.run("recover give-up", "--lost=2", "--yes", refusal=refusal)
 
 
 @covers("cert ca", "cert node", "cert client", "cert show", "auth revoke-cert")

@@ -35,7 +35,9 @@ def test_commit_takes_a_timestamp_and_one_request(both, cluster):
 
 
 def test_single_statement_needs_no_further_timestamp(both):
-    assert traced(both, ADD_CHILD)[1][-2:] == ["LockKeys", "LockedCommitRequest"]
+    # Earlier tests on this cluster decide when the catalog's pin is due for renewal.
+    requests = [each for each in traced(both, ADD_CHILD)[1] if each != "PinKey"]
+    assert requests[-2:] == ["LockKeys", "LockedCommitRequest"]
 
 
 def test_older_cluster_gets_separate_requests(both, monkeypatch):

@@ -183,6 +183,16 @@ def told_in_flight(play: Play) -> None:
     play.start(between.read(A3, A2).commit())
 
 
+def late_news(play: Play) -> None:
+    """A leader is told of a commit only after that of the row's next writer."""
+    news = _commit_untold(play)
+    play.lose_locks()
+    play.do(play.begin().update(A1, A3).commit())
+    play.sleep(ROUND_SECONDS)
+    play.explore()
+    play.release(news)
+
+
 def hot_row_split(play: Play) -> None:
     """A range splits between two intents of which its leader is told."""
     news = _commit_untold(play)
@@ -209,5 +219,5 @@ def hot_row_leader_change(play: Play) -> None:
 SCENARIOS = by_name(
     *(locked_commit, lost_locks, key_share_written, key_share_unwritten, key_share_split, pushed_skew, schema_change),
     *(locked_lost_reply, single_statement, nowait),
-    *(hot_row, told_writers, told_in_flight, hot_row_split, hot_row_leader_change),
+    *(hot_row, told_writers, told_in_flight, late_news, hot_row_split, hot_row_leader_change),
 )

@@ -153,7 +153,9 @@ class TxnEnder:
             decided = leader_state.decided = _Resolutions(machine.range_version)
         if not decided.by_key:
             decided.due_at = self._store.now + HOLD_SECONDS
-        decided.by_key.update(dict.fromkeys(keys, decision))
+        for key in keys:  # The news of an earlier commit can arrive after that of the key's next writer.
+            if key not in decided.by_key or decided.by_key[key].commit_ts < decision.commit_ts:
+                decided.by_key[key] = decision
         machine.mvcc.note_commit_bound(decision.txn_id, (decision.commit_ts, True))
         is_paced = self._store.dispatcher.disk.active  # Only a request of its own passes the admission of a full disk.
         if is_paced or machine.mvcc.observer is not None or len(decided.by_key) >= WAITING_KEYS_MAX:

@@ -85,6 +85,7 @@ class Backfill:
     name: str
     table_id: int
     index_id: int
+    is_pinned: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +109,7 @@ def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
         if not autocommit:
             message = f"cannot resume the build of index {index.name} inside a transaction"
             raise SqlError("25001", message, statement.location, "run CREATE INDEX outside BEGIN, or with autocommit")
-        context.state.schedule(backfill=Backfill(sibling_name(table.name, index.name), table.id, existing[1].id))
+        context.state.schedule(backfill=(yield from _plan_backfill(table, existing[1], transaction)))
         return
     if existing is not None and statement.if_not_exists:
         context.state.session.notify(f'relation "{existing[1].name}" already exists, skipping', "42P07")
@@ -130,14 +131,21 @@ def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
         context.save(table, (yield from add_built_index(context, table, index)))
         return
     table = replace(table, indexes=(*table.indexes, index), next_index_id=index.id + 1)
+    backfill = yield from _plan_backfill(table, index, transaction)
     # A retry only publishes the index. `run_backfill` finds a batch size that avoids conflicts.
-    if is_retry or (yield from is_pinned(transaction, table)):
+    if is_retry or backfill.is_pinned:
         batch = BackfillBatch({}, 0, table.prefix)
     else:
         batch = yield from _read_batch(table, index, transaction, BACKFILL_BATCH_ROWS)
     _write_batch(batch, table, index, transaction, context.rng)
     if batch.resume_key is not None:
-        context.state.schedule(backfill=Backfill(sibling_name(table.name, index.name), table.id, index.id))
+        context.state.schedule(backfill=backfill)
+
+
+def _plan_backfill(table: Table, index: Index, transaction: KvTransaction) -> Coro[Backfill]:
+    return Backfill(
+        sibling_name(table.name, index.name), table.id, index.id, (yield from is_pinned(transaction, table))
+    )
 
 
 def _describe(context: SchemaContext, table: Table, statement: CreateIndex) -> Coro[Index]:
@@ -235,7 +243,7 @@ def _backfill_batches(
         batch = yield from _read_batch(*pair, transaction, size, last)
         size = max(1, size // 2)
         end = prefix_end(pair[0].prefix)
-        if (last is None or last.resume_key != end) and (yield from is_pinned(transaction, pair[0])):
+        if backfill.is_pinned and (last is None or last.resume_key != end):
             transaction.write_many(batch.entries)
             return replace(batch, resume_key=batch.resume_key or end)  # An empty batch ends the build.
         _write_batch(batch, *pair, transaction, rng)

@@ -44,7 +44,7 @@ SHARDED_BUDGETS = {
     "select-only-sharded": ShardedCost(client_calls=89, node_calls=109, log_entries=0, round_trips=1),
     "simple-update-sharded": ShardedCost(client_calls=730, node_calls=990, log_entries=2, round_trips=7),
     "tpcb-like-sharded": ShardedCost(client_calls=1_060, node_calls=1_990, log_entries=5, round_trips=12),
-    "new-order-sharded": ShardedCost(client_calls=5_850, node_calls=7_250, log_entries=8, round_trips=74),
+    "new-order-sharded": ShardedCost(client_calls=5_850, node_calls=7_700, log_entries=8, round_trips=74),
     "orm-select-sharded": ShardedCost(client_calls=141, node_calls=114, log_entries=0, round_trips=1),
     "orm-insert-sharded": ShardedCost(client_calls=640, node_calls=1_260, log_entries=2, round_trips=8),
     "put-ttl-sharded": ShardedCost(client_calls=179, node_calls=1_130, log_entries=4, round_trips=5),

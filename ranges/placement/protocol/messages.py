@@ -14,6 +14,7 @@ from argosy.node.protocol.versions import (
     PLANES_VERSION,
     RULES_VERSION,
     SUMMARIES_VERSION,
+    SYNC_TIMES_VERSION,
     WARMING_VERSION,
     VersionRange,
 )
@@ -223,6 +224,8 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
 
     def known_since(self) -> int:
         """Return the version that has the fields which are set."""
+        if isinstance(self.vitals, NodeVitals) and self.vitals.measured_sync:
+            return SYNC_TIMES_VERSION
         if self.vitals is not None:
             return CONDITIONS_VERSION
         if self.is_warming:

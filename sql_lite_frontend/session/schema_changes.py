@@ -157,7 +157,7 @@ def _create_table(context: SchemaContext, statement: ast.CreateTable) -> Coro[bo
     yield from create_table(statement, context.state, context.rng, context.rules.shortens_names)
     new = None if old is not None else (yield from schema.table(transaction, name))
     if new is not None:
-        context.loading.add_storage(table_prefix(new.storage_id), new)
+        yield from context.loading.add_table(table_prefix(new.storage_id), new)
         if (formed := (yield from with_key_forms(context, new))) != new:
             new = context.save(new, formed)
         for each in exclusions:

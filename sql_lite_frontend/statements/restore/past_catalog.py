@@ -81,9 +81,10 @@ class RestorePlan:
             self.notes.append(f"indexes of table {table.name} shared their storage; run REINDEX TABLE on its copy")
         yield from reserve_index_ids(context, table)
         storage_id = yield from allocate_id(context.transaction)
-        context.loading.add_storage(
-            table_prefix(storage_id), None if self.new_database_id else replace(table, id=storage_id)
-        )
+        if self.new_database_id:
+            context.loading.add_storage(table_prefix(storage_id))
+        else:
+            yield from context.loading.add_table(table_prefix(storage_id), replace(table, id=storage_id))
         self.copies.append(StorageCopy(table, storage_id))
         return replace(table, storage_id=storage_id)
 

@@ -29,7 +29,7 @@ UNPUBLISHED_INDEX_IDS = 1 << 23
 def with_new_storage(context: SchemaContext, table: Table) -> Coro[Table]:
     """Return the table with empty, unpublished storage. The caller discards the old storage."""
     storage_id = yield from allocate_id(context.transaction)
-    context.loading.add_storage(table_prefix(storage_id), table)
+    yield from context.loading.add_table(table_prefix(storage_id), table)
     context.state.schedule(new_storage=context.state.pending.new_storage | {storage_id})
     indexes = tuple(replace(each, building=False) for each in table.indexes)
     return (yield from with_key_forms(context, replace(table, storage_id=storage_id, past_layouts=(), indexes=indexes)))

@@ -87,13 +87,14 @@ class UnpublishedStorage:
         writes: Changes = self._buffer.writes
         return writes
 
-    def add_storage(self, prefix: bytes, table: Table | None = None) -> None:
-        """Treat the keys with `prefix` as unpublished. No other transaction may ever use that prefix.
+    def add_table(self, prefix: bytes, table: Table) -> Coro[None]:
+        """Add the new storage of a table of this database, whose placement rule is to cover it."""
+        self.add_storage(prefix)
+        self._tables[prefix] = table
+        self.must_spill = self.must_spill or (yield from find_placement(self._inner, table, prefix)).is_pinned
 
-        `table` is the table of this database whose placement rule is to cover the keys.
-        """
-        if table is not None:
-            self._tables[prefix] = table
+    def add_storage(self, prefix: bytes) -> None:
+        """Treat the keys with `prefix` as unpublished. No other transaction may ever use that prefix."""
         if not self.is_unpublished(prefix):
             self._prefixes += (prefix,)
 
@@ -253,7 +254,7 @@ class UnpublishedStorage:
     def prepare_commit(self) -> Coro[None]:
         """Make the transaction ready to publish the storage with its commit."""
         is_large = self._leased or self._buffer.size > self.limits.inline_bytes
-        is_pinned = not self._leased and (self.must_spill or (yield from self._has_pinned_table()))
+        is_pinned = self.must_spill and self._prefixes and not self._leased
         if is_pinned and self._inner.state.locker is not None:  # Any write during the delay would abort a rewrite.
             self._inner.state.is_delayed = True
             for prefix in sorted(self.scanned_tables):
@@ -261,12 +262,6 @@ class UnpublishedStorage:
         if is_large or is_pinned or not self._write_inline():
             yield from self._spill()
             yield from end_leases(self._prefixes, self._inner)
-
-    def _has_pinned_table(self) -> Coro[bool]:
-        for prefix, table in self._tables.items():
-            if self.is_unpublished(prefix) and (yield from find_placement(self._inner, table, prefix)).is_pinned:
-                return True
-        return False
 
     def _write_inline(self) -> bool:
         """Add the buffer to the transaction, and return whether it fitted."""

@@ -110,7 +110,7 @@ def spills(regions, monkeypatch):
 @pytest.fixture
 def without_waits(monkeypatch):
     """Let CREATE TABLE commit at once, as a client of release 0.6.0 does."""
-    monkeypatch.setattr(storage.UnpublishedStorage, "_has_pinned_table", lambda _: ())
+    monkeypatch.setattr(storage.UnpublishedStorage, "add_table", lambda *_: ())
 
 
 FILL = "INSERT INTO {} SELECT 'secret' || g, 'secret' || -g, g FROM generate_series(1, 12) g"

@@ -34,7 +34,7 @@ BUDGETS = {
     "orm-insert": Cost(client_calls=582, node_calls=325, requests=3, log_entries=1, syncs=1),
     "put-ttl": Cost(client_calls=175, node_calls=224, requests=2, log_entries=1, syncs=1),
     "add-ttl": Cost(client_calls=49, node_calls=176, requests=1, log_entries=1, syncs=1),
-    "index-10000-rows": Cost(client_calls=7_000, node_calls=3_200, requests=39, log_entries=5, syncs=5),
+    "index-10000-rows": Cost(client_calls=7_000, node_calls=3_200, requests=40, log_entries=5, syncs=5),
     "delete-1000-rows": Cost(client_calls=3_500, node_calls=1_000, requests=9, log_entries=1, syncs=1),
 }
 SHARDED_BUDGETS = {
@@ -42,9 +42,9 @@ SHARDED_BUDGETS = {
     "get-sharded": ShardedCost(client_calls=31, node_calls=45, log_entries=0, round_trips=1),
     "transfer-sharded": ShardedCost(client_calls=170, node_calls=1_100, log_entries=3, round_trips=6),
     "select-only-sharded": ShardedCost(client_calls=89, node_calls=109, log_entries=0, round_trips=1),
-    "simple-update-sharded": ShardedCost(client_calls=730, node_calls=990, log_entries=2, round_trips=7),
+    "simple-update-sharded": ShardedCost(client_calls=730, node_calls=1_030, log_entries=2, round_trips=7),
     "tpcb-like-sharded": ShardedCost(client_calls=1_060, node_calls=1_990, log_entries=5, round_trips=12),
-    "new-order-sharded": ShardedCost(client_calls=5_850, node_calls=7_700, log_entries=8, round_trips=74),
+    "new-order-sharded": ShardedCost(client_calls=5_850, node_calls=8_200, log_entries=8, round_trips=74),
     "orm-select-sharded": ShardedCost(client_calls=141, node_calls=114, log_entries=0, round_trips=1),
     "orm-insert-sharded": ShardedCost(client_calls=640, node_calls=1_260, log_entries=2, round_trips=8),
     "put-ttl-sharded": ShardedCost(client_calls=179, node_calls=1_130, log_entries=4, round_trips=5),

@@ -10,9 +10,15 @@ import argosy
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from argosy.cli import main
 from argosy.node.storage.disk.data_dir import open_stopped_data_dir
+from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
+from argosy.ranges.placement.protocol.rules import PlacementRule, SetPlacementRule
 from argosy.runtime import remote
+from argosy.testing.invariants.convergence import run_full_gc
+from argosy.txn.protocol.replies import PrewriteResponse, StartTsTooOld
+from argosy.txn.requests.read import CheckTxnStatus
+from argosy.txn.requests.write import Prewrite
 from tests.live.cluster_support import Writer, wait_for_progress
 
 ROWS = {b"%04d" % number: b"value %d" % number for number in range(1000)}
@@ -155,3 +161,63 @@ def test_two_survivors_of_five_recover_with_one_plan(tmp_path):
         wait_for("three replicas of every range on the two survivors and a new node", is_fully_replicated, 120.0)
         with argosy.connect(cluster.address()) as db:
             assert dict(db.scan("0", "1")) == ROWS
+
+
+def call(cluster, key, message):
+    return run_with_router(cluster, lambda router: router.call(USER_SPACE + key, message, 30.0)).reply
+
+
+def run_with_router(cluster, operation):
+    with remote.open_connection(cluster.address(), None, "client") as (connection, driver):
+        return driver.run(operation(connection.client.router))
+
+
+def add_sole_holder(cluster, prefix):
+    slot = cluster.add_node("--label", f"holds={prefix}")
+    cluster.wait_healthy(slot)
+    start = USER_SPACE + prefix.encode()
+    rule = PlacementRule(b"\xff" + start, prefix, ((start, start + b"~"),), replicas=1, required=(("holds", prefix),))
+    cluster.request(SetPlacementRule(rule))
+
+    def holders():
+        found = [each.descriptor for each in cluster.ranges() if each.descriptor.start == start]
+        return [cluster.slot_of(replica.node) for each in found for replica in each.replicas]
+
+    wait_for("the range to move", lambda: holders() == [slot])
+    return slot
+
+
+@pytest.mark.long
+def test_old_intent_of_a_stale_survivor_is_lost_and_blocks_nothing(tmp_path):
+    with ProcessCluster(str(tmp_path)) as cluster:
+        cluster.start(3, ClusterSettings(replicas=5))
+        current, stale = add_sole_holder(cluster, "a"), add_sole_holder(cluster, "b")
+        cluster.wait_healthy(5)
+        with argosy.connect(cluster.address()) as db:
+            db[b"a"] = db[b"b"] = b"old"
+        start_ts = run_with_router(cluster, lambda router: router.get_timestamps())
+        txn_id, keys = b"t" * 16, (USER_SPACE + b"a", USER_SPACE + b"b")
+        for key, write_keys in zip(keys, (keys, ()), strict=True):
+            fields = txn_id, start_ts, start_ts, start_ts + 1, ((key, b"new", False),), keys[0], write_keys, True
+            assert type(call(cluster, key[1:], Prewrite(*fields))) is PrewriteResponse
+        cluster.kill(stale)
+        data_dirs = [cluster.directory / f"n{slot}" for slot in (current, stale)]
+        shutil.copytree(data_dirs[1], tmp_path / "stale")
+        cluster.restart(stale)
+        run_with_router(cluster, run_full_gc)
+        query = CheckTxnStatus(keys[0], txn_id, start_ts, 0.0)
+        wait_for("the loss of the record", lambda: type(call(cluster, b"a", query)) is StartTsTooOld, 120.0)
+
+        for slot in range(1, 6):
+            cluster.kill(slot)
+        shutil.rmtree(data_dirs[1])
+        shutil.move(tmp_path / "stale", data_dirs[1])
+        plan = tmp_path / "plan.json"
+        run_recover("plan", "--data", data_dirs[0], "--data", data_dirs[1], "--lost", "1,2,3", "--output", plan)
+        for slot, data_dir in zip((current, stale), data_dirs, strict=True):
+            run_recover("apply", "--data", data_dir, "--yes-lose-writes", plan)
+            cluster.restart(slot)
+        wait_for("the placement driver to answer", lambda: status(cluster))
+        with argosy.connect(cluster.address()) as db:
+            assert dict(db.scan()) == {b"a": b"new", b"b": b"old"}
+            db[b"b"] = b"repaired"

@@ -338,7 +338,7 @@ def collect(directory):
     finished = [name for name in names if journal.has_passed(name)]
     rows = [{"part": name, **row} for name in finished for row in read_results(directory / name / RESULTS_FILE)]
     problems = [f"{row['part']}: {row['note']}" for row in rows if "note" in row]
-    problems += [f"{name}: it was not run, or has failed." for name in names if name not in finished]
+    problems += [f"{name}: it was not run on this code, or has failed." for name in names if name not in finished]
     problems += sorted({f"{row['part']}: it measured the wrong build." for row in rows if has_wrong_build(row)})
     if problems:
         raise SystemExit("\n".join(["The results are incomplete. Run `make release-figures ONLY=STEP`.", *problems]))

@@ -7,6 +7,11 @@ from tests.docs import figures
 from tests.release.journal import PASSED, Journal, Result
 
 
+@pytest.fixture(autouse=True)
+def _unchanged_product(monkeypatch):
+    monkeypatch.setattr(Result, "is_current", lambda result: True)
+
+
 @pytest.mark.parametrize("page", figures.PAGES, ids=lambda page: page.name)
 def test_page_shows_the_recorded_results(page):
     text = page.read_text()

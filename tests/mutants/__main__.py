@@ -95,7 +95,7 @@ def main(arguments: list[str]) -> int:
     parser.add_argument(
         "--since",
         metavar="COMMIT",
-        help="Run the mutants whose files have changed since then, and a sample of the rest.",
+        help="Run the mutants that are new since then, or whose functions have changed.",
     )
     parser.add_argument("--seconds", type=float, default=SECONDS, help="Limit the CPU time per mutant.")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="Run this many mutants in parallel.")
@@ -103,7 +103,7 @@ def main(arguments: list[str]) -> int:
     options = parser.parse_args(arguments)
     selected = [each for part in options.part or LISTS for each in listed(part)]
     if options.since:
-        selected = sample.for_release(selected, sample.changed_files(options.since), sample.release_count())
+        selected = sample.changed_since(options.since, selected)
     if options.only:
         selected = [each for part in LISTS for each in listed(part) if each.name in options.only]
     for package in PACKAGES:  # Otherwise, every mutant would compile the whole source.

@@ -1,24 +1,36 @@
-"""The choice of mutants for a release: those in changed files, and a share of the others that rotates."""
+"""The choice of mutants for a release: those in functions that have changed."""
 
+import ast
 import subprocess
-from zlib import crc32
+from functools import cache
 
 from tests.mutants.mutant import ROOT, Mutant
 
-ROTATION = 8  # Each mutant runs at least once in this many releases.
+
+@cache
+def text_at(commit: str, path: str) -> str:
+    """Return a file's text at a commit, or "" if it did not exist."""
+    return subprocess.run(["git", "show", f"{commit}:{path}"], cwd=ROOT, capture_output=True, text=True).stdout
 
 
-def changed_files(commit: str) -> set[str]:
-    """Return the paths that differ between a commit and the working tree."""
-    command = ["git", "diff", "--name-only", "--no-renames", commit, "--"]
-    return set(subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE, text=True).stdout.splitlines())
+def patched_code(mutant: Mutant) -> str:
+    """Return the lines that a mutant replaces, with the whole of each function that contains one."""
+    text = (ROOT / mutant.path).read_text()
+    first = text.count("\n", 0, text.index("\n" + mutant.before)) + 2
+    last = first + len(mutant.before.splitlines()) - 1
+    for node in ast.walk(ast.parse(text)):
+        is_function = isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
+        if is_function and node.lineno <= last and first <= node.end_lineno:
+            first = min(first, node.lineno)
+            last = max(last, node.end_lineno)
+    return "\n".join(text.split("\n")[first - 1 : last])
 
 
-def release_count() -> int:
-    """Return the number of versions in the changelog."""
-    return (ROOT / "CHANGELOG.md").read_text().count("\n## ")
-
-
-def for_release(mutants: list[Mutant], changed: set[str], release: int) -> list[Mutant]:
-    """Return the mutants in the changed files, and those whose turn it is in the release with this number."""
-    return [each for each in mutants if each.path in changed or (crc32(each.name.encode()) + release) % ROTATION == 0]
+def changed_since(commit: str, mutants: list[Mutant]) -> list[Mutant]:
+    """Return the mutants that are new since a commit, or whose code has changed."""
+    return [
+        each
+        for each in mutants
+        if each.name not in text_at(commit, f"tests/mutants/{each.part}.txt")
+        or patched_code(each) not in text_at(commit, each.path)
+    ]

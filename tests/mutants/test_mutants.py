@@ -1,6 +1,7 @@
 """Tests that every mutant still applies and compiles, and tests of the mutation runner."""
 
 import json
+from dataclasses import replace
 from subprocess import CompletedProcess
 
 import pytest
@@ -87,8 +88,11 @@ def test_mutant_names_are_unique():
     assert sum(len(listed(part)) for part in LISTS) >= 30
 
 
-def test_a_release_runs_the_mutants_of_changed_files_and_each_other_one_in_turn():
-    changed = MUTANTS[0].path
-    chosen = [each for release in range(sample.ROTATION) for each in sample.for_release(MUTANTS, {changed}, release)]
-    for mutant in MUTANTS:
-        assert chosen.count(mutant) == (sample.ROTATION if mutant.path == changed else 1)
+@pytest.mark.parametrize(("changed", "is_chosen"), [("inside", True), ("outside", False), (MUTANTS[0].name, True)])
+def test_a_release_runs_new_mutants_and_those_of_changed_functions(tmp_path, monkeypatch, changed, is_chosen):
+    mutant = replace(MUTANTS[0], path="module.py", before="    patched()\n")
+    text = f"# {mutant.name}\ndef first():\n    patched()\n    inside()\ndef second(): outside()\n"
+    (tmp_path / mutant.path).write_text(text)
+    monkeypatch.setattr(sample, "ROOT", tmp_path)
+    monkeypatch.setattr(sample, "text_at", lambda commit, path: text.replace(changed, "earlier"))
+    assert bool(sample.changed_since("release", [mutant])) == is_chosen

@@ -26,6 +26,7 @@ CLEANUP_SECONDS = 60.0
 EXIT_INTERRUPTED = 130
 # make exports its variables. These would narrow a step, which would then pass in place of the whole.
 UNSET_VARIABLES = ("MAKEFLAGS", "ONLY", "TESTS", "PART", "SEED", "COUNT", "DURATION", "ROWS", "FAULTS", "KILLS")
+UNSET_VARIABLES += ("FROM", "ORDER", "MINUTES", "SHARE")
 UNSET_VARIABLES += ("OPTIMIZE", "PYTEST_ADDOPTS", "PYTHONOPTIMIZE", "PYTHONPATH", "ARGOSY_BENCH_PLAIN")
 
 
@@ -85,12 +86,12 @@ def execute(step: Step, directory: Path) -> str:
     return PASSED
 
 
-def run_step(step: Step, journal: Journal) -> None:
+def run_step(step: Step, journal: Journal, earlier: Result | None) -> None:
     if changes := uncommitted_changes():
         raise click.ClickException(f"a result is recorded with its commit, so commit these changes first:\n{changes}")
     commit = head()
     directory = journal.begin(step.name)
-    plan = f" for about {step.planned_minutes:g} minutes" if step.planned_minutes else ""
+    plan = f", and last took {earlier.seconds / 60:.1f} minutes" if earlier else ""
     click.echo(f"{time.strftime('%H:%M')} {step.name} is running{plan}; its log is {directory / 'log'}", err=True)
     started_at = time.monotonic()
     outcome = execute(step, directory)
@@ -112,16 +113,17 @@ def main(kind: str, only: str) -> None:
         raise click.UsageError(f"there is no step {unknown[0]!r}; choose from {', '.join(steps)}")
     if missing := [each for each in NEEDED_PROGRAMS[kind] if shutil.which(each) is None]:
         raise click.ClickException(f"put these programs on the PATH first: {', '.join(missing)}")
+    earlier = {name: journal.result(name) for name in names}
     for name in names:
         journal.forget(name)
     try:
         for name in names:
-            run_step(steps[name], journal)
+            run_step(steps[name], journal, earlier[name])
     except KeyboardInterrupt:
         click.echo("Interrupted. Run the command without ONLY to continue with the unfinished steps.", err=True)
         sys.exit(EXIT_INTERRUPTED)
     finally:
-        click.echo(journal.table(steps, head()))
+        click.echo(journal.table(steps))
     sys.exit(0 if all(map(journal.has_passed, steps)) else 1)
 
 

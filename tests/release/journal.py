@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import subprocess
 from collections.abc import Iterable
 from pathlib import Path
 from typing import NamedTuple
@@ -10,12 +11,17 @@ import argosy
 
 REPORTS = Path("release-report", argosy.__version__)
 PASSED = "passed"
+PRODUCT = ("argosy", "bench", "node", "ranges", "sql_lite_frontend", "txn", "pyproject.toml", ".ci/constraints.txt")
 
 
 class Result(NamedTuple):
     outcome: str
     commit: str
     seconds: float
+
+    def is_current(self) -> bool:
+        """Return whether the product's code is still that of the result's commit. Tests and docs may differ."""
+        return subprocess.run(["git", "diff", "--quiet", self.commit, "--", *PRODUCT]).returncode == 0
 
 
 class Journal:
@@ -43,10 +49,10 @@ class Journal:
 
     def has_passed(self, name: str) -> bool:
         result = self.result(name)
-        return result is not None and result.outcome == PASSED
+        return result is not None and result.outcome == PASSED and result.is_current()
 
-    def table(self, names: Iterable[str], head: str) -> str:
-        """Return the results as Markdown. A result from another commit than `head` is marked."""
+    def table(self, names: Iterable[str]) -> str:
+        """Return the results as Markdown."""
         lines = ["| Step | Result | Commit | Minutes |", "|---|---|---|---|"]
         total_seconds = 0.0
         for name in names:
@@ -54,7 +60,7 @@ class Journal:
             if result is None:
                 lines.append(f"| {name} | not run | | |")
                 continue
-            commit = result.commit if result.commit == head else f"{result.commit} (not HEAD)"
+            commit = result.commit if result.is_current() else f"{result.commit} (other product code)"
             lines.append(f"| {name} | {result.outcome} | {commit} | {result.seconds / 60:.1f} |")
             total_seconds += result.seconds
         return "\n".join([*lines, f"| Total | | | {total_seconds / 60:.1f} |"])

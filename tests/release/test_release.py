@@ -7,7 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 from tests.release import __main__ as runner
-from tests.release.steps import CHECK_MINUTES_MAX, FIGURES_MINUTES_MAX, Step, checks, measurements
+from tests.release.steps import Step
 
 
 def commit():
@@ -46,10 +46,10 @@ def test_only_failed_steps_are_repeated_and_each_result_keeps_its_commit(run, mo
     result = run(steps)
     assert result.exit_code == 0
     assert f"| broken | passed | {second} |" in result.stdout
-    assert f"| sound | passed | {first} (not HEAD) |" in result.stdout
+    assert f"| sound | passed | {first} |" in result.stdout
 
     monkeypatch.setenv("ONLY", "sound")
-    assert "not HEAD" not in run(steps, "--only", "sound").stdout
+    assert first not in run(steps, "--only", "sound").stdout
     assert Path("runs.ignored").read_text() == "ran\nran\n"
     assert run(steps, "--only", "misspelt").exit_code == 2
 
@@ -84,7 +84,16 @@ def test_step_that_leaves_something_out_does_not_pass(run):
     assert "PATH first: absent-program" in run(steps).stderr
 
 
-@pytest.mark.parametrize(("steps", "limit"), [(checks, CHECK_MINUTES_MAX), (measurements, FIGURES_MINUTES_MAX)])
-def test_the_plan_fits_its_limit(steps, limit):
-    minutes = [each.planned_minutes for each in steps()]
-    assert all(minutes) and sum(minutes) <= limit
+def test_result_counts_only_for_the_product_code_that_it_ran_on(run):
+    steps = [Step("one", "true"), Step("two", "true")]
+    first = runner.head()
+    assert run(steps).exit_code == 0
+    Path("txn").touch()
+    commit()
+    result = run(steps, "--only", "one")
+    assert result.exit_code == 1
+    assert f"| two | passed | {first} (other product code) |" in result.stdout
+    result = run(steps)
+    assert result.exit_code == 0
+    assert "two is running, and last took" in result.stderr
+    assert "one is running" not in result.stderr

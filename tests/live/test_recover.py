@@ -174,7 +174,7 @@ def run_with_router(cluster, operation):
 
 def add_sole_holder(cluster, prefix):
     slot = cluster.add_node("--label", f"holds={prefix}")
-    cluster.wait_healthy(slot)
+    wait_for("the node to join", lambda: len(cluster.nodes()) == slot)
     start = USER_SPACE + prefix.encode()
     rule = PlacementRule(b"\xff" + start, prefix, ((start, start + b"~"),), replicas=1, required=(("holds", prefix),))
     cluster.request(SetPlacementRule(rule))
@@ -192,7 +192,7 @@ def test_old_intent_of_a_stale_survivor_is_lost_and_blocks_nothing(tmp_path):
     with ProcessCluster(str(tmp_path)) as cluster:
         cluster.start(3, ClusterSettings(replicas=5))
         current, stale = add_sole_holder(cluster, "a"), add_sole_holder(cluster, "b")
-        cluster.wait_healthy(5)
+        wait_for("five replicas of the other ranges", lambda: status(cluster).healthy)
         with argosy.connect(cluster.address()) as db:
             db[b"a"] = db[b"b"] = b"old"
         start_ts = run_with_router(cluster, lambda router: router.get_timestamps())

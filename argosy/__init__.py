@@ -47,7 +47,6 @@ if TYPE_CHECKING:
     from argosy.api.coordination.watch import AsyncWatch, Watch
     from argosy.api.decorator import transactional
     from argosy.api.mapping.asynchronous import AsyncObjectMapping
-    from argosy.api.mapping.keys import pack, unpack
     from argosy.api.mapping.sync import ObjectMapping
     from argosy.api.mapping.watch import AsyncMappingWatch, MappingBatch, MappingChange, MappingWatch
     from argosy.api.placement import PlacementInfo
@@ -87,6 +86,7 @@ if TYPE_CHECKING:
         Unavailable,
         VersionMismatch,
     )
+    from argosy.txn.protocol.mapping_keys import pack, unpack
     from argosy.txn.recipes.election import Leader
     from argosy.txn.recipes.queue import QueueItem
     from argosy.txn.recipes.queue_inspection import QueueEntry
@@ -218,7 +218,7 @@ _FEATURE_EXPORTS = {
     "argosy.api.asynchronous": ("AsyncDatabase", "AsyncTransaction"),
     "argosy.api.decorator": ("transactional",),
     "argosy.api.mapping.asynchronous": ("AsyncObjectMapping",),
-    "argosy.api.mapping.keys": ("pack", "unpack"),
+    "argosy.txn.protocol.mapping_keys": ("pack", "unpack"),
     "argosy.api.mapping.sync": ("ObjectMapping",),
     "argosy.api.cluster_info": ("ClusterStatus", "NodeInfo", "RangeInfo"),
     "argosy.api.placement": ("PlacementInfo",),

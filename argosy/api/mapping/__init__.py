@@ -7,6 +7,5 @@ run in the caller's thread or task, never inside a node's step.
 - `asynchronous`: `AsyncObjectMapping`.
 - `watch`: the watches of both, which decode the changes.
 - `rows`: the prefix of a mapping, and the conversion of its items to and from rows.
-- `keys`: `pack` and `unpack`, the order-preserving encoding of keys.
 - `values`: the codecs of values.
 """

@@ -5,10 +5,10 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar, cast, overload
 
 from argosy.api.awaiting import calls_of_reader, checked_at_commit
-from argosy.api.mapping.keys import Key
 from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, K, RowFormat, V
 from argosy.api.mapping.watch import AsyncMappingWatch, prepare_watch
 from argosy.node.base.clock import Duration
+from argosy.txn.protocol.mapping_keys import Key
 
 if TYPE_CHECKING:
     from argosy.api.asynchronous import AsyncKeyValueBase, AsyncTransaction

@@ -5,7 +5,6 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from argosy.api.arguments import as_bytes, as_span
-from argosy.api.mapping.keys import Key, pack, pack_prefix, unpack
 from argosy.api.mapping.values import CodecChoice, choose_codec
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.interrupts import deferred_errors, is_from_handler, raise_deferred
@@ -17,6 +16,7 @@ from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.config import LARGE_TRANSACTION_BYTES_MAX, LARGE_TRANSACTION_KEYS_MAX
 from argosy.txn.protocol.errors import BadInput, BadType, DecodeError
 from argosy.txn.protocol.key_names import KEY_NAMERS
+from argosy.txn.protocol.mapping_keys import Key, pack, pack_prefix, unpack
 
 if TYPE_CHECKING:  # The defaults keep an annotation without arguments valid. Type checkers bundle this module.
     import typing_extensions

@@ -4,10 +4,10 @@ from collections.abc import ItemsView, Iterator, KeysView, MutableMapping, Value
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
-from argosy.api.mapping.keys import Key
 from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, K, RowFormat, V
 from argosy.api.mapping.watch import MappingWatch, prepare_watch
 from argosy.node.base.clock import Duration
+from argosy.txn.protocol.mapping_keys import Key
 
 if TYPE_CHECKING:
     from argosy.api.sync import KeyValueBase, Transaction

@@ -4,11 +4,11 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from argosy.api.coordination.watch import AsyncStream, SyncStream, new_watch
-from argosy.api.mapping.keys import Key
 from argosy.api.mapping.rows import RowFormat
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import BadInput
+from argosy.txn.protocol.mapping_keys import Key
 from argosy.txn.watch.buffer import Batch
 from argosy.txn.watch.client import KvWatch
 

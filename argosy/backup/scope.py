@@ -8,6 +8,7 @@ from argosy.txn.etcd.members import URLS_END, URLS_START
 from argosy.txn.gc.holds import HOLDS_END, HOLDS_START
 from argosy.txn.gc.safe_point import SAMPLES_KEY
 from argosy.txn.leases.records import ATTACHMENTS_END, ATTACHMENTS_START, RECORDS_END, RECORDS_START
+from argosy.txn.placement.kept_splits import SPLITS_END, SPLITS_START
 
 # A backup keeps these rows in a file of their own, from which a restore takes the TTLs.
 LEASE_RECORDS: Final = (COORDINATION_SPACE + RECORDS_START, COORDINATION_SPACE + RECORDS_END)
@@ -16,6 +17,7 @@ NOT_BACKED_UP: Final = (
     (SYSTEM_SPACE + HOLDS_START, SYSTEM_SPACE + HOLDS_END),
     (SYSTEM_SPACE + URLS_START, SYSTEM_SPACE + URLS_END),
     (SYSTEM_SPACE + SAMPLES_KEY, SYSTEM_SPACE + SAMPLES_KEY + b"\x00"),
+    (SYSTEM_SPACE + SPLITS_START, SYSTEM_SPACE + SPLITS_END),
     LEASE_RECORDS,
 )
 # A restore does not write these rows. It needs them to recognize the keys that are attached to a lease.

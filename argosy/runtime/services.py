@@ -30,7 +30,8 @@ from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.ending import EndTxn, TxnEnder
 from argosy.txn.gc.hold_service import HoldService
 from argosy.txn.placement.follower import STALE_RULES, RuleFollower
-from argosy.txn.placement.messages import ExportRules, GetStoragePlacement, StoragePlacement
+from argosy.txn.placement.kept_splits import keep_split, review_splits
+from argosy.txn.placement.messages import ExportRules, GetStoragePlacement, KeepSplit, StoragePlacement
 from argosy.txn.placement.service import answer
 from argosy.txn.size_limits.monitor import enforce_sizes, monitor_sizes
 from argosy.txn.watch.endpoint import WatchEndpoint
@@ -88,7 +89,7 @@ class NodeServices:
             CreateRange: partial(create_range, store, router),
             GetKnownRules: self._rules.serve,
             RelayTimestamps: TimestampRelay(lambda: store, router).serve,
-            **dict.fromkeys((ExportRules, GetStoragePlacement), self._serve_placement),
+            **dict.fromkeys((ExportRules, GetStoragePlacement, KeepSplit), self._serve_placement),
         }
 
     def _serve_placement(self, request: Request) -> Coro[Message]:
@@ -98,6 +99,8 @@ class NodeServices:
             is_current = not context.catalog.placement_rules or (yield from self._rule_follower().catch_up(context))
         if (context := self._controller.context) is None:
             return NotLeader(PD_GROUP_ID, self._router.range_cache.leaders.get(PD_GROUP_ID, 0))
+        if isinstance(request.message, KeepSplit):
+            return (yield from keep_split(self._router, context.catalog, request.message.key))
         if not is_current:
             return Refused(STALE_RULES, retryable=True)
         unreadable = () if self._placement_follower is None else self._placement_follower.unreadable
@@ -120,9 +123,10 @@ class NodeServices:
             store.start_task(self._rule_follower().poll(leader))
 
     def lead(self, catalog: ClusterCatalog, term: int, delay: float) -> Coro[None]:
-        """Measure the databases and run the controller, for one term of the placement driver."""
+        """Measure the databases, keep splits and run the controller, for one term of the placement driver."""
         self._led_catalog = catalog
         yield Spawn(monitor_sizes(self._router, catalog, term))
+        yield Spawn(review_splits(self._router, catalog, term))
         yield from self._controller.run(catalog, term, delay)
 
     def start_authority(self) -> Authority:

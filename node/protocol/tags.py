@@ -499,6 +499,9 @@ class Tag:
     CREATE_RANGE: Final = 1_065
     CHECK_HISTORY: Final = 1_066
 
+    # txn/placement/messages.py
+    KEEP_SPLIT: Final = 1_100
+
     # txn/requests/pin.py
     PIN_KEY: Final = 588
     PIN: Final = 589

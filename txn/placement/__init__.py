@@ -5,4 +5,5 @@
 - `follower`: the task that keeps the spans of databases and tables current.
 - `messages`: the requests of loads and backups.
 - `service`: their handlers.
+- `kept_splits`: the splits that wait for their load.
 """

@@ -1,11 +1,11 @@
-"""The requests about placement rules that loads and backups send."""
+"""The requests about placement that loads and backups send."""
 
 from typing import ClassVar
 
 from argosy.node.base.codec import Message, UInt
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import RULES_VERSION
+from argosy.node.protocol.versions import KEPT_SPLITS_VERSION, RULES_VERSION
 from argosy.ranges.placement.protocol.requests import PdService
 from argosy.ranges.placement.protocol.rules import PlacementRule
 
@@ -51,3 +51,11 @@ class ExportedRules(Message, frozen=True, tag=Tag.EXPORTED_RULES):
     rules: tuple[PlacementRule, ...]
     unreadable: tuple[bytes, ...] = ()
     since: ClassVar[int] = RULES_VERSION
+
+
+class KeepSplit(PdService, Message, frozen=True, tag=Tag.KEEP_SPLIT):
+    """A request to prepare the range that starts at `key` for a load. The reply is `Done` or `Refused`."""
+
+    key: bytes
+    since: ClassVar[int] = KEPT_SPLITS_VERSION
+    permission: ClassVar[Permission] = "admin"

@@ -52,7 +52,7 @@ class ClusterView:
     - `oversized` holds the splittable groups above the size threshold, and `overloaded` the other groups above the load
       threshold. Neither contains a reserved group or the placement driver's group.
     - Two neighbors are a merge candidate exactly while both are mergeable and their combined size is below the merge
-      threshold, unless the right one starts at a rule's bound.
+      threshold, unless the right one starts at a rule's bound or is `kept`.
     - `load` counts the work of each warm range for the placement under which the range is indexed.
     """
 
@@ -69,6 +69,8 @@ class ClusterView:
         self.policies: dict[int, Policy] = {}  # of the ranges that do not follow the default rule
         self.straddling: dict[int, bytes] = {}  # the ranges that contain a rule's bound, with the key to split at
         self.at_bound: set[int] = set()  # the ranges that start at a rule's bound
+        self.kept: set[int] = set()  # the ranges that were split off for a load that has yet to come
+        self.unspread: dict[int, None] = {}  # those whose leader has yet to be chosen, oldest first
         self.distant: frozenset[int] = frozenset()  # A change takes effect in `update_nodes`.
         self.better_pd_region = ""  # a region that is nearer to the demand for timestamps (rule FD6)
         self.settled: object = None  # the circumstances of the last round, if it found nothing to do (rule PL5)
@@ -173,6 +175,11 @@ class ClusterView:
             return placement
         voters = tuple([-node if node in damaged else node for node in placement.voters])
         return placement._replace(voters=voters, leader=0 if placement.leader in damaged else placement.leader)
+
+    def neighbors(self, group_id: int) -> tuple[int, int]:
+        """Return the ranges to the left and to the right, each 0 if there is none."""
+        info = self._ranges.get(group_id)
+        return (0, 0) if info is None else (info.left, info.right)
 
     def is_mergeable(self, group_id: int) -> bool:
         """Return whether the range is small, has no load and is not reserved by an operator."""
@@ -301,6 +308,14 @@ class ClusterView:
         self.straddling.pop(group_id, None)
         self.at_bound.discard(group_id)
 
+    def set_kept(self, group_id: int, is_kept: bool) -> None:
+        """Forbid or allow the scheduler to merge a range into its left neighbor."""
+        if is_kept:
+            self.kept.add(group_id)
+        else:
+            self.kept.discard(group_id)
+        self._refresh(group_id)
+
     def set_left_neighbor(self, group_id: int, left: int) -> None:
         """Set the group's left neighbor, or 0 for none."""
         self.merge_candidates.set_left_neighbor(group_id, left)
@@ -319,6 +334,8 @@ class ClusterView:
         self._forget_policy(group_id)
         self.load.set_range(group_id, None)
         self.unsplittable.pop(group_id, None)
+        self.kept.discard(group_id)
+        self.unspread.pop(group_id, None)
         self.oversized.discard(group_id)
         self.overloaded.pop(group_id, None)
 
@@ -358,6 +375,8 @@ class ClusterView:
             self.copies,
             self.cancelled,
             self.cooldowns,
+            self.kept,
+            self.unspread,
         ):
             table.clear()
         self.merge_candidates.clear()
@@ -523,7 +542,12 @@ class ClusterView:
         """Update whether, and since when, the group and its left neighbor are a merge candidate."""
         left = self.merge_candidates.left_neighbor(right)
         idle_since = inf
-        if self.is_mergeable(left) and self.is_mergeable(right) and right not in self.at_bound:
+        if (
+            self.is_mergeable(left)
+            and self.is_mergeable(right)
+            and right not in self.at_bound
+            and right not in self.kept
+        ):
             left_info, right_info = self._ranges[left], self._ranges[right]
             if left_info.stats.size + right_info.stats.size < self.merge_threshold():
                 idle_since = max(left_info.idle_since, right_info.idle_since)

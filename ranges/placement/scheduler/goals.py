@@ -39,6 +39,7 @@ class Reason(Enum):
     BYTES = "balance bytes", Goal.BALANCE
     REPLICAS = "balance replicas", Goal.BALANCE
     LEADERS = "balance leaders", Goal.BALANCE
+    NEIGHBORS = "spread the leaders of a split", Goal.BALANCE
     MERGE = "small and idle", Goal.BALANCE
 
     def __init__(self, text: str, goal: Goal, is_pressing: bool = False) -> None:

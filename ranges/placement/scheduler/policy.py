@@ -282,6 +282,42 @@ def follow_demand(projection: ProjectedView) -> Iterator[Operator]:
         yield projection.plan_leader(PD_GROUP_ID, placement, _best_leader(projection, placement, nearer))
 
 
+def spread_leaders(projection: ProjectedView) -> Iterator[Operator]:
+    """Give each range of a kept split another leader than the ranges around it.
+
+    A range is judged only once, so this converges. The counts alone would tolerate a few more leaders on one node.
+    """
+    view = projection.cluster_view
+    for group_id in list(view.unspread):
+        placement = view.placement(group_id)
+        is_reserved = group_id in view.target_placements or group_id in projection.reserved
+        if placement is None or not placement.leader or is_reserved:
+            continue
+        del view.unspread[group_id]
+        if projection.can_change(placement):
+            node = _distinct_leader(projection, group_id, placement)
+            if node != placement.leader:
+                yield projection.plan_leader(group_id, placement, node)
+
+
+def _distinct_leader(projection: ProjectedView, group_id: int, placement: Placement) -> int:
+    """Return the voter that leads the fewest adjacent ranges, and then the fewest of those next to them."""
+    view = projection.cluster_view
+    left, right = view.neighbors(group_id)
+    rings = (left, right), (view.neighbors(left)[0], view.neighbors(right)[1])
+    near, far = (
+        [projection.planned_leader(each) for each in ring if each and each not in view.unspread] for ring in rings
+    )
+    able = [
+        node
+        for node in sorted(placement.voters, key=projection.leaders.__getitem__)
+        if node in projection.steady
+        and projection.may_hand_over(placement.leader, node, placement.policy)
+        and projection.first_movable([group_id], placement, placement._replace(leader=node))
+    ]
+    return min([placement.leader, *able], key=lambda node: (near.count(node), far.count(node)))
+
+
 def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
     """Transfer leaderships to voters with fewer leaders while the counts differ by more than the tolerance."""
     counts = projection.leaders
@@ -295,7 +331,7 @@ def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
                     break
                 if not projection.may_hand_over(leader, node, placement.policy) or not projection.can_change(placement):
                     continue
-                group_id = projection.group_to_even_counts(placement, placement._replace(leader=node))
+                group_id = projection.group_to_hand_over(placement, node)
                 if group_id is not None:
                     moved = True
                     yield projection.plan_leader(group_id, placement, node)
@@ -330,6 +366,7 @@ SEARCHING_RULES: tuple[Rule, ...] = (diversify, prefer_voters, balance_bytes, ba
 LEADER_RULES: tuple[tuple[Rule, Reason], ...] = (
     (drain_leaders, Reason.EVICTION),
     (prefer_leaders, Reason.PREFERENCE),
+    (spread_leaders, Reason.NEIGHBORS),
     (balance_leaders, Reason.LEADERS),
     (follow_demand, Reason.NEAR_DEMAND),
 )

@@ -1,13 +1,15 @@
 """The working state of one scheduling round, and the queries that the scheduling rules make on it."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
+from itertools import chain
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.config import (
     BUSY_PERCENT,
     COUNT_MOVE_BUSY_PERCENT,
+    LEADER_CANDIDATES,
     LOW_FILL,
     PD_VOTERS_FROM_MACHINES,
     SCATTER_WIDTH,
@@ -232,10 +234,35 @@ class ProjectedView:
         self, placement: Placement, target: Placement, is_wanted: Callable[[int], bool] = lambda group_id: True
     ) -> int | None:
         """Return the first wanted, unreserved range with this placement that can move to `target` (rules LB5, LB8)."""
+        return self.first_movable(filter(is_wanted, self.free_groups(placement)), placement, target)
+
+    def group_to_hand_over(self, placement: Placement, node: int) -> int | None:
+        """Like `group_to_even_counts` for a transfer, but prefer a range that parts from its neighbors' leader.
+
+        Only the oldest and the newest ranges are compared, which bounds the cost.
+        """
+        free = self.free_groups(placement)
+        queue = self._queues[placement]
+        compared = sorted({*queue[:LEADER_CANDIDATES], *queue[-LEADER_CANDIDATES:]} - self.reserved)
+
+        def added_pairs(group_id: int) -> int:
+            leaders = [self.planned_leader(each) for each in self.cluster_view.neighbors(group_id) if each]
+            return leaders.count(node) - leaders.count(placement.leader)
+
+        compared.sort(key=added_pairs)
+        return self.first_movable(chain(compared, free), placement, placement._replace(leader=node))
+
+    def planned_leader(self, group_id: int) -> int:
+        """Return the node that leads a range once the planned and running operators are done, or 0."""
+        target = self.target_placements.get(group_id) or self.cluster_view.target_placements.get(group_id)
+        return (target or self.cluster_view.stats(group_id)).leader
+
+    def first_movable(self, groups: Iterable[int], placement: Placement, target: Placement) -> int | None:
+        """Return the first of these ranges whose load lets it move from `placement` to `target`."""
         ignores_load = not self.cluster_view.settings.balance_load
         added = [node for node in target.voters if node not in placement.voters]
         burdened = added if target.leader == placement.leader else [*added, target.leader]
-        for group_id in filter(is_wanted, self.free_groups(placement)):
+        for group_id in groups:
             if self.cluster_view.load.is_return(group_id, added):
                 continue
             if not ignores_load and self.cluster_view.load.may_overload_again(group_id, burdened):

@@ -397,3 +397,13 @@ def test_leader_transfers_per_round_are_limited() -> None:
     harness = SchedulerHarness(3)
     harness.add_ranges(500, 1, 2, 3)
     assert len(schedule(harness.cluster_view)) == LEADER_TRANSFERS_MAX
+
+
+def test_balancing_parts_neighbors_without_further_transfers() -> None:
+    harness = SchedulerHarness(3)
+    for group_id in range(1, 9):
+        harness.add_range(group_id, 1, 2, 3)
+        harness.cluster_view.set_left_neighbor(group_id, group_id - 1)
+    assert len(harness.run_until_stable()) == 5
+    leaders = [harness.cluster_view.stats(each).leader for each in range(1, 9)]
+    assert all(leaders[each] != leaders[each + 1] for each in range(7))

@@ -4,18 +4,18 @@ from contextlib import suppress
 
 import click
 
-from argosy.cli.support import notation, output
+from argosy.cli.support import output
 from argosy.cli.support.admin_client import AdminSession, list_ranges
 from argosy.cli.support.history import print_history
 from argosy.cli.support.hot_spots import describe_hot_spots, hot_spots_json
 from argosy.cli.support.json_output import range_json, settings_json
 from argosy.cli.support.memory_option import parse_bytes
 from argosy.cli.support.options import COUNT_TYPE, ID_TYPE, POSTGRES_DEFAULTS_HELP, StrictFloatRange, cluster_options
+from argosy.cli.support.selection import Selection, notation_for, selection_options
 from argosy.node.base.config import PD_GROUP_ID
+from argosy.node.base.errors import ClusterTooOld
 from argosy.node.base.terminal import escape_control_chars, format_size
-from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.descriptor import format_replicas
-from argosy.ranges.base.keys import USER_SPACE, format_range_key, is_valid_key
 from argosy.ranges.base.locality import Locality, locality_of, parse_locality
 from argosy.ranges.placement.protocol.admin import (
     AdminSplit,
@@ -31,7 +31,9 @@ from argosy.ranges.placement.protocol.conditions import SetSnapshotRate
 from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetLeaderPreferences, SetPdVoters, SetSettings
 from argosy.runtime.monitoring.summaries import RangeFigures, fetch_figures
+from argosy.txn.placement.messages import KeepSplit
 from argosy.txn.protocol.errors import Unavailable
+from argosy.txn.protocol.key_notation import KeyNotation
 
 RANGE_COLUMNS = ("range", "start", "end", "replicas on", "leader", "size", "requests/s")
 GARBAGE_COLUMNS = ("range", "start", "live", "dead", "oldest garbage", "oldest intent", "newest write")
@@ -53,15 +55,19 @@ _SWITCH_TEXTS = {True: "on", False: "off", None: "unknown"}
     is_flag=True,
     help="Show the recent splits, merges and moves with their reasons, and what the scheduler wants but cannot do.",
 )
+@selection_options
 @cluster_options
-def ranges_command(session: AdminSession, garbage: bool, history: bool) -> None:
+def ranges_command(session: AdminSession, garbage: bool, history: bool, **data: str | None) -> None:
     """List the ranges with their key span, replicas, leader, size and load."""
     if garbage and history:
         raise click.UsageError("pass only one of --garbage and --history")
+    selection = Selection(**data)
+    if history and selection != Selection():
+        raise click.UsageError("--history covers all ranges; omit the options that select data")
     if history:
         print_history(session)
     else:
-        print_ranges(session, garbage)
+        print_ranges(session, selection, garbage)
 
 
 def _validate_split_bytes(_: click.Context, __: click.Parameter, size: int | None) -> int | None:
@@ -147,15 +153,27 @@ def rules_command(
 
 
 @click.command("split")
-@click.argument("key")
+@click.argument("keys", metavar="[KEY]...", nargs=-1)
+@selection_options
 @cluster_options
-def split_command(session: AdminSession, key: str) -> None:
-    """Split the range that holds KEY, at KEY.
+def split_command(session: AdminSession, keys: tuple[str, ...], **data: str | None) -> None:
+    """Make a range start at each KEY, and keep it until its load comes.
 
-    KEY is UTF-8 text, or hexadecimal after 0x. Small adjacent ranges merge again after ten idle minutes. The first
-    range is rarely idle for that long, because the cluster itself writes to it.
+    KEY is UTF-8 text, hexadecimal after 0x, or a key as `argosy ranges` prints it. With an option, it is a key within
+    the selected data, and defaults to the start of that data.
+
+    \b
+      argosy split --table orders 1000 2000 3000
+      argosy split --index by_city "'Oslo', 7"
+      argosy split etcd:/m
     """
-    split_range(session, key)
+    range_keys = Selection(**data).keys(session, keys)
+    names = list(map(notation_for(session, range_keys).format, range_keys))
+    split_ranges(session, range_keys)
+    if session.as_json:
+        output.print_json({"done": escape_control_chars(f"split at {' '.join(keys or names)}"), "key_names": names})
+    else:
+        click.echo("\n".join(f"split at {each}" for each in names))
 
 
 @click.command("merge")
@@ -164,7 +182,8 @@ def split_command(session: AdminSession, key: str) -> None:
 def merge_command(session: AdminSession, key: str) -> None:
     """Merge the range that starts at KEY into its left neighbor.
 
-    KEY is UTF-8 text, or hexadecimal after 0x. All replicas of both ranges must be up.
+    KEY is UTF-8 text, hexadecimal after 0x, or a key as `argosy ranges` prints it. All replicas of both ranges must be
+    up.
     """
     merge_range(session, key)
 
@@ -184,25 +203,30 @@ def move_command(session: AdminSession, range_: int, node: int, source: int | No
     move_range(session, range_, node, source)
 
 
-def print_ranges(session: AdminSession, with_garbage: bool = False) -> None:
-    """Print every range."""
-    ranges = list_ranges(session.request)
+def print_ranges(session: AdminSession, selection: Selection, with_garbage: bool) -> None:
+    """Print the ranges that hold the selected data."""
+    ranges = list_ranges(session.request, *selection.span(session))
+    notation = notation_for(session, [key for each in ranges for key in (each.descriptor.start, each.descriptor.end)])
     hot_spots = [each.hot_spot for each in ranges if each.hot_spot is not None]
     if session.as_json or with_garbage:
         all_figures = _figures(session, ranges)
         rows = zip(ranges, all_figures, strict=True)
         if session.as_json:
             reports = hot_spots_json(session, hot_spots)
-            output.print_json([range_json(status, reports) | figures._asdict() for status, figures in rows])
+            output.print_json([range_json(status, reports, notation) | figures._asdict() for status, figures in rows])
         else:
-            output.console().print(output.make_table("", GARBAGE_COLUMNS, [_garbage_cells(*each) for each in rows]))
+            output.console().print(
+                output.make_table("", GARBAGE_COLUMNS, [_garbage_cells(*each, notation) for each in rows])
+            )
             if RangeFigures() in all_figures:
                 click.echo("A range has no figures while its leader does not answer, or until an upgrade is finalized.")
         return
     if any(each.rule or not each.is_rule_met for each in ranges):
-        table = output.make_table("", (*RANGE_COLUMNS, "rule"), [(*range_cells(each), _rule(each)) for each in ranges])
+        table = output.make_table(
+            "", (*RANGE_COLUMNS, "rule"), [(*range_cells(each, notation), _rule(each)) for each in ranges]
+        )
     else:
-        table = output.make_table("", RANGE_COLUMNS, map(range_cells, ranges))
+        table = output.make_table("", RANGE_COLUMNS, [range_cells(each, notation) for each in ranges])
     output.console().print(table)
     for line in describe_hot_spots(session, hot_spots):
         click.echo(line)
@@ -217,19 +241,20 @@ def _figures(session: AdminSession, ranges: list[RangeStatus]) -> list[RangeFigu
         return driver.run(fetch_figures(connection.client.router, ranges))
 
 
-def _garbage_cells(status: RangeStatus, figures: RangeFigures) -> tuple[object, ...]:
+def _garbage_cells(status: RangeStatus, figures: RangeFigures, notation: KeyNotation) -> tuple[object, ...]:
     sizes = ["-" if each is None else format_size(each) for each in (figures.live_bytes, figures.dead_bytes)]
     timestamps = [each or "-" for each in (figures.oldest_garbage, figures.oldest_intent, figures.newest_write)]
-    return status.descriptor.group_id, format_range_key(status.descriptor.start), *sizes, *timestamps
+    return status.descriptor.group_id, notation.format(status.descriptor.start), *sizes, *timestamps
 
 
-def range_cells(status: RangeStatus) -> tuple[object, ...]:
+def range_cells(status: RangeStatus, notation: KeyNotation | None = None) -> tuple[object, ...]:
     """Return the table row for a range, in the order of `RANGE_COLUMNS`."""
+    notation = notation or KeyNotation()
     descriptor = status.descriptor
     return (
         descriptor.group_id,
-        format_range_key(descriptor.start),
-        format_range_key(descriptor.end),
+        notation.format(descriptor.start),
+        notation.format(descriptor.end),
         format_replicas(descriptor),
         status.leader or "-",
         format_size(status.size),
@@ -325,15 +350,20 @@ def _postgres_defaults(session: AdminSession, change: bool | None) -> bool | Non
     return None
 
 
-def split_range(session: AdminSession, key: str) -> None:
-    """Split the range that holds `key`, at `key`."""
-    session.request(AdminSplit(_parse_range_key(key)))
-    session.print_done(f"split at {escape_control_chars(key)}")
+def split_ranges(session: AdminSession, keys: list[bytes]) -> None:
+    """Make a range start at each key. The leaders are spread last, because a transfer would delay the next split."""
+    for key in keys:
+        session.request(AdminSplit(key))
+    try:
+        for key in keys:
+            session.request(KeepSplit(key))
+    except ClusterTooOld:
+        click.echo("warning: until the upgrade is finalized, small ranges merge after ten idle minutes", err=True)
 
 
 def merge_range(session: AdminSession, key: str) -> None:
     """Merge the range that starts at `key` into its left neighbor."""
-    range_key = _parse_range_key(key)
+    (range_key,) = Selection().keys(session, [key])
 
     def is_boundary() -> bool:
         return any(each.descriptor.start == range_key for each in session.request(ListRanges(range_key, 1)).ranges)
@@ -347,17 +377,6 @@ def merge_range(session: AdminSession, key: str) -> None:
         if is_boundary():
             raise
     session.print_done(f"merged at {escape_control_chars(key)}")
-
-
-def _parse_range_key(key: str) -> bytes:
-    try:
-        range_key = USER_SPACE + notation.parse(key)
-    except ValueError as error:
-        problem = "hexadecimal after 0x" if key.startswith("0x") else "UTF-8; write its bytes in hexadecimal after 0x"
-        raise click.BadParameter(f"{key} is not valid {problem}", param_hint="KEY") from error
-    if not is_valid_key(range_key):
-        raise click.BadParameter(f"the key is longer than the limit of {KEY_BYTES_MAX} bytes", param_hint="KEY")
-    return range_key
 
 
 def move_range(session: AdminSession, group_id: int, node: int, source: int | None) -> None:

@@ -21,10 +21,10 @@ from argosy.node.base.files import write_atomic
 from argosy.node.base.pinned_path import DataPath, PinnedPath, pinned
 from argosy.node.storage.disk.data_dir import CLUSTER_ID_BYTES, open_stopped_data_dir, store_directories
 from argosy.node.storage.recovery import DataDirChange, apply_data_dir_change, open_stopped_node
-from argosy.ranges.base.keys import format_range_key
 from argosy.ranges.placement.recovery.collect import RecoveryNodeInfo, collect_node_info
 from argosy.ranges.placement.recovery.plan import RecoveryPlan, make_plan
 from argosy.ranges.placement.recovery.quarantine import affected_groups
+from argosy.sql.storage.key_notation import SqlNotation
 
 PRINTED_RANGES_MAX = 50  # Roughly how many ranges are printed. The plan file lists all of them.
 
@@ -211,6 +211,7 @@ def _parse_node_ids(lost: str) -> list[int]:
 
 
 def _format_plan(plan: RecoveryPlan) -> list[str]:
+    notation = SqlNotation()  # The cluster is stopped, so tables are known only by their ids.
     kept = sum(each.outcome == "kept" for each in plan.decisions)
     lines = [
         f"permanently lost nodes: {_join_ids(plan.lost)}",
@@ -219,9 +220,9 @@ def _format_plan(plan: RecoveryPlan) -> list[str]:
     for each in plan.decisions:
         if each.outcome == "kept":
             continue
-        subject = f"range {each.group_id} [{format_range_key(each.start)}, {format_range_key(each.end)})"
-        if each.group_id == 0:
-            subject = "the placement driver"
+        subject = "the placement driver"
+        if each.group_id:
+            subject = f"range {each.group_id} [{notation.format(each.start)}, {notation.format(each.end)})"
         if each.outcome == "dropped":
             lines.append(f"{subject}: dropped, because newer ranges cover its keys")
             continue

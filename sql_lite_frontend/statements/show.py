@@ -6,7 +6,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.descriptor import format_replicas
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE, format_range_key
-from argosy.ranges.placement.protocol.admin import ListNodes, ListRanges, NodeStatus, RangeStatus
+from argosy.ranges.placement.protocol.admin import ListNodes, NodeStatus, RangeStatus
 from argosy.ranges.placement.scheduler.health import format_node_state
 from argosy.ranges.routing.router import Router
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError, shown
@@ -20,11 +20,13 @@ from argosy.sql.statements.reflection.documents import catalog_row
 from argosy.sql.statements.reflection.objects import Catalog, read_catalog
 from argosy.sql.storage.catalog import Schema, Table, all_tables
 from argosy.sql.storage.key_encoding import prefix_end, table_prefix
+from argosy.sql.storage.key_notation import SqlNotation
+from argosy.sql.storage.key_owners import find_owners
+from argosy.txn.client.admin import ranges_between
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Unavailable
 
 REQUEST_TIMEOUT_SECONDS = 10.0  # per request to the placement driver
-RANGES_PAGE_SIZE = 256
 
 TEXT, NUMBER = TypeInfo(Type.TEXT, False), TypeInfo(Type.INTEGER, False)
 SHOW_COLUMNS: dict[str, dict[str, TypeInfo]] = {
@@ -50,6 +52,8 @@ SHOW_COLUMNS: dict[str, dict[str, TypeInfo]] = {
         "leader": TypeInfo(Type.INTEGER),
         "bytes": NUMBER,
         "load": NUMBER,
+        "start_name": TEXT,
+        "end_name": TEXT,
     },
 }
 PrefixNames = list[tuple[bytes, str]]  # key prefixes of tables and indexes, with their names
@@ -75,9 +79,11 @@ def execute_show(statement: ast.Show, router: Router, schema: Schema, transactio
     start, end = MIN_KEY, MAX_KEY
     if table is not None:
         start, end = SQL_SPACE + table_prefix(table.storage_id), SQL_SPACE + prefix_end(table_prefix(table.storage_id))
-    ranges = yield from _list_ranges(router, start, end)
+    ranges = yield from ranges_between(transaction.database, start, end)
+    bounds = [key for each in ranges for key in (each.descriptor.start, each.descriptor.end)]
+    notation = SqlNotation((yield from find_owners(router, bounds)))
     names = [pair for table in tables for pair in _prefix_names(table)]
-    return [_range_row(each, names) for each in ranges]
+    return [_range_row(each, names, notation) for each in ranges]
 
 
 def _catalog_rows(statement: ast.Show, catalog: Catalog) -> Rows:
@@ -100,16 +106,6 @@ def _request(router: Router, message: object) -> Coro[Any]:
     return reply
 
 
-def _list_ranges(router: Router, start: bytes, end: bytes) -> Coro[list[RangeStatus]]:
-    ranges: list[RangeStatus] = []
-    key: bytes | None = start
-    while key is not None and key < end:
-        page = yield from _request(router, ListRanges(key, RANGES_PAGE_SIZE))
-        ranges += [each for each in page.ranges if each.descriptor.start < end]
-        key = page.resume_key
-    return ranges
-
-
 def _node_row(node: NodeStatus) -> Row:
     labels = " ".join(f"{name}={value}" for name, value in node.labels)
     return (
@@ -123,10 +119,11 @@ def _node_row(node: NodeStatus) -> Row:
     )
 
 
-def _range_row(status: RangeStatus, names: PrefixNames) -> Row:
+def _range_row(status: RangeStatus, names: PrefixNames, notation: SqlNotation) -> Row:
     descriptor = status.descriptor
     start, end = (_format_key(each, names) for each in (descriptor.start, descriptor.end))
-    return descriptor.group_id, start, end, format_replicas(descriptor), status.leader or None, status.size, status.load
+    state = format_replicas(descriptor), status.leader or None, status.size, status.load
+    return descriptor.group_id, start, end, *state, notation.format(descriptor.start), notation.format(descriptor.end)
 
 
 def _prefix_names(table: Table) -> PrefixNames:
@@ -136,7 +133,7 @@ def _prefix_names(table: Table) -> PrefixNames:
 
 
 def _format_key(key: bytes, names: PrefixNames) -> str:
-    """Format a range boundary as a table or index name plus the remaining bytes, or else as `argosy ranges` does."""
+    """Format a bound for the columns `starts` and `ends`, whose values are a public interface."""
     for prefix, name in names:
         if key.startswith(prefix):
             rest = key[len(prefix) :]

@@ -1,18 +1,26 @@
 """The search of all databases for the tables and indexes that stored keys belong to."""
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from functools import partial
 from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.errors import ArgosyError
 from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.base.sql_layout import CatalogPart, catalog_key, encode_ids, id_end
+from argosy.ranges.routing.router import Router
 from argosy.sql.base.lexical import quote_identifier, quote_unless_plain
 from argosy.sql.base.sharding import BUCKET_COUNT, BUCKETS_MAX
 from argosy.sql.base.system.qualified import sibling_name
-from argosy.sql.storage.catalog import Index, Table, all_tables
-from argosy.sql.storage.databases import DEFAULT_NAMES, created_databases, keyspace_of
+from argosy.sql.storage.catalog import Index, Table
+from argosy.sql.storage.descriptor_encoding import decode_table
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.sql_catalog.databases import database_names
+from argosy.txn.sql_catalog.owners import DECODING_ERRORS, table_storage, visit_rows
 
 ADVISED_BUCKETS = 16
+SEARCH_SECONDS = 3.0  # A report waits this long for names, and at worst as long again for the last request.
 
 
 class KeyOwner(NamedTuple):
@@ -21,6 +29,22 @@ class KeyOwner(NamedTuple):
     database: str
     table: Table
     source: Index
+
+    @property
+    def prefix(self) -> bytes:
+        """The prefix of the index's range keys."""
+        return SQL_SPACE + self.table.index_prefix(self.source)
+
+    @property
+    def table_prefix(self) -> bytes:
+        """The prefix of the range keys of the table and all its indexes."""
+        return SQL_SPACE + encode_ids(self.table.storage_id)
+
+    @property
+    def label(self) -> str:
+        """The index's name in the notation of keys."""
+        index = "" if self.source.is_primary else f"@{self.index_name}"
+        return f"{quote_unless_plain(self.database)}.{self.table_name}{index}"
 
     @property
     def table_name(self) -> str:
@@ -48,17 +72,56 @@ class KeyOwner(NamedTuple):
         return f"ALTER {kind} {quote_identifier(name)} SET ({BUCKET_COUNT} = {count})"
 
 
-def find_owners(database: KvDatabase, range_keys: Collection[bytes]) -> Coro[dict[bytes, KeyOwner]]:
-    """Return the owner of each key that has one. Raises like any read."""
-    database = database.with_keyspace(SQL_SPACE)
-    keyspaces = {DEFAULT_NAMES[0]: database.keyspace}
-    for name, database_id in (yield from database.run(created_databases)).items():
-        keyspaces[name] = keyspace_of(database_id)
-    owners: dict[bytes, KeyOwner] = {}
-    for name, keyspace in keyspaces.items():
-        database.keyspace = keyspace
-        for table in (yield from database.run(all_tables)):
-            for index in (table.primary_index, *table.indexes):
-                prefix = SQL_SPACE + table.index_prefix(index)
-                owners.update({key: KeyOwner(name, table, index) for key in range_keys if key.startswith(prefix)})
+def owners_of(database: str, table: Table) -> list[KeyOwner]:
+    """Return the primary index and the other indexes of a table."""
+    return [KeyOwner(database, table, each) for each in (table.primary_index, *table.indexes)]
+
+
+def leading_ids(key: bytes) -> list[int]:
+    """Return the storage id and the index id of a range key, as far as it has them."""
+    ids: list[int] = []
+    rest = key[1:] if key.startswith(SQL_SPACE) else b""
+    while rest and len(ids) < 2:
+        number = int.from_bytes(rest[1 : id_end(rest)][:8])
+        if not rest.startswith(encode_ids(number)):
+            break
+        ids.append(number)
+        rest = rest[id_end(rest) :]
+    return ids
+
+
+def all_owners(database: KvDatabase) -> Coro[list[KeyOwner]]:
+    """Return the indexes of all databases. Raises like any read."""
+    owners: list[KeyOwner] = []
+    yield from _visit_tables(database, lambda name, _, stored: owners.extend(owners_of(name, decode_table(stored))))
     return owners
+
+
+def find_owners(router: Router, range_keys: Collection[bytes]) -> Coro[list[KeyOwner]]:
+    """Return the indexes of the tables that hold the keys, as far as the catalog can be read in `SEARCH_SECONDS`."""
+    missing = {encode_ids(ids[0]) for ids in map(leading_ids, range_keys) if ids and ids[0]}
+    deadline = router.now() + SEARCH_SECONDS
+    owners: list[KeyOwner] = []
+
+    def visit(database: str, _: bytes, stored: bytes) -> None:
+        with suppress(ArgosyError, *DECODING_ERRORS):
+            if (prefix := table_storage(stored).prefix) in missing:
+                missing.remove(prefix)
+                owners.extend(owners_of(database, decode_table(stored)))
+
+    if missing:
+        with suppress(ArgosyError):
+            database = KvDatabase(router, timeout=SEARCH_SECONDS)
+            yield from _visit_tables(database, visit, lambda: not missing or router.now() > deadline)
+    return owners
+
+
+def _visit_tables(
+    database: KvDatabase, visit: Callable[[str, bytes, bytes], None], is_done: Callable[[], bool] = bool
+) -> Coro[None]:
+    snapshot = database.with_keyspace(SQL_SPACE).begin()
+    try:
+        for database_id, name in (yield from database_names(snapshot)).items():
+            yield from visit_rows(partial(visit, name), snapshot, catalog_key(database_id, CatalogPart.TABLES), is_done)
+    finally:
+        snapshot.rollback()

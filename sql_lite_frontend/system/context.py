@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import NamedTuple
 
+from argosy.ranges.placement.protocol.admin import RangeStatus
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.system.backend import Backend
@@ -147,6 +148,14 @@ class SystemContext(ABC):
     @abstractmethod
     def access(self) -> Access:
         """Return the session's rights."""
+
+    @abstractmethod
+    def ranges(self) -> tuple[list[RangeStatus], bool]:
+        """Return the ranges that hold SQL data, and whether the user may see their sizes and loads."""
+
+    @abstractmethod
+    def may_read(self, relation: Relation) -> bool:
+        """Return whether the user may read all of a table or a sequence."""
 
     @abstractmethod
     def locks(self) -> list[ShownLock]:

@@ -6,9 +6,10 @@ from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.limits import NAME_BYTES_MAX
-from argosy.sql.base.system.qualified import is_temporary, stored_name
+from argosy.sql.base.system.qualified import is_temporary, sibling_name, stored_name
 from argosy.sql.storage.catalog import Schema, Table, all_tables
-from argosy.sql.storage.databases import keyspace_of, resolve_database
+from argosy.sql.storage.databases import DEFAULT_NAMES, keyspace_of, resolve_database
+from argosy.sql.storage.key_owners import KeyOwner, owners_of
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import BadInput, BadType
@@ -59,3 +60,20 @@ def table_by_name(snapshot: KvTransaction, name: str) -> Coro[Table | None]:
 def table_by_id(snapshot: KvTransaction, table_id: int) -> Coro[Table | None]:
     """Return the table with an id, whatever its name is in the snapshot."""
     return next((each for each in (yield from all_tables(snapshot)) if each.id == table_id), None)
+
+
+def index_by_name(core: KvDatabase, database: str | None, table: str | None, index: str | None) -> Coro[KeyOwner]:
+    """Return an index, or without its name the primary index of `table`. Raises BadInput."""
+    sql = yield from sql_database(core, database)
+    if table is None:
+        tables = yield from sql.run(all_tables)
+    elif found := (yield from sql.run(lambda snapshot: table_by_name(snapshot, parse_table_name(table)))):
+        tables = [found]
+    else:
+        raise BadInput(f"table {table!r} does not exist; check its name and its database")
+    wanted = "" if index is None else parse_table_name(index)
+    for each in tables:
+        for owner in owners_of(database or DEFAULT_NAMES[0], each):
+            if wanted == sibling_name(each.name, owner.source.name) or (table and wanted == owner.source.name):
+                return owner
+    raise BadInput(f"index {index!r} does not exist; check its name, or select the table for its primary key")

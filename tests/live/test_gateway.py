@@ -142,6 +142,28 @@ def test_cluster_is_monitored_through_failures(tmp_path):
         promtool("check", "metrics", stdin=page)
 
 
+@pytest.mark.long
+def test_console_names_the_ranges_of_a_table(tmp_path):
+    with Cluster() as cluster, open_browser(tmp_path) as browser:
+        cluster.start(3)
+        connect = f"--connect={cluster.addresses[0]}"
+        cli("sql", connect, "-c", "CREATE TABLE orders (id INTEGER, note TEXT, PRIMARY KEY (id, note))")
+        cli("split", connect, "--table=orders", *range(500, 3500, 500), f"4000,{HOSTILE}")
+        browser.call("Page.navigate", url=f"http://127.0.0.1:{cluster.ports[1]}/")
+        browser.expect("extent", "8 ranges")
+        browser.expect("events", "at sql:argosy.orders(500)")
+
+        def find(key):
+            browser.evaluate("document.getElementById('find').select()")
+            browser.call("Input.insertText", text=key)
+            return browser.text("detail")
+
+        wait_for("names", lambda: "orders(500) to sql:argosy.orders(1000)" in find("sql:argosy.orders(700)"))
+        wait_for("the last range", lambda: f"(4000, '{HOSTILE}') to the end" in find("etcd:/m"))
+        assert browser.evaluate("document.querySelectorAll('main img, main script').length") == 0
+        browser.screenshot(tmp_path / "console.png")
+
+
 def test_tls_follows_renewals_and_console_needs_an_admin(tmp_path):
     authority, node, admin = (tmp_path / name for name in ("authority", "node", "admin"))
     cli("cert", "ca", authority)

@@ -219,6 +219,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     ),
     "secrets": (),
     "uuid": (  # only the type; none of these modules calls its generators that use a clock or randomness
+        "txn/protocol/key_notation.py",
         "txn/protocol/mapping_keys.py",
         "sql_lite_frontend/base/datatypes/parameters.py",
         "sql_lite_frontend/base/datatypes/builtin/uuid.py",

@@ -4,6 +4,7 @@
 - `replies`: the replies of the commit protocol.
 - `errors`: the exceptions that applications see.
 - `key_names`: the names that those give to keys.
+- `key_notation`: range keys as users read and write them.
 - `mapping_keys`: `pack` and `unpack`, the order-preserving encoding of the keys of mappings.
 - `ticket`: the identity of a write whose outcome is unknown.
 - `holds`: the requests with which active work holds back garbage collection.

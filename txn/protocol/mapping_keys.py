@@ -22,6 +22,8 @@ from argosy.txn.protocol.errors import BadInput, BadType, DecodeError
 Key: TypeAlias = str | int | bytes | UUID | tuple["Key", ...]
 
 END, BYTES, TEXT, NEGATIVE, NON_NEGATIVE, UUID_TAG, TUPLE = 0x00, 0x10, 0x20, 0x30, 0x31, 0x40, 0x50
+# The first byte of every mapping's prefix. It never occurs in UTF-8, so no text key can collide with a mapping.
+MARKER = b"\xfe"
 INTEGER_BYTES_MAX = 255
 DEPTH_MAX = 16  # tuples inside each other
 SHOWN_BYTES_MAX = 64  # of malformed input, in an error message

@@ -72,7 +72,7 @@ class Owners:
         """Return the prefixes of all tables, indexes and sequences."""
         return list(self._owners)
 
-    def describe(self, start: bytes, end: bytes) -> str:
+    def describe(self, start: bytes, end: bytes, format_key: Callable[[bytes], str] = format_range_key) -> str:
         """Return a phrase for a span of range keys, with the tables and indexes that have keys in it."""
         names: dict[str, None] = {}
         for prefix, owner in self._owners.items():
@@ -80,7 +80,7 @@ class Owners:
             first = SQL_SPACE + prefix + (encode_ids(COUNTER_INDEX_ID) if id_end(prefix) == len(prefix) else b"")
             if first < end and start < after_prefix(first):
                 names[owner] = None
-        keys = f"the keys [{format_range_key(start)}, {format_range_key(end)})"
+        keys = f"the keys [{format_key(start)}, {format_key(end)})"
         return f"{keys}, with data of {', '.join(names)}" if names else keys
 
     def is_unowned(self, prefix: bytes) -> bool:
@@ -157,10 +157,12 @@ def read_index_prefixes(snapshot: KvTransaction, database_id: int) -> Coro[list[
     return [each for each in owners.prefixes() if id_end(each) < len(each)]
 
 
-def visit_rows(visit: Callable[[bytes, bytes], None], snapshot: KvTransaction, prefix: bytes) -> Coro[None]:
-    """Pass each key with a prefix and its value to `visit`, one page in a step."""
+def visit_rows(
+    visit: Callable[[bytes, bytes], None], snapshot: KvTransaction, prefix: bytes, is_done: Callable[[], bool] = bool
+) -> Coro[None]:
+    """Pass each key with a prefix and its value to `visit`, one page in a step, until `is_done`."""
     start: bytes | None = prefix
-    while start is not None:
+    while start is not None and not is_done():
         page = yield from snapshot.scan_page(start, prefix + PREFIX_END, PAGE_ROWS)
         for key, value in page.rows:
             visit(key, value)

@@ -16,6 +16,7 @@ from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.config import LARGE_TRANSACTION_BYTES_MAX, LARGE_TRANSACTION_KEYS_MAX
 from argosy.txn.protocol.errors import BadInput, BadType, DecodeError
 from argosy.txn.protocol.key_names import KEY_NAMERS
+from argosy.txn.protocol.mapping_keys import MARKER as MARKER
 from argosy.txn.protocol.mapping_keys import Key, pack, pack_prefix, unpack
 
 if TYPE_CHECKING:  # The defaults keep an annotation without arguments valid. Type checkers bundle this module.
@@ -26,8 +27,6 @@ if TYPE_CHECKING:  # The defaults keep an annotation without arguments valid. Ty
 else:
     K, V = TypeVar("K"), TypeVar("V")
 
-# The first byte of every mapping's prefix. It never occurs in UTF-8, so no text key can collide with a mapping.
-MARKER = b"\xfe"
 NAME_BYTES_MAX = 100
 SHOWN_CHARACTERS_MAX = 200  # of a key or a codec's message, in an error message
 CLEAR_BATCH_KEYS = 1_000  # keys per transaction of `clear(atomic=False)`. The longest keys fit.

@@ -8,6 +8,7 @@ output.py        tables, counts and durations
 progress.py      progress of long work
 confirmation.py  the options and the question that follow a plan
 notation.py      keys and values as text or hexadecimal
+selection.py     the data and the range keys that a command names
 mappings.py      the items of mappings as text
 json_output.py   the `--json` serializers
 upgrade_status.py  the state of an upgrade, as text and JSON

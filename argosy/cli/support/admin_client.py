@@ -12,7 +12,7 @@ from argosy.cli.support.target import Target
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.drivers.blocking import BlockingDriver
 from argosy.node.protocol.messages import Refused
-from argosy.ranges.base.keys import MIN_KEY
+from argosy.ranges.base.keys import MAX_KEY, MIN_KEY
 from argosy.ranges.placement.protocol.admin import ListNodes, ListRanges, RangeStatus
 from argosy.ranges.placement.protocol.decommission import AdminNodeOperation
 from argosy.ranges.placement.protocol.messages import SetLeaderPreferences, SetPdVoters, SetSettings
@@ -95,12 +95,12 @@ def _is_retryable(reply: Any) -> bool:
     return isinstance(reply, Refused) and reply.retryable
 
 
-def list_ranges(request: RequestFn) -> list[RangeStatus]:
-    """Fetch all ranges in key order, page by page."""
+def list_ranges(request: RequestFn, start: bytes = MIN_KEY, end: bytes = MAX_KEY) -> list[RangeStatus]:
+    """Fetch the ranges of a span in key order, page by page."""
     statuses: list[RangeStatus] = []
-    key: bytes | None = MIN_KEY
-    while key is not None:
+    key: bytes | None = start
+    while key is not None and key < end:
         page = request(ListRanges(key, RANGES_PER_PAGE))
-        statuses += page.ranges
+        statuses += [each for each in page.ranges if each.descriptor.start < end]
         key = page.resume_key
     return statuses

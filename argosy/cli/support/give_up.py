@@ -8,6 +8,7 @@ from argosy.cli.support import output
 from argosy.cli.support.admin_client import AdminSession, list_ranges
 from argosy.cli.support.confirmation import EXIT_NOT_CONFIRMED, NOT_CONFIRMED, confirm, plan_options
 from argosy.cli.support.options import ID_TYPE, cluster_options
+from argosy.cli.support.selection import notation_for
 from argosy.node.base.errors import ClusterTooOld
 from argosy.node.protocol.versions import LOST_RANGES_VERSION
 from argosy.ranges.base.keys import SQL_SPACE
@@ -81,5 +82,9 @@ def _name_data(session: AdminSession, loss: LossPlan) -> list[tuple[int, str]]:
         except Unavailable:  # Offline recovery of the catalog is possible only once all keys have a replica.
             click.echo("warning: the SQL catalog is unavailable, so tables and indexes are not named", err=True)
             owners = Owners()
+    notation = notation_for(session, [key for each in loss.lost for key in (each.start, each.end)])
     rules = {each.descriptor: f" (rule for {each.rule})" for each in list_ranges(session.request) if each.rule}
-    return [(each.group_id, owners.describe(each.start, each.end) + rules.get(each, "")) for each in loss.lost]
+    return [
+        (each.group_id, owners.describe(each.start, each.end, notation.format) + rules.get(each, ""))
+        for each in loss.lost
+    ]

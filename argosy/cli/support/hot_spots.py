@@ -4,35 +4,32 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from argosy.cli.support.admin_client import AdminSession
-from argosy.node.base.errors import ArgosyError
 from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.keys import SQL_SPACE, format_range_key
 from argosy.ranges.base.messages import HOT_KEY, HotSpot
+from argosy.txn.protocol.key_notation import KeyNotation
 
 if TYPE_CHECKING:
     from argosy.sql.storage.key_owners import KeyOwner
 
-CATALOG_TIMEOUT_SECONDS = 3.0
-
 
 def describe_hot_spots(session: AdminSession, hot_spots: Sequence[HotSpot]) -> Iterator[str]:
     """Yield a line for each hot spot, with its pattern, its table or index if it has one, and the remedy."""
-    owners = _fetch_owners(session, hot_spots)
-    for each in hot_spots:
-        yield escape_control_chars(_describe(each, owners.get(each.key)))
+    for each in _with_names(session, hot_spots):
+        yield escape_control_chars(_describe(*each))
 
 
 def hot_spots_json(session: AdminSession, hot_spots: Sequence[HotSpot]) -> dict[int, dict[str, int | str | None]]:
     """Return the JSON object of each hot spot by its range. The keys of the objects are a public interface."""
-    owners = _fetch_owners(session, hot_spots)
-    return {each.group_id: _to_json(each, owners.get(each.key)) for each in hot_spots}
+    return {each.group_id: _to_json(each, name, owner) for each, name, owner in _with_names(session, hot_spots)}
 
 
-def _to_json(hot_spot: HotSpot, owner: "KeyOwner | None") -> dict[str, int | str | None]:
+def _to_json(hot_spot: HotSpot, name: str, owner: "KeyOwner | None") -> dict[str, int | str | None]:
     return {
         "range": hot_spot.group_id,
         "pattern": hot_spot.pattern,
         "key": format_range_key(hot_spot.key),
+        "key_name": name,
         "key_hex": hot_spot.key.hex(),
         "database": None if owner is None else owner.database,
         "table": None if owner is None else owner.table_name,
@@ -41,23 +38,21 @@ def _to_json(hot_spot: HotSpot, owner: "KeyOwner | None") -> dict[str, int | str
     }
 
 
-def _fetch_owners(session: AdminSession, hot_spots: Sequence[HotSpot]) -> "dict[bytes, KeyOwner]":
-    """Return no owners if the catalog cannot be read, because that must not hide the report."""
+def _with_names(session: AdminSession, hot_spots: Sequence[HotSpot]) -> "list[tuple[HotSpot, str, KeyOwner | None]]":
+    """Return each hot spot with the name and the owner of its key."""
     keys = [each.key for each in hot_spots if each.key.startswith(SQL_SPACE)]
     if not keys:
-        return {}
+        return [(each, KeyNotation().format(each.key), None) for each in hot_spots]
+    from argosy.sql.storage.key_notation import SqlNotation
     from argosy.sql.storage.key_owners import find_owners
-    from argosy.txn.client.database import KvDatabase
 
-    try:
-        with session.connect() as (connection, driver):
-            return driver.run(find_owners(KvDatabase(connection.client.router, timeout=CATALOG_TIMEOUT_SECONDS), keys))
-    except ArgosyError:
-        return {}
+    with session.connect() as (connection, driver):
+        notation = SqlNotation(driver.run(find_owners(connection.client.router, keys)))
+    return [(each, notation.format(each.key), notation.owner_of(each.key)) for each in hot_spots]
 
 
-def _describe(hot_spot: HotSpot, owner: "KeyOwner | None") -> str:
-    key = format_range_key(hot_spot.key) + ("" if owner is None else f" in {owner.description}")
+def _describe(hot_spot: HotSpot, name: str, owner: "KeyOwner | None") -> str:
+    key = name + ("" if owner is None else f" in {owner.description}")
     if hot_spot.pattern == HOT_KEY:
         return (
             f"hot key in range {hot_spot.group_id}: most requests are for {key}, so a split would not help; "

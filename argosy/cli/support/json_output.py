@@ -11,6 +11,7 @@ from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, NodeStatus, RangeStatus
 from argosy.ranges.placement.protocol.decommission import NodePlanResponse
 from argosy.ranges.placement.protocol.messages import ClusterSettings
+from argosy.txn.protocol.key_notation import KeyNotation
 
 
 def status_json(status: ClusterStatusResponse, hot_spots: Mapping[int, object]) -> dict[str, Any]:
@@ -98,13 +99,15 @@ def node_json(status: NodeStatus, pd_members: tuple[int, ...]) -> dict[str, Any]
     }
 
 
-def range_json(status: RangeStatus, hot_spots: Mapping[int, object]) -> dict[str, Any]:
+def range_json(status: RangeStatus, hot_spots: Mapping[int, object], notation: KeyNotation) -> dict[str, Any]:
     """Return one element of the output of `argosy ranges`."""
     descriptor = status.descriptor
     return {
         "range": descriptor.group_id,
         "start": format_range_key(descriptor.start),
         "end": format_range_key(descriptor.end),
+        "start_name": notation.format(descriptor.start),
+        "end_name": notation.format(descriptor.end),
         "start_hex": descriptor.start.hex(),
         "end_hex": descriptor.end.hex(),
         "span_version": descriptor.range_version,

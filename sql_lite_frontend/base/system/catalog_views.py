@@ -1,6 +1,8 @@
 """The supported views of `pg_catalog`, in the notation of sql_lite_frontend/base/system/relations.py."""
 
 CATALOG_VIEWS = """
+pg_argosy_ranges=12350 relid:oid schemaname tablename indexname:name range_id:int8 start_name end_name replicas:text
+    leader bytes load:int8
 pg_available_extension_versions=12085 name:name version:text installed superuser trusted relocatable:bool schema:name
     requires:name[] comment:text
 pg_available_extensions=12081 name:name default_version installed_version comment:text

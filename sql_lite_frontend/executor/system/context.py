@@ -7,7 +7,9 @@ from typing import TypeVar, cast
 from zlib import crc32
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.placement.protocol.admin import RangeStatus
 from argosy.sql.base.pausing import paced
 from argosy.sql.base.rows import Value
 from argosy.sql.base.stacks import Stack
@@ -35,6 +37,7 @@ from argosy.sql.system.terms import Descriptor, system_terms
 from argosy.txn.access.privileges import DATABASE, MONITOR, SELECT, USAGE, Record, decode_record
 from argosy.txn.activity.client import describe_silence, find_gateways
 from argosy.txn.activity.messages import SessionInfo, StatementList
+from argosy.txn.client.admin import ranges_between
 from argosy.txn.protocol.errors import ClusterTooOld, PermissionDenied
 from argosy.txn.sequences.model import Position
 from argosy.txn.size_limits.measurement import measure_database
@@ -83,22 +86,22 @@ class StatementContext(SystemContext):
     def size(self, relation: Relation) -> Size:
         """Return the size of a table or an index."""
         table = relation.table or relation
-        return self._once(self._read_sizes, table)[relation.oid] if self._may_read(table) else Size(0, 0)
+        return self._once(self._read_sizes, table)[relation.oid] if self.may_read(table) else Size(0, 0)
 
     def statistics(self, table: Relation) -> TableStatistics | None:
         """Return the stored statistics of a table, if it has any."""
-        if not self._may_read(table):
+        if not self.may_read(table):
             return None
         if table.oid not in self._statistics:
             wanted = [table] if len(self._statistics) < SINGLE_READS else self.objects.tables
-            tables = list(filter(self._may_read, wanted))
+            tables = list(filter(self.may_read, wanted))
             found = self.wait(read_statistics([each.source for each in tables], self._state.transaction))
             self._statistics.update(zip((each.oid for each in tables), paced(found), strict=True))
         return self._statistics[table.oid]
 
     def last_value(self, sequence: Relation) -> int | None:
         """Return the last value that was drawn from a sequence, or None if there is none."""
-        if not self._may_read(sequence):
+        if not self.may_read(sequence):
             return None
         position = self.position(sequence)
         return position.value if position.used else None
@@ -135,6 +138,10 @@ class StatementContext(SystemContext):
         """Return the session's rights."""
         return access_under(rules_of(self._state), self.cache().records, self._state)
 
+    def ranges(self) -> tuple[list[RangeStatus], bool]:
+        """Return the ranges that hold SQL data, and whether the user may see their sizes and loads."""
+        return self._once(self._read_ranges)
+
     def locks(self) -> list[ShownLock]:
         """Return the locks that are held or awaited in the cluster."""
         return self._once(list_locks, self._state.session.locker.database)
@@ -155,12 +162,20 @@ class StatementContext(SystemContext):
         """Return the time of the transaction in seconds since the Unix epoch."""
         return self._state.environment().transaction_time
 
-    def _may_read(self, relation: Relation) -> bool:
+    def may_read(self, relation: Relation) -> bool:
+        """Return whether the user may read all of a table or a sequence."""
         access = self.roles.access
         if not access.is_limited:
             return True
         record = self.roles.of_relation(relation)
         return access.allows(record, SELECT + USAGE) and not access.hides_rows(record)
+
+    def _read_ranges(self) -> Coro[tuple[list[RangeStatus], bool]]:
+        read = partial(ranges_between, self._state.transaction.database, SQL_SPACE, after_prefix(SQL_SPACE))
+        if not self.roles.access.is_limited:
+            with suppress(PermissionDenied):
+                return (yield from read()), True
+        return (yield from read(with_figures=False)), False
 
     def _read_catalog(self) -> Coro[CatalogCache]:
         found = Sections(

@@ -9,6 +9,7 @@
     builtin       pg_type, pg_proc and the other tables that describe the engine
     enums_and_extensions  pg_enum and pg_extension
     activity      pg_stat_activity and pg_stat_statements
+    ranges        pg_argosy_ranges
     statistics    pg_stats and pg_class.reltuples
     roles         pg_roles, pg_auth_members, pg_default_acl and the like
     views         pg_tables, pg_settings and the other views of pg_catalog

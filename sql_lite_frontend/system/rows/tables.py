@@ -18,6 +18,7 @@ from argosy.sql.system.rows import (
     activity,
     builtin,
     enums_and_extensions,
+    ranges,
     relations,
     roles,
     routines,
@@ -29,7 +30,7 @@ from argosy.sql.system.rows.owners import find_owners
 from argosy.sql.system.rows.registry import KeyedSource, Lifetime, Row, RowSource
 from argosy.txn.access.privileges import NO_OWNER
 
-_MODULES = (activity, builtin, enums_and_extensions, relations, roles, routines, standard, statistics, views)
+_MODULES = (activity, builtin, enums_and_extensions, ranges, relations, roles, routines, standard, statistics, views)
 ROW_SOURCES: dict[str, RowSource | KeyedSource] = {
     name: each for module in _MODULES for each in module.ROW_SOURCES for name in each.names.split()
 }

@@ -336,7 +336,7 @@ def test_split_appears_in_ranges_with_its_key_escaped(address):
     assert len(after) == before + 1
     assert "b\\x1b" in [row["start"] for row in after]
     table = run("ranges", "--at", address).output
-    assert "b\\x1b" in table
+    assert "0x621b" in table
     assert "\x1b" not in table
 
 
@@ -364,7 +364,7 @@ def test_merge_undoes_a_split(address):
 @pytest.mark.parametrize("timeout", [60.0, 0.0])
 def test_retryable_refusal_is_retried_until_the_timeout(monkeypatch, timeout):
     refusal = Refused("range 1 is being changed", retryable=True)
-    replies = [refusal, refusal, refusal, Done()]
+    replies = [refusal, refusal, refusal, Done(), Done()]
 
     def admin_request(*_):
         yield from ()

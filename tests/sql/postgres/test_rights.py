@@ -2,9 +2,13 @@
 
 import pytest
 
+from argosy.ranges.placement.protocol.access import GetAccessRules
+from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.engine import PostgresEngine
-from argosy.txn.access.acting import act_as
+from argosy.sql.storage.key_notation import SqlNotation
+from argosy.sql.storage.key_owners import all_owners
+from argosy.txn.access.acting import act_as, act_in_sql
 from tests.sql.support.postgres_client import PostgresClient
 from tests.txn.access.cluster_support import cluster  # noqa: F401
 
@@ -45,3 +49,26 @@ def test_explain_shows_no_cached_statistics_after_the_right_to_read_is_gone(clus
         pg("EXPLAIN TABLE t")
     user = "nobody"
     assert pg.error("EXPLAIN TABLE t").state == "42501"
+
+
+def test_view_of_ranges_shows_only_keys_that_the_user_may_read(cluster):  # noqa: F811
+    run, router = cluster.database.runner.run, cluster.database.router
+    admin = PostgresClient(PostgresEngine(router), run)
+    admin("CREATE ROLE ann LOGIN")
+    for name in ("secret", "shared", "filtered"):
+        admin(f"CREATE TABLE {name} (k int PRIMARY KEY)")
+        notation = SqlNotation(run(all_owners(cluster.database._core)))
+        run(router.call_pd(AdminSplit(notation.parse(f"sql:argosy.{name}(5)")), 10.0))
+    admin("GRANT SELECT ON shared, filtered TO ann; ALTER TABLE filtered ENABLE ROW LEVEL SECURITY")
+    assert admin("SELECT count(*), count(bytes) FROM pg_argosy_ranges WHERE relid = 'secret'::regclass") == [(2, 2)]
+    reader = PostgresClient(PostgresEngine(router), lambda each: run(act_as("sql_reader", each)))
+    assert reader("SELECT count(*), count(bytes) FROM pg_argosy_ranges WHERE tablename = 'secret'") == [(2, 0)]
+    ann = PostgresClient(PostgresEngine(router), lambda each: run(act_in_sql("ann", True, each)))
+    rules = run(router.call_pd(GetAccessRules(), 10.0))
+    ann.engine.checks_privileges = True
+    ann.session.backend.rules = lambda: rules
+    ann.session.backend.role_id = rules.find("ann").sql.id
+    assert ann("SELECT start_name, end_name, bytes FROM pg_argosy_ranges") == [
+        (None, "sql:argosy.shared(5)", None),
+        ("sql:argosy.shared(5)", None, None),
+    ]

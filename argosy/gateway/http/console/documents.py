@@ -4,11 +4,11 @@ from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from argosy.node.base.terminal import escape_control_chars
-from argosy.ranges.base.keys import format_range_key
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, NodeStatus, RangeStatus
 from argosy.ranges.placement.scheduler.health import format_node_state
 from argosy.runtime.monitoring.summaries import RangeFigures
 from argosy.txn.contention.messages import ContendedKey
+from argosy.txn.protocol.key_notation import KeyNotation
 
 KEY_CHARACTERS_MAX: Final = 100
 CONTENDED_KEYS_MAX: Final = 8
@@ -19,11 +19,7 @@ def shorten(text: str) -> str:
     return text if len(text) <= KEY_CHARACTERS_MAX else text[: KEY_CHARACTERS_MAX - 1] + "…"
 
 
-def _key(key: bytes) -> str:
-    return shorten(format_range_key(key))
-
-
-def status_json(status: ClusterStatusResponse) -> dict[str, Any]:
+def status_json(status: ClusterStatusResponse, notation: KeyNotation) -> dict[str, Any]:
     """Return the health of the cluster, with a sentence for each problem."""
     return {
         "healthy": status.healthy,
@@ -35,7 +31,8 @@ def status_json(status: ClusterStatusResponse) -> dict[str, Any]:
         "changing": status.active_operators,
         "problems": list(_problems(status)),
         "hot_spots": [
-            {"range": each.group_id, "pattern": each.pattern, "key": _key(each.key)} for each in status.hot_spots
+            {"range": each.group_id, "pattern": each.pattern, "key": shorten(notation.format(each.key))}
+            for each in status.hot_spots
         ],
     }
 
@@ -87,14 +84,14 @@ def node_json(
     }
 
 
-def range_json(status: RangeStatus, figures: RangeFigures) -> list[Any]:
-    """Return a range as [id, start key, leader, voters, learners, bytes, requests per second, figures, rule, met]."""
+def range_json(status: RangeStatus, figures: RangeFigures, notation: KeyNotation) -> list[Any]:
+    """Return a range as [id, start, leader, voters, learners, bytes, load, figures, rule, met, start in hex]."""
     descriptor = status.descriptor
     voters = [each.node for each in descriptor.replicas if each.is_voter]
     learners = [each.node for each in descriptor.replicas if not each.is_voter]
     return [
         descriptor.group_id,
-        _key(descriptor.start),
+        shorten(notation.format(descriptor.start)),
         status.leader,
         voters,
         learners,
@@ -103,14 +100,18 @@ def range_json(status: RangeStatus, figures: RangeFigures) -> list[Any]:
         figures,
         shorten(escape_control_chars(status.rule)),
         status.is_rule_met,
+        descriptor.start[:KEY_CHARACTERS_MAX].hex(),
     ]
 
 
-def contended_json(keys: Iterable[ContendedKey]) -> list[dict[str, Any]]:
+def contended_json(keys: Iterable[ContendedKey], notation: KeyNotation) -> list[dict[str, Any]]:
     """Return the most contended keys of all nodes. A key whose leader has changed is reported by several."""
     totals: dict[bytes, tuple[float, float]] = {}
     for each in keys:
         waiting, turns = totals.get(each.key, (0.0, 0.0))
         totals[each.key] = waiting + each.mean_waiting, turns + each.turns_per_second
     ranked = sorted(totals.items(), key=lambda item: item[1], reverse=True)[:CONTENDED_KEYS_MAX]
-    return [{"key": _key(key), "waiting": waiting, "per_second": turns} for key, (waiting, turns) in ranked]
+    return [
+        {"key": shorten(notation.format(key)), "waiting": waiting, "per_second": turns}
+        for key, (waiting, turns) in ranked
+    ]

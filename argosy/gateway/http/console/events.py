@@ -1,7 +1,7 @@
 """The recent events of the whole cluster: those that the nodes log, and the changes of its status."""
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any, Final, NamedTuple
 
 from argosy.gateway.http.console.documents import shorten
@@ -80,7 +80,11 @@ class EventHistory:
     def _add(self, time: float, kind: str, text: str) -> None:
         self._entries[kind] = sorted([*self._entries[kind], _Entry(time, kind, text)])[-EVENTS_PER_KIND_MAX:]
 
-    def to_json(self) -> list[dict[str, Any]]:
-        """Return the events, the newest first."""
+    def to_json(self, name_key: Callable[[str], str] = str) -> list[dict[str, Any]]:
+        """Return the events, the newest first. `name_key` rewrites the key that ends a text."""
         merged = sorted((each for entries in self._entries.values() for each in entries), reverse=True)
-        return [each._asdict() for each in merged]
+        events = []
+        for each in merged:
+            head, at, key = each.text.partition(" at ")
+            events.append(each._replace(text=head + at + name_key(key))._asdict())
+        return events

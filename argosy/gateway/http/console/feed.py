@@ -18,17 +18,20 @@ from argosy.gateway.http.console.events import EventHistory
 from argosy.gateway.http.console.series import RequestSeries
 from argosy.node.base.clock import wall_time
 from argosy.node.base.codec import Message
-from argosy.ranges.base.keys import MIN_KEY
+from argosy.ranges.base.keys import MIN_KEY, format_range_key
 from argosy.ranges.placement.protocol import admin
 from argosy.ranges.placement.protocol.config import RANGES_PER_LOOKUP_MAX
+from argosy.runtime.monitoring.key_names import read_notation
 from argosy.runtime.monitoring.messages import GetNodeMetrics, NodeMetricsResponse
 from argosy.runtime.monitoring.summaries import fetch_figures
 from argosy.txn.contention.messages import ContendedKey, ContendedKeysResponse, GetContendedKeys
+from argosy.txn.protocol.key_notation import KeyNotation
 
 VIEWED_POLL_SECONDS: Final = 1.0
 UNVIEWED_POLL_SECONDS: Final = 5.0
 UNVIEWED_LISTING_SECONDS: Final = 300.0
 VIEWER_SECONDS: Final = 10.0  # The console counts as viewed for this long after a request.
+NAMES_SECONDS: Final = 10.0  # The names of tables are read at most this often.
 QUERY_SECONDS: Final = 1.5
 # The pause after each page of ranges. 10,000 ranges take the placement driver's leader 10 short steps in 5 s.
 PAGE_PAUSE_SECONDS: Final = 0.5
@@ -63,6 +66,10 @@ class ConsoleFeed:
         self._status: admin.ClusterStatusResponse | None = None
         self._status_time = self._ranges_time = 0.0
         self._nodes: tuple[admin.NodeStatus, ...] = ()
+        self._notation = KeyNotation()
+        self._starts: list[bytes] = []
+        self._hot_keys: list[bytes] = []
+        self._logged_keys: dict[str, bytes] = {}  # by their form in the events of nodes
 
     async def note_viewer(self) -> None:
         """Poll at the rate for viewers from now on. Returns as soon as there is an overview."""
@@ -79,6 +86,7 @@ class ConsoleFeed:
         """Poll until cancelled."""
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._poll_ranges)
+            nursery.start_soon(self._poll_names)
             while True:
                 started_at = trio.current_time()
                 await self._poll_overview()
@@ -105,6 +113,8 @@ class ConsoleFeed:
         now, rates = wall_time(), self._series.end_interval(wall_time())
         self._events.observe(now, self._status if is_current else None)
         known = {each.node: each for each in self._nodes}
+        self._hot_keys = [each.key for each in contended]
+        self._hot_keys += [each.key for each in self._status.hot_spots] if self._status else []
         self.overview = Document(
             {
                 "time": now,
@@ -113,17 +123,31 @@ class ConsoleFeed:
                 "stale": not is_current,
                 "status_time": self._status_time,
                 "ranges_time": self._ranges_time,
-                "status": None if self._status is None else documents.status_json(self._status),
+                "status": None if self._status is None else documents.status_json(self._status, self._notation),
                 "nodes": [
                     documents.node_json(node, address, known.get(node), is_current, node in answered, rates.get(node))
                     for node, address in sorted(addresses.items())
                 ],
                 "series": list(self._series.points),
-                "contended": documents.contended_json(contended),
-                "events": self._events.to_json(),
+                "contended": documents.contended_json(contended, self._notation),
+                "events": self._events.to_json(self._name_logged_key),
             }
         )
         self._has_overview.set()
+
+    async def _poll_names(self) -> None:
+        """Read the names of tables for viewers. This is a separate task, so that no document waits for the catalog."""
+        while True:
+            await trio.sleep(VIEWED_POLL_SECONDS)
+            if self._is_viewed():
+                keys = self._starts + self._hot_keys
+                self._notation = await self._gateway.run(read_notation(self._gateway.database.router, keys))
+                self._logged_keys = {format_range_key(each): each for each in keys}
+                await trio.sleep(NAMES_SECONDS)
+
+    def _name_logged_key(self, text: str) -> str:
+        key = self._logged_keys.get(text)
+        return text if key is None else documents.shorten(self._notation.format(key))
 
     async def _poll_status(self) -> bool:
         """Update the status and the nodes, and return whether the placement driver has answered."""
@@ -173,4 +197,6 @@ class ConsoleFeed:
             await trio.sleep(PAGE_PAUSE_SECONDS)
         figures = await self._gateway.run(fetch_figures(self._gateway.database.router, ranges))
         self._ranges_time = wall_time()
-        self.ranges = Document({"time": self._ranges_time, "ranges": list(map(documents.range_json, ranges, figures))})
+        self._starts = [each.descriptor.start for each in ranges]
+        rows = [documents.range_json(*each, self._notation) for each in zip(ranges, figures, strict=True)]
+        self.ranges = Document({"time": self._ranges_time, "ranges": rows})

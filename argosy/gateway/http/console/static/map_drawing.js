@@ -113,7 +113,7 @@ function drawLabels({ context, theme, width, rows, bottom, loadMax }, columns) {
   context.font = "11px ui-monospace, monospace";
   let free = 0;
   for (const { ranges: [range], left } of columns) {
-    const text = range.start.length > 24 ? `${range.start.slice(0, 23)}…` : range.start;
+    const text = range.start.length > 40 ? `${range.start.slice(0, 39)}…` : range.start;
     const end = left + context.measureText(text).width + 4;
     if (left < free || end > width) continue;
     context.fillRect(left, bottom, 1, 18);

@@ -1,0 +1,81 @@
+"""Tests of `argosy split`, `merge` and `ranges` with the keys of tables, mappings and etcd clients."""
+
+import json
+import shlex
+
+import pytest
+from click.testing import CliRunner
+
+import argosy
+from argosy.cli import main
+from argosy.sql.storage import key_owners
+
+
+@pytest.fixture(scope="module")
+def cli(tmp_path_factory):
+    def run(command, status=0):
+        result = CliRunner().invoke(main, [*shlex.split(command), "--connect", address], catch_exceptions=False)
+        assert result.exit_code == status, result.output
+        return result.output
+
+    with argosy.open(tmp_path_factory.mktemp("node") / "data", listen="127.0.0.1:0") as db:
+        address = db._runner.loop.transport._listener.address
+        run("sql -c 'CREATE TABLE t (k INTEGER PRIMARY KEY, city TEXT); CREATE INDEX by_city ON t (city)'")
+        run(
+            "sql --dialect postgres -c 'CREATE TABLE h (k INTEGER PRIMARY KEY) WITH (bucket_count = 2); CREATE DATABASE shop'"
+        )
+        run("sql --dialect postgres --database shop -c 'CREATE SCHEMA eu; CREATE TABLE eu.t (day DATE PRIMARY KEY)'")
+        yield run
+
+
+@pytest.mark.parametrize(
+    ("selection", "keys", "names"),
+    [
+        ("--table t", "20 10", ["sql:argosy.t(10)", "sql:argosy.t(20)"]),
+        ("--index by_city", "Oslo,7", ["sql:argosy.t@by_city('Oslo', 7)"]),
+        ("--table h", "", ["sql:argosy.h#0", "sql:argosy.h#1"]),
+        ("--database shop --table eu.t", "2027-01-02", ["sql:shop.eu.t('2027-01-02')"]),
+        ("--mapping stock", "pear 7", ["mapping:stock['pear']", "mapping:stock[7]"]),
+        ("--etcd-prefix /a/", "[b]", ["etcd:/a/[b]"]),
+    ],
+)
+def test_split_names_its_keys_and_ranges_lists_them(cli, selection, keys, names):
+    assert cli(f"split {selection} {keys}").splitlines() == [f"split at {each}" for each in names]
+    listed = [each["start_name"] for each in json.loads(cli(f"ranges {selection} --json"))]
+    assert listed[1 : 1 + len(names)] == names
+    assert len(listed) == 1 + len(names) or selection == "--table t"  # A table includes its indexes.
+    assert names[0] in cli("ranges") and names[0] in cli("sql --mode csv -c 'SHOW RANGES'")
+    assert json.loads(cli(f"split {shlex.quote(names[0])} --json"))["key_names"] == names[:1]
+
+
+def test_etcd_key_is_split_and_merged_in_its_own_space(cli):
+    cli("split etcd:/m")
+    assert b"\x40/m".hex() in cli("ranges --json")
+    cli("merge etcd:/m")
+    assert "etcd:/m" not in cli("ranges")
+
+
+def test_ids_replace_names_while_the_catalog_is_unavailable(cli, monkeypatch):
+    def fail(_):
+        raise argosy.Unavailable("no quorum")
+
+    monkeypatch.setattr(key_owners, "database_names", fail)
+    assert cli("split sql:16@1(10)") == "split at sql:16@1(10)\n"
+    assert "sql:16@1(10)" in cli("ranges")
+
+
+@pytest.mark.parametrize(
+    ("command", "message"),
+    [
+        ("split", "pass a KEY"),
+        ("split --table nope", "does not exist"),
+        ("split --table h --index by_city", "does not exist"),
+        ("split --table t x", "x is not a valid INTEGER"),
+        ("split sql:t(1)", "names no table"),
+        ("ranges --table t --mapping m", "select only one"),
+        ("ranges --database shop", "needs --table"),
+        ("ranges --table t --history", "covers all ranges"),
+    ],
+)
+def test_mistakes_are_explained(cli, command, message):
+    assert message in cli(command, status=2)

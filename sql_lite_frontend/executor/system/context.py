@@ -172,7 +172,7 @@ class StatementContext(SystemContext):
 
     def _read_ranges(self) -> Coro[tuple[list[RangeStatus], bool]]:
         read = partial(ranges_between, self._state.transaction.database, SQL_SPACE, after_prefix(SQL_SPACE))
-        if not self.roles.access.is_limited:
+        if self.backend.is_admin:
             with suppress(PermissionDenied):
                 return (yield from read()), True
         return (yield from read(with_figures=False)), False

@@ -21,9 +21,8 @@ def cli(tmp_path_factory):
     with argosy.open(tmp_path_factory.mktemp("node") / "data", listen="127.0.0.1:0") as db:
         address = db._runner.loop.transport._listener.address
         run("sql -c 'CREATE TABLE t (k INTEGER PRIMARY KEY, city TEXT); CREATE INDEX by_city ON t (city)'")
-        run(
-            "sql --dialect postgres -c 'CREATE TABLE h (k INTEGER PRIMARY KEY) WITH (bucket_count = 2); CREATE DATABASE shop'"
-        )
+        run("sql -c 'CREATE TABLE h (k INTEGER PRIMARY KEY) WITH (bucket_count = 2)'")
+        run("sql --dialect postgres -c 'CREATE DATABASE shop'")
         run("sql --dialect postgres --database shop -c 'CREATE SCHEMA eu; CREATE TABLE eu.t (day DATE PRIMARY KEY)'")
         yield run
 

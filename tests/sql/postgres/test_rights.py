@@ -5,7 +5,9 @@ import pytest
 from argosy.ranges.placement.protocol.access import GetAccessRules
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.system.backend import Backend
 from argosy.sql.postgres.engine import PostgresEngine
+from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.storage.key_notation import SqlNotation
 from argosy.sql.storage.key_owners import all_owners
 from argosy.txn.access.acting import act_as, act_in_sql
@@ -66,8 +68,8 @@ def test_view_of_ranges_shows_only_keys_that_the_user_may_read(cluster):  # noqa
     ann = PostgresClient(PostgresEngine(router), lambda each: run(act_in_sql("ann", True, each)))
     rules = run(router.call_pd(GetAccessRules(), 10.0))
     ann.engine.checks_privileges = True
-    ann.session.backend.rules = lambda: rules
-    ann.session.backend.role_id = rules.find("ann").sql.id
+    rights = Backend(is_admin=False, can_write=False, role_id=rules.find("ann").sql.id, rules=lambda: rules)
+    ann.session = PostgresSession(ann.engine, "ann", "argosy", 1, {}, rights)
     assert ann("SELECT start_name, end_name, bytes FROM pg_argosy_ranges") == [
         (None, "sql:argosy.shared(5)", None),
         ("sql:argosy.shared(5)", None, None),

@@ -138,12 +138,13 @@ class ConsoleFeed:
     async def _poll_names(self) -> None:
         """Read the names of tables for viewers. This is a separate task, so that no document waits for the catalog."""
         while True:
-            await trio.sleep(VIEWED_POLL_SECONDS)
-            if self._is_viewed():
-                keys = self._starts + self._hot_keys
-                self._notation = await self._gateway.run(read_notation(self._gateway.database.router, keys))
-                self._logged_keys = {format_range_key(each): each for each in keys}
-                await trio.sleep(NAMES_SECONDS)
+            if not self._is_viewed():
+                await self._viewer_arrived.wait()
+                await trio.sleep(VIEWED_POLL_SECONDS)  # The ranges are listed meanwhile.
+            keys = self._starts + self._hot_keys
+            self._notation = await self._gateway.run(read_notation(self._gateway.database.router, keys))
+            self._logged_keys = {format_range_key(each): each for each in keys}
+            await trio.sleep(NAMES_SECONDS)
 
     def _name_logged_key(self, text: str) -> str:
         key = self._logged_keys.get(text)

@@ -8,11 +8,11 @@ from argosy.cli.support import output
 from argosy.cli.support.admin_client import AdminSession, list_ranges
 from argosy.cli.support.confirmation import EXIT_NOT_CONFIRMED, NOT_CONFIRMED, confirm, plan_options
 from argosy.cli.support.options import ID_TYPE, cluster_options
-from argosy.cli.support.selection import notation_for
 from argosy.node.base.errors import ClusterTooOld
 from argosy.node.protocol.versions import LOST_RANGES_VERSION
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.placement.protocol.lost_ranges import AdminGiveUp, GetLossPlan, LossPlan
+from argosy.sql.storage.key_notation import SqlNotation
 from argosy.txn.protocol.errors import Unavailable
 from argosy.txn.sql_catalog.owners import Owners, read_owners
 
@@ -82,7 +82,7 @@ def _name_data(session: AdminSession, loss: LossPlan) -> list[tuple[int, str]]:
         except Unavailable:  # Offline recovery of the catalog is possible only once all keys have a replica.
             click.echo("warning: the SQL catalog is unavailable, so tables and indexes are not named", err=True)
             owners = Owners()
-    notation = notation_for(session, [key for each in loss.lost for key in (each.start, each.end)])
+    notation = SqlNotation()  # With names, the end of a span would mention a table that loses nothing.
     rules = {each.descriptor: f" (rule for {each.rule})" for each in list_ranges(session.request) if each.rule}
     return [
         (each.group_id, owners.describe(each.start, each.end, notation.format) + rules.get(each, ""))

@@ -5,7 +5,7 @@ from typing import Any
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.descriptor import format_replicas
-from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE, format_range_key
+from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE
 from argosy.ranges.placement.protocol.admin import ListNodes, NodeStatus, RangeStatus
 from argosy.ranges.placement.scheduler.health import format_node_state
 from argosy.ranges.routing.router import Router
@@ -18,7 +18,7 @@ from argosy.sql.parser import ast
 from argosy.sql.statements.reflection.definitions import object_statements
 from argosy.sql.statements.reflection.documents import catalog_row
 from argosy.sql.statements.reflection.objects import Catalog, read_catalog
-from argosy.sql.storage.catalog import Schema, Table, all_tables
+from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import prefix_end, table_prefix
 from argosy.sql.storage.key_notation import SqlNotation
 from argosy.sql.storage.key_owners import find_owners
@@ -52,11 +52,8 @@ SHOW_COLUMNS: dict[str, dict[str, TypeInfo]] = {
         "leader": TypeInfo(Type.INTEGER),
         "bytes": NUMBER,
         "load": NUMBER,
-        "start_name": TEXT,
-        "end_name": TEXT,
     },
 }
-PrefixNames = list[tuple[bytes, str]]  # key prefixes of tables and indexes, with their names
 
 
 def execute_show(statement: ast.Show, router: Router, schema: Schema, transaction: KvTransaction) -> Coro[Rows]:
@@ -75,15 +72,13 @@ def execute_show(statement: ast.Show, router: Router, schema: Schema, transactio
         if table is None:
             message = f"table {statement.table.name} does not exist"
             raise SqlError("42P01", message, statement.table.location, UNKNOWN_TABLE_HINT)
-    tables = yield from all_tables(transaction)
     start, end = MIN_KEY, MAX_KEY
     if table is not None:
         start, end = SQL_SPACE + table_prefix(table.storage_id), SQL_SPACE + prefix_end(table_prefix(table.storage_id))
     ranges = yield from ranges_between(transaction.database, start, end)
     bounds = [key for each in ranges for key in (each.descriptor.start, each.descriptor.end)]
     notation = SqlNotation((yield from find_owners(router, bounds)))
-    names = [pair for table in tables for pair in _prefix_names(table)]
-    return [_range_row(each, names, notation) for each in ranges]
+    return [_range_row(each, notation) for each in ranges]
 
 
 def _catalog_rows(statement: ast.Show, catalog: Catalog) -> Rows:
@@ -119,23 +114,7 @@ def _node_row(node: NodeStatus) -> Row:
     )
 
 
-def _range_row(status: RangeStatus, names: PrefixNames, notation: SqlNotation) -> Row:
+def _range_row(status: RangeStatus, notation: SqlNotation) -> Row:
     descriptor = status.descriptor
-    start, end = (_format_key(each, names) for each in (descriptor.start, descriptor.end))
-    state = format_replicas(descriptor), status.leader or None, status.size, status.load
-    return descriptor.group_id, start, end, *state, notation.format(descriptor.start), notation.format(descriptor.end)
-
-
-def _prefix_names(table: Table) -> PrefixNames:
-    pairs = [(SQL_SPACE + table.prefix, table.name)]
-    pairs += [(SQL_SPACE + table.index_prefix(each), f"{table.name}.{each.name}") for each in table.indexes]
-    return [*pairs, (SQL_SPACE + table_prefix(table.storage_id), table.name)]
-
-
-def _format_key(key: bytes, names: PrefixNames) -> str:
-    """Format a bound for the columns `starts` and `ends`, whose values are a public interface."""
-    for prefix, name in names:
-        if key.startswith(prefix):
-            rest = key[len(prefix) :]
-            return shown(f"{name}/0x{rest.hex()}" if rest else name)
-    return format_range_key(key)
+    start, end = notation.format(descriptor.start), notation.format(descriptor.end)
+    return descriptor.group_id, start, end, format_replicas(descriptor), status.leader or None, status.size, status.load

@@ -57,9 +57,9 @@ def test_explain_and_show_list_all_ranges_of_split_table(tmp_path):
         (line,) = [each for each in plan(run, "EXPLAIN SELECT k FROM t") if "scan" in each]
         assert re.search(r"\(2 ranges: \d+, \d+\)$", line)
         rows = run("SHOW RANGES FROM TABLE t")
-        assert [row[1:3] for row in rows] == [
-            ("system:", "t/0x" + encode_value(2).hex()),
-            ("t/0x" + encode_value(2).hex(), rows[1][2]),
+        assert [(starts, ends) for _range, starts, ends, _replicas, _leader, _bytes, _load in rows] == [
+            ("system:", "sql:argosy.t(2)"),
+            ("sql:argosy.t(2)", rows[1][2]),
         ]
         assert len(run("SHOW RANGES")) == 2
         (line,) = [

@@ -9,10 +9,10 @@ from argosy.ranges.base.sql_layout import encode_ids
 from argosy.sql.storage.key_owners import KeyOwner, leading_ids
 from argosy.sql.storage.key_values import KeyColumn, decode_values, key_columns, parse_values
 from argosy.txn.protocol.errors import BadInput
-from argosy.txn.protocol.key_notation import TAIL, KeyNotation, format_tail
+from argosy.txn.protocol.key_notation import TAIL, KeyNotation, format_tail, space_of
 
 _KEY = re.compile(rf'sql:(?P<label>(?:"[^"]*"|[\w.@])+)(?:#(?P<bucket>\d{{1,3}}))?(?:\((?P<values>.+)\))?{TAIL}')
-_IDS = re.compile(r"\d{1,20}(@\d{1,20})?")
+_IDS = re.compile(r"\d{1,20}@\d{0,20}")
 
 
 class SqlNotation(KeyNotation):
@@ -38,7 +38,7 @@ class SqlNotation(KeyNotation):
         prefix = SQL_SPACE + encode_ids(*ids)
         rest = key.removeprefix(prefix)
         bucket = rest[1] if rest.startswith(BUCKET_TAG) and len(rest) >= BUCKET_BYTES else None
-        label = self._labels.get(prefix) or "@".join(map(str, ids))
+        label = self._labels.get(prefix) or f"{ids[0]}@{ids[1] if ids[1:] else ''}"
         with suppress(BadInput):
             columns = self._columns(label, bucket)
             values, rest = decode_values(rest if bucket is None else rest[BUCKET_BYTES:], columns)
@@ -48,13 +48,13 @@ class SqlNotation(KeyNotation):
 
     def parse(self, text: str) -> bytes:
         """Return the range key for a text. Raises BadInput."""
-        if not text.startswith("sql:") or text.startswith("sql:0x") or text == "sql:":
+        if space_of(text) != "sql" or text.startswith("sql:0x") or text == "sql:":
             return super().parse(text)
         parts = _KEY.fullmatch(text)
         if parts is None or not (_IDS.fullmatch(parts["label"]) or parts["label"] in self._prefixes):
             raise BadInput(f"{text} names no table or index; write it like sql:argosy.orders(7), or use --table")
         label = parts["label"]
-        key = self._prefixes.get(label) or SQL_SPACE + encode_ids(*map(int, label.split("@")))
+        key = self._prefixes.get(label) or SQL_SPACE + encode_ids(*map(int, label.rstrip("@").split("@")))
         bucket = int(parts["bucket"]) if parts["bucket"] else None
         if parts["bucket"] or parts["values"]:
             columns = self._columns(label, bucket)

@@ -16,7 +16,14 @@ from argosy.txn.protocol.mapping_keys import MARKER, Key, pack, unpack
 QUOTED: Final = r"""'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*\""""  # a text, as `repr` writes it
 TAIL: Final = r"(?:\+0x(?P<tail>(?:[0-9a-f]{2})+))?"  # the result of `format_tail`
 _SPACES: Final = {SPACE_NAMES.get(each, f"0x{each:02x}"): bytes((each,)) for each in range(256)}
-_MAPPING: Final = re.compile(rf"(?P<name>[\w./-]+|{QUOTED})(?:\[(?P<key>.+)\])?{TAIL}")
+_MAPPING_NAME: Final = rf"[\w./-]+|{QUOTED}"
+_MAPPING: Final = re.compile(rf"(?P<name>{_MAPPING_NAME})\[(?P<key>.*)\]{TAIL}")
+# Any other text is a key of the Python API, such as `system:config` or `mapping:x`.
+_RESERVED: Final = re.compile(
+    rf"""etcd: | 0x..: | (system|sql|coordination):(0x|\Z) | coordination:\w+/ | sql:("|\w+[.@(])
+    | mapping:({_MAPPING_NAME})\[""",
+    re.VERBOSE,
+)
 _TEXT: Final = re.compile(rf"(?P<text>.*?){TAIL}", re.DOTALL)
 
 
@@ -31,16 +38,16 @@ class KeyNotation:
         rest = key[1:]
         text = _leading_text(rest)
         if key.startswith(USER_SPACE):
-            is_plain = text and text.encode() == rest and not text.startswith(("-", " ")) and not _space_of(text)
+            is_plain = text and text.encode() == rest and not text.startswith(("-", " ")) and not space_of(text)
             return text if is_plain else f"0x{rest.hex()}"
         space = SPACE_NAMES.get(key[0], f"0x{key[0]:02x}")
-        if rest and (not text or space == "sql"):
+        if rest and (not text or space == "sql" or not space_of(f"{space}:{text}")):
             return f"{space}:0x{rest.hex()}"
         return f"{space}:{text}{format_tail(rest.removeprefix(text.encode()))}"
 
     def parse(self, text: str) -> bytes:
         """Return the range key for a text. Raises BadInput."""
-        space = _space_of(text)
+        space = space_of(text)
         rest = text.partition(":")[2] if space else text
         if space == "mapping":
             if (item := _MAPPING.fullmatch(rest)) is None:
@@ -53,9 +60,10 @@ class KeyNotation:
         return USER_SPACE + parse_bytes(text)
 
 
-def _space_of(text: str) -> str:
-    space, colon, _ = text.partition(":")
-    return space if colon and (space in _SPACES or space == "mapping") else ""
+def space_of(text: str) -> str:
+    """Return the word before the colon, or "" if the text is a plain key of the Python API."""
+    space = text.partition(":")[0]
+    return space if _RESERVED.match(text) and (space in _SPACES or space == "mapping") else ""
 
 
 def _leading_text(data: bytes) -> str:
@@ -74,7 +82,7 @@ def _format_item(packed: bytes) -> str:
     shown = name if re.fullmatch(r"[\w./-]+", name) else repr(name)
     with suppress(BadInput):
         return f"mapping:{shown}[{unpack(key)!r}]"
-    return f"mapping:{shown}{format_tail(key)}"
+    return f"mapping:{shown}[]{format_tail(key)}"
 
 
 def format_tail(rest: bytes) -> str:

@@ -14,7 +14,7 @@ from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.keys import BUCKET_TAG, ETCD_SPACE, MAX_KEY, MIN_KEY, USER_SPACE, is_valid_key
 from argosy.runtime.monitoring.key_names import read_notation
 from argosy.txn.protocol.errors import BadInput
-from argosy.txn.protocol.key_notation import KeyNotation, parse_bytes, parse_literal
+from argosy.txn.protocol.key_notation import KeyNotation, parse_bytes, parse_literal, space_of
 from argosy.txn.protocol.mapping_keys import pack
 
 if TYPE_CHECKING:
@@ -115,7 +115,7 @@ def _index_keys(owner: "KeyOwner", texts: Sequence[str]) -> list[bytes]:
 
 def _input_notation(session: AdminSession, texts: Sequence[str]) -> KeyNotation:
     """Return a notation that can parse the texts. Ids need no catalog."""
-    labels = [each.removeprefix("sql:") for each in texts if each.startswith("sql:")]
+    labels = [each.removeprefix("sql:") for each in texts if space_of(each) == "sql"]
     if not labels:
         return KeyNotation()
     from argosy.sql.storage.key_notation import SqlNotation

@@ -44,7 +44,7 @@ export function findChanges(before, after) {
 export function findKey(ranges, key) {
   const exact = ranges.find((range) => range.start === key);
   if (exact) return exact;
-  if (/^(sql:(?!0x)|mapping:)/.test(key)) return findNamedKey(ranges, key);
+  if (/^(sql:("|\w+[.@])|mapping:.+\[)/.test(key)) return findNamedKey(ranges, key);
   const wanted = sortKey(key);
   return ranges.findLast((range, index) => index === 0 || range.hex <= wanted);
 }
@@ -62,7 +62,7 @@ const SPACES = { system: "01", sql: "20", coordination: "30", etcd: "40" };
 
 /** Undo the formatting of a range key, into hexadecimal. */
 function sortKey(shown) {
-  const [, space, key] = /^(?:(system|sql|coordination|etcd|0x[0-9a-f]{2}):)?(.*)$/s.exec(shown);
+  const [, space, key] = /^(?:((?:system|sql|coordination)(?=:0x|:$)|coordination(?=:\w+\/)|etcd|0x[0-9a-f]{2}):)?(.*)$/s.exec(shown);
   const toHex = (text) => Array.from(new TextEncoder().encode(text), (byte) => byte.toString(16).padStart(2, "0")).join("");
   return (SPACES[space] ?? space?.slice(2) ?? "10") + (/^0x([0-9a-f]{2})*$/.test(key) ? key.slice(2) : toHex(key));
 }

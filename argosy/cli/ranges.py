@@ -33,7 +33,7 @@ from argosy.ranges.placement.protocol.messages import ClusterSettings, SetLeader
 from argosy.runtime.monitoring.summaries import RangeFigures, fetch_figures
 from argosy.txn.placement.messages import KeepSplit
 from argosy.txn.protocol.errors import Unavailable
-from argosy.txn.protocol.key_notation import KeyNotation
+from argosy.txn.protocol.key_notation import KeyNotation, space_of
 
 RANGE_COLUMNS = ("range", "start", "end", "replicas on", "leader", "size", "requests/s")
 GARBAGE_COLUMNS = ("range", "start", "live", "dead", "oldest garbage", "oldest intent", "newest write")
@@ -157,10 +157,13 @@ def rules_command(
 @selection_options
 @cluster_options
 def split_command(session: AdminSession, keys: tuple[str, ...], **data: str | None) -> None:
-    """Make a range start at each KEY, and keep it until its load comes.
+    """Make a range start at each KEY.
 
     KEY is UTF-8 text, hexadecimal after 0x, or a key as `argosy ranges` prints it. With an option, it is a key within
     the selected data, and defaults to the start of that data.
+
+    A split of a table, a mapping or etcd keys lasts until its load comes. At a plain key of the Python API, small
+    ranges merge again after ten idle minutes.
 
     \b
       argosy split --table orders 1000 2000 3000
@@ -169,7 +172,11 @@ def split_command(session: AdminSession, keys: tuple[str, ...], **data: str | No
     """
     range_keys = Selection(**data).keys(session, keys)
     names = list(map(notation_for(session, range_keys).format, range_keys))
-    split_ranges(session, range_keys)
+    session.request_all(map(AdminSplit, range_keys))
+    try:  # This comes last, because the transfer of a leadership would delay the next split.
+        session.request_all(KeepSplit(key) for key, name in zip(range_keys, names, strict=True) if space_of(name))
+    except ClusterTooOld:
+        click.echo("warning: until the upgrade is finalized, small ranges merge after ten idle minutes", err=True)
     if session.as_json:
         output.print_json({"done": escape_control_chars(f"split at {' '.join(keys or names)}"), "key_names": names})
     else:
@@ -348,17 +355,6 @@ def _postgres_defaults(session: AdminSession, change: bool | None) -> bool | Non
         with suppress(Unavailable):
             return driver.run(has_postgres_defaults(connection.core))
     return None
-
-
-def split_ranges(session: AdminSession, keys: list[bytes]) -> None:
-    """Make a range start at each key. The leaders are spread last, because a transfer would delay the next split."""
-    for key in keys:
-        session.request(AdminSplit(key))
-    try:
-        for key in keys:
-            session.request(KeepSplit(key))
-    except ClusterTooOld:
-        click.echo("warning: until the upgrade is finalized, small ranges merge after ten idle minutes", err=True)
 
 
 def merge_range(session: AdminSession, key: str) -> None:

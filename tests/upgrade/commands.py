@@ -26,6 +26,7 @@ EXEMPT = {
 MAX_AGE_VERSION = 14
 RULES_VERSION = 15
 LOST_RANGES_VERSION = 16
+KEPT_SPLITS_VERSION = 16
 SCRIPTS: dict[Callable, set[str]] = {}
 
 
@@ -140,6 +141,14 @@ def placement(shell: Shell) -> None:
     shell.run("move", created["range"], 2)
     shell.run("merge", "zebra")
     assert "zebra" not in shell.run("ranges", "--garbage")
+    if highest_version(shell.release) >= KEPT_SPLITS_VERSION:
+        warning = "until the upgrade is finalized" if shell.cluster_version < KEPT_SPLITS_VERSION else ""
+        shell.run("sql", "-c", "CREATE TABLE herd (k INTEGER PRIMARY KEY, n INTEGER); CREATE INDEX herd_n ON herd (n)")
+        for option in ("--table=herd", "--index=herd_n", "--mapping=herd", "--etcd-prefix=/herd/"):
+            (name,) = json.loads(shell.run("split", option, 7, "--json", shows=warning))["key_names"]
+            shell.run("ranges", option, "--json", shows=name)
+            shell.run("merge", name)
+        shell.run("sql", "-c", "DROP TABLE herd")
     shell.run("drain", 2, "--yes")
     shell.run("undrain", 2, shows="node 2 is up")
 

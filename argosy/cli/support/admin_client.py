@@ -1,6 +1,6 @@
 """The client through which commands send admin requests to the placement driver."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from typing import Any
@@ -50,10 +50,16 @@ class AdminSession:
         A temporary refusal is retried for up to `RETRY_TIMEOUT_SECONDS`. Raises `Unavailable` if there is no response,
         `OutcomeUnknown` if a change may have been made, and `ClickException` if the request is refused.
         """
+        return self.request_all([message])
+
+    def request_all(self, messages: Iterable[object]) -> object:
+        """Send each request like `request`, all on one connection, and return the last response."""
+        reply = None
         with self.connect() as (connection, driver):
-            reply = driver.run(self._request_with_retries(connection, message))
-        if isinstance(reply, Refused):
-            raise click.ClickException(reply.reason)
+            for message in messages:
+                reply = driver.run(self._request_with_retries(connection, message))
+                if isinstance(reply, Refused):
+                    raise click.ClickException(reply.reason)
         return reply
 
     def _request_with_retries(self, connection: remote.ClusterConnection, message: Any) -> Coro[Any]:

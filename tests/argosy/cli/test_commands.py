@@ -364,7 +364,7 @@ def test_merge_undoes_a_split(address):
 @pytest.mark.parametrize("timeout", [60.0, 0.0])
 def test_retryable_refusal_is_retried_until_the_timeout(monkeypatch, timeout):
     refusal = Refused("range 1 is being changed", retryable=True)
-    replies = [refusal, refusal, refusal, Done(), Done()]
+    replies = [refusal, refusal, refusal, Done()]
 
     def admin_request(*_):
         yield from ()

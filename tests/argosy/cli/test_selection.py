@@ -54,6 +54,14 @@ def test_etcd_key_is_split_and_merged_in_its_own_space(cli):
     assert "etcd:/m" not in cli("ranges")
 
 
+@pytest.mark.parametrize("key", ["m", "system:config", "mapping:x", "sql:q"])
+def test_plain_key_is_split_without_being_kept(cli, monkeypatch, key):
+    monkeypatch.setattr("argosy.cli.ranges.KeepSplit", lambda _: pytest.fail("the split is kept"))
+    assert cli(f"split {key}") == f"split at {key}\n"
+    assert f'"10{key.encode().hex()}"' in cli("ranges --json")
+    assert cli(f"merge {key}") == f"merged at {key}\n"
+
+
 def test_ids_replace_names_while_the_catalog_is_unavailable(cli, monkeypatch):
     def fail(_):
         raise argosy.Unavailable("no quorum")

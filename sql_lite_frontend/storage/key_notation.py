@@ -6,10 +6,10 @@ from contextlib import suppress
 
 from argosy.ranges.base.keys import BUCKET_BYTES, BUCKET_TAG, SQL_SPACE
 from argosy.ranges.base.sql_layout import encode_ids
-from argosy.sql.storage.key_owners import KeyOwner, leading_ids
+from argosy.sql.storage.key_owners import KeyOwner
 from argosy.sql.storage.key_values import KeyColumn, decode_values, key_columns, parse_values
 from argosy.txn.protocol.errors import BadInput
-from argosy.txn.protocol.key_notation import TAIL, KeyNotation, format_tail, space_of
+from argosy.txn.protocol.key_notation import TAIL, KeyNotation, format_tail, leading_ids, space_of
 
 _KEY = re.compile(rf'sql:(?P<label>(?:"[^"]*"|[\w.@])+)(?:#(?P<bucket>\d{{1,3}}))?(?:\((?P<values>.+)\))?{TAIL}')
 _IDS = re.compile(r"\d{1,20}@\d{0,20}")

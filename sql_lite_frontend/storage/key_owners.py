@@ -8,7 +8,7 @@ from typing import NamedTuple
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import ArgosyError
 from argosy.ranges.base.keys import SQL_SPACE
-from argosy.ranges.base.sql_layout import CatalogPart, catalog_key, encode_ids, id_end
+from argosy.ranges.base.sql_layout import CatalogPart, catalog_key, encode_ids
 from argosy.ranges.routing.router import Router
 from argosy.sql.base.lexical import quote_identifier, quote_unless_plain
 from argosy.sql.base.sharding import BUCKET_COUNT, BUCKETS_MAX
@@ -16,6 +16,7 @@ from argosy.sql.base.system.qualified import sibling_name
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.descriptor_encoding import decode_table
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.protocol.key_notation import leading_ids
 from argosy.txn.sql_catalog.databases import database_names
 from argosy.txn.sql_catalog.owners import DECODING_ERRORS, table_storage, visit_rows
 
@@ -75,19 +76,6 @@ class KeyOwner(NamedTuple):
 def owners_of(database: str, table: Table) -> list[KeyOwner]:
     """Return the primary index and the other indexes of a table."""
     return [KeyOwner(database, table, each) for each in (table.primary_index, *table.indexes)]
-
-
-def leading_ids(key: bytes) -> list[int]:
-    """Return the storage id and the index id of a range key, as far as it has them."""
-    ids: list[int] = []
-    rest = key[1:] if key.startswith(SQL_SPACE) else b""
-    while rest and len(ids) < 2:
-        number = int.from_bytes(rest[1 : id_end(rest)][:8])
-        if not rest.startswith(encode_ids(number)):
-            break
-        ids.append(number)
-        rest = rest[id_end(rest) :]
-    return ids
 
 
 def all_owners(database: KvDatabase) -> Coro[list[KeyOwner]]:

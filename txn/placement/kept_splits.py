@@ -5,69 +5,91 @@ Each is a row of the system key space, so it outlasts the placement driver's lea
 """
 
 from contextlib import suppress
-from hashlib import sha256
 from typing import Final
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import ArgosyError
 from argosy.node.protocol.messages import Done, Refused
-from argosy.ranges.base.keys import SYSTEM_SPACE
+from argosy.ranges.base.keys import SQL_SPACE, SYSTEM_SPACE
+from argosy.ranges.base.sql_layout import encode_ids
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.protocol.config import MERGE_IDLE_SECONDS
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.protocol.key_notation import leading_ids
+from argosy.txn.sql_catalog.owners import read_owners
 
 SPLITS_START: Final = b"splits/"
 SPLITS_END: Final = b"splits0"
-KEPT_SECONDS_MAX: Final = 30 * 86_400.0  # The load may never come, as when the table is dropped.
+KEPT_SECONDS_MAX: Final = 30 * 86_400.0  # The load may never come.
 REVIEW_SECONDS: Final = MERGE_IDLE_SECONDS / 10
 TIMEOUT_SECONDS: Final = 3.0
 
 
 def keep_split(router: Router, catalog: ClusterCatalog, key: bytes) -> Coro[Done | Refused]:
     """Answer `KeepSplit`."""
-    group_id = _group_at(catalog, key)
-    if group_id is None:
+    entry = next(catalog.range_index.iter_from(key), None)
+    if entry is None or entry.descriptor.start != key:
         return Refused("no range starts at that key any more; split it again")
-    catalog.cluster_view.set_kept(group_id, True)
-    catalog.cluster_view.unspread[group_id] = None
-    row = encode_plain((key, int(catalog.wall_clock())))
+    group_id = entry.descriptor.group_id
+    row = encode_plain((group_id, int(catalog.wall_clock())))
     try:
-        yield from KvDatabase(router, SYSTEM_SPACE, TIMEOUT_SECONDS).put(SPLITS_START + sha256(key).digest(), row)
+        yield from KvDatabase(router, SYSTEM_SPACE, TIMEOUT_SECONDS).put(_row_key(group_id), row)
     except ArgosyError as error:
         return Refused(f"the range is split, but may merge again, so repeat the command: {error}")
+    catalog.cluster_view.set_kept(group_id, True)
+    catalog.cluster_view.unspread[group_id] = None
     return Done()
 
 
 def review_splits(router: Router, catalog: ClusterCatalog, term: int) -> Coro[None]:
     """Tell the scheduler which splits are kept, and delete the rows of the others, for one term."""
+    database = KvDatabase(router, SYSTEM_SPACE)
+    tables_read_at = router.now()
     yield Sleep(REVIEW_SECONDS)
     while catalog.is_leader_in(term):
         view = catalog.cluster_view
         if view.kept or any(view.merge_candidates.idle_pairs(view.now - MERGE_IDLE_SECONDS / 2)):
             with suppress(ArgosyError):
-                yield from _review(KvDatabase(router, SYSTEM_SPACE), catalog)
+                yield from _review(database, catalog)
+                if router.now() > tables_read_at + MERGE_IDLE_SECONDS:
+                    tables_read_at = router.now()
+                    yield from _delete_dropped(database, catalog)
         yield Sleep(REVIEW_SECONDS)
 
 
 def _review(database: KvDatabase, catalog: ClusterCatalog) -> Coro[None]:
     view = catalog.cluster_view
-    ended = []
-    for row_key, row in (yield from database.scan(SPLITS_START, SPLITS_END)):
-        key, split_at = decode_plain(row)
+    ended = set(view.kept)
+    for _, row in (yield from database.scan(SPLITS_START, SPLITS_END)):
+        group_id, split_at = decode_plain(row)
         age = catalog.wall_clock() - split_at
-        group_id = _group_at(catalog, key)
-        if group_id is not None:
-            # At first, a range reports half of its parent's size, even if it is empty.
-            is_filled = age > MERGE_IDLE_SECONDS and 0 < view.merge_threshold() <= view.stats(group_id).size
-            view.set_kept(group_id, age < KEPT_SECONDS_MAX and not is_filled)
-        if group_id not in view.kept:
-            ended.append(row_key)
-    for row_key in ended:
-        yield from database.delete(row_key)
+        # At first, a range reports half of its parent's size, even if it is empty.
+        is_filled = age > MERGE_IDLE_SECONDS and 0 < view.merge_threshold() <= view.stats(group_id).size
+        if is_filled or age >= KEPT_SECONDS_MAX or catalog.range_index.get(group_id) is None:
+            ended.add(group_id)
+        else:
+            ended.discard(group_id)
+            view.set_kept(group_id, True)
+    for group_id in sorted(ended):
+        yield from database.delete(_row_key(group_id))
+        view.set_kept(group_id, False)
 
 
-def _group_at(catalog: ClusterCatalog, key: bytes) -> int | None:
-    entry = next(catalog.range_index.iter_from(key), None)
-    return entry.descriptor.group_id if entry is not None and entry.descriptor.start == key else None
+def _delete_dropped(database: KvDatabase, catalog: ClusterCatalog) -> Coro[None]:
+    """Delete the rows of the splits in dropped tables and indexes. The next review tells the scheduler."""
+    prefixes = {
+        group_id: encode_ids(*ids)
+        for group_id in sorted(catalog.cluster_view.kept)
+        if (entry := catalog.range_index.get(group_id)) and (ids := leading_ids(entry.descriptor.start))
+    }
+    if prefixes:
+        owners = yield from database.with_keyspace(SQL_SPACE).run(read_owners)
+        for group_id, prefix in prefixes.items():
+            if owners.is_unowned(prefix):
+                yield from database.delete(_row_key(group_id))
+
+
+def _row_key(group_id: int) -> bytes:
+    return SPLITS_START + b"%d" % group_id

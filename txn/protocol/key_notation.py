@@ -9,7 +9,8 @@ from contextlib import suppress
 from typing import Final
 from uuid import UUID
 
-from argosy.ranges.base.keys import SPACE_NAMES, USER_SPACE
+from argosy.ranges.base.keys import SPACE_NAMES, SQL_SPACE, USER_SPACE
+from argosy.ranges.base.sql_layout import encode_ids, id_end
 from argosy.txn.protocol.errors import BadInput
 from argosy.txn.protocol.mapping_keys import MARKER, Key, pack, unpack
 
@@ -83,6 +84,19 @@ def _format_item(packed: bytes) -> str:
     with suppress(BadInput):
         return f"mapping:{shown}[{unpack(key)!r}]"
     return f"mapping:{shown}[]{format_tail(key)}"
+
+
+def leading_ids(key: bytes) -> list[int]:
+    """Return the storage id and the index id of a range key, as far as it has them."""
+    ids: list[int] = []
+    rest = key[1:] if key.startswith(SQL_SPACE) else b""
+    while rest and len(ids) < 2:
+        number = int.from_bytes(rest[1 : id_end(rest)][:8])
+        if not rest.startswith(encode_ids(number)):
+            break
+        ids.append(number)
+        rest = rest[id_end(rest) :]
+    return ids
 
 
 def format_tail(rest: bytes) -> str:

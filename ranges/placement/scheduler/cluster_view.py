@@ -69,7 +69,7 @@ class ClusterView:
         self.policies: dict[int, Policy] = {}  # of the ranges that do not follow the default rule
         self.straddling: dict[int, bytes] = {}  # the ranges that contain a rule's bound, with the key to split at
         self.at_bound: set[int] = set()  # the ranges that start at a rule's bound
-        self.kept: set[int] = set()  # the ranges that were split off for a load that has yet to come
+        self.kept: set[int] = set()  # the ranges that wait for a load; a merged one stays until its row is deleted
         self.unspread: dict[int, None] = {}  # those whose leader has yet to be chosen, oldest first
         self.distant: frozenset[int] = frozenset()  # A change takes effect in `update_nodes`.
         self.better_pd_region = ""  # a region that is nearer to the demand for timestamps (rule FD6)
@@ -334,7 +334,6 @@ class ClusterView:
         self._forget_policy(group_id)
         self.load.set_range(group_id, None)
         self.unsplittable.pop(group_id, None)
-        self.kept.discard(group_id)
         self.unspread.pop(group_id, None)
         self.oversized.discard(group_id)
         self.overloaded.pop(group_id, None)

@@ -7,12 +7,15 @@ import pytest
 from argosy.ranges.base.keys import MAX_KEY, SQL_SPACE, SYSTEM_SPACE, USER_SPACE
 from argosy.ranges.base.sql_layout import encode_ids
 from argosy.ranges.placement.protocol.admin import AdminSplit, MoveLeader
+from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS, SetSettings
-from argosy.sql.storage.key_owners import SEARCH_SECONDS, find_owners
+from argosy.sql.postgres.engine import PostgresEngine
+from argosy.sql.storage.key_owners import SEARCH_SECONDS, all_owners, find_owners
 from argosy.txn.client.admin import ranges_between
 from argosy.txn.placement import kept_splits
 from argosy.txn.placement.messages import KeepSplit
 from tests.simulator.cluster_harness import ClusterHarness
+from tests.sql.support.postgres_client import PostgresClient
 
 KEYS = [USER_SPACE + b"k%d" % each for each in range(7)]
 IDLE_SECONDS = 10.0
@@ -64,6 +67,30 @@ def test_split_outlasts_the_leader_until_it_is_filled_or_expires(monkeypatch):
     monkeypatch.setattr(kept_splits, "KEPT_SECONDS_MAX", 0.0)
     assert KEYS[1] not in starts_after(3 * IDLE_SECONDS)
     assert row_count() == 0
+
+
+def test_rows_end_with_a_merge_and_with_their_table_or_index(monkeypatch):
+    monkeypatch.setattr(kept_splits, "MERGE_IDLE_SECONDS", IDLE_SECONDS)
+    monkeypatch.setattr(kept_splits, "REVIEW_SECONDS", IDLE_SECONDS / 2)
+    harness = ClusterHarness()
+    system = harness.admin_client.database.with_keyspace(SYSTEM_SPACE)
+
+    def remaining_rows():
+        harness.world.run(2 * IDLE_SECONDS)
+        return len(harness.execute(system.scan(kept_splits.SPLITS_START, kept_splits.SPLITS_END)))
+
+    order(harness, AdminSplit(KEYS[0]), KeepSplit(KEYS[0]), AdminMerge(KEYS[0]))
+    assert remaining_rows() == 0
+    sql = PostgresClient(PostgresEngine(system.router), harness.execute)
+    sql("CREATE TABLE t (k int PRIMARY KEY, n int); CREATE INDEX i ON t (n)")
+    keys = [each.prefix + encode_ids(7) for each in harness.execute(all_owners(system))]
+    order(harness, *map(AdminSplit, keys), *map(KeepSplit, keys))
+    assert remaining_rows() == 2
+    sql("DROP INDEX i")
+    assert remaining_rows() == 1
+    sql("DROP TABLE t")
+    assert remaining_rows() == 0
+    assert not harness.leader(0).store.replicas.by_group[0].machine.cluster_view.kept
 
 
 def test_search_for_names_ends_soon_without_a_quorum():

@@ -64,7 +64,9 @@ class DroppedSpans:
 
     def describe(self, start: bytes, end: bytes) -> str:
         """Return a phrase for a span, with the tables and indexes that have keys in it at `read_ts`."""
-        return self._owners.describe(start, end)
+        from argosy.sql.storage.key_notation import format_with_ids  # Only this error needs SQL.
+
+        return self._owners.describe(start, end, format_with_ids)
 
     def filter_page(self, page: ExportResponse) -> ExportResponse:
         """Return a page without its dropped rows, and with a resume key that skips the rest of a dropped span."""

@@ -33,7 +33,6 @@ from argosy.ranges.base.keys import (
     MAX_KEY,
     POSTGRES_DEFAULTS,
     SYSTEM_SPACE,
-    format_range_key,
     is_valid_key,
 )
 from argosy.ranges.base.timestamp import LOGICAL_BITS
@@ -180,8 +179,10 @@ class Restore:
         reader = SpanReader(database, spans_without(DATA_START, MAX_KEY, _IN_EMPTY_CLUSTER), 0, read_ts)
         while not marker and not reader.done:
             if versions := (yield from reader.next_page()).versions:
+                from argosy.sql.storage.key_notation import format_with_ids  # Only this error needs SQL.
+
                 raise BackupError(
-                    f"the target is not empty: it holds the key {format_range_key(versions[0][0])}; a restore never "
+                    f"the target is not empty: it holds the key {format_with_ids(versions[0][0])}; a restore never "
                     "overwrites data, so use a new cluster or directory"
                 )
         if database.router.cluster.hex() == self._target.chain[-1].cluster_id:

@@ -38,6 +38,7 @@ from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClu
 from argosy.ranges.placement.recovery.quarantine import affected_groups, stored_ranges
 from argosy.ranges.routing.router import Router
 from argosy.runtime import remote
+from argosy.sql.storage.key_notation import format_with_ids
 
 COMPARE_TIMEOUT_SECONDS = 15.0  # The time that a leader gets to compare the replicas of one range.
 
@@ -51,10 +52,12 @@ class Finding:
     end: str | None
     node: int | None
     problem: str
+    start_name: str | None = None
+    end_name: str | None = None
 
     def __str__(self) -> str:
         subject = "the data directory" if self.range is None else format_groups([self.range])
-        span = "" if self.start is None else f" ({self.start} to {self.end})"
+        span = "" if self.start is None else f" ({self.start_name} to {self.end_name})"
         return escape_control_chars(f"{subject}{span}{f' on node {self.node}' if self.node else ''}: {self.problem}")
 
 
@@ -135,7 +138,8 @@ def _range_finding(group_id: int, bounds: Any, node: int | None, problem: str) -
     """Build a finding for a range. `bounds` is any object with the range's `start` and `end`, or None."""
     if bounds is None:
         return Finding(group_id, None, None, node, problem)
-    return Finding(group_id, format_range_key(bounds.start), format_range_key(bounds.end), node, problem)
+    names = map(format_with_ids, (bounds.start, bounds.end))  # The catalog may be among the damaged data.
+    return Finding(group_id, format_range_key(bounds.start), format_range_key(bounds.end), node, problem, *names)
 
 
 @contextmanager

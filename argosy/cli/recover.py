@@ -24,7 +24,7 @@ from argosy.node.storage.recovery import DataDirChange, apply_data_dir_change, o
 from argosy.ranges.placement.recovery.collect import RecoveryNodeInfo, collect_node_info
 from argosy.ranges.placement.recovery.plan import RecoveryPlan, make_plan
 from argosy.ranges.placement.recovery.quarantine import affected_groups
-from argosy.sql.storage.key_notation import SqlNotation
+from argosy.sql.storage.key_notation import format_with_ids
 
 PRINTED_RANGES_MAX = 50  # Roughly how many ranges are printed. The plan file lists all of them.
 
@@ -137,7 +137,7 @@ def write_plan(data: tuple[str, ...], collected: tuple[str, ...], lost: str, out
     """Make a plan from data directories and collected files, write it to `output`, and print it."""
     nodes = [info for each in data for info in _collect_stores(each)]
     nodes += [info for each in collected for info in _read_file(each, "recover collect", RecoveryNodeInfo)]
-    plan = make_plan(nodes, _parse_node_ids(lost), os.urandom(CLUSTER_ID_BYTES))
+    plan = make_plan(nodes, _parse_node_ids(lost), os.urandom(CLUSTER_ID_BYTES), format_with_ids)
     lines = _format_plan(plan)
     node_ids = [each.node for each in plan.changes]
     _write_file(output, "recover plan", encode(plan), lines, {"lost": plan.lost, "nodes": node_ids})
@@ -211,7 +211,6 @@ def _parse_node_ids(lost: str) -> list[int]:
 
 
 def _format_plan(plan: RecoveryPlan) -> list[str]:
-    notation = SqlNotation()  # The cluster is stopped, so tables are known only by their ids.
     kept = sum(each.outcome == "kept" for each in plan.decisions)
     lines = [
         f"permanently lost nodes: {_join_ids(plan.lost)}",
@@ -222,7 +221,7 @@ def _format_plan(plan: RecoveryPlan) -> list[str]:
             continue
         subject = "the placement driver"
         if each.group_id:
-            subject = f"range {each.group_id} [{notation.format(each.start)}, {notation.format(each.end)})"
+            subject = f"range {each.group_id} [{format_with_ids(each.start)}, {format_with_ids(each.end)})"
         if each.outcome == "dropped":
             lines.append(f"{subject}: dropped, because newer ranges cover its keys")
             continue

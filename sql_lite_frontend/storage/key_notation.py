@@ -72,3 +72,8 @@ class SqlNotation(KeyNotation):
         if bucket is None and owner.source.bucket_count:
             raise BadInput(f"{label} is hash-sharded; leave out the values, or name a bucket as in sql:{label}#0(7)")
         return key_columns(owner.table, owner.source)
+
+
+def format_with_ids(key: bytes) -> str:
+    """Format a range key without the catalog."""
+    return SqlNotation().format(key)

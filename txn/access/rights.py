@@ -24,11 +24,11 @@ from argosy.ranges.base.sql_layout import (
 )
 from argosy.ranges.placement.protocol.access import Grant, User
 from argosy.txn.leases.records import ATTACHMENTS_START, ID_BYTES, LEASE_OWNER_SHIFT, RECORDS_START, is_attachable
+from argosy.txn.protocol.key_names import MAPPINGS, name_key
 from argosy.txn.recipes.names import ADVISORY_LOCKS, BACKUP_LOCK, KINDS, LOCK, NAME_END, kind_prefix, name_prefix
 
 _RECORDS: Final = COORDINATION_SPACE + RECORDS_START
 _ATTACHMENTS: Final = COORDINATION_SPACE + ATTACHMENTS_START
-_MAPPINGS: Final = USER_SPACE + b"\xfe\x20"  # argosy/api/mapping/rows.py defines this format, which never changes.
 _ETCD_COMPACTION: Final = (ETCD_SPACE, ETCD_SPACE + b"\x00")  # Every read of an etcd revision needs this key.
 
 ADVISORY_LOCK_KEYS: Final = COORDINATION_SPACE + kind_prefix(LOCK) + ADVISORY_LOCKS.encode()
@@ -141,7 +141,7 @@ def _spans_of(grant: Grant) -> list[Span]:
 
 def _mappings_span(name_prefix: bytes) -> Span:
     """Return the rows of the mappings whose names have a prefix. A name is stored escaped, after two fixed bytes."""
-    return prefix_span(_MAPPINGS + name_prefix.replace(b"\x01", b"\x01\x02").replace(b"\x00", b"\x01\x01"))
+    return prefix_span(MAPPINGS + name_prefix.replace(b"\x01", b"\x01\x02").replace(b"\x00", b"\x01\x01"))
 
 
 def prefix_span(prefix: bytes) -> Span:
@@ -151,6 +151,8 @@ def prefix_span(prefix: bytes) -> Span:
 
 def _describe(key: bytes) -> str:
     """Name a range key as its user knows it."""
+    if key.startswith((MAPPINGS, ETCD_SPACE)):
+        return name_key(key)
     if key.startswith(USER_SPACE):
         return f"key '{format_key(key[1:])}'"
     if key.startswith(SQL_SPACE):
@@ -170,5 +172,7 @@ def _describe(key: bytes) -> str:
 def _describe_span(start: bytes, end: bytes) -> str:
     if not start.startswith(USER_SPACE) or end == start + b"\x00":
         return _describe(start)
+    if start.startswith(MAPPINGS):
+        return f"all keys from {name_key(start)} to {name_key(end) if end.startswith(USER_SPACE) else 'the end'}"
     last = f"'{format_key(end[1:])}'" if end.startswith(USER_SPACE) else "the end"
     return f"all keys from '{format_key(start[1:])}' to {last}"

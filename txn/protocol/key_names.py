@@ -1,18 +1,20 @@
 """The names that errors give to keys, in the terms in which a program has used them."""
 
-from collections.abc import Callable
+from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE, USER_SPACE
 
-from argosy.ranges.base.keys import COORDINATION_SPACE
-
-# Higher layers add a function for the prefix of their range keys. It gets the rest of a key, and may return "".
-KEY_NAMERS: dict[bytes, Callable[[bytes], str]] = {}
+MAPPINGS = USER_SPACE + b"\xfe\x20"  # argosy/api/mapping/rows.py defines this format, which never changes.
+SHOWN_CHARACTERS_MAX = 300
 
 
 def name_key(range_key: bytes) -> str:
-    """Return a phrase such as `queue 'jobs'`, `key 7 of mapping 'stock'` or `key b'a'`."""
-    for prefix, namer in KEY_NAMERS.items():
-        if range_key.startswith(prefix) and (phrase := namer(range_key.removeprefix(prefix))):
-            return phrase
+    """Return a phrase such as `queue 'jobs'`, `key mapping:stock[7]` or `key b'a'`."""
+    if range_key.startswith(COORDINATION_SPACE) and (phrase := _name_recipe(range_key[1:])):
+        return phrase
+    if range_key.startswith((MAPPINGS, ETCD_SPACE)):
+        from argosy.txn.protocol.key_notation import KeyNotation  # It is slow to import.
+
+        text = KeyNotation().format(range_key)
+        return f"key {text[:SHOWN_CHARACTERS_MAX]}{'...' if text[SHOWN_CHARACTERS_MAX:] else ''}"
     return f"key {range_key[1:]!r}"
 
 
@@ -21,6 +23,3 @@ def _name_recipe(key: bytes) -> str:
     head, end, _ = key.partition(b"\x00")
     kind, _, name = head.decode(errors="replace").partition("/")
     return f"{kind} {name!r}" if end and kind.isalpha() else ""
-
-
-KEY_NAMERS[COORDINATION_SPACE] = _name_recipe

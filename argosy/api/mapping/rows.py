@@ -10,12 +10,10 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.base.interrupts import deferred_errors, is_from_handler, raise_deferred
 from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.config import KEY_BYTES_MAX
-from argosy.ranges.base.keys import USER_SPACE
 from argosy.txn.client.keyspace import check_value
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.config import LARGE_TRANSACTION_BYTES_MAX, LARGE_TRANSACTION_KEYS_MAX
 from argosy.txn.protocol.errors import BadInput, BadType, DecodeError
-from argosy.txn.protocol.key_names import KEY_NAMERS
 from argosy.txn.protocol.mapping_keys import MARKER as MARKER
 from argosy.txn.protocol.mapping_keys import Key, pack, pack_prefix, unpack
 
@@ -148,17 +146,6 @@ class RowFormat:
 
     def _describe(self, key: Key) -> str:
         return f"key {_shorten(repr(key))} of mapping {self.name!r}"
-
-
-def _name_item(packed: bytes) -> str:
-    """Return the name of a row key without its marker, or "" if it is a program's own binary key."""
-    name, terminator, key = packed.partition(b"\x00")
-    with suppress(DecodeError, BadInput):
-        return RowFormat(unpack(name + terminator), "cbor")._describe(unpack(key))
-    return ""
-
-
-KEY_NAMERS[USER_SPACE + MARKER] = _name_item
 
 
 def _pairs(items: Any, named: Mapping[str, Any]) -> Iterator[tuple[Any, Any]]:

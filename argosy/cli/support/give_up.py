@@ -12,7 +12,7 @@ from argosy.node.base.errors import ClusterTooOld
 from argosy.node.protocol.versions import LOST_RANGES_VERSION
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.placement.protocol.lost_ranges import AdminGiveUp, GetLossPlan, LossPlan
-from argosy.sql.storage.key_notation import SqlNotation
+from argosy.sql.storage.key_notation import format_with_ids
 from argosy.txn.protocol.errors import Unavailable
 from argosy.txn.sql_catalog.owners import Owners, read_owners
 
@@ -82,9 +82,9 @@ def _name_data(session: AdminSession, loss: LossPlan) -> list[tuple[int, str]]:
         except Unavailable:  # Offline recovery of the catalog is possible only once all keys have a replica.
             click.echo("warning: the SQL catalog is unavailable, so tables and indexes are not named", err=True)
             owners = Owners()
-    notation = SqlNotation()  # With names, the end of a span would mention a table that loses nothing.
+    # With names, the end of a span would mention a table that loses nothing.
     rules = {each.descriptor: f" (rule for {each.rule})" for each in list_ranges(session.request) if each.rule}
     return [
-        (each.group_id, owners.describe(each.start, each.end, notation.format) + rules.get(each, ""))
+        (each.group_id, owners.describe(each.start, each.end, format_with_ids) + rules.get(each, ""))
         for each in loss.lost
     ]

@@ -10,7 +10,7 @@ See "Recovery from loss of quorum" in `docs/internals/placement.md` for the rule
 `node/storage/recovery.py` applies a plan, and `argosy/cli/recover.py` is the user interface.
 """
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from sortedcontainers import SortedDict
@@ -22,7 +22,7 @@ from argosy.node.protocol.tags import Tag
 from argosy.node.raft.membership import all_members, encode_configuration
 from argosy.node.raft.messages import Configuration, EntryKind, Member
 from argosy.node.storage.recovery import DataDirChange, LogRewrite
-from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
+from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor, format_replicas
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, format_range_key
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.metadata.unsafe_recovery import UnsafeRecoverCluster
@@ -148,12 +148,17 @@ class _Survivor:
     end: bytes | None
 
 
-def make_plan(nodes: Sequence[RecoveryNodeInfo], lost: Collection[int], new_cluster_id: bytes) -> RecoveryPlan:
+def make_plan(
+    nodes: Sequence[RecoveryNodeInfo],
+    lost: Collection[int],
+    new_cluster_id: bytes,
+    format_key: Callable[[bytes], str] = format_range_key,
+) -> RecoveryPlan:
     """Plan the recovery from all surviving nodes, given that the `lost` nodes never return.
 
     Raises `RecoveryPlanError` if there is no safe plan.
     """
-    return _RecoveryPlanner(nodes, lost, new_cluster_id).plan()
+    return _RecoveryPlanner(nodes, lost, new_cluster_id, format_key).plan()
 
 
 class _RecoveryPlanner:
@@ -162,7 +167,14 @@ class _RecoveryPlanner:
     `survivors` contains every group with an initialized surviving replica. Their ends are final after `_assign_spans`.
     """
 
-    def __init__(self, nodes: Sequence[RecoveryNodeInfo], lost: Collection[int], new_cluster_id: bytes) -> None:
+    def __init__(
+        self,
+        nodes: Sequence[RecoveryNodeInfo],
+        lost: Collection[int],
+        new_cluster_id: bytes,
+        format_key: Callable[[bytes], str],
+    ) -> None:
+        self._format_key = format_key
         self._nodes = {each.node: each for each in nodes}
         self._lost = tuple(sorted(lost))
         self._new_cluster_id = new_cluster_id
@@ -253,9 +265,9 @@ class _RecoveryPlanner:
         ]
         for start, end in uncovered_spans(covered):
             holders = [each for each in self._catalog.descriptors if each.start < end and start < each.end]
-            catalog_ranges = "; ".join(str(each) for each in holders)
+            catalog_ranges = "; ".join(f"range {each.group_id} on nodes {format_replicas(each)}" for each in holders)
             raise RecoveryPlanError(
-                f"no surviving node holds the keys [{format_range_key(start)}, {format_range_key(end)}) (the "
+                f"no surviving node holds the keys [{self._format_key(start)}, {self._format_key(end)}) (the "
                 f"placement driver lists: {catalog_ranges or 'nothing'}); add the data directory of a node that does, "
                 "or start the survivors and run `argosy recover give-up`"
             )

@@ -47,7 +47,7 @@ def test_second_conflict_names_the_line_and_the_rival(opener, retries):
     with opener() as db:
         db.run(sell)
     first, second, third = retries()
-    assert "sell" in first and "key ('eu', 7) of mapping 'stock' was changed" in first and "read at" not in first
+    assert "sell" in first and "key mapping:stock[('eu', 7)] was changed" in first and "read at" not in first
     assert line_of(second) == 'tx.mapping("stock").get(("eu", 7))' and "by restock in this process" in second
     assert line_of(third) == 'list(tx.mapping("stock"))' and ".sell in this process" in third
 

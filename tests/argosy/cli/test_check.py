@@ -63,6 +63,7 @@ def test_check_names_the_damaged_range_and_changes_nothing(data):
     assert result.output.startswith("DAMAGED: range 2 (key0300 to ")
     report = json.loads(check(data, "--json").output)
     assert (report["sound"], [each["range"] for each in report["damaged"]]) == (False, [2])
+    assert report["damaged"][0]["start_name"] == "key0300"
     assert (data / "state" / "data.mdb").read_bytes() == before
 
 

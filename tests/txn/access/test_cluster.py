@@ -45,6 +45,8 @@ def test_keys_and_transactions_stay_within_the_prefix(cluster, app):
     with pytest.raises(PermissionDenied, match="user app_writer may not write key 'secret'") as caught:
         app.put("secret", "v")
     assert caught.value.user == "app_writer"
+    with pytest.raises(PermissionDenied, match=r"may not read key mapping:stock\['pear'\]"):
+        app.mapping("stock").get("pear")
     started = cluster.now
     for other in ("aaa", "secret"):  # in the same range, and in another
         with pytest.raises(PermissionDenied):

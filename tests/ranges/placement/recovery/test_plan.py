@@ -284,7 +284,9 @@ def test_uncovered_span_is_refused_and_names_its_last_holders() -> None:
     )
     text = plan_error(pd_node(replica_info(1, end=b"\x10m"), known=catalog(lost_range)))
     assert (
-        "no surviving node holds the keys [m, 0xff:)" in text and "n2 n3" in text and "add the data directory" in text
+        "no surviving node holds the keys [m, 0xff:)" in text
+        and "on nodes 2 3" in text
+        and "add the data directory" in text
     )
 
 

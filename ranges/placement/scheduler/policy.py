@@ -305,9 +305,12 @@ def _distinct_leader(projection: ProjectedView, group_id: int, placement: Placem
     view = projection.cluster_view
     left, right = view.neighbors(group_id)
     rings = (left, right), (view.neighbors(left)[0], view.neighbors(right)[1])
-    near, far = (
-        [projection.planned_leader(each) for each in ring if each and each not in view.unspread] for ring in rings
-    )
+
+    def is_decided(other: int) -> bool:
+        """Return False also for a newer range that is not kept, because its `KeepSplit` may be on its way."""
+        return other not in view.unspread and (0 < other < group_id or other in view.kept)
+
+    near, far = ([projection.planned_leader(each) for each in ring if is_decided(each)] for ring in rings)
     able = [
         node
         for node in sorted(placement.voters, key=projection.leaders.__getitem__)

@@ -407,3 +407,17 @@ def test_balancing_parts_neighbors_without_further_transfers() -> None:
     assert len(harness.run_until_stable()) == 5
     leaders = [harness.cluster_view.stats(each).leader for each in range(1, 9)]
     assert all(leaders[each] != leaders[each + 1] for each in range(7))
+
+
+def test_leaders_of_a_split_are_even_if_its_requests_arrive_in_separate_rounds(monkeypatch) -> None:
+    monkeypatch.setattr("argosy.ranges.placement.scheduler.policy.LEADER_TOLERANCE_PERCENT", 1000)
+    harness = SchedulerHarness(3)
+    view = harness.cluster_view
+    for group_id in range(1, 10):
+        harness.add_range(group_id, 1, 2, 3)
+        view.set_left_neighbor(group_id, group_id - 1)
+    for group_id in range(2, 10):
+        view.set_kept(group_id, True)
+        view.unspread[group_id] = None
+        harness.step()
+    assert [view.stats(each).leader for each in range(1, 10)] == [1, 2, 3] * 3

@@ -1,5 +1,6 @@
 """The commands that show and place ranges: `argosy ranges`, `rules`, `split`, `merge` and `move`."""
 
+from collections.abc import Iterator
 from contextlib import suppress
 
 import click
@@ -172,10 +173,10 @@ def split_command(session: AdminSession, keys: tuple[str, ...], **data: str | No
     """
     range_keys = Selection(**data).keys(session, keys)
     names = list(map(notation_for(session, range_keys).format, range_keys))
-    session.request_all(map(AdminSplit, range_keys))
-    try:  # This comes last, because the transfer of a leadership would delay the next split.
-        session.request_all(KeepSplit(key) for key, name in zip(range_keys, names, strict=True) if space_of(name))
+    try:
+        session.request_all(split_requests(range_keys, names))
     except ClusterTooOld:
+        session.request_all(map(AdminSplit, range_keys))
         click.echo("warning: until the upgrade is finalized, small ranges merge after ten idle minutes", err=True)
     if session.as_json:
         output.print_json({"done": escape_control_chars(f"split at {' '.join(keys or names)}"), "key_names": names})
@@ -355,6 +356,19 @@ def _postgres_defaults(session: AdminSession, change: bool | None) -> bool | Non
         with suppress(Unavailable):
             return driver.run(has_postgres_defaults(connection.core))
     return None
+
+
+def split_requests(keys: list[bytes], names: list[str]) -> Iterator[AdminSplit | KeepSplit]:
+    """Yield the requests for ascending keys. A range is kept as soon as the next split has given it its end.
+
+    Any earlier, the transfer of its leadership would delay that split. Much later, balancing would move it first.
+    """
+    pending: list[KeepSplit] = []
+    for key, name in zip(keys, names, strict=True):
+        yield AdminSplit(key)
+        yield from pending
+        pending = [KeepSplit(key)] if space_of(name) else []
+    yield from pending
 
 
 def merge_range(session: AdminSession, key: str) -> None:

@@ -8,7 +8,10 @@ from click.testing import CliRunner
 
 import argosy
 from argosy.cli import main
+from argosy.cli.ranges import split_requests
+from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.sql.storage import key_owners
+from argosy.txn.placement.messages import KeepSplit
 
 
 @pytest.fixture(scope="module")
@@ -60,6 +63,12 @@ def test_plain_key_is_split_without_being_kept(cli, monkeypatch, key):
     assert cli(f"split {key}") == f"split at {key}\n"
     assert f'"10{key.encode().hex()}"' in cli("ranges --json")
     assert cli(f"merge {key}") == f"merged at {key}\n"
+
+
+def test_each_range_is_kept_right_after_the_split_at_its_end():
+    a, b, c = b"@a", b"@b", b"@c"
+    requests = list(split_requests([a, b, c], ["etcd:a", "etcd:b", "etcd:c"]))
+    assert requests == [AdminSplit(a), AdminSplit(b), KeepSplit(a), AdminSplit(c), KeepSplit(b), KeepSplit(c)]
 
 
 def test_ids_replace_names_while_the_catalog_is_unavailable(cli, monkeypatch):

@@ -39,7 +39,7 @@ def keep_split(router: Router, catalog: ClusterCatalog, key: bytes) -> Coro[Done
     except ArgosyError as error:
         return Refused(f"the range is split, but may merge again, so repeat the command: {error}")
     catalog.cluster_view.set_kept(group_id, True)
-    catalog.cluster_view.unspread[group_id] = None
+    catalog.cluster_view.unspread[group_id] = []
     return Done()
 
 

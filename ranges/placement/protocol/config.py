@@ -61,6 +61,7 @@ PAIRS_COMPARED_MAX = 32  # pairs of nodes or failure domains examined before a s
 FUTILE_COMPARISONS_MAX = 1_000  # After these, a rule searches only where a range of ordinary size could move.
 SOURCES_COMPARED_MAX = 3  # machines of one domain that try to move a replica to another domain
 LEADER_TRANSFERS_MAX = 32
+SPREAD_ATTEMPTS_MAX = 3  # transfers that are tried for one range of a kept split
 LEADER_CANDIDATES = 16  # A transfer compares the neighbors of this many old ranges, and of as many new ones.
 REPLICA_TOLERANCE_PERCENT = 5  # replicas move if two nodes differ by more than this share of the mean
 LEADER_TOLERANCE_PERCENT = 10

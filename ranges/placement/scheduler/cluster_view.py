@@ -70,7 +70,7 @@ class ClusterView:
         self.straddling: dict[int, bytes] = {}  # the ranges that contain a rule's bound, with the key to split at
         self.at_bound: set[int] = set()  # the ranges that start at a rule's bound
         self.kept: set[int] = set()  # the ranges that wait for a load; a merged one stays until its row is deleted
-        self.unspread: dict[int, None] = {}  # those whose leader has yet to be chosen, oldest first
+        self.unspread: dict[int, list[int]] = {}  # those that await a leader, with the leader at each transfer
         self.distant: frozenset[int] = frozenset()  # A change takes effect in `update_nodes`.
         self.better_pd_region = ""  # a region that is nearer to the demand for timestamps (rule FD6)
         self.settled: object = None  # the circumstances of the last round, if it found nothing to do (rule PL5)

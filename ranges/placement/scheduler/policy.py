@@ -22,6 +22,7 @@ from argosy.ranges.placement.protocol.config import (
     OPERATOR_BUDGET,
     PAIRS_COMPARED_MAX,
     SETTLED_SECONDS,
+    SPREAD_ATTEMPTS_MAX,
 )
 from argosy.ranges.placement.scheduler.budget import Budget
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
@@ -285,19 +286,22 @@ def follow_demand(projection: ProjectedView) -> Iterator[Operator]:
 def spread_leaders(projection: ProjectedView) -> Iterator[Operator]:
     """Give each range of a kept split another leader than the ranges around it.
 
-    A range is judged only once, so this converges. The counts alone would tolerate a few more leaders on one node.
+    A range moves only once, so this converges. The counts alone would tolerate a few more leaders on one node.
+    A transfer is repeated if it fails, as it can right after the split.
     """
     view = projection.cluster_view
-    for group_id in list(view.unspread):
+    for group_id, asked in list(view.unspread.items()):
         placement = view.placement(group_id)
         is_reserved = group_id in view.target_placements or group_id in projection.reserved
         if placement is None or not placement.leader or is_reserved:
             continue
-        del view.unspread[group_id]
-        if projection.can_change(placement):
-            node = _distinct_leader(projection, group_id, placement)
-            if node != placement.leader:
-                yield projection.plan_leader(group_id, placement, node)
+        is_done = len(asked) >= SPREAD_ATTEMPTS_MAX or any(each != placement.leader for each in asked)
+        may_move = not is_done and projection.can_change(placement)
+        if may_move and (node := _distinct_leader(projection, group_id, placement)) != placement.leader:
+            asked.append(placement.leader)
+            yield projection.plan_leader(group_id, placement, node)
+        else:
+            del view.unspread[group_id]
 
 
 def _distinct_leader(projection: ProjectedView, group_id: int, placement: Placement) -> int:
@@ -308,7 +312,7 @@ def _distinct_leader(projection: ProjectedView, group_id: int, placement: Placem
 
     def is_decided(other: int) -> bool:
         """Return False also for a newer range that is not kept, because its `KeepSplit` may be on its way."""
-        return other not in view.unspread and (0 < other < group_id or other in view.kept)
+        return view.unspread.get(other) != [] and (0 < other < group_id or other in view.kept)
 
     near, far = ([projection.planned_leader(each) for each in ring if is_decided(each)] for ring in rings)
     able = [

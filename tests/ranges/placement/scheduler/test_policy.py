@@ -418,6 +418,6 @@ def test_leaders_of_a_split_are_even_if_its_requests_arrive_in_separate_rounds(m
         view.set_left_neighbor(group_id, group_id - 1)
     for group_id in range(2, 10):
         view.set_kept(group_id, True)
-        view.unspread[group_id] = None
+        view.unspread[group_id] = []
         harness.step()
     assert [view.stats(each).leader for each in range(1, 10)] == [1, 2, 3] * 3

@@ -11,6 +11,7 @@ from argosy.sql.storage.key_notation import SqlNotation
 from argosy.sql.storage.key_owners import owners_of
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.rows.registry import Lifetime, Row, RowSource
+from argosy.txn.access.privileges import USAGE
 
 
 def _ranges(context: SystemContext) -> Iterator[Row]:
@@ -19,7 +20,11 @@ def _ranges(context: SystemContext) -> Iterator[Row]:
     starts = [each.descriptor.start for each in ranges]
     ends = [each.descriptor.end for each in ranges]
     database = context.backend.database if context.backend.database_id else DEFAULT_NAMES[0]
+    access = context.roles.access
     for table in paced(list(filter(context.may_read, context.objects.tables))):
+        schema = access.schema(context.roles.of_relation(table).schema_id)
+        if context.is_foreign_temporary(table.schema) or not access.allows(schema, USAGE):
+            continue
         for owner in owners_of(database, table.source):
             notation = SqlNotation([owner])
             first, last = owner.prefix, after_prefix(owner.prefix)

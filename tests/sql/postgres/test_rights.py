@@ -57,11 +57,12 @@ def test_view_of_ranges_shows_only_keys_that_the_user_may_read(cluster):  # noqa
     run, router = cluster.database.runner.run, cluster.database.router
     admin = PostgresClient(PostgresEngine(router), run)
     admin("CREATE ROLE ann LOGIN")
-    for name in ("secret", "shared", "filtered"):
+    admin("CREATE SCHEMA closed")
+    for name in ("secret", "shared", "filtered", "closed.t"):
         admin(f"CREATE TABLE {name} (k int PRIMARY KEY)")
         notation = SqlNotation(run(all_owners(cluster.database._core)))
         run(router.call_pd(AdminSplit(notation.parse(f"sql:argosy.{name}(5)")), 10.0))
-    admin("GRANT SELECT ON shared, filtered TO ann; ALTER TABLE filtered ENABLE ROW LEVEL SECURITY")
+    admin("GRANT SELECT ON shared, filtered, closed.t TO ann; ALTER TABLE filtered ENABLE ROW LEVEL SECURITY")
     assert admin("SELECT count(*), count(bytes) FROM pg_argosy_ranges WHERE relid = 'secret'::regclass") == [(2, 2)]
     reader = PostgresClient(PostgresEngine(router), lambda each: run(act_as("sql_reader", each)))
     assert reader("SELECT count(*), count(bytes) FROM pg_argosy_ranges WHERE tablename = 'secret'") == [(2, 0)]

@@ -21,10 +21,10 @@ from argosy.node.base.files import write_atomic
 from argosy.node.base.pinned_path import DataPath, PinnedPath, pinned
 from argosy.node.storage.disk.data_dir import CLUSTER_ID_BYTES, open_stopped_data_dir, store_directories
 from argosy.node.storage.recovery import DataDirChange, apply_data_dir_change, open_stopped_node
-from argosy.ranges.base.keys import format_range_key
 from argosy.ranges.placement.recovery.collect import RecoveryNodeInfo, collect_node_info
 from argosy.ranges.placement.recovery.plan import RecoveryPlan, make_plan
 from argosy.ranges.placement.recovery.quarantine import affected_groups
+from argosy.sql.storage.key_notation import format_with_ids
 
 PRINTED_RANGES_MAX = 50  # Roughly how many ranges are printed. The plan file lists all of them.
 
@@ -137,7 +137,7 @@ def write_plan(data: tuple[str, ...], collected: tuple[str, ...], lost: str, out
     """Make a plan from data directories and collected files, write it to `output`, and print it."""
     nodes = [info for each in data for info in _collect_stores(each)]
     nodes += [info for each in collected for info in _read_file(each, "recover collect", RecoveryNodeInfo)]
-    plan = make_plan(nodes, _parse_node_ids(lost), os.urandom(CLUSTER_ID_BYTES))
+    plan = make_plan(nodes, _parse_node_ids(lost), os.urandom(CLUSTER_ID_BYTES), format_with_ids)
     lines = _format_plan(plan)
     node_ids = [each.node for each in plan.changes]
     _write_file(output, "recover plan", encode(plan), lines, {"lost": plan.lost, "nodes": node_ids})
@@ -219,9 +219,9 @@ def _format_plan(plan: RecoveryPlan) -> list[str]:
     for each in plan.decisions:
         if each.outcome == "kept":
             continue
-        subject = f"range {each.group_id} [{format_range_key(each.start)}, {format_range_key(each.end)})"
-        if each.group_id == 0:
-            subject = "the placement driver"
+        subject = "the placement driver"
+        if each.group_id:
+            subject = f"range {each.group_id} [{format_with_ids(each.start)}, {format_with_ids(each.end)})"
         if each.outcome == "dropped":
             lines.append(f"{subject}: dropped, because newer ranges cover its keys")
             continue

@@ -5,8 +5,8 @@ from typing import Any
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.descriptor import format_replicas
-from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE, format_range_key
-from argosy.ranges.placement.protocol.admin import ListNodes, ListRanges, NodeStatus, RangeStatus
+from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE
+from argosy.ranges.placement.protocol.admin import ListNodes, NodeStatus, RangeStatus
 from argosy.ranges.placement.scheduler.health import format_node_state
 from argosy.ranges.routing.router import Router
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError, shown
@@ -18,13 +18,15 @@ from argosy.sql.parser import ast
 from argosy.sql.statements.reflection.definitions import object_statements
 from argosy.sql.statements.reflection.documents import catalog_row
 from argosy.sql.statements.reflection.objects import Catalog, read_catalog
-from argosy.sql.storage.catalog import Schema, Table, all_tables
+from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import prefix_end, table_prefix
+from argosy.sql.storage.key_notation import SqlNotation
+from argosy.sql.storage.key_owners import find_owners
+from argosy.txn.client.admin import ranges_between
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Unavailable
 
 REQUEST_TIMEOUT_SECONDS = 10.0  # per request to the placement driver
-RANGES_PAGE_SIZE = 256
 
 TEXT, NUMBER = TypeInfo(Type.TEXT, False), TypeInfo(Type.INTEGER, False)
 SHOW_COLUMNS: dict[str, dict[str, TypeInfo]] = {
@@ -52,7 +54,6 @@ SHOW_COLUMNS: dict[str, dict[str, TypeInfo]] = {
         "load": NUMBER,
     },
 }
-PrefixNames = list[tuple[bytes, str]]  # key prefixes of tables and indexes, with their names
 
 
 def execute_show(statement: ast.Show, router: Router, schema: Schema, transaction: KvTransaction) -> Coro[Rows]:
@@ -71,13 +72,13 @@ def execute_show(statement: ast.Show, router: Router, schema: Schema, transactio
         if table is None:
             message = f"table {statement.table.name} does not exist"
             raise SqlError("42P01", message, statement.table.location, UNKNOWN_TABLE_HINT)
-    tables = yield from all_tables(transaction)
     start, end = MIN_KEY, MAX_KEY
     if table is not None:
         start, end = SQL_SPACE + table_prefix(table.storage_id), SQL_SPACE + prefix_end(table_prefix(table.storage_id))
-    ranges = yield from _list_ranges(router, start, end)
-    names = [pair for table in tables for pair in _prefix_names(table)]
-    return [_range_row(each, names) for each in ranges]
+    ranges = yield from ranges_between(transaction.database, start, end)
+    bounds = [key for each in ranges for key in (each.descriptor.start, each.descriptor.end)]
+    notation = SqlNotation((yield from find_owners(router, bounds)))
+    return [_range_row(each, notation) for each in ranges]
 
 
 def _catalog_rows(statement: ast.Show, catalog: Catalog) -> Rows:
@@ -100,16 +101,6 @@ def _request(router: Router, message: object) -> Coro[Any]:
     return reply
 
 
-def _list_ranges(router: Router, start: bytes, end: bytes) -> Coro[list[RangeStatus]]:
-    ranges: list[RangeStatus] = []
-    key: bytes | None = start
-    while key is not None and key < end:
-        page = yield from _request(router, ListRanges(key, RANGES_PAGE_SIZE))
-        ranges += [each for each in page.ranges if each.descriptor.start < end]
-        key = page.resume_key
-    return ranges
-
-
 def _node_row(node: NodeStatus) -> Row:
     labels = " ".join(f"{name}={value}" for name, value in node.labels)
     return (
@@ -123,22 +114,7 @@ def _node_row(node: NodeStatus) -> Row:
     )
 
 
-def _range_row(status: RangeStatus, names: PrefixNames) -> Row:
+def _range_row(status: RangeStatus, notation: SqlNotation) -> Row:
     descriptor = status.descriptor
-    start, end = (_format_key(each, names) for each in (descriptor.start, descriptor.end))
+    start, end = notation.format(descriptor.start), notation.format(descriptor.end)
     return descriptor.group_id, start, end, format_replicas(descriptor), status.leader or None, status.size, status.load
-
-
-def _prefix_names(table: Table) -> PrefixNames:
-    pairs = [(SQL_SPACE + table.prefix, table.name)]
-    pairs += [(SQL_SPACE + table.index_prefix(each), f"{table.name}.{each.name}") for each in table.indexes]
-    return [*pairs, (SQL_SPACE + table_prefix(table.storage_id), table.name)]
-
-
-def _format_key(key: bytes, names: PrefixNames) -> str:
-    """Format a range boundary as a table or index name plus the remaining bytes, or else as `argosy ranges` does."""
-    for prefix, name in names:
-        if key.startswith(prefix):
-            rest = key[len(prefix) :]
-            return shown(f"{name}/0x{rest.hex()}" if rest else name)
-    return format_range_key(key)

@@ -5,18 +5,17 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from argosy.api.arguments import as_bytes, as_span
-from argosy.api.mapping.keys import Key, pack, pack_prefix, unpack
 from argosy.api.mapping.values import CodecChoice, choose_codec
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.interrupts import deferred_errors, is_from_handler, raise_deferred
 from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.config import KEY_BYTES_MAX
-from argosy.ranges.base.keys import USER_SPACE
 from argosy.txn.client.keyspace import check_value
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.config import LARGE_TRANSACTION_BYTES_MAX, LARGE_TRANSACTION_KEYS_MAX
 from argosy.txn.protocol.errors import BadInput, BadType, DecodeError
-from argosy.txn.protocol.key_names import KEY_NAMERS
+from argosy.txn.protocol.mapping_keys import MARKER as MARKER
+from argosy.txn.protocol.mapping_keys import Key, pack, pack_prefix, unpack
 
 if TYPE_CHECKING:  # The defaults keep an annotation without arguments valid. Type checkers bundle this module.
     import typing_extensions
@@ -26,8 +25,6 @@ if TYPE_CHECKING:  # The defaults keep an annotation without arguments valid. Ty
 else:
     K, V = TypeVar("K"), TypeVar("V")
 
-# The first byte of every mapping's prefix. It never occurs in UTF-8, so no text key can collide with a mapping.
-MARKER = b"\xfe"
 NAME_BYTES_MAX = 100
 SHOWN_CHARACTERS_MAX = 200  # of a key or a codec's message, in an error message
 CLEAR_BATCH_KEYS = 1_000  # keys per transaction of `clear(atomic=False)`. The longest keys fit.
@@ -149,17 +146,6 @@ class RowFormat:
 
     def _describe(self, key: Key) -> str:
         return f"key {_shorten(repr(key))} of mapping {self.name!r}"
-
-
-def _name_item(packed: bytes) -> str:
-    """Return the name of a row key without its marker, or "" if it is a program's own binary key."""
-    name, terminator, key = packed.partition(b"\x00")
-    with suppress(DecodeError, BadInput):
-        return RowFormat(unpack(name + terminator), "cbor")._describe(unpack(key))
-    return ""
-
-
-KEY_NAMERS[USER_SPACE + MARKER] = _name_item
 
 
 def _pairs(items: Any, named: Mapping[str, Any]) -> Iterator[tuple[Any, Any]]:

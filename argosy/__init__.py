@@ -91,6 +91,8 @@ if TYPE_CHECKING:
     from argosy.txn.recipes.queue import QueueItem
     from argosy.txn.recipes.queue_inspection import QueueEntry
     from argosy.txn.recipes.registry import ServiceInstance
+    from argosy.txn.tracing.recording import TracedRequest
+    from argosy.txn.tracing.trace import Trace
     from argosy.txn.watch.buffer import Batch, Change
 
     __version__: str
@@ -165,6 +167,8 @@ __all__ = [
     "TableWatch",
     "Tcp",
     "Term",
+    "Trace",
+    "TracedRequest",
     "Transaction",
     "Unavailable",
     "VersionMismatch",
@@ -244,6 +248,8 @@ _FEATURE_EXPORTS = {
     "argosy.txn.recipes.queue": ("QueueItem",),
     "argosy.txn.recipes.queue_inspection": ("QueueEntry",),
     "argosy.txn.recipes.registry": ("ServiceInstance",),
+    "argosy.txn.tracing.recording": ("TracedRequest",),
+    "argosy.txn.tracing.trace": ("Trace",),
 }
 
 if not TYPE_CHECKING:  # A type checker would accept any name if it saw `__getattr__`.

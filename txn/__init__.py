@@ -21,6 +21,7 @@ X, U, Q and M), and argues their correctness.
 - `recipes`: locks, elections, semaphores, barriers, queues and the service registry.
 - `etcd`: the keys, revisions, watches, leases and locks of etcd's API.
 - `activity`: the requests that list and stop the sessions of gateways, and read their statistics.
+- `tracing`: the traces of a program's operations.
 - `access`: the enforcement of roles, changes to users, and passwords.
 - `size_limits`: the sizes of SQL databases, and their limits.
 - `placement`: the prefixes, databases and tables that placement rules name.

@@ -1,7 +1,7 @@
 """The methods of both databases that ask about the cluster itself."""
 
 from collections.abc import Callable, Sequence
-from typing import TypedDict, Unpack
+from typing import TYPE_CHECKING, TypedDict, Unpack
 
 from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.api.cluster_info import (
@@ -17,6 +17,10 @@ from argosy.api.placement import PlacementInfo, find_data, list_rules, remove_ru
 from argosy.api.runners import AsyncRunner, Runner
 from argosy.txn.client.cluster_version import fetch_cluster_version
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.tracing.trace import Trace
+
+if TYPE_CHECKING:
+    from opentelemetry.trace import Tracer
 
 
 class RuleData(TypedDict, total=False):
@@ -34,6 +38,13 @@ class ClusterMethods:
 
     _core: KvDatabase
     _runner: Runner
+
+    def trace(self, name: str = "", *, tracer: "Tracer | None" = None, keys: bool = False) -> Trace:
+        """Record the requests of this thread's calls in a block: `with db.trace() as trace:`.
+
+        With an OpenTelemetry `tracer`, the block becomes a span called `name`. `keys` adds each request's first key.
+        """
+        return Trace(self._core.router, self._runner.run, name, tracer, keys)
 
     def cluster_version(self) -> int:
         """Return the cluster version, which never decreases. An operation of a later one raises `ClusterTooOld`."""
@@ -104,6 +115,13 @@ class AsyncClusterMethods:
 
     _core: KvDatabase
     _runner: AsyncRunner
+
+    def trace(self, name: str = "", *, tracer: "Tracer | None" = None, keys: bool = False) -> Trace:
+        """Record the requests of this task's calls in a block: `with db.trace() as trace:`.
+
+        With an OpenTelemetry `tracer`, the block becomes a span called `name`. `keys` adds each request's first key.
+        """
+        return Trace(self._core.router, self._runner.run, name, tracer, keys)
 
     async def cluster_version(self) -> int:
         """Return the cluster version, as `Database.cluster_version` does."""

@@ -316,6 +316,7 @@ class LocalNode:
             raise _needs_address(directory)
         self._hello = self.store.hello
         self._closers.append(lambda: self._record_conflict(directory))
+        self.store.clock = self.event_loop.clock.now
         self.event_loop.attach(self.store, log_store, state_store)
 
     def _limit_input(self, scale: float) -> None:

@@ -11,6 +11,7 @@ from argosy.api.asynchronous import AsyncDatabase
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.base.errors import NodeError
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
+from argosy.node.protocol.recorder import RECORDERS
 from argosy.runtime.aio.asyncio import AsyncioWaiter
 from argosy.runtime.entry import MEMORY_PATH, simulated_opener
 from argosy.runtime.handles.handle import DatabaseHandle, make_handle
@@ -32,6 +33,8 @@ class ClientRunner:
 
     async def run(self, coroutine: Coro[T]) -> T:
         """Run a coroutine and return its result. After a cancellation, writes already sent may still be applied."""
+        if recorder := RECORDERS.get().get(self.run):
+            coroutine = recorder.follow(coroutine)
         waiter = AsyncioWaiter(asyncio.get_running_loop())
         try:
             await asyncio.sleep(0)  # A real runner also lets other tasks and a cancellation come first.

@@ -13,6 +13,7 @@ from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.node.base.clock import Duration, to_seconds
 from argosy.node.base.coroutine import Coro, Send, Sleep
 from argosy.node.protocol.messages import Done, Refused
+from argosy.node.protocol.recorder import RECORDERS
 from argosy.node.raft.messages import Role
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit, ClusterStatusResponse, GetClusterStatus
@@ -121,6 +122,8 @@ class ReadyCluster:
 
     def run(self, coroutine: Coro[T]) -> T:
         """Advance time until the coroutine finishes, and return its result or raise its exception."""
+        if recorder := RECORDERS.get().get(self.run):
+            coroutine = recorder.follow(coroutine)
         result: list[tuple[T, BaseException | None]] = []
         self.start(coroutine, lambda value, error: result.append((value, error)))
         if not self.advance(CALL_SECONDS_MAX, lambda: bool(result)):

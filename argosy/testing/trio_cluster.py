@@ -13,6 +13,7 @@ import trio.testing
 from trio.lowlevel import enable_ki_protection
 
 from argosy.node.base.coroutine import Coro, Send
+from argosy.node.protocol.recorder import RECORDERS
 from argosy.runtime.aio.trio import TrioFuture
 from argosy.testing.async_cluster import AsyncSimulatedCluster
 from argosy.testing.controls import (
@@ -50,6 +51,8 @@ class TimeDriver:
         Cancellation closes the coroutine, but requests that it has already sent may still take effect.
         """
         await trio.lowlevel.checkpoint_if_cancelled()
+        if recorder := RECORDERS.get().get(self.run):
+            coroutine = recorder.follow(coroutine)
         parked: TrioFuture[T] = TrioFuture()
         self._ready_cluster.start(coroutine, lambda value, error: self._wake(parked, value, error))
         try:

@@ -72,6 +72,7 @@ class Spawn:
     """An instruction to start a coroutine in the background and continue at once."""
 
     coroutine: Coro[Any]
+    is_awaited: bool = False  # The caller needs its result, so it belongs to the caller's trace.
 
 
 class Signal:
@@ -183,6 +184,7 @@ class CoroutineRunner:
         self._sweep_threshold = TIMER_SWEEP_MIN
         self._busy_until: dict[int, float] = {}  # The estimated end of each node's large transfers.
         self._timeout_starts: dict[int, float] = {}  # The start of the timeout, for requests that were queued.
+        self.traced: dict[int, Callable[..., None]] = {}  # The `on_timing` of the traced requests in flight.
         self.on_no_reply: Callable[[int], None] = lambda request_id: None
         self.on_woken: Callable[[int], None] = lambda wait_id: None
         self.on_background_done: DoneCallback = _raise_on_error  # for a coroutine that has no `done` of its own
@@ -307,6 +309,8 @@ class CoroutineRunner:
         row = self._waiting.pop(request_id, None)
         if row is None:
             return
+        if self.traced:
+            self.traced.pop(request_id, None)
         if self._timeout_starts:
             self._timeout_starts.pop(request_id, None)
         if self._timers and self._timers[0][1] == request_id:
@@ -316,6 +320,11 @@ class CoroutineRunner:
             self._on_part_done(waiter, continuation, reply, None)
         else:
             self._resume(waiter, continuation, reply)
+
+    def on_timing(self, request_id: int, timing: object) -> None:
+        """Deliver the `Timing` of a traced request, unless its wait has ended."""
+        if request_id in self.traced:
+            self.traced[request_id](timing)
 
     def on_disconnect(self, node: int) -> None:
         """End all requests in flight to a disconnected node without a reply."""
@@ -394,6 +403,8 @@ class CoroutineRunner:
         except Exception as error:
             del self._waiting[request_id]
             return error
+        if instruction.on_timing is not None:
+            self.traced[request_id] = instruction.on_timing
         return None
 
     def _start_timer(self, seconds: float) -> int:

@@ -1,5 +1,7 @@
 """The instruction that sends a request. mypyc cannot compile it, so it is apart from those in `coroutine.py`."""
 
+from collections.abc import Callable
+
 from argosy.node.base.codec import Dispatchable, FastStruct
 
 
@@ -11,3 +13,4 @@ class Send(FastStruct):
     range_version: int
     message: Dispatchable
     timeout: float
+    on_timing: Callable[..., None] | None = None  # If set, the request is traced, and this may get its `Timing`.

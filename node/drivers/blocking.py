@@ -36,6 +36,7 @@ from argosy.node.base.interrupts import (
 )
 from argosy.node.base.threads import new_thread, own_threads
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
+from argosy.node.protocol.recorder import RECORDERS
 from argosy.node.transport.transport import Transport
 
 # After this long without calls from another thread, a caller writes the log inline, since that delays no other call.
@@ -195,6 +196,8 @@ class BlockingDriver:
         caller = threading.get_ident()
         if caller in own_threads:
             raise NestedCall(OWN_THREAD_MESSAGE)
+        if recorder := RECORDERS.get().get(self.run):
+            coroutine = recorder.follow(coroutine)
         if self._is_green and not green.is_shielded() and not self._is_reentrant():
             return green.call_shielded(partial(self.run, coroutine), cancel_call)
         call = _Call(coroutine, self.loop)
@@ -238,6 +241,8 @@ class BlockingDriver:
         try:
             now = self.loop.clock.now()
             reply = self.loop.try_read(now, instruction) if now < self._next_poll_at else None
+            if reply is not None and (recorder := RECORDERS.get().get(self.run)):
+                recorder.note_local_read(instruction, now, reply)
         except BaseException:
             self._release_lock()
             raise

@@ -9,6 +9,8 @@ access.py          the messages and interfaces of access control
 denials.py         the reply for a lack of permission, or after an internal error
 disk_messages.py   messages about full disks
 scrub_messages.py  messages that verify and compare replicas
+timing.py          the message that reports the time of a traced request
+recorder.py        the recording of a traced operation
 versions.py        the supported wire and cluster versions, and the gate for newer requests
 tags.py            the tags of all message classes
 raft_codec.py      the wire format of Raft messages

@@ -8,12 +8,15 @@ that key. No prefix may be a proper prefix of another.
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from struct import Struct
-from typing import Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from argosy.node.base.codec import Dispatchable, FastStruct
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.footprint import Footprint
 from argosy.node.raft.messages import Configuration
+
+if TYPE_CHECKING:
+    from argosy.node.protocol.recorder import Recorder
 
 BLOCK_ROWS: Final = 128
 CUT_BYTES: Final = 4_400  # of a value that is cut. They hold a header with the longest key.
@@ -133,7 +136,7 @@ class Request(FastStruct):
     `arrived_at` is a time on the node's clock. `ts` is the timestamp fetched for the request after its arrival, or 0.
     If `batch` is set, this object stands for those requests, which share one log entry. `keys_scanned` is the work done
     by a long query. `caller` is set if the reply must pass through access control. `progress` is the state of a query
-    that takes several steps.
+    that takes several steps. `recorder` is set if the request is traced.
     """
 
     conn_id: int
@@ -148,6 +151,7 @@ class Request(FastStruct):
     keys_scanned: int = 0
     caller: Caller | None = None
     progress: Any = None
+    recorder: "Recorder | None" = None
 
 
 class BatchedCommand(Protocol):

@@ -499,6 +499,10 @@ class Tag:
     CREATE_RANGE: Final = 1_065
     CHECK_HISTORY: Final = 1_066
 
+    # node/protocol/timing.py
+    TIMING: Final = 1_110
+    TIMED_REQUEST: Final = 1_111
+
     # txn/requests/pin.py
     PIN_KEY: Final = 588
     PIN: Final = 589

@@ -265,6 +265,8 @@ class Dispatcher(DispatchQueues):
             if self._batched_count < INBOX_REQUESTS_MAX:
                 self.batched.setdefault(request.group_id, []).append(request)
                 self._batched_count += 1
+                if request.recorder is not None:
+                    self._store.log_batcher.time_sync(request.recorder, is_proposed=False)
             else:
                 self._store.reply(request, OVERLOADED)
         else:
@@ -282,6 +284,8 @@ class Dispatcher(DispatchQueues):
             store.reply(request, self.no_replica_reply(request))
             return
         if store.state.is_cold and store.page_waits.hold_request(replica, request):
+            if request.recorder is not None:
+                request.recorder.enter("disk")
             return
         if (
             kind is not None
@@ -289,6 +293,8 @@ class Dispatcher(DispatchQueues):
             and not request.ts
             and (kind == "nearby" or replica.raft.leader_state is not None)
         ):
+            if request.recorder is not None:
+                request.recorder.enter("timestamp")
             self.awaiting_timestamp.append((replica, request))
             return
         store.schedule(replica)
@@ -339,7 +345,8 @@ class Dispatcher(DispatchQueues):
                 store.reply(request, reply)
 
         try:
-            store.start_task(service(request), on_done)
+            task = service(request)
+            store.start_task(task if request.recorder is None else request.recorder.follow(task), on_done)
         except Exception as error:
             on_done(None, error)
 

@@ -15,6 +15,7 @@ from argosy.node.liveness.support import SupportMessage
 from argosy.node.protocol.events import HEARTBEAT, RAFT, REPLIES, REQUESTS, SUPPORT, Frame, FrameKind
 from argosy.node.protocol.raft_codec import RaftRow, RoutedMessage, decode_raft_frame, encode_raft_messages
 from argosy.node.protocol.state_machine import Request
+from argosy.node.protocol.timing import TRACED, Timing
 from argosy.node.protocol.versions import decode_request
 from argosy.node.raft.follower import contradicts_committed
 from argosy.node.raft.leader import on_acknowledged
@@ -100,7 +101,8 @@ def handle_frame(store: "Store", frame: Frame) -> None:
             _handle_raft_messages(store, node, messages)
     elif kind == REPLIES:
         for request_id, reply in decoded:
-            store.coroutines.on_reply(request_id, reply)
+            deliver = store.coroutines.on_timing if type(reply) is Timing else store.coroutines.on_reply
+            deliver(request_id & ~TRACED, reply)
     elif kind == SUPPORT:
         store.liveness.handle_messages(node, decoded)
     else:

@@ -44,9 +44,11 @@ from argosy.node.protocol.events import (
 from argosy.node.protocol.messages import OVERLOADED, Busy, NotLeader
 from argosy.node.protocol.ports import LogStorePort, NodeIdentity, StateStorePort, StoreHooks
 from argosy.node.protocol.raft_codec import encode_raft_messages
+from argosy.node.protocol.recorder import Recorder
 from argosy.node.protocol.requests import CommandRequest, QueryRequest
 from argosy.node.protocol.state_machine import Request
-from argosy.node.protocol.versions import FRAGMENTS_WIRE_VERSION
+from argosy.node.protocol.timing import TRACED
+from argosy.node.protocol.versions import FRAGMENTS_WIRE_VERSION, TRACES_VERSION
 from argosy.node.raft.messages import Entry, Tick
 from argosy.node.raftstore.access import AccessControl
 from argosy.node.raftstore.dispatcher import Dispatcher
@@ -107,6 +109,7 @@ class Store(StoreContext):
         self.on_reply: Callable[[Request, object], None] | None = None
         # Describes the node's gateway processes that do not serve. Heartbeats report them to the placement driver.
         self.gateway_problems: Callable[[], tuple[str, ...]] = tuple
+        self.clock: Callable[[], float] | None = None  # A real node's clock, with which traces see the work in a step.
         self.outbox = Outbox(self._peer_address, rng, hooks.versions)
         self.outbox.is_unused = settings.is_embedded
         self.outbox.on_withheld = self._on_withheld
@@ -400,7 +403,13 @@ class Store(StoreContext):
                 self.reply(request, OVERLOADED)
         else:
             for request in requests:
+                if request.request_id >= TRACED:
+                    self._start_recording(request, request.arrived_at)
                 self.dispatcher.dispatch(request)
+
+    def _start_recording(self, request: Request, since: float) -> None:
+        if request.recorder is None and self.hooks.versions.version >= TRACES_VERSION:
+            request.recorder = Recorder(self.clock or (lambda: self.now), self.identity.node, since)
 
     def _on_connected(self, event: Connected) -> None:
         self.outbox.is_unused = False
@@ -469,6 +478,8 @@ class Store(StoreContext):
 
     def reply(self, request: Request, reply: Dispatchable) -> None:
         """Answer one request."""
+        if request.recorder is not None:
+            self._report_timing(request, request.recorder)
         if request.conn_id == LOCAL_CONNECTION:
             self._resumptions.append((self.coroutines.on_reply, request.request_id, reply))
             return
@@ -501,6 +512,12 @@ class Store(StoreContext):
         else:
             self.outbox.send_reply(request.conn_id, request.request_id, body)
 
+    def _report_timing(self, request: Request, recorder: Recorder) -> None:
+        if request.conn_id == LOCAL_CONNECTION:
+            self.coroutines.on_timing(request.request_id, recorder.report())
+        else:
+            self.outbox.send_reply(request.conn_id, request.request_id, encode(recorder.report()))
+
     def refuse_command(self, request: Request) -> Busy | None:
         """Return the reply to a command for which the disk or the memtables have no room, or None."""
         load = self.state.load()
@@ -530,6 +547,8 @@ class Store(StoreContext):
 
     def await_timestamp(self, replica: Replica, request: Request) -> None:
         """Fetch a timestamp for a request, and then pass it to its replica again."""
+        if request.recorder is not None:
+            request.recorder.enter("timestamp")
         self.dispatcher.awaiting_timestamp.append((replica, request))
 
     def dispatch_to_replica(self, request: Request) -> None:
@@ -573,7 +592,11 @@ class Store(StoreContext):
                     self.now,
                 )
             )
+            if instruction.on_timing is not None:
+                self._start_recording(self._inbox[-1], self.now if self.clock is None else self.clock())
         else:
+            if instruction.on_timing is not None:
+                request_id |= TRACED
             body = encode(instruction.message)
             self.coroutines.record_transfer(node, len(body))
             direct = instruction.message.keeps_order
@@ -584,7 +607,7 @@ class Store(StoreContext):
     def _on_withheld(self, withheld: Withheld) -> None:
         """Answer a request that was not sent. Its sender retries if the cluster version may just have risen."""
         refusal = self.hooks.versions.refusal(withheld.message) or withheld.refusal
-        self._resumptions.append((self.coroutines.on_reply, withheld.row[0], refusal))
+        self._resumptions.append((self.coroutines.on_reply, withheld.row[0] & ~TRACED, refusal))
 
     def send_raft(self, outgoing: Sequence[OutgoingMessages]) -> None:
         """Send the Raft messages of these replicas when this step ends."""

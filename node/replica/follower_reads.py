@@ -80,6 +80,8 @@ class FollowerReads:
         readable = replica.is_follower and self._is_readable(replica)
         if readable and self._try_serve(replica, request, None):
             return
+        if request.recorder is not None:
+            request.recorder.enter("consensus")
         if not replica.is_follower or not replica.raft.leader:
             replica.handle_request(request)
         elif not readable:
@@ -147,6 +149,8 @@ class FollowerReads:
             return True
         if store.keys_scanned >= KEYS_SCANNED_PER_STEP and store.try_defer(request):
             return True
+        if request.recorder is not None:
+            request.recorder.enter("node")
         query: FollowerReadRequest = request.message  # type: ignore[assignment]
         try:
             reply = query.try_answer(replica.machine, request, granted)

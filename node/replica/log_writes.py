@@ -5,12 +5,14 @@ from typing import Final, NamedTuple
 
 from argosy.node.base.config import BATCH_WAIT_SECONDS
 from argosy.node.protocol.events import GroupRecord, LogRecord
+from argosy.node.protocol.recorder import Recorder
 from argosy.node.replica.context import AddressedMessages, OutgoingMessages, StoreContext
 from argosy.node.replica.replica import Replica
 
 # With a lower limit, the replicas of a group would wait for one disk after another. Without a limit, a stalled disk
 # would be given records forever.
 RECORDS_IN_FLIGHT_MAX: Final = 4
+TIMED_SYNCS_MAX: Final = 4_096  # Further traced requests count their consensus as time of the disk.
 SLOW_SYNC_SECONDS: Final = 0.004  # A faster disk is done before the entries of other leaders can arrive.
 GATHER_FRACTION: Final = 0.1  # of a sync, for which a slow disk waits for such entries
 HEALTHY_BYTES_PER_SECOND: Final = 16e6  # A disk that writes this much is busy, and not slow (rule SN1).
@@ -57,6 +59,7 @@ class LogWriteBatcher:
         self._explained_mean = 0.0
         self._excess_seconds = 0.0  # The part of the last sync that further records of it could explain.
         self._unsynced: dict[int, LogRecord] = {}
+        self._timed: dict[Recorder, int] = {}  # The sequence of the record that each traced request waits for.
 
     @property
     def stall_seconds(self) -> float:
@@ -89,6 +92,18 @@ class LogWriteBatcher:
             self._sync_mean = 0.0
         elif not (self._sync_count or self._in_flight or self.batch):
             self.batch.append(GroupRecord(group_id))
+
+    def time_sync(self, recorder: Recorder, is_proposed: bool) -> None:
+        """Count a command's wait for its own record, or for those ahead of it, as disk, and the rest as consensus."""
+        recorder.enter("disk" if is_proposed or self._in_flight else "consensus")
+        if len(self._timed) < TIMED_SYNCS_MAX:
+            self._timed[recorder] = self._next_sequence if is_proposed else self._next_sequence - 1
+
+    def _end_timed_syncs(self, synced_sequence: int) -> None:
+        for recorder in [each for each, sequence in self._timed.items() if sequence <= synced_sequence]:
+            del self._timed[recorder]
+            if recorder.cause == "disk":
+                recorder.enter("consensus")
 
     def reset_stall_timer(self, now: float) -> None:
         """Measure a stall of the log store from `now` on."""
@@ -134,6 +149,8 @@ class LogWriteBatcher:
                         advanced.append(replica)
                     if messages:
                         outgoing.append((replica, messages))
+        if self._timed:
+            self._end_timed_syncs(synced_sequence)
         store.schedule_after_input(synced, advanced)
         if outgoing:
             store.send_raft(outgoing)

@@ -38,6 +38,7 @@ from argosy.node.protocol.state_machine import (
     StopGroup,
     Wait,
 )
+from argosy.node.protocol.timing import wait_cause
 from argosy.node.raft.core import Raft
 from argosy.node.raft.membership import all_members, decode_configuration, node_of
 from argosy.node.raft.messages import (
@@ -205,6 +206,8 @@ class Replica:
     def handle_request(self, request: Request) -> None:
         """Handle a new or retried request. A retried request goes through all checks again (rule L4)."""
         store, raft, self.had_request = self.store, self.raft, True
+        if request.recorder is not None:
+            request.recorder.enter("node")
         if raft.leader_state is None:
             if raft.quiesced or not raft.leader:
                 raft.step(Unquiesce())  # Check whether the group still has a leader (rule Z4).
@@ -224,6 +227,8 @@ class Replica:
             self._read(request)
         else:
             self.pending().queued_reads.append(request)
+            if request.recorder is not None:
+                request.recorder.enter("consensus")
 
     def _handle_command(self, request: Request) -> None:
         store, machine = self.store, self.machine
@@ -252,6 +257,8 @@ class Replica:
                 if outcome.before is not None:
                     pending.unproposed.append(outcome.before)
                 pending.unproposed.append((outcome, request))
+                if request.recorder is not None:
+                    store.log_batcher.time_sync(request.recorder, is_proposed=True)
         elif type(outcome) is Answer:
             store.reply(request, outcome.reply)
         else:
@@ -305,6 +312,8 @@ class Replica:
             self.store.reply(request, OVERLOADED)
             return
         self.parked_count += 1
+        if request.recorder is not None:
+            request.recorder.enter(wait_cause(token))
         pending = self.pending()
         pending.parked.setdefault(token, []).append((request, reply))
         deadline = self.store.now + wait.timeout
@@ -502,6 +511,8 @@ class Replica:
             kind, body = entry.kind, entry.body
             if kind == COMMAND:
                 request = proposed.pop(index, None) if proposed else None
+                if request is not None and request.recorder is not None:
+                    request.recorder.enter("node")
                 applied = machine.apply(body, request)
                 if applied.effects:
                     if applied.previous_state is not None:  # The rows so far must not join another group's batch.

@@ -45,7 +45,7 @@ def _run_for(seconds: float, session: PostgresSession, statement: Coro[T]) -> Co
                 result: T = end.value
                 return result
             outcome = _Outcome()
-            yield Spawn(outcome.perform(instruction))
+            yield Spawn(outcome.perform(instruction), is_awaited=True)
             while not outcome.is_ready.is_set and now() < deadline:
                 yield from Wait(outcome.is_ready, deadline - now())
             if now() >= deadline:

@@ -49,6 +49,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "hpack": ("argosy/gateway/rpc/h2_state.py",),
     "google": ("argosy/gateway/rpc/*", "argosy/gateway/etcd/schema.py"),
     "prometheus_client": ("argosy/gateway/http/metrics.py",),
+    "opentelemetry": ("txn/tracing/*", "argosy/api/cluster_methods.py"),
     "click": COMMAND_LINE,
     "rich": (*COMMAND_LINE, SHELL),
     "prompt_toolkit": (SHELL,),

@@ -38,4 +38,6 @@ def intercept_instruction(instruction: object, interceptor: Interceptor) -> obje
             interceptor(each) if isinstance(each, Send) else intercept(each, interceptor) for each in instruction.parts
         ]
         return Gather(tuple(parts))
-    return Spawn(intercept(instruction.coroutine, interceptor)) if isinstance(instruction, Spawn) else instruction
+    if isinstance(instruction, Spawn):
+        return Spawn(intercept(instruction.coroutine, interceptor), instruction.is_awaited)
+    return instruction

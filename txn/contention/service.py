@@ -176,6 +176,8 @@ class LockService:
         if store.admission.total:
             store.admission.completed.append(request)  # Waiters must not crowd out the holder's requests.
         self.waiting[waiter] = gate
+        if request.recorder is not None:
+            request.recorder.enter("conflict" if waiter.modes == TURN else "lock")
         if not (yield from Wait(waiter.signal, seconds)) and waiter.modes == TURN:
             self._expire()
         self.ranking.record(waiter.key, int(waiter.granted), store.now - joined_at, store.now)

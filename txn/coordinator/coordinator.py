@@ -172,7 +172,7 @@ class TxnCoordinator:
         if txn.keys[-1] > ATTACHMENT_PREFIX and self._versions.version >= LEASE_NAMES_VERSION:
             txn.lease_by_key = leases_named_by(txn.writes)
         if txn.is_small:
-            yield Spawn(self._prewrite_small(txn))
+            yield Spawn(self._prewrite_small(txn), is_awaited=True)
             yield from Wait(txn.can_proceed)
         else:
             yield from self._prewrite_in_batches(txn, txn.writes)

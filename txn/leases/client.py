@@ -175,7 +175,7 @@ class LeaseClient:
             if granted is None:
                 # The grant runs apart from this caller, whose cancellation must not affect the others.
                 granted = self._shared_granted = Signal()
-                yield Spawn(self._grant_shared(granted))
+                yield Spawn(self._grant_shared(granted), is_awaited=True)
             yield from Wait(granted)
         if self._shared is None or self._shared is lease:
             raise self._shared_failure

@@ -86,7 +86,7 @@ class Entry:
     def _remove(self, seconds: float) -> Coro[None]:
         if not self.ended.is_set:
             self.ended.set()
-            yield Spawn(self._delete())
+            yield Spawn(self._delete(), is_awaited=True)
         yield from Wait(self._removed, seconds)
 
     def _delete(self) -> Coro[None]:

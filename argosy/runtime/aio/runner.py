@@ -11,6 +11,7 @@ from argosy.node.base.interrupts import deferred_errors, raise_deferred, uninter
 from argosy.node.base.terminal import escape_control_chars
 from argosy.node.drivers.blocking import FORKED_MESSAGE, Drivable
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
+from argosy.node.protocol.recorder import RECORDERS
 from argosy.runtime.aio.host import Host, Waiter
 
 WRONG_LOOP_MESSAGE = (
@@ -48,6 +49,8 @@ class TaskRunner:
         host = self._host
         if not host.is_current():
             raise RuntimeError(WRONG_LOOP_MESSAGE) if self._loop.stop_reason is None else self.stop_error()
+        if recorder := RECORDERS.get().get(self.run):
+            coroutine = recorder.follow(coroutine)
         waiter = host.waiter()
         try:
             await host.checkpoint()
@@ -77,6 +80,8 @@ class TaskRunner:
         if now >= self._checkpoint_at or not self._host.is_current():
             return None
         reply = self._loop.try_read(now, instruction)
+        if reply is not None and (recorder := RECORDERS.get().get(self.run)):
+            recorder.note_local_read(instruction, now, reply)
         if deferred_errors:
             raise_deferred()
         return reply

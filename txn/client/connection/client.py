@@ -30,6 +30,7 @@ from argosy.node.protocol.events import (
     SendBacklog,
 )
 from argosy.node.protocol.messages import OVERLOADED, Busy, NotLeader
+from argosy.node.protocol.timing import TRACED, Timing
 from argosy.node.protocol.versions import PLANES_VERSION, VersionGate
 from argosy.node.raftstore.inbox import decode_replies
 from argosy.node.raftstore.proxy import RequestRow, wrap_for_proxy
@@ -296,6 +297,8 @@ class Client:
 
     def _send_outgoing(self, now: float, effects: Effects) -> None:
         for conn_id, rows in self._outgoing.items():
+            if traced := self.coroutines.traced:
+                rows = [(row[0] | TRACED, row[1], row[2], row[3]) if row[0] in traced else row for row in rows]
             if len(rows) == 1:
                 effects.sends.append((conn_id, REQUESTS, tuple(rows)))
             else:
@@ -354,7 +357,10 @@ class Client:
         if size >= LARGE_TRANSFER_BYTES:
             self.coroutines.record_transfer(self._node_by_connection.get(conn_id, LOCAL_NODE), size)
         for request_id, reply in replies:
-            self._on_reply(request_id, reply)
+            if type(reply) is Timing:
+                self.coroutines.on_timing(request_id & ~TRACED, reply)
+            else:
+                self._on_reply(request_id & ~TRACED, reply)
 
     def _on_reply(self, request_id: int, reply: Any) -> None:
         waiters = self._timestamp_batches.pop(request_id, None)

@@ -72,7 +72,7 @@ class ReadMeter:
         if isinstance(instruction, Gather):
             return (yield from self._gather(instruction, chain))
         if isinstance(instruction, Spawn):
-            return (yield Spawn(self._run(instruction.coroutine, replace(chain))))
+            return (yield Spawn(self._run(instruction.coroutine, replace(chain)), instruction.is_awaited))
         reply = yield instruction
         if isinstance(instruction, Wait):  # It may have waited for a page that was read ahead.
             chain.length = self.round_trips

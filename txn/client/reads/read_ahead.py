@@ -148,7 +148,7 @@ class ReadAhead:
             size = PROBE_BYTES_MAX if self._probe_rows else self._page_bytes
             page = self._pages[position] = _Page(position, self._next_range(descriptor), size)
             self._in_flight[page] = None
-            yield Spawn(self._fetch(page))
+            yield Spawn(self._fetch(page), is_awaited=True)
 
     def _first_missing(self) -> bytes | None:
         """Return the nearest known position whose page was not requested, if the allowance has room for it."""

@@ -5,8 +5,8 @@ Arguments are validated before the database is opened, so that a mistake creates
 """
 
 import sys
-from collections.abc import Iterable
-from contextlib import suppress
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, nullcontext, suppress
 from math import inf
 from typing import TYPE_CHECKING, Any
 
@@ -100,16 +100,32 @@ def listing_options(command: Command) -> Command:
     return command
 
 
+trace_option = click.option("--trace", is_flag=True, help="Draw the requests and their times on standard error.")
+
+
+@contextmanager
+def _tracing(db: Database, is_wanted: bool) -> Iterator[None]:
+    """Print the trace of a block if that is wanted, also after an error."""
+    trace = db.trace()
+    try:
+        with trace if is_wanted else nullcontext():
+            yield
+    finally:
+        if is_wanted:
+            click.echo(trace, err=True)
+
+
 @click.command("get", cls=KeyCommand)
 @click.argument("key")
 @click.option("--prefix", is_flag=True, help="List all keys that start with KEY, as `argosy scan` does.")
 @click.option("--show-version", is_flag=True, help="Print the key's version on a line before the value.")
+@trace_option
 @listing_options
 @format_options
 @read_only_option
 @target_options(OPEN_DATA_HELP)
 def get_command(
-    target: Target, key: str, prefix: bool, show_version: bool, text: bool, as_json: bool, **listing: Any
+    target: Target, key: str, prefix: bool, show_version: bool, trace: bool, text: bool, as_json: bool, **listing: Any
 ) -> None:
     """Print the value of KEY. The exit status is 1 if the key does not exist.
 
@@ -120,11 +136,11 @@ def get_command(
     if prefix and show_version:
         raise InvalidArgument("--show-version applies to one key; remove --prefix")
     if prefix:
-        _list_rows(target, b"", None, key_bytes, as_json, **listing)
+        _list_rows(target, b"", None, key_bytes, as_json, trace=trace, **listing)
         return
     if any(listing.values()):
         raise InvalidArgument("--limit, --reverse and --keys-only apply to a list of keys; add --prefix")
-    with target.open_database(collect=False) as db:
+    with target.open_database(collect=False) as db, _tracing(db, trace):
         value, version = db.get_versioned(key_bytes) if show_version else (db.get(key_bytes), 0)
     if value is None:
         raise click.ClickException(f"key not found: {notation.format_key(key_bytes)}; `argosy scan` lists the keys")
@@ -148,10 +164,18 @@ def get_command(
 @click.option("--keep-ttl", is_flag=True, default=None, help="Keep the TTL of an existing key.")
 @if_version_option
 @click.option("--show-version", is_flag=True, help="Print the key's new version instead of OK.")
+@trace_option
 @format_options
 @target_options(CREATE_DATA_HELP)
 def put_command(
-    target: Target, key: str, value: str | None, show_version: bool, text: bool, as_json: bool, **settings: Any
+    target: Target,
+    key: str,
+    value: str | None,
+    show_version: bool,
+    trace: bool,
+    text: bool,
+    as_json: bool,
+    **settings: Any,
 ) -> None:
     """Set KEY to VALUE.
 
@@ -171,7 +195,7 @@ def put_command(
             "divide it among several keys"
         )
     options = {name: each for name, each in settings.items() if each is not None}
-    with target.open_database(create=True) as db:
+    with target.open_database(create=True) as db, _tracing(db, trace):
         version = db.put(key_bytes, value_bytes, **options)
     if as_json:
         fields = _version_field(version if show_version else 0)
@@ -428,7 +452,14 @@ def _version_field(version: int) -> dict[str, int]:
 
 
 def _list_rows(
-    target: Target, start: bytes, end: bytes | None, prefix: bytes, as_json: bool, keys_only: bool, **scan: Any
+    target: Target,
+    start: bytes,
+    end: bytes | None,
+    prefix: bytes,
+    as_json: bool,
+    keys_only: bool,
+    trace: bool = False,
+    **scan: Any,
 ) -> None:
     format_value = notation.format_for_terminal if sys.stdout.isatty() else notation.format_value
 
@@ -442,7 +473,7 @@ def _list_rows(
             return notation.format_json(key=key) if keys_only else notation.format_json(key=key, value=value)
         return notation.format_key(key) if keys_only else f"{notation.format_key(key)}\t{format_value(value)}"
 
-    with target.open_database(collect=False) as db:
+    with target.open_database(collect=False) as db, _tracing(db, trace):
         _print_lines(map(format_row, db.scan(start, end, prefix=prefix, **scan)))
     if has_mappings and sys.stderr.isatty():
         click.echo("the keys that start with 0xfe20 belong to mappings, which `argosy mappings` decodes", err=True)

@@ -95,6 +95,11 @@ def _timing(shell: "Shell", argument: str) -> None:
     shell.screen.print_status(f"timing is {'on' if shell.timing else 'off'}")
 
 
+def _trace(shell: "Shell", argument: str) -> None:
+    shell.tracing = _parse_toggle(argument, shell.tracing)
+    shell.screen.print_status(f"tracing is {'on' if shell.tracing else 'off'}")
+
+
 def _expanded(shell: "Shell", argument: str) -> None:
     on = _parse_toggle(argument, shell.mode == "line")
     shell.set_mode("line" if on else shell.unexpanded_mode)
@@ -243,6 +248,7 @@ COMMANDS: dict[str, MetaCommand] = {
     "\\o": MetaCommand("[FILE]", "write results to a file, or to standard output again", _output),
     "\\e": MetaCommand("", "edit the current or last statement, and run it", _edit),
     "\\timing": MetaCommand("[on|off]", "toggle the display of each statement's duration", _timing),
+    ".trace": MetaCommand("[on|off]", "toggle the display of each statement's requests", _trace),
     "\\i": MetaCommand("FILE", "run a script up to its first error", _include),
     "\\?": MetaCommand("", "show this help", _help),
     "\\q": MetaCommand("", "quit", _quit),

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass
 from itertools import chain, islice
 from typing import TYPE_CHECKING, TypeVar
@@ -27,6 +27,7 @@ from argosy.sql.shell.console.progress import lazy_progress
 from argosy.sql.shell.console.splitter import Statement, content_start, is_command
 from argosy.sql.shell.transfer.context import TransferContext
 from argosy.txn.protocol.errors import ArgosyError
+from argosy.txn.tracing.trace import Trace
 
 if TYPE_CHECKING:
     from argosy.sql.postgres.direct import DirectSession
@@ -76,6 +77,8 @@ class Shell:
         self.set_mode(mode or self.mode)
         self.headers: bool | None = None
         self.timing = False
+        self.tracing = False
+        self._runner = runner
         self.last_statement = ""
         self.draft: str | None = None
         self.script_depth = 0
@@ -126,8 +129,9 @@ class Shell:
         `NodeError` and `BrokenPipeError` are raised instead of printed.
         """
         started = self.clock.now()
+        trace = Trace(self.engine.database.router, self._runner.run) if self.tracing else None
         try:
-            with self.canceller.catch_interrupts():
+            with self.canceller.catch_interrupts(), trace or nullcontext():
                 if statement.error is not None:
                     raise statement.error
                 if copy := COPY_KEYWORD.match(statement.text, content_start(statement.text)):
@@ -151,6 +155,8 @@ class Shell:
             self.screen.write_error(prefix + format_error(error, source, statement.line))
             return False
         finally:
+            if trace is not None and trace.requests:
+                self.screen.write_error(f"{trace}\n")
             if self.timing:
                 self.screen.write_error(f"Time: {(self.clock.now() - started) * 1000:.1f} ms\n")
         return True

@@ -182,3 +182,14 @@ def test_unknown_outcome_is_one_line(db, monkeypatch):
 
     monkeypatch.setattr(argosy.Database, "put", fail)
     assert run("put", "k", "v", status=1).output == "Error: commit outcome unknown\n"
+
+
+def test_a_trace_goes_to_standard_error(db):
+    for arguments, printed, status in (
+        (("put", "a", "1"), "OK\n", 0),
+        (("get", "a"), "1", 0),
+        (("get", "a", "--prefix"), "a\t1\n", 0),
+        (("get", "missing"), "", 1),
+    ):
+        result = run(*arguments, "--trace", status=status)
+        assert result.stdout == printed and "% went to " in result.stderr

@@ -116,3 +116,12 @@ def test_current_statement_is_edited_and_stays_at_the_prompt_until_it_is_complet
 ):
     editor(appended)
     assert type_input(shell, f"SELECT 1\r\\e\r{typed}\\q\r") == (f"{result}\n", "")
+
+
+def test_trace_follows_each_statement_while_it_is_on(shell):
+    shell.run_command("CREATE TABLE t (id INTEGER PRIMARY KEY)")
+    shell.run_command(".trace on")
+    drawn = shell.run_command("INSERT INTO t VALUES (1)")
+    assert "commit" in drawn and "% went to " in drawn
+    assert "% went to " in shell.run_command("INSERT INTO t VALUES (1)")  # This one fails.
+    assert "went to" not in shell.run_command(".trace off") + shell.run_command("SELECT * FROM t")

@@ -231,7 +231,7 @@ class Connection:
 
     def _work(self) -> Coro[None]:
         try:
-            yield from self._shared.preemption.wrap(self._backend.process(), self._tracker.observe, self._share)
+            yield from self._shared.preemption.wrap(self._backend.process(), self._tracker, self._share)
             if self._session.state.settings.has_idle_timeout:
                 self._start_idle_timer()
         except Exception as error:

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import copy_context
 from functools import partial
-from typing import Final, NamedTuple, cast
+from typing import Final, NamedTuple, Protocol, cast
 
 from greenlet import getcurrent, greenlet
 
@@ -78,6 +78,18 @@ class GreenletStack(Stack):
         parent = getcurrent().parent
         assert parent is not None, "a statement's greenlet has a parent"
         return cast(Outcome, parent.switch(outcome))
+
+
+class Observer(Protocol):
+    """The hooks of a session's tracker."""
+
+    timed_wait: tuple[float, type | None] | None
+
+    def observe(self, instruction: object) -> object:
+        """Return the instruction to execute."""
+
+    def end_wait(self) -> None:
+        """Note the end of an instruction for which `timed_wait` is set."""
 
 
 class Preemption:
@@ -145,8 +157,8 @@ class Preemption:
                 signal.setitimer(signal.ITIMER_REAL, 0)
             self.turns.charge(share, self._now() - began)
 
-    def wrap(self, coroutine: Coro[None], observe: Callable[[object], object], share: ConnectionShare) -> Coro[None]:
-        """Run a coroutine in its turns, and pass each instruction to `observe`. Closing the result closes it too."""
+    def wrap(self, coroutine: Coro[None], observer: Observer, share: ConnectionShare) -> Coro[None]:
+        """Run a coroutine in its turns, and show each instruction to `observer`. Closing the result closes it too."""
         carrier: greenlet | None = None  # It is set while a step is suspended.
         value: object = None
         error: BaseException | None = None
@@ -176,7 +188,7 @@ class Preemption:
                 if outcome is _FINISHED:
                     return
                 awaited = type(outcome)
-                outcome = observe(outcome)
+                outcome = observer.observe(outcome)
                 try:
                     if type(outcome) is Sleep and not outcome.seconds:
                         is_long = True
@@ -185,6 +197,8 @@ class Preemption:
                         value = yield outcome
                 except Exception as thrown:
                     error = thrown
+                if observer.timed_wait:
+                    observer.end_wait()
         finally:
             if carrier is not None and carrier.dead:  # The step has raised an error.
                 self._running_user = None

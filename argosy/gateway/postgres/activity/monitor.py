@@ -64,11 +64,14 @@ class Monitor:
             found = self._fingerprints[key] = fingerprint(parsed.text)
         return found
 
-    def log_statement(self, portal: Portal, scope: Scope, value_bytes: int, facts: dict[str, str | float]) -> None:
+    def log_statement(
+        self, portal: Portal | None, scope: Scope, value_bytes: int, facts: dict[str, str | float]
+    ) -> None:
         """Log a slow statement. Unless `value_bytes` is 0, it has its literals, and that much of each parameter."""
-        normalized, text = self.fingerprint_of(portal), portal.prepared.parsed.text
+        text = "COMMIT" if portal is None else portal.prepared.parsed.text  # The commit at a Sync has no portal.
+        normalized = fingerprint(text) if portal is None else self.fingerprint_of(portal)
         facts["statement"] = shown_text(text) if value_bytes else normalized.text
-        if value_bytes and portal.values and password_position(text) is None:
+        if value_bytes and portal is not None and portal.values and password_position(text) is None:
             limit = TEXT_BYTES_MAX if value_bytes < 0 else min(value_bytes, TEXT_BYTES_MAX)
             numbered = enumerate(portal.values[:LOGGED_PARAMETERS_MAX], 1)
             facts["parameters"] = ", ".join([f"${number} = {_quoted(each, limit)}" for number, each in numbered])

@@ -3,13 +3,15 @@
 Every statement passes through here, so the hooks only note times and references. `describe` derives the rest.
 """
 
+from math import inf
 from typing import Final
 from weakref import ref
 
 from argosy.gateway.postgres.activity.monitor import Monitor
 from argosy.gateway.postgres.activity.statistics import Entry, Scope
 from argosy.gateway.postgres.activity.texts import TEXT_BYTES_MAX, Fingerprint, shown_text
-from argosy.node.base.coroutine import Gather, Send, Spawn
+from argosy.node.base.coroutine import Gather, Send, Spawn, Wait
+from argosy.node.protocol.timing import kind_name
 from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps
 from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.portals import Portal
@@ -17,6 +19,7 @@ from argosy.sql.postgres.session import PostgresSession
 from argosy.txn.activity.messages import SessionInfo
 from argosy.txn.client.interception import intercept_instruction
 from argosy.txn.contention.lock_messages import process_id_of
+from argosy.txn.protocol.commit_request import CommitRequest
 
 _IDLE_STATES: Final = {"I": "idle", "T": "idle in transaction", "E": "idle in transaction (aborted)"}
 _NOT_FOR_RANGES: Final = (GetTimestamps, GetRoutes)
@@ -28,9 +31,11 @@ class _RequestCounter:
 
     def __init__(self) -> None:
         self.count = 0
+        self.last_kind: type | None = None
 
     def __call__(self, send: Send) -> Send:
         self.count += type(send.message) not in _NOT_FOR_RANGES
+        self.last_kind = type(send.message)
         return send
 
 
@@ -56,6 +61,10 @@ class Tracker:
         self._parts: _RequestCounter | None = None
         self._requests = self._retries_seen = self._transactions_seen = self._finished = self._repeats = 0
         self._is_repeating = False
+        # The start of the present wait, and its class of request. It is noted only while slow statements are logged.
+        self.timed_wait: tuple[float, type | None] | None = None
+        self._waits: dict[type, float] = {}  # the seconds of the running statement, by class of request
+        self._last_waits = self._waits  # the same for the statement that has just ended
         session.locker.on_waited = monitor.lock_waits.observe
         monitor.logins += 1
 
@@ -70,12 +79,25 @@ class Tracker:
     def observe(self, instruction: object) -> object:
         """Count the requests of an instruction that the session has yielded, and return the one to execute."""
         kind = self._awaited = type(instruction)
+        if self._session.state.settings.tracking.slow_seconds != inf and kind in (Send, Gather, Wait):
+            awaited = type(instruction.message) if isinstance(instruction, Send) else None
+            self.timed_wait = self._now(), CommitRequest if self._session.committing else awaited
         if isinstance(instruction, Send):
             self._requests += type(instruction.message) not in _NOT_FOR_RANGES
         elif kind is Gather or kind is Spawn:
             self._parts = self._parts or _RequestCounter()
             return intercept_instruction(instruction, self._parts)
         return instruction
+
+    def end_wait(self) -> None:
+        """Count the `timed_wait`. A wait for parallel requests counts for the kind that was sent last."""
+        assert self.timed_wait is not None, "no wait is being timed"
+        since, kind = self.timed_wait
+        self.timed_wait = None
+        if kind is None and self._parts is not None and not self._session.is_sleeping:
+            kind = self._parts.last_kind
+        if kind is not None:
+            self._waits[kind] = self._waits.get(kind, 0.0) + self._now() - since
 
     def finish(self, portal: Portal, rows_sent: int) -> None:
         """Record a statement that has succeeded, or has sent as many rows as its client wanted."""
@@ -129,11 +151,17 @@ class Tracker:
         """Note that the session is ready for its next query."""
         self._idle_at = self._now()
         if self._requests or self._parts or self._is_repeating:  # The commit at a Sync belongs to no statement.
-            self._end_statement()
+            seconds, requests, retries = self._end_statement()
+            if CommitRequest in self._last_waits and seconds >= self._session.state.settings.tracking.slow_seconds:
+                self._log(None, seconds, rows=0, range_requests=requests, retries=retries)
 
     def _end_statement(self) -> tuple[float, int, int]:
         """Return the seconds, the requests and the retries since the last call or the message's arrival."""
         monitor, usage, since = self._monitor, self._session.usage, self._since
+        if self.timed_wait:  # The statement was cancelled.
+            self.end_wait()
+        self._last_waits = self._waits
+        self._waits = {}
         requests, retries = self._requests, usage.retries - self._retries_seen
         if self._parts is not None:
             requests, self._parts = requests + self._parts.count, None
@@ -150,10 +178,12 @@ class Tracker:
         found = self._fingerprint = self._monitor.fingerprint_of(portal)
         return self._monitor.statements.entries.get((scope.user, scope.database_id, found.query_id))
 
-    def _log(self, portal: Portal, seconds: float, **facts: str | float) -> None:
+    def _log(self, portal: Portal | None, seconds: float, **facts: str | float) -> None:
         session = self._session
         facts |= {"duration_ms": round(seconds * 1e3, 3), "pid": session.backend.process_id}
         facts |= {"user": session.backend.user, "application": session.application_name}
+        waits = sorted(self._last_waits.items(), key=lambda item: -item[1])
+        facts["waits"] = ", ".join([f"{kind_name(kind)} {each * 1e3:.3f} ms" for kind, each in waits])
         self._monitor.log_statement(portal, self.scope, session.state.settings.tracking.value_bytes, facts)
 
     # -- The present state -------------------------------------------------------------------------------------------

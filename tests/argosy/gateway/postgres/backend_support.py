@@ -48,6 +48,8 @@ class Peer:
                 resume, value = coroutine.send, (yield instruction)
             except Exception as error:
                 resume, value = coroutine.throw, error
+            if self.tracker.timed_wait:
+                self.tracker.end_wait()
 
     def __call__(self, *messages):
         self.writes.clear()

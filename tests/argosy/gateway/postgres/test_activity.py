@@ -135,3 +135,15 @@ def test_table_is_bounded_and_keeps_what_is_used(monkeypatch):
     assert table.entries[0, 0, -2].calls == 399 and (0, 0, -1) not in table.entries and table.listing(0).evictions
     table.reset(ResetStatements(None, None, None, False), 9.0)
     assert (table.listing(0).statements, table.listing(0).evictions, table.listing(0).reset_at) == ((), 0, 9.0)
+
+
+def test_slow_statements_have_their_time_by_kind_of_request(peer):
+    peer(query("SET log_min_duration_statement = 0"), query("BEGIN"), query(ADD), query("COMMIT"), query("SELECT 1"))
+    update, commit, select = (each["waits"] for each in peer.lines[-3:])
+    assert "read" in update and "commit" not in update
+    assert (commit, select) == ("commit 1000.000 ms", "")
+    peer(query(ADD))
+    assert "commit" in peer.lines[-1]["waits"]
+    peer(parse(ADD), bind(), execute(), FLUSH)
+    peer(SYNC)
+    assert (peer.lines[-1]["statement"], peer.lines[-1]["waits"]) == ("COMMIT", "commit 1000.000 ms")

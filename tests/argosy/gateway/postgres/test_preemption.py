@@ -7,6 +7,7 @@ import sys
 import threading
 from collections import Counter
 from contextlib import ExitStack, closing
+from types import SimpleNamespace
 
 import pytest
 
@@ -28,7 +29,8 @@ class Core:
         self.runner = CoroutineRunner(lambda *_: None)
 
     def wrap(self, statement, user="app"):
-        return self.preemption.wrap(statement, lambda each: each, self.preemption.turns.new_connection(user))
+        observer = SimpleNamespace(observe=lambda each: each, timed_wait=None)
+        return self.preemption.wrap(statement, observer, self.preemption.turns.new_connection(user))
 
     def start(self, user, name, seconds, instruction):
         def statement():

@@ -48,6 +48,15 @@ def wait_for_ranges(cluster: ProcessCluster, printer: Printer) -> None:
     printer.print_ranges(f"{len(ranges)} ranges, split and balanced automatically", ranges)
 
 
+def trace_transfer(db: argosy.Database, countries: list[str], printer: Printer) -> None:
+    """Print the trace of a transfer between the first and the last account, which lie in different ranges."""
+    source, target = min(countries), max(countries)
+    db.run(accounts.transfer, target, source, 1)  # This refreshes the routes after the splits.
+    with db.trace() as trace:
+        db.run(accounts.transfer, source, target, 1)
+    printer.print_trace(f"traced one transfer from {source} to {target}, across two ranges", trace)
+
+
 def measure_transfers(stats: accounts.TransferStats, printer: Printer) -> float:
     """Return the transfers per second over `TRANSFER_SECONDS`. Also resets the longest pause."""
     committed_before, started = stats.committed, time.monotonic()
@@ -111,6 +120,7 @@ def run_demo(cluster: ProcessCluster, printer: Printer) -> DemoResult:
         printer.print_line(f"started {accounts.CLIENTS} clients that transfer money between {len(countries)} accounts")
         load_seconds = load_airports(db, rows, printer)
         wait_for_ranges(cluster, printer)
+        trace_transfer(db, countries, printer)
         transfers_per_second = measure_transfers(clients.stats, printer)
         killed_node, recovery_seconds = kill_and_replace(cluster, printer)
         pause_seconds = clients.stats.take_longest_pause()

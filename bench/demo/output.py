@@ -9,6 +9,7 @@ from typing import TypeVar
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 from rich.text import Text
 
+from argosy import Trace
 from argosy.bench.demo.range_watcher import RangeHistory
 from argosy.bench.demo.summary import DemoResult, summary_sections
 from argosy.cli.ranges import range_cells
@@ -41,6 +42,11 @@ class Printer:
         """Print a step, unless it repeats the previous one or follows it within `PROGRESS_SECONDS`."""
         if text != self._last_line and time.monotonic() - self._last_printed_at >= PROGRESS_SECONDS:
             self.print_line(text)
+
+    def print_trace(self, title: str, trace: Trace) -> None:
+        """Print a step, and a waterfall below it."""
+        self.print_line(title)
+        self._console.print(Text(f"\n{trace}\n"), soft_wrap=True)
 
     def print_ranges(self, title: str, statuses: Sequence[RangeStatus]) -> None:
         """Print a table of ranges."""

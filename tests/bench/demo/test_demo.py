@@ -4,9 +4,10 @@ import subprocess
 import sys
 import time
 
+import argosy
 from argosy.bench.demo import airports
-from argosy.bench.demo.__main__ import verify
-from argosy.bench.demo.accounts import TransferStats, account_key, transfer
+from argosy.bench.demo.__main__ import trace_transfer, verify
+from argosy.bench.demo.accounts import TransferStats, account_key, open_accounts, transfer
 from argosy.bench.demo.output import Printer
 from argosy.bench.demo.range_watcher import RangeHistory
 from argosy.bench.demo.summary import DemoResult
@@ -132,3 +133,13 @@ def test_demo_command_cleans_up_after_sigterm(tmp_path):
             demo.terminate()
     assert demo.returncode == 130
     assert not list(tmp_path.iterdir())
+
+
+def test_the_traced_transfer_writes_to_two_ranges(capsys):
+    with argosy.open(":memory:") as db:
+        db.split("M")
+        open_accounts(db, ["A", "Z"])
+        trace_transfer(db, ["A", "Z"], Printer())
+    lines = capsys.readouterr().out.splitlines()
+    assert len({each.split()[2] for each in lines if each.startswith("  prewrite")}) == 2
+    assert max(map(len, lines)) <= SCREEN_COLUMNS

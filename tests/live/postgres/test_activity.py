@@ -195,6 +195,7 @@ def test_command_and_log_show_statements_as_text(scene):
     log = (scene.cluster.directory / "n2.log").read_text()
     shown, document = scene.cli("--all", "--statements", 1000).stdout, scene.cli("--json").stdout
     assert "slow statement" in log and "private" not in log and "private" in shown
+    assert "get timestamps" in log
     assert all("[red]" in each and not set(each) & set("\x1b\x9b\u202e") for each in (log, shown, document))
     assert [HOSTILE in each["query"] for each in json.loads(document)["sessions"] if each["pid"] == scene.pid] == [True]
     assert str(scene.pid) in shown and str(scene.pid) not in scene.cli().stdout

@@ -16,6 +16,7 @@ from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.messages import GetTimestamps
 from argosy.runtime import wiring
 from argosy.testing.runner import simulation
+from argosy.testing.sim import cluster as sim_cluster
 from argosy.txn.access.acting import act_as
 from argosy.txn.tracing.waterfall import CAUSES
 from tests.txn.access.support import RULES, change
@@ -136,13 +137,13 @@ def test_held_lock(seconds, locks):
 
     async def main(cluster):
         await cluster.database.put("a", "1")
-        async with argosy.connect("cluster:1") as holder, holder.transaction() as tx:
+        async with cluster.database.transaction() as tx:
             await tx.get("a", for_update=True)
             waiter = asyncio.create_task(wait(cluster.database))
             await asyncio.sleep(seconds)
         return await waiter
 
-    trace = argosy.testing.run(main, seed=1)
+    trace = argosy.testing.run(main, seed=1, library="asyncio")
     assert "another transaction's lock" in trace.summary, str(trace)
 
 
@@ -185,7 +186,7 @@ def test_access_control_applies(cluster):
 
 
 def test_an_older_cluster_shows_the_side_of_the_client(monkeypatch):
-    for module in (simulation, wiring):
+    for module in (simulation, sim_cluster, wiring):
         monkeypatch.setattr(module, "CLUSTER_VERSIONS", VersionRange(1, TRACES_VERSION - 1))
     with argosy.testing.cluster(nodes=1, seed=1) as cluster:
         db = cluster.database

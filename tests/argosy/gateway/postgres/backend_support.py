@@ -1,6 +1,5 @@
 """The helpers that test_backend.py shares with other tests."""
 
-from itertools import count
 from types import SimpleNamespace
 
 import pytest
@@ -25,10 +24,15 @@ class Peer:
         self.db, self.writes, self.internal_errors = db, [], []
         self.session = PostgresSession(engine, "user", "argosy", 1, {})
         self.lines, log = [], SimpleNamespace(info=lambda _, **facts: self.lines.append(facts))
-        self.monitor = Monitor(1, log, map(float, count(1)).__next__, float)
+        self.now = self.wait_seconds = 0.0
+        self.monitor = Monitor(1, log, self._tick, float)
         self.monitor.epoch, self.tracker = float, Tracker(self.monitor, self.session)
         self.backend, self.log_internal_error = Backend(self.session, self, self.tracker), self.internal_errors.append
         self.backend.greeting(bytes(8))
+
+    def _tick(self):
+        self.now += 1
+        return self.now
 
     def send(self, data):
         self.writes.append(bytes(data))
@@ -49,7 +53,9 @@ class Peer:
             except Exception as error:
                 resume, value = coroutine.throw, error
             if self.tracker.timed_wait:
+                self.now += self.wait_seconds - 1  # The two readings around a wait take no time.
                 self.tracker.end_wait()
+                self.now -= 1
 
     def __call__(self, *messages):
         self.writes.clear()

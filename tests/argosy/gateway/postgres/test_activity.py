@@ -138,10 +138,11 @@ def test_table_is_bounded_and_keeps_what_is_used(monkeypatch):
 
 
 def test_slow_statements_have_their_time_by_kind_of_request(peer):
+    peer.wait_seconds = 1.0
     peer(query("SET log_min_duration_statement = 0"), query("BEGIN"), query(ADD), query("COMMIT"), query("SELECT 1"))
     update, commit, select = (each["waits"] for each in peer.lines[-3:])
     assert "read" in update and "commit" not in update
-    assert (commit, select) == ("commit 1000.000 ms", "")
+    assert (commit, select) == ("commit 1000.000 ms", "get timestamps 1000.000 ms")
     peer(query(ADD))
     assert "commit" in peer.lines[-1]["waits"]
     peer(parse(ADD), bind(), execute(), FLUSH)

@@ -205,7 +205,7 @@ class Recorder:
         if failure_cause in ("leader", "routing") or (failure_cause and timing is None):
             return {(failure_cause, request.node): request.seconds}
         if request.plane == "control":
-            return {("timestamp" if "timestamp" in request.kind else "control", request.node): request.seconds}
+            return {("timestamp" if "timestamp" in request.name else "control", request.node): request.seconds}
         if timing is None:
             return {("node" if is_local else "request", request.node): request.seconds}
         shares = defaultdict(float, {(cause, node): seconds for cause, node, seconds in timing.shares})

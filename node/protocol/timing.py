@@ -48,7 +48,7 @@ FAILURES: Final = {
 class TimedRequest(Message, frozen=True, tag=Tag.TIMED_REQUEST):
     """One attempt of a request, as `argosy.TracedRequest` describes it. It has no field that could hold a key."""
 
-    kind: str
+    name: str  # A field called `kind` would let a peer choose how this message is dispatched.
     plane: str
     group_id: UInt
     node: int

@@ -67,7 +67,7 @@ class ClientRecorder(Recorder):
         """Return the kept requests in the order of their start, each followed by those that its node has sent."""
         return [
             TracedRequest(
-                each.kind, each.plane, each.group_id or None, each.node, each.start, each.seconds, each.failure,
+                each.name, each.plane, each.group_id or None, each.node, each.start, each.seconds, each.failure,
                 dict(each.causes), each.depth, None if each.depth else attempt.key,
             )
             for attempt in self.attempts

@@ -17,10 +17,11 @@ from argosy.api.placement import PlacementInfo, find_data, list_rules, remove_ru
 from argosy.api.runners import AsyncRunner, Runner
 from argosy.txn.client.cluster_version import fetch_cluster_version
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.tracing.trace import Trace
 
 if TYPE_CHECKING:
     from opentelemetry.trace import Tracer
+
+    from argosy.txn.tracing.trace import Trace
 
 
 class RuleData(TypedDict, total=False):
@@ -39,11 +40,13 @@ class ClusterMethods:
     _core: KvDatabase
     _runner: Runner
 
-    def trace(self, name: str = "", *, tracer: "Tracer | None" = None, keys: bool = False) -> Trace:
+    def trace(self, name: str = "", *, tracer: "Tracer | None" = None, keys: bool = False) -> "Trace":
         """Record the requests of this thread's calls in a block: `with db.trace() as trace:`.
 
         With an OpenTelemetry `tracer`, the block becomes a span called `name`. `keys` adds each request's first key.
         """
+        from argosy.txn.tracing.trace import Trace
+
         return Trace(self._core.router, self._runner.run, name, tracer, keys)
 
     def cluster_version(self) -> int:
@@ -116,11 +119,13 @@ class AsyncClusterMethods:
     _core: KvDatabase
     _runner: AsyncRunner
 
-    def trace(self, name: str = "", *, tracer: "Tracer | None" = None, keys: bool = False) -> Trace:
+    def trace(self, name: str = "", *, tracer: "Tracer | None" = None, keys: bool = False) -> "Trace":
         """Record the requests of this task's calls in a block: `with db.trace() as trace:`.
 
         With an OpenTelemetry `tracer`, the block becomes a span called `name`. `keys` adds each request's first key.
         """
+        from argosy.txn.tracing.trace import Trace
+
         return Trace(self._core.router, self._runner.run, name, tracer, keys)
 
     async def cluster_version(self) -> int:

@@ -106,12 +106,12 @@ trace_option = click.option("--trace", is_flag=True, help="Draw the requests and
 @contextmanager
 def _tracing(db: Database, is_wanted: bool) -> Iterator[None]:
     """Print the trace of a block if that is wanted, also after an error."""
-    trace = db.trace()
+    trace = db.trace() if is_wanted else None
     try:
-        with trace if is_wanted else nullcontext():
+        with trace or nullcontext():
             yield
     finally:
-        if is_wanted:
+        if trace is not None:
             click.echo(trace, err=True)
 
 

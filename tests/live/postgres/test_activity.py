@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import signal
 import socket
 from concurrent.futures import ThreadPoolExecutor
@@ -191,11 +192,12 @@ def test_statistics_add_up_over_the_nodes(scene):
 
 def test_command_and_log_show_statements_as_text(scene):
     scene.victim.execute("SET log_min_duration_statement = 0")
+    scene.victim.execute("CREATE TABLE logged (id integer PRIMARY KEY)")
     scene.victim.execute(f"SELECT 'private' AS \"{HOSTILE}\"")
     log = (scene.cluster.directory / "n2.log").read_text()
     shown, document = scene.cli("--all", "--statements", 1000).stdout, scene.cli("--json").stdout
     assert "slow statement" in log and "private" not in log and "private" in shown
-    assert "get timestamps" in log
+    assert re.search(r"waits=.*commit [\d.]+ ms", log)
     assert all("[red]" in each and not set(each) & set("\x1b\x9b\u202e") for each in (log, shown, document))
     assert [HOSTILE in each["query"] for each in json.loads(document)["sessions"] if each["pid"] == scene.pid] == [True]
     assert str(scene.pid) in shown and str(scene.pid) not in scene.cli().stdout

@@ -101,8 +101,10 @@ def handle_frame(store: "Store", frame: Frame) -> None:
             _handle_raft_messages(store, node, messages)
     elif kind == REPLIES:
         for request_id, reply in decoded:
-            deliver = store.coroutines.on_timing if type(reply) is Timing else store.coroutines.on_reply
-            deliver(request_id & ~TRACED, reply)
+            if type(reply) is Timing:
+                store.coroutines.on_timing(request_id & ~TRACED, reply)
+            else:
+                store.coroutines.on_reply(request_id & ~TRACED, reply)
     elif kind == SUPPORT:
         store.liveness.handle_messages(node, decoded)
     else:

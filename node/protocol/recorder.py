@@ -5,15 +5,24 @@ from collections.abc import Callable, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass
 from types import MappingProxyType
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from argosy.node.base.codec import replace_fields
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Gather, Send, Sleep, Spawn, Wait
-from argosy.node.protocol.timing import FAILURES, REPORTED_REQUESTS_MAX, UNFINISHED, TimedRequest, Timing, kind_name
+from argosy.node.protocol.timing import (
+    FAILURES,
+    KEY_LOCKED,
+    REPORTED_REQUESTS_MAX,
+    UNFINISHED,
+    TimedRequest,
+    Timing,
+    kind_name,
+)
 
 T = TypeVar("T")
 Shares = dict[tuple[str, int], float]  # seconds, by cause and node
+SLOW_REPLY_SECONDS: Final = 0.1  # A cause that delays a reply this long also explains the timeouts before it.
 # The recorders of the present thread or task. The key is the `run` method of a runner, which its handles share.
 RECORDERS: ContextVar[Mapping[object, "Recorder"]] = ContextVar("recorders", default=MappingProxyType({}))
 
@@ -30,8 +39,9 @@ class Attempt:
 class Recorder:
     """The requests of one operation, and the division of its time into causes.
 
-    1. Each moment is counted once. Without a request in flight, it goes to `cause`. Otherwise it is unassigned until a
-       request ends, which takes at most its own duration and divides that as its node has reported.
+    1. Each moment is counted once. It goes to the program or the coroutine that runs, else to the requests in flight,
+       else to a pause or to `cause`. The time of requests is unassigned until one ends, which takes at most its own
+       duration and divides that as its node has reported.
     2. Only the first requests are kept, but `shares` covers all.
     """
 
@@ -51,38 +61,45 @@ class Recorder:
         self._kept = self._in_flight = 0
         self._unassigned = 0.0
         self._backoff: tuple[str, int] | None = None  # the share of a pause after the last failure
-        self._silent_nodes: dict[int, int] = {}  # by group
+        self._pauses: list[tuple[str, int] | None] = []  # the backoff of each pause in progress, if it has one
+        self._silent_nodes: dict[int, set[int]] = {}  # by group
 
     def enter(self, cause: str) -> None:
         """Count the time from now on for `cause`."""
         self._advance(self.now())
         self.cause = cause
 
-    def _advance(self, now: float, share: tuple[str, int] | None = None) -> None:
+    def _advance(self, now: float, has_worked: bool = False) -> None:
         if self.is_closed:
             return
         if self.started_at is None:
             self.started_at = now
         elapsed = max(0.0, now - self.started_at - self.seconds)
         self.seconds += elapsed
-        if self._in_flight:
+        if has_worked:
+            self.shares[self.working_cause, self.node] += elapsed
+        elif self._in_flight and self.cause != "program":
             self._unassigned += elapsed
-        elif elapsed:
-            self.shares[share or (self.cause, self.node)] += elapsed
+        elif self._pauses and self.cause == self.working_cause:
+            self.shares[next(filter(None, self._pauses), ("wait", self.node))] += elapsed
+        else:
+            self.shares[self.cause, self.node] += elapsed
 
     def close(self) -> None:
         """End the recording. The coroutines that still run are no longer traced."""
         self.is_closed = True
-        self.shares[self.working_cause, self.node] += self._unassigned
+        share = self.working_cause, self.node
         for attempt in self.attempts:
             if attempt.request.failure == UNFINISHED:
                 attempt.request = attempt.request.replace(seconds=self.seconds - attempt.request.start)
+                share = "silence", attempt.request.node
+        self.shares[share] += self._unassigned
 
     def report(self) -> Timing:
         """End the recording on a node, and return its result."""
         self.enter(self.working_cause)
         self.close()
-        shares = tuple((cause, node, seconds) for (cause, node), seconds in self.shares.items())
+        shares = tuple((cause, node, seconds) for (cause, node), seconds in self.shares.items() if seconds)
         requests = tuple(each for attempt in self.attempts for each in (attempt.request, *attempt.inner))
         return Timing(self.node, shares, requests, self.omitted)
 
@@ -95,11 +112,14 @@ class Recorder:
         error: Exception | None = None
         try:
             while True:
+                self._advance(self.now())
                 try:
                     instruction = coroutine.send(value) if error is None else coroutine.throw(error)
                 except StopIteration as end:
                     result: T = end.value
                     return result
+                finally:
+                    self._advance(self.now(), has_worked=True)
                 error = None
                 try:
                     value = yield from self._execute(instruction, coroutine)
@@ -126,12 +146,12 @@ class Recorder:
         return (yield instruction)
 
     def _pause(self, instruction: Sleep | Wait, share: tuple[str, int] | None) -> Coro[object]:
-        self.enter("wait" if self.cause == self.working_cause else self.cause)
+        self._pauses.append(share)
         try:
             return (yield instruction)
         finally:
-            self._advance(self.now(), share)
-            self.cause = self.working_cause
+            self._advance(self.now())
+            self._pauses.remove(share)
 
     def _gather(self, gather: Gather, owner: Coro[object]) -> Coro[object]:
         parts = tuple(self._send(each) if isinstance(each, Send) else self._run(each) for each in gather.parts)
@@ -158,7 +178,10 @@ class Recorder:
     def note_local_read(self, send: Send, sent_at: float, reply: object) -> None:
         """Record a query that an embedded node has answered without a coroutine."""
         if not self.is_closed:
-            self._end(self._begin(send, sent_at), send, reply, None)
+            attempt = self._begin(send, sent_at)
+            outer_cause, self.cause = self.cause, self.working_cause
+            self._end(attempt, send, reply, None)
+            self.cause = outer_cause
 
     def _begin(self, send: Send, now: float) -> Attempt:
         self._advance(now)
@@ -183,6 +206,8 @@ class Recorder:
         self._advance(self.now())
         self._in_flight -= 1
         failure, cause = FAILURES.get(type(reply).__name__, ("", ""))
+        if cause == "conflict" and timing and any(each.failure == KEY_LOCKED for each in timing.requests):
+            cause = "lock"  # A coordinator aborts at a held lock, so the client waits for it between its attempts.
         node = attempt.request.node or (timing.node if timing else 0)
         request = attempt.request.replace(node=node, seconds=self.seconds - attempt.request.start, failure=failure)
         shares = self._divide(request, cause, timing)
@@ -192,7 +217,7 @@ class Recorder:
         total = sum(shares.values())
         for share, seconds in shares.items():
             self.shares[share] += seconds and taken * seconds / total
-        self._note_outcome(request, cause)
+        self._note_outcome(request, cause, shares)
         if timing is not None:
             # Clocks are not compared. The two directions of the network are taken to be equally fast.
             arrival = request.start + max(0.0, request.seconds - sum(each for _, _, each in timing.shares)) / 2
@@ -206,23 +231,29 @@ class Recorder:
             return {(failure_cause, request.node): request.seconds}
         if request.plane == "control":
             return {("timestamp" if "timestamp" in request.name else "control", request.node): request.seconds}
-        if timing is None:
-            return {("node" if is_local else "request", request.node): request.seconds}
-        shares = defaultdict(float, {(cause, node): seconds for cause, node, seconds in timing.shares})
+        if timing is None and not is_local and request.failure != "refused":  # A refusal can precede the recording.
+            return {("request", request.node): request.seconds}
+        shares = defaultdict(float, {(cause, node): each for cause, node, each in (timing.shares if timing else ())})
         rest = max(0.0, request.seconds - sum(shares.values()))
         shares["node" if is_local else "network", request.node] += rest
         return shares
 
-    def _note_outcome(self, request: TimedRequest, failure_cause: str) -> None:
-        """Note the cause of the next pause. A silent node whose range answers elsewhere has lost its leadership."""
+    def _note_outcome(self, request: TimedRequest, failure_cause: str, shares: Shares) -> None:
+        """Note the cause of the next pause, and explain the timeouts at a group that has now answered."""
         if failure_cause:
             self._backoff = failure_cause, request.node
         elif request.group_id != PD_GROUP_ID:
             self._backoff = None
+        if request.group_id == PD_GROUP_ID and request.plane == "data":  # The service of a node has no leader.
+            return
         if failure_cause == "silence":
-            self._silent_nodes.setdefault(request.group_id, request.node)
-        elif not failure_cause and (silent := self._silent_nodes.pop(request.group_id, request.node)) != request.node:
-            self.shares["leader", silent] += self.shares.pop(("silence", silent), 0.0)
+            self._silent_nodes.setdefault(request.group_id, set()).add(request.node)
+        elif not failure_cause:
+            for node in self._silent_nodes.pop(request.group_id, ()):
+                share = max(shares, key=shares.__getitem__) if node == request.node else ("leader", node)
+                if node != request.node or shares[share] >= SLOW_REPLY_SECONDS:
+                    silence = self.shares.pop(("silence", node), 0.0)
+                    self.shares[share] += silence
 
 
 def by_cause(shares: Shares) -> dict[str, float]:

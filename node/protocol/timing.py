@@ -15,6 +15,7 @@ from argosy.node.protocol.versions import TRACES_VERSION
 TRACED: Final = 1 << 60
 REPORTED_REQUESTS_MAX: Final = 32
 UNFINISHED: Final = "unfinished"
+KEY_LOCKED: Final = "key locked"
 
 # The cause of a parked request's wait, by the first part of its token. txn/tracing/waterfall.py describes the causes.
 WAIT_CAUSES: Final = {
@@ -33,8 +34,8 @@ FAILURES: Final = {
     "RangeNotReady": ("range not ready", "routing"),
     "Busy": ("node busy", "busy"),
     "DiskFull": ("disk full", "busy"),
-    "Locked": ("key locked", "lock"),
-    "LockBlocked": ("key locked", "lock"),
+    "Locked": (KEY_LOCKED, "lock"),
+    "LockBlocked": (KEY_LOCKED, "lock"),
     "ReadConflict": ("conflict", "conflict"),
     "TxnAborted": ("aborted", "conflict"),
     "TimestampPushed": ("timestamp pushed", ""),

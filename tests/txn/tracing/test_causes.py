@@ -1,17 +1,20 @@
 """Tests that the trace of a simulated cluster has the right requests, and names the right cause."""
 
 import asyncio
+from contextlib import closing
 
 import pytest
 
 import argosy
 import argosy.testing
 from argosy.node.base.codec import decode, message_tags
-from argosy.node.base.coroutine import Gather, Send
+from argosy.node.base.coroutine import Gather, Send, Sleep
 from argosy.node.protocol.events import REPLIES, REQUESTS
-from argosy.node.protocol.recorder import Recorder
+from argosy.node.protocol.messages import Done, Refused
+from argosy.node.protocol.recorder import Recorder, by_cause
 from argosy.node.protocol.timing import FAILURES, REPORTED_REQUESTS_MAX, TRACED, WAIT_CAUSES, Timing
 from argosy.node.protocol.versions import TRACES_VERSION, VersionRange
+from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.messages import GetTimestamps
 from argosy.runtime import wiring
@@ -106,6 +109,21 @@ def test_slow_disk_behind_the_coordinator(cluster):
     assert "the disk on node 3" in traced(cluster.database, cluster.database.run, transfer).summary
 
 
+def test_a_disk_so_slow_that_requests_time_out(cluster):
+    for node in cluster.nodes:
+        cluster.slow_disk(node, 0.9)
+    trace = traced(cluster.database, cluster.database.put, "a", "1")
+    assert trace.requests[0].failure == "no reply" and "the disk on node 2" in trace.summary
+
+
+def test_a_proxy_passes_on_the_report_of_the_leader(cluster):
+    cluster.partition({"client"}, {2})
+    cluster.database.put("a", "1")
+    cluster.slow_disk(2, 0.1)
+    trace = traced(cluster.database, cluster.database.put, "a", "2")
+    assert path(trace)[-1] == (1, "put", "data", 1, 2) and "the disk on node 2" in trace.summary
+
+
 def test_distant_placement_driver(cluster):
     db = cluster.database
     cluster.slow_link(1, 0.1)
@@ -127,15 +145,21 @@ def test_change_of_leader(cluster, silent):
     assert failed and set(failed) <= {"no reply", "not the leader"} and not last
 
 
+async def write_two_ranges(tx):
+    tx.put("a", "2")
+    tx.put("z", "2")
+
+
 @pytest.mark.parametrize("seconds", [0.2, 3.0])
-@pytest.mark.parametrize("locks", [False, True])
-def test_held_lock(seconds, locks):
+@pytest.mark.parametrize("body", [None, lambda tx: tx.get("a", for_update=True), write_two_ranges])
+def test_held_lock(seconds, body):
     async def wait(db):
         with db.trace() as trace:
-            await (db.run(lambda tx: tx.get("a", for_update=True)) if locks else db.put("a", "2"))
+            await (db.run(body) if body else db.put("a", "2"))
         return trace
 
     async def main(cluster):
+        await cluster.split("m")
         await cluster.database.put("a", "1")
         async with cluster.database.transaction() as tx:
             await tx.get("a", for_update=True)
@@ -204,6 +228,72 @@ async def test_simulation_under_trio():
 
 
 SEND = Send(1, 0, 0, GetTimestamps(1), 1.0)
+SERVICE = Send(2, 0, 0, ProxyRequest(3, 1, 0, b""), 1.0)
+
+
+class Stopwatch:
+    """A recorder of node 9, and its clock."""
+
+    def __init__(self):
+        self.now = 0.0
+        self.recorder = Recorder(lambda: self.now, 9)
+
+    def start(self, instruction, work_seconds=0.0):
+        def work():
+            self.now += work_seconds
+            yield instruction
+
+        call = self.recorder.follow(work())
+        next(call)
+        return call
+
+    def finish(self, call, seconds, reply=None):
+        self.now += seconds
+        with pytest.raises(StopIteration):
+            call.send(reply)
+
+    def causes(self):
+        self.recorder.report()
+        return by_cause(self.recorder.shares)
+
+
+def test_an_unfinished_request_is_not_work():
+    watch = Stopwatch()
+    with closing(watch.start(SEND)):
+        watch.now += 1
+        assert watch.recorder.report().shares == (("silence", 1, 1),)
+
+
+def test_work_beside_a_request_is_not_its_time():
+    watch = Stopwatch()
+    request = watch.start(SEND)
+    watch.finish(watch.start(Sleep(0), work_seconds=5), 0)
+    watch.recorder.enter("program")
+    watch.now += 3
+    watch.recorder.enter("node")
+    watch.finish(request, 1, Done())
+    assert watch.causes() == {"node": 5, "program": 3, "timestamp": 1}
+
+
+def test_a_pause_outlasts_a_parallel_one():
+    watch = Stopwatch()
+    short, long = watch.start(Sleep(1)), watch.start(Sleep(5))
+    watch.finish(short, 1)
+    watch.finish(long, 4)
+    assert watch.causes() == {"wait": 5}
+
+
+def test_a_silent_service_is_no_change_of_leader():
+    watch = Stopwatch()
+    watch.finish(watch.start(SERVICE), 3)
+    watch.finish(watch.start(SEND), 1, Done())
+    assert watch.causes() == {"silence": 3, "timestamp": 1}
+
+
+def test_an_early_refusal_does_not_blame_the_cluster_version():
+    watch = Stopwatch()
+    watch.finish(watch.start(SERVICE), 1, Refused("no"))
+    assert watch.causes() == {"network": 1}
 
 
 def test_a_node_reports_a_bounded_number_of_requests():

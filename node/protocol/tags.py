@@ -502,6 +502,10 @@ class Tag:
     # txn/placement/messages.py
     KEEP_SPLIT: Final = 1_100
 
+    # node/protocol/timing.py
+    TIMING: Final = 1_110
+    TIMED_REQUEST: Final = 1_111
+
     # txn/requests/pin.py
     PIN_KEY: Final = 588
     PIN: Final = 589

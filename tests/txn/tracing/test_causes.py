@@ -164,7 +164,7 @@ def test_held_lock(seconds, body):
         async with cluster.database.transaction() as tx:
             await tx.get("a", for_update=True)
             waiter = asyncio.create_task(wait(cluster.database))
-            await asyncio.sleep(seconds)
+            await cluster.run_for(seconds)
         return await waiter
 
     trace = argosy.testing.run(main, seed=1, library="asyncio")

@@ -40,7 +40,9 @@ def peer(database):
 )
 def test_requests_of_a_repeated_statement(peer, messages, requests):
     answer, instructions = peer(messages), []
-    peer.tracker = SimpleNamespace(observe=lambda instruction: instructions.append(instruction) or instruction)
+    peer.tracker = SimpleNamespace(
+        observe=lambda instruction: instructions.append(instruction) or instruction, timed_wait=None
+    )
     assert peer(messages) == answer
     assert [type(each.message).__name__ for each in instructions if hasattr(each, "message")] == requests
 

@@ -90,6 +90,8 @@ class FailureDetector:
         self._probes[conn_id] = _ProbeSeries(
             now if last is None or missed <= last.missed else last.first_at, now, missed
         )
+        if self._is_one_way(conn_id):  # By the next beat, a request may have timed out and been sent this way again.
+            self.suspects.add(conn_id)
         self.wake_at = min(self.wake_at, now + HEARTBEAT_INTERVAL_SECONDS)
 
     def _is_one_way(self, conn_id: int) -> bool:

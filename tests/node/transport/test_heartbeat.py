@@ -63,6 +63,7 @@ def test_repeated_probes_reveal_one_way_connection_unless_they_queued_up(interva
     for missed in range(PROBE_AFTER, 3 * SUSPECT_AFTER):
         detector.clear(CONN_ID)
         detector.on_probe(CONN_ID, missed, missed * interval)
+    assert detector.suspects == suspects, "it does not wait for the next beat"
     tick(detector, 1)
     assert detector.suspects == suspects
     detector.tick((3 * SUSPECT_AFTER + 2) * HEARTBEAT_INTERVAL_SECONDS)

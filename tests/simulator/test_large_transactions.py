@@ -55,4 +55,7 @@ def test_workload_passes_with_large_transactions_under_faults(workload):
 
 def test_commits_that_race_with_pushes_aborts_and_crashes_stay_atomic():
     counts = sum((run_with_races(seed, 12.0) for seed in range(2)), Counter())
+    for seed in range(2, 10):  # Few commits draw a crash.
+        if not counts["crash"]:
+            counts += run_with_races(seed, 12.0)
     assert counts["abort"] and counts["crash"]

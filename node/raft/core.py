@@ -65,6 +65,7 @@ class Raft:
         "campaign_scheduled",
         "commit",
         "commit_advanced_at",
+        "commit_awaited",
         "configuration",
         "configuration_index",
         "deadline",
@@ -114,6 +115,7 @@ class Raft:
         self.log = RaftLog(base, entries)
         self.commit = min(max(hard_state.commit, applied), self.log.last_index)
         self.commit_advanced_at = lease.NEVER  # The time at which a leader's message last raised `commit`.
+        self.commit_awaited = 0  # A follower read waits for this index, so its commit is not deferred.
         self.applied = self.applying = applied
         self.configuration = configuration
         self.configuration_index = 0

@@ -93,6 +93,8 @@ def _should_defer_commit(raft: "Raft", message: Append) -> bool:
     never deferred, because range merges rely on that (ranges/state/merge.py).
     """
     settings, entries = raft.settings, message.entries
+    if raft.commit < raft.commit_awaited:
+        return False
     if message.commit - raft.commit >= settings.apply_batch_entries_max or len(entries) != 1:
         return False
     if message.commit > message.prev.index or raft.now - raft.commit_advanced_at >= settings.heartbeat_seconds:

@@ -119,6 +119,7 @@ class FollowerReads:
         if self._try_serve_grant(replica, grant):
             return
         self.awaiting_apply.setdefault(replica, []).append(grant)
+        replica.raft.commit_awaited = max(replica.raft.commit_awaited, grant.index)
         # The leader responds with its commit index, which would otherwise wait for its next heartbeat.
         if replica.raft.leader:
             self._store.send_raft([(replica, [(replica.raft.leader, ProbeLeader(replica.raft.term))])])

@@ -136,7 +136,7 @@ def follower_reads(_seed):
     follower = load.await_backlog()
     load._router.nearest_node = lambda *_: follower
     reader = load._client.open_core(nearest=True)
-    for _ in range(5):
+    for _ in range(20):
         started = load.world.now
         load._run(reader.get(load.keys(3)[0]))
         assert load.world.now - started < 0.015

@@ -46,7 +46,7 @@ class FakeFollower:
 
     def __init__(self, lagging_range: "LaggingRange") -> None:
         self.group_id, self.machine, self.range = lagging_range.group_id, lagging_range.follower, lagging_range
-        self.raft = SimpleNamespace(applied=lagging_range.applied, leader=1, term=1)
+        self.raft = SimpleNamespace(applied=lagging_range.applied, commit_awaited=0, leader=1, term=1)
 
     def node_of(self, replica_id: int) -> int:
         return replica_id

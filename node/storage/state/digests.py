@@ -10,8 +10,8 @@ Segments are independent of ranges, and each node has its own. Splitting or merg
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import accumulate, compress, cycle, islice
-from operator import add, itemgetter, lt
+from itertools import accumulate, compress, cycle, islice, repeat
+from operator import add, itemgetter, lt, not_
 from struct import Struct, unpack
 from typing import Any, Final, NamedTuple, cast
 from zlib import crc32
@@ -164,12 +164,12 @@ def find_segment(cursor: Any, key: bytes, path: str | DataPath) -> DigestSegment
 class DigestingRowWriter:
     """Changes rows and their digests together, within one LMDB transaction. Methods raise `CorruptionError`.
 
-    LMDB leaves its pages half full when rows are inserted in order before another row. With `fill_pages`, a run is
-    written in two interleaved passes, which fills five sixths of each page.
+    LMDB leaves its pages half full when rows are inserted in order before another row. Such a run is written in
+    two interleaved passes, which fills five sixths of each page.
     """
 
-    def __init__(self, trees: StateTrees, transaction: Any, fill_pages: bool = False) -> None:
-        self._path, self._fill_pages = trees.path, fill_pages
+    def __init__(self, trees: StateTrees, transaction: Any) -> None:
+        self._path = trees.path
         self._metadata = transaction.cursor(db=trees.metadata)
         self._lmdb_cursors = transaction.cursor(db=trees.rows), transaction.cursor(db=trees.digests)
         self._choose_cursors(self._metadata.set_key(LONG_KEYS_KEY))
@@ -238,17 +238,22 @@ class DigestingRowWriter:
             segment = find_segment(self._digests, keys[first], self._path)
             last = max(bisect_left(keys, segment.end, first), first + RUN_ROWS_MIN)
             run_keys, run_rows = keys[first:last], rows[first:last]
-            if run_keys[-1] < segment.end and None not in run_rows:
-                self._write_run(segment, run_keys, cast(Sequence[bytes], run_rows))
-            else:
+            deletions = run_rows.count(None)
+            if run_keys[-1] >= segment.end or len(run_rows) - deletions < RUN_ROWS_MIN:
                 self._write_each(zip(run_keys, run_rows, strict=True))
+            elif deletions:  # Each version that a large transaction writes comes with the deletion of its intent.
+                self._write_each(zip(compress(run_keys, map(not_, run_rows)), repeat(None)))
+                segment = find_segment(self._digests, keys[first], self._path)
+                self._write_run(segment, list(compress(run_keys, run_rows)), list(filter(None, run_rows)))
+            else:
+                self._write_run(segment, run_keys, cast(Sequence[bytes], run_rows))
             first = last
         self._write_each(zip(keys[first:], rows[first:], strict=True))
 
     def _write_run(self, segment: DigestSegment, keys: Sequence[bytes], rows: Sequence[bytes]) -> None:
         """Store rows in one segment, and replace it by half-full ones. Its old rows are verified first."""
         old_keys, old_rows = self._verified_segment(segment)
-        if self._fill_pages:
+        if self._rows.set_range(keys[0]):
             for selected in ((1, 0, 1, 0, 1), (0, 1, 0, 1, 0)):
                 self._rows.putmulti(compress(zip(keys, rows, strict=True), cycle(selected)))
         else:

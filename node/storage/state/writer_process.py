@@ -327,7 +327,7 @@ class StateCommitter:
         (sequence, group_id, index, replica_state, first, last, tombstones, _), chunks = self._restoring
         with self._environment.begin(write=True) as transaction:
             # All pages of the range stay in memory until the commit.
-            writer = DigestingRowWriter(self.trees, transaction, fill_pages=True)
+            writer = DigestingRowWriter(self.trees, transaction)
             writer.clear(first, last)
             for chunk in chunks:
                 lengths, keys, values = decode_chunk(chunk, first, last)

@@ -24,7 +24,7 @@ from argosy.node.drivers.event_loop import CLOSED_MESSAGE, EventLoop
 from argosy.node.protocol.events import Hello, PeerRole, StateFlushed
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.ports import HousekeepingPort, NodeIdentity
-from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, COMPRESSION_VERSION, VersionGate
 from argosy.node.storage.compaction import try_compact_log
 from argosy.node.storage.disk.data_dir import (
     CLUSTER_ID_BYTES,
@@ -37,7 +37,7 @@ from argosy.node.storage.disk.data_dir import (
 from argosy.node.storage.integrity.repair import repair_or_upgrade
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.state.local_writers import InlineWriter, NoWriter
-from argosy.node.storage.state.store import open_state_store
+from argosy.node.storage.state.store import StateStore, open_state_store
 from argosy.node.storage.state.writer_client import WriterClient
 from argosy.node.transport.address import format_address, is_wildcard, parse_address, parse_address_list
 from argosy.node.transport.handshake import foreign_node_message
@@ -128,8 +128,17 @@ def _writer_class(options: NodeOptions, settings: NodeSettings) -> type[WriterCl
     return InlineWriter if settings.is_embedded and options.listen is None else WriterClient
 
 
-def _version_gate(stored: StoredIdentity, directory: DataDir) -> VersionGate:
-    return VersionGate(CLUSTER_VERSIONS, stored.cluster_version, stored.promised_version, directory.save_versions)
+def _version_gate(stored: StoredIdentity, directory: DataDir, state_store: StateStore) -> VersionGate:
+    """Return the node's gate, and let the state store compress as soon as the stored cluster version allows it."""
+
+    def save(version: int, promised: int) -> bool:
+        is_saved = directory.save_versions(version, promised)
+        if is_saved:
+            state_store.may_compress = version >= COMPRESSION_VERSION
+        return is_saved
+
+    state_store.may_compress = stored.cluster_version >= COMPRESSION_VERSION
+    return VersionGate(CLUSTER_VERSIONS, stored.cluster_version, stored.promised_version, save)
 
 
 def _knows_peers(stored: StoredIdentity) -> bool:
@@ -304,7 +313,7 @@ class LocalNode:
             Retention(KEEP_EVERYTHING_SECONDS) if options.read_only else options.retention,
             cold_seconds=inf if options.read_only else MERGE_IDLE_SECONDS,  # A merge stalls reads until it is durable.
             busy_seconds=lambda: self.event_loop.busy_seconds,
-            versions=_version_gate(stored, directory),
+            versions=_version_gate(stored, directory, state_store),
         )
         if settings.memory_scale < 1:
             self._limit_input(settings.memory_scale)

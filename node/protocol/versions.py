@@ -44,6 +44,7 @@ LOST_RANGES_VERSION: Final = 16  # the one in which a lost range can be given up
 SYNC_TIMES_VERSION: Final = 16  # the one whose heartbeats report a sync time both with and without its bytes
 PROBES_VERSION: Final = 16  # the one whose ranges answer probes
 SEQUENCE_DATA_VERSION: Final = 16  # the one that has `pg_get_sequence_data`
+COMPRESSION_VERSION: Final = 16  # the one whose nodes compress large rows and snapshots
 LEASED_WRITES_VERSION: Final = 15  # the one in which a single command puts an etcd key with a lease
 RULES_VERSION: Final = 15  # the one that has placement rules
 DAY_FIRST_VERSION: Final = 15  # the one that has DateStyle DMY and `parse_ident`

@@ -41,6 +41,7 @@ from argosy.node.replica.replica import Replica
 from argosy.node.replica.snapshot_pacing import BURST_BYTES_MIN, FIRST_BURST_BYTES, Bursts, decode_position
 from argosy.node.storage.disk.space import disk_monitor_of
 from argosy.node.storage.state.chunk_file import ChunkFile
+from argosy.node.storage.state.compressed_chunks import plain_chunk_size
 
 
 class _Lane(NamedTuple):
@@ -75,7 +76,7 @@ class _IncomingSnapshot:
     last_chunk_at: float  # The arrival time of the latest chunk.
     chunks: list[bytes] | ChunkFile
     replica_state: bytes = b""
-    size: int = 0  # The bytes in `chunks`.
+    size: int = 0  # The plain bytes in `chunks`.
     partial: bytearray = field(default_factory=bytearray)  # The pieces of the next chunk.
 
 
@@ -175,7 +176,7 @@ class SnapshotManager:
         if room is None or outgoing.replica.group_id == PD_GROUP_ID:
             return False
         for position in range(len(export.chunks)):
-            room -= len(export.chunks[position])
+            room -= plain_chunk_size(export.chunks[position])
             if room < 0:
                 return True
             yield Sleep(0.0)  # Each chunk is read from a file.
@@ -305,11 +306,12 @@ class SnapshotManager:
         if position == -1 - len(incoming.chunks):
             incoming.replica_state = chunk
         elif (place.chunk, place.offset) == (len(incoming.chunks), len(incoming.partial)):
-            incoming.size += len(chunk)
             if place.has_more:
                 incoming.partial += chunk
             else:
-                incoming.chunks.append(b"".join((incoming.partial, chunk)) if incoming.partial else chunk)
+                whole = b"".join((incoming.partial, chunk)) if incoming.partial else chunk
+                incoming.size += plain_chunk_size(whole)
+                incoming.chunks.append(whole)
                 incoming.partial.clear()
 
     def _expire_incoming(self, group_id: int, incoming: _IncomingSnapshot) -> Coro[None]:

@@ -18,10 +18,11 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/storage/state/format.py",
         "node/storage/state/writer_process.py",
         "bench/scenarios/local/embedded.py",
+        "bench/scenarios/local/space.py",
     ),
     "cbor2": ("node/base/codec.py",),
-    "backports": ("argosy/backup/blocks.py",),
-    "compression": ("argosy/backup/blocks.py",),
+    "backports": ("argosy/backup/blocks.py", "node/base/compression.py"),
+    "compression": ("argosy/backup/blocks.py", "node/base/compression.py"),
     "msgspec": (
         "node/base/codec.py",
         "argosy/backup/manifest.py",

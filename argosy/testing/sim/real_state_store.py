@@ -150,6 +150,7 @@ class RealStateStore(CheckedStateStore):
         self._rng = rng
         self._counts = counts
         self._real = GatedStateStore(path, disk)
+        self._real.may_compress = node % 2 == 1  # Replicas must agree whichever rows they have compressed.
         try:
             self._compare_with_disk()
         except BaseException:

@@ -13,6 +13,7 @@ from argosy.node.base.spans import SpanSet
 from argosy.node.storage.disk.integrity import ID_KEY, read_environment_id
 from argosy.node.storage.disk.lmdb_btree import KEYS_END, TreeReader
 from argosy.node.storage.disk.lmdb_pages import CorruptPageError, check_pages
+from argosy.node.storage.state.compressed_rows import decompress_row
 from argosy.node.storage.state.digests import EMPTY_DIGEST, KEY_PREFIX, Digest, compute_digest, decode_digest
 from argosy.node.storage.state.format import (
     CRC_RESIDUE,
@@ -154,7 +155,7 @@ class SurvivingRows:
         for row in self._candidates():
             if row is None or row[0] < after:
                 missing = True
-            elif crc32(row[1], crc32(row[0])) != CRC_RESIDUE:
+            elif crc32(row[1], crc32(row[0])) != CRC_RESIDUE and decompress_row(*row) is None:
                 missing = True
                 self.rejected.append(row[0])
             else:

@@ -14,7 +14,9 @@ kind and version).
 - `snapshot_export`: copies a span into chunks for a Raft snapshot.
 - `export_client`: the socket to the child process that does so for large spans.
 - `chunk_file`: the chunks of a snapshot in a temporary file.
+- `compressed_chunks`: the compressed form of such a chunk.
 - `format`: the LMDB trees and the encoding of a row.
+- `compressed_rows`: the form of a large row that compression has made smaller.
 - `long_keys`: stores the keys that are too long for LMDB, and presents them in order.
 - `cut_rows`: the start and the size of a large row, without the rest of it.
 - `digests`: the per-segment digests that reveal missing rows.

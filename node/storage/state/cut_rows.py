@@ -9,7 +9,15 @@ from zlib import crc32
 
 from argosy.node.base.pinned_path import DataPath
 from argosy.node.protocol.state_machine import CUT_BYTES
+from argosy.node.storage.disk.lmdb_pages import BIG_DATA
 from argosy.node.storage.disk.lmdb_search import SEARCH_ERRORS, TreeSearch, node_header
+from argosy.node.storage.state.compressed_rows import (
+    COMPRESSED_HEADER,
+    COMPRESSED_MARK,
+    HEAD_BYTES,
+    HEADED_ROW_BYTES_MIN,
+    plain_size,
+)
 from argosy.node.storage.state.digests import find_segment
 from argosy.node.storage.state.format import CHECKSUM_BYTES, ROWS_TREE, encode_row
 from argosy.node.storage.state.long_keys import LongKeyCursor, entry_keys
@@ -31,13 +39,19 @@ def read_cut_row(search: TreeSearch, key: bytes) -> CutRow | None:
     try:
         page = search.raw_page(next(search.leaves_from(search.tree(ROWS_TREE), entry))[0])
         offset = page.offsets[page.slot_from(entry)]
-        size = node_header(page.data, offset)[0]
-        if size < CUT_ROW_BYTES_MIN or page.key(offset) != entry:
+        size, flags, _ = node_header(page.data, offset)
+        if size < HEAD_BYTES or flags != BIG_DATA or page.key(offset) != entry:
             return None
-        start = search.read_value_start(page.data, offset, 1 + CUT_BYTES)
+        start = search.read_value_start(page.data, offset, COMPRESSED_HEADER.size + 1 + CUT_BYTES)
     except SEARCH_ERRORS:
         return None
-    return CutRow(encode_row(key, start[0], start[1:]), size - 1 - CHECKSUM_BYTES)
+    size_min = CUT_ROW_BYTES_MIN
+    if start >= COMPRESSED_MARK:
+        size, size_min = plain_size(start), HEADED_ROW_BYTES_MIN
+        start = start[COMPRESSED_HEADER.size :]
+    if size < size_min or start >= COMPRESSED_MARK:
+        return None
+    return CutRow(encode_row(key, start[0], start[1 : 1 + CUT_BYTES]), size - 1 - CHECKSUM_BYTES)
 
 
 def is_key_intact(rows: LongKeyCursor, digests: LongKeyCursor, key: bytes, path: DataPath) -> bool:

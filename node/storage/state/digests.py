@@ -6,6 +6,7 @@ under its first key. The writer adjusts a digest by the rows that it adds and re
 never recomputes one from the stored rows without comparing first, so later writes cannot hide damage.
 
 Segments are independent of ranges, and each node has its own. Splitting or merging a range changes no digest.
+A compressed row counts in its plain form, because replicas differ in which rows they have compressed.
 """
 
 from bisect import bisect_left, bisect_right
@@ -19,16 +20,27 @@ from zlib import crc32
 from argosy.node.base.pinned_path import DataPath
 from argosy.node.base.spans import shortest_separator
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
+from argosy.node.storage.state.compressed_rows import (
+    COMPRESSED_MARK,
+    COMPRESSED_RESIDUE,
+    has_compressed,
+    headed_savings,
+    plain_checksum,
+    plain_size,
+)
 from argosy.node.storage.state.format import (
     CHECKSUM_BYTES,
     CRC_RESIDUE,
     LONG_KEYS_KEY,
+    SAVINGS_KEY,
     StateTrees,
     check_rows,
     checksum_error,
     corruption_error,
     decode_row,
     encode_row,
+    expand_row,
+    plain_row,
 )
 from argosy.node.storage.state.long_keys import MARKER_BYTES, NODES_START, LongKeyCursor
 
@@ -79,7 +91,7 @@ def compute_digest(rows: Iterable[tuple[bytes, bytes]], path: str | DataPath) ->
     for key, stored in rows:
         key_checksum = crc32(key)
         if crc32(stored, key_checksum) != CRC_RESIDUE:
-            raise checksum_error(path, key)
+            stored = expand_row(key, stored, path)
         count += 1
         size += len(key) + len(stored)
         checksums += int.from_bytes(stored[-CHECKSUM_BYTES:], "little")
@@ -89,8 +101,12 @@ def compute_digest(rows: Iterable[tuple[bytes, bytes]], path: str | DataPath) ->
 
 def digest_of_columns(keys: Sequence[bytes], rows: Sequence[bytes]) -> Digest:
     """Return the digest of stored rows whose checksums are known to be right."""
-    checksums = unpack(f"<{len(rows)}I", b"".join(map(_stored_checksum, rows)))
-    return Digest(len(rows), sum(map(len, keys)) + sum(map(len, rows)), sum(checksums), sum(map(crc32, keys)))
+    is_mixed = has_compressed(rows)
+    checksums = unpack(
+        f"<{len(rows)}I", b"".join(map(plain_checksum, rows) if is_mixed else map(_stored_checksum, rows))
+    )
+    size = sum(map(plain_size, rows) if is_mixed else map(len, rows))
+    return Digest(len(rows), sum(map(len, keys)) + size, sum(checksums), sum(map(crc32, keys)))
 
 
 def check_digest(segment: DigestSegment, actual: Digest, path: str | DataPath) -> None:
@@ -128,7 +144,7 @@ def split_into_segments(
             yield start, compute_digest(run, path)
             start, run, size = _segment_start(run[-1][0], row[0]), [], 0
         run.append(row)
-        size += len(row[0]) + len(row[1])
+        size += len(row[0]) + plain_size(row[1])
     yield start, compute_digest(run, path)
 
 
@@ -138,7 +154,8 @@ def _segment_start(previous: bytes, key: bytes) -> bytes:
 
 def _half_full_runs(keys: Sequence[bytes], rows: Sequence[bytes]) -> Iterator[slice]:
     """Divide ascending rows by the limits of `split_into_segments`."""
-    offsets, first = [0, *accumulate(map(add, map(len, keys), map(len, rows)))], 0
+    sizes = map(plain_size, rows) if has_compressed(rows) else map(len, rows)
+    offsets, first = [0, *accumulate(map(add, map(len, keys), sizes))], 0
     while first < len(keys):
         last = min(first + SEGMENT_ROWS_MAX // 2, bisect_left(offsets, offsets[first] + SEGMENT_BYTES_MAX // 2, first))
         yield slice(first, last)
@@ -214,21 +231,37 @@ class DigestingRowWriter:
             else:
                 old = replace(key, stored)
                 count += 1
-                size += len(key) + len(stored)
-                checksums += from_bytes(stored[-CHECKSUM_BYTES:], "little")
                 keys += key_checksum
+                if stored < COMPRESSED_MARK:
+                    size += len(key) + len(stored)
+                    checksums += from_bytes(stored[-CHECKSUM_BYTES:], "little")
+                else:
+                    size += len(key) + plain_size(stored)
+                    checksums += from_bytes(plain_checksum(stored), "little")
+                    self._add_savings(headed_savings((stored,)))
             if old is not None:
-                # It may be another key's row, whose loss would go unnoticed.
-                if crc32(old, key_checksum) != CRC_RESIDUE:
+                residue = crc32(old, key_checksum)
+                if residue == CRC_RESIDUE:
+                    size -= len(key) + len(old)
+                    checksums -= from_bytes(old[-CHECKSUM_BYTES:], "little")
+                elif residue == COMPRESSED_RESIDUE:
+                    size -= len(key) + plain_size(old)
+                    checksums -= from_bytes(plain_checksum(old), "little")
+                    self._add_savings(-headed_savings((old,)))
+                else:  # It may be another key's row, whose loss would go unnoticed.
                     raise checksum_error(self._path, key)
                 replaced += 1
                 count -= 1
-                size -= len(key) + len(old)
-                checksums -= from_bytes(old[-CHECKSUM_BYTES:], "little")
                 keys -= key_checksum
         if segment is not None:
             self._update(segment, Digest(count, size, checksums, keys))
         return replaced
+
+    def _add_savings(self, change: int) -> None:
+        if change:
+            stored = self._metadata.get(SAVINGS_KEY)
+            total = 0 if stored is None else int.from_bytes(decode_row(SAVINGS_KEY, stored, self._path), "big")
+            self._metadata.put(SAVINGS_KEY, encode_row(SAVINGS_KEY, 0, max(0, total + change).to_bytes(8, "big")))
 
     def write_columns(self, keys: Sequence[bytes], rows: Sequence[bytes | None]) -> None:
         """Do the same as `write`, but store a long run of rows within one segment in a single call of LMDB."""
@@ -263,6 +296,7 @@ class DigestingRowWriter:
             merged = dict(zip((*old_keys[low:high], *keys), (*old_rows[low:high], *rows), strict=True))
             keys = sorted(merged)
             rows = list(map(merged.__getitem__, keys))
+        self._add_savings(headed_savings(rows) - headed_savings(old_rows[low:high]))
         self._divide(segment, [*old_keys[:low], *keys, *old_keys[high:]], [*old_rows[:low], *rows, *old_rows[high:]])
 
     def _divide(self, segment: DigestSegment, keys: Sequence[bytes], rows: Sequence[bytes]) -> None:
@@ -272,12 +306,13 @@ class DigestingRowWriter:
             self._digests.put(*encode_digest(start, digest_of_columns(keys[run], rows[run])))
 
     def verified_columns(self, first: bytes, last: bytes) -> Iterator[tuple[Sequence[bytes], Sequence[bytes]]]:
-        """Yield the keys and the stored values with `first <= key < last`, one verified segment at a time."""
+        """Yield the keys and the plain rows with `first <= key < last`, one verified segment at a time."""
         while first < last:
             segment = find_segment(self._digests, first, self._path)
             keys, rows = self._verified_segment(segment)
             wanted = slice(bisect_left(keys, first), bisect_left(keys, last))
-            yield keys[wanted], rows[wanted]
+            keys, rows = keys[wanted], rows[wanted]
+            yield keys, list(map(plain_row, keys, rows, repeat(self._path))) if has_compressed(rows) else rows
             first = segment.end
 
     def clear(self, first: bytes, last: bytes) -> None:
@@ -314,7 +349,7 @@ class DigestingRowWriter:
         elif pairs and pairs[-1][0] >= segment.end:
             pairs.pop()
         keys, rows = zip(*pairs, strict=True) if pairs else ((), ())
-        check_rows(keys, rows, self._path)
+        check_rows(keys, rows, sum(map(len, rows)), self._path)
         if not all(map(lt, keys, keys[1:])):
             raise corruption_error(self._path, f"the rows from key {segment.start!r} on are damaged")
         check_digest(segment, digest_of_columns(keys, rows), self._path)

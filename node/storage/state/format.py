@@ -11,6 +11,7 @@ import lmdb
 from argosy.node.base.errors import CorruptionError, DiskError, UpgradeNeeded
 from argosy.node.base.pinned_path import DataPath, as_path
 from argosy.node.storage.disk.lmdb_environment import STATE_MAP_DIVISOR, describe_error, map_size, open_environment
+from argosy.node.storage.state.compressed_rows import COMPRESSED_MARK, COMPRESSED_RESIDUE, decompress_row
 
 STATE_FORMAT = b"argosy state 4"
 FORMAT_WITHOUT_DIGESTS = b"argosy state 3"  # Used by data directory format 5.
@@ -18,13 +19,15 @@ ROWS_TREE, METADATA_TREE, DIGESTS_TREE = b"rows", b"marks", b"digests"
 TREES = (ROWS_TREE, METADATA_TREE, DIGESTS_TREE)
 FORMAT_KEY = b"f"
 LONG_KEYS_KEY = b"l"  # Present while a tree may have long keys (node/storage/state/long_keys.py).
+SAVINGS_KEY = b"z"  # The `headed_savings` of all rows, which LMDB's count of overflow pages misses.
 CHECKSUM_BYTES = 4  # A stored row is the length of its key suffix (one byte), the value, and this checksum.
 CRC_RESIDUE = 0x2144DF1C  # The CRC-32 of any bytes followed by their own little-endian checksum.
+INTACT_RESIDUES = (CRC_RESIDUE, COMPRESSED_RESIDUE)
 _CRC_RESTART = b"\x81\xd5\x9d\x4c"  # These bytes take a CRC-32 from CRC_RESIDUE back to its initial value.
 JOINED_BYTES_MAX = 1 << 20  # `check_rows` copies no more than this.
 LMDB_READ_ERRORS = (lmdb.Error, IndexError)  # The errors that reading a corrupt page can raise.
 
-_LENGTHS = [bytes((length,)) for length in range(256)]
+_LENGTHS = [bytes((length,)) for length in range(COMPRESSED_MARK[0])]
 _CHECKSUM = Struct("<I")
 
 
@@ -51,24 +54,37 @@ def checksum_error(path: str | DataPath, key: bytes) -> CorruptionError:
     return corruption_error(path, f"the row {key!r} has a wrong checksum")
 
 
+def expand_row(key: bytes, stored: bytes, path: str | DataPath) -> bytes:
+    """Return the plain form of a row that is not an intact plain one. Raises `CorruptionError` if it is damaged."""
+    plain = decompress_row(key, stored)
+    if plain is None:
+        raise checksum_error(path, key)
+    return plain
+
+
+def plain_row(key: bytes, stored: bytes, path: str | DataPath) -> bytes:
+    """Return the plain form of any stored row. Only a compressed one is checked."""
+    return stored if stored < COMPRESSED_MARK else expand_row(key, stored, path)
+
+
 def decode_row(key: bytes, stored: bytes, path: str | DataPath) -> bytes:
     """Return the value of a stored row. Raises `CorruptionError` if any of its bytes has changed."""
     if crc32(stored, crc32(key)) != CRC_RESIDUE:
-        raise checksum_error(path, key)
+        stored = expand_row(key, stored, path)
     return stored[1:-CHECKSUM_BYTES]
 
 
-def check_rows(keys: Sequence[bytes], rows: Sequence[bytes], path: str | DataPath) -> None:
-    """Raise `CorruptionError` if any byte of the stored rows has changed.
+def check_rows(keys: Sequence[bytes], rows: Sequence[bytes], size: int, path: str | DataPath) -> None:
+    """Raise `CorruptionError` if any byte of the stored rows, which have `size` bytes in all, has changed.
 
     One CRC runs over all rows, and starts afresh after each intact one. It is linear, so the error of a damaged row
     never cancels out among intact ones. That needs a copy of the rows, so large ones are checked one by one.
     """
     parts = [_CRC_RESTART] * (3 * len(keys))
     parts[::3], parts[1::3] = keys, rows
-    if sum(map(len, rows)) > JOINED_BYTES_MAX or crc32(b"".join(parts)):
+    if size > JOINED_BYTES_MAX or crc32(b"".join(parts)):
         for key, stored in zip(keys, rows, strict=True):
-            if crc32(stored, crc32(key)) != CRC_RESIDUE:
+            if crc32(stored, crc32(key)) not in INTACT_RESIDUES:
                 raise checksum_error(path, key)
 
 
@@ -95,7 +111,7 @@ def decode_replica_states(records: Iterable[tuple[bytes, bytes]], path: str | Da
 class StateTrees:
     """The open LMDB trees of a state store.
 
-    - `rows` maps a key prefix and suffix to the result of `encode_row`.
+    - `rows` maps a key prefix and suffix to the result of `encode_row`, or to its compressed form.
     - `digests` is described in node/storage/state/digests.py.
     - `metadata`, named `marks` on disk, maps b"f" to the format, b"s" to the last committed frame sequence, b"i" +
       group to the applied index, and b"m" + group to the replica state. The last three are stored by `encode_row`, with

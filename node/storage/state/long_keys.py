@@ -24,7 +24,7 @@ from argosy.node.base.errors import CorruptionError
 from argosy.node.base.pinned_path import DataPath
 from argosy.node.storage.disk.lmdb_btree import TreeReader
 from argosy.node.storage.disk.lmdb_pages import KEY_BYTES_MAX, Tree
-from argosy.node.storage.state.format import CHECKSUM_BYTES, CRC_RESIDUE, corruption_error
+from argosy.node.storage.state.format import CHECKSUM_BYTES, CRC_RESIDUE, INTACT_RESIDUES, corruption_error
 
 MARKER_BYTES: Final = KEY_BYTES_MAX
 NODES_START: Final = b"\xff" * 8
@@ -200,7 +200,7 @@ class LongKeyCursor:
             is_intact = crc32(entry[:_ID_BYTES]) == CRC_RESIDUE
         else:
             value = self._cursor.value()
-            is_intact = value == _marker_value(entry) or crc32(value, crc32(entry)) == CRC_RESIDUE
+            is_intact = value == _marker_value(entry) or crc32(value, crc32(entry)) in INTACT_RESIDUES
         if not is_intact:
             raise self._error(entry, "has a wrong checksum")
 

@@ -23,18 +23,23 @@ from argosy.node.storage.disk.page_cache import CachedFile
 from argosy.node.storage.disk.suspect_marker import mark_suspect
 from argosy.node.storage.state.cold.quick_verify import IntactSpan, QuickVerifier
 from argosy.node.storage.state.cold.read_ahead import CHECK_BYTES, HUGE_ROW_BYTES, NOT_STARTED, ReadAhead
+from argosy.node.storage.state.compressed_rows import COMPRESSED_MARK, HEAD_BYTES, plain_size
 from argosy.node.storage.state.cut_rows import BYTES_PER_PROBE, CUT_ROW_BYTES_MIN, is_key_intact, read_cut_row
 from argosy.node.storage.state.digests import SEGMENT_BYTES_MAX
 from argosy.node.storage.state.format import (
     CHECKSUM_BYTES,
     CRC_RESIDUE,
+    INTACT_RESIDUES,
     LMDB_READ_ERRORS,
     LONG_KEYS_KEY,
+    SAVINGS_KEY,
     StateTrees,
     check_rows,
     checksum_error,
     corruption_error,
     decode_row,
+    expand_row,
+    plain_row,
 )
 from argosy.node.storage.state.long_keys import MARKER_BYTES, LongKeyCursor
 from argosy.node.storage.state.memtable import FEW_ROWS, SUFFIX_END, Memtable, MemtableStack
@@ -120,7 +125,10 @@ class StateReader(MemtableStack):
         self._transaction = self._trees.environment.begin(db=self._trees.rows)
         self._has_long_keys = self._transaction.get(LONG_KEYS_KEY, db=self._trees.metadata) is not None
         stat = self._transaction.stat(self._trees.rows)
-        self._has_large_rows = stat["overflow_pages"] * stat["psize"] >= OVERFLOW_BYTES_MIN
+        large_bytes = stat["overflow_pages"] * stat["psize"]
+        if large_bytes:
+            large_bytes += int.from_bytes(self._trees.metadata_value(self._transaction, SAVINGS_KEY), "big")
+        self._has_large_rows = large_bytes >= OVERFLOW_BYTES_MIN
         self._cursor = self._new_cursor()
         self._probes_left = self._probes_left if self._has_large_rows else 0
         if self._has_large_rows:  # A later commit may lack rows that this transaction has to pass over.
@@ -252,8 +260,8 @@ class StateReader(MemtableStack):
         size = len(stored)
         if size >= HUGE_ROW_BYTES and not is_known:
             self._read_ahead.note_huge_row(key)
-        if size >= CUT_ROW_BYTES_MIN and self._has_large_rows:
-            self._expect_large_rows(size)
+        if size >= HEAD_BYTES and self._has_large_rows and plain_size(stored) >= CUT_ROW_BYTES_MIN:
+            self._expect_large_rows(plain_size(stored))
         return stored
 
     def _expect_large_rows(self, size: int) -> None:
@@ -285,8 +293,8 @@ class StateReader(MemtableStack):
                     yield key, self._stored_value(cursor, key)
             else:
                 for item in cursor.iterprev() if reverse else cursor.iternext():
-                    if len(item[1]) >= CUT_ROW_BYTES_MIN:
-                        self._expect_large_rows(len(item[1]))
+                    if len(item[1]) >= HEAD_BYTES and plain_size(item[1]) >= CUT_ROW_BYTES_MIN:
+                        self._expect_large_rows(plain_size(item[1]))
                     yield item
                     if self._probes_left:
                         break
@@ -312,7 +320,7 @@ class StateReader(MemtableStack):
         """Check the row under a cursor, whose value is not needed."""
         if key not in self._large_rows:
             stored = self._stored_value(cursor, key)
-            if crc32(stored, crc32(key)) != CRC_RESIDUE:
+            if crc32(stored, crc32(key)) not in INTACT_RESIDUES:
                 raise checksum_error(self._path, key)
             if len(stored) > LARGE_ROW_BYTES and len(self._large_rows) < LARGE_ROWS_MAX:
                 self._large_rows.add(key)
@@ -563,7 +571,7 @@ class StateReader(MemtableStack):
     def stored_rows(
         self, first: bytes, last: bytes, limit: int, bytes_max: int, judge: BulkJudge | None = None
     ) -> StoredRows:
-        """Read about `limit` rows or `bytes_max` bytes of a span from disk, checked but still in their stored form.
+        """Read about `limit` rows or `bytes_max` bytes of a span from disk, checked but still as plain stored rows.
 
         The result has all rows of its prefixes, and ends before the first prefix that a memtable has, or where `judge`
         stops it. It may be empty.
@@ -600,6 +608,8 @@ class StateReader(MemtableStack):
             size, chunk_rows, reached = 0, 2, last
             while chunk := list(islice(items, min(chunk_rows, limit + 1 - len(keys)))):
                 chunk_keys, chunk_values = zip(*chunk)  # noqa: B905 - all items are pairs, and the check costs time
+                if max(chunk_values) >= COMPRESSED_MARK:
+                    chunk_keys, chunk_values = zip(*self._expanded(chunk, last, bytes_max - size), strict=True)
                 keys += chunk_keys
                 rows += chunk_values
                 size += sum(map(len, chunk_values))
@@ -618,13 +628,24 @@ class StateReader(MemtableStack):
                     advance_at = size + CHECK_BYTES
                     faults = self._read_ahead.advance(faults, keys[-1], last)
                 chunk_rows = min(chunk_rows * 4, CHUNK_ROWS_MAX)
-            check_rows(keys, rows, self._path)
+            check_rows(keys, rows, size, self._path)
             self._ensure_verified(first, reached)
         except CORRUPTION_ERRORS as error:
             raise self._on_corruption(error) from None
         count = bisect_left(keys, last)
         del keys[count:], rows[count:]
         return keys, rows, reached < last and not is_stopped, is_stopped
+
+    def _expanded(
+        self, items: list[tuple[bytes, bytes]], last: bytes, bytes_left: int
+    ) -> Iterator[tuple[bytes, bytes]]:
+        """Yield rows in their plain form, through the first that exceeds `bytes_left` or is at or after `last`."""
+        for key, stored in items:
+            plain = plain_row(key, stored, self._path) if key < last else stored
+            yield key, plain
+            bytes_left -= len(plain)
+            if bytes_left < 0 or key >= last:
+                return
 
     def _verifying(
         self, items: Iterator[tuple[bytes, bytes]], first: bytes, last: bytes
@@ -678,7 +699,7 @@ class StateReader(MemtableStack):
                 faults = NOT_STARTED
                 for key, stored in self._cut_items(cursor, False) if self._has_large_rows else cursor.iternext():
                     if crc32(stored, crc32(key)) != CRC_RESIDUE:  # `decode_row`, inlined because every row passes here
-                        raise checksum_error(self._path, key)
+                        stored = expand_row(key, stored, self._path)
                     if key >= bound:
                         bound = min(last, self._ensure_verified(first, min(key, last))[1])
                         if key >= last:
@@ -746,7 +767,7 @@ class StateReader(MemtableStack):
                 faults = NOT_STARTED
                 for key, stored in self._cut_items(cursor, False) if self._has_large_rows else cursor.iternext():
                     if crc32(stored, crc32(key)) != CRC_RESIDUE:  # `decode_row`, inlined because every row passes here
-                        raise checksum_error(self._path, key)
+                        stored = expand_row(key, stored, self._path)
                     if key >= bound:
                         bound = min(last, self._ensure_verified(first, min(key, last))[1])
                         if key >= last:
@@ -784,8 +805,7 @@ class StateReader(MemtableStack):
             if self._transaction is None:
                 self._begin_read()
             cursor = self._new_cursor()
-            following = self._seek(cursor, last)
-            if following is not None:
+            if (following := self._seek(cursor, last)) is not None:
                 self._check_row(cursor, following)
             lowest: Row | None = None  # It is the first row of its prefix if the row before it has another.
             steps_left = 0
@@ -796,7 +816,9 @@ class StateReader(MemtableStack):
             if cursor.last() if following is None else cursor.prev():
                 items = self._cut_items(cursor, True) if self._has_large_rows else cursor.iterprev()
             for key, stored in items:
-                value = decode_row(key, stored, self._path)
+                if crc32(stored, crc32(key)) != CRC_RESIDUE:
+                    stored = expand_row(key, stored, self._path)
+                value = stored[1:-CHECKSUM_BYTES]
                 if key < covered:
                     covered = self._ensure_verified(max(key, first), last)[0]
                 if (bytes_left := bytes_left - len(stored)) < 0:

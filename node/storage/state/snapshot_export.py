@@ -26,6 +26,7 @@ from argosy.node.base.errors import CorruptionError, DiskError
 from argosy.node.base.pinned_path import DataPath, PinnedPath, as_path
 from argosy.node.storage.disk.space import DISK_FULL_ERRNOS
 from argosy.node.storage.state.chunk_file import ChunkFile
+from argosy.node.storage.state.compressed_chunks import compress_chunk
 from argosy.node.storage.state.digests import DigestingRowWriter
 from argosy.node.storage.state.export_client import ExportClient
 from argosy.node.storage.state.format import (
@@ -54,12 +55,13 @@ class SnapshotExport:
     """An export in the child process. Call `start`, and then `poll` whenever `fileno` is readable."""
 
     def __init__(
-        self, client: ExportClient, path: DataPath, export_id: int, group_id: int, first: bytes, last: bytes
-    ) -> None:
+        self, client: ExportClient, path: DataPath, export_id: int, group_id: int, first: bytes, last: bytes,
+        compress: bool,
+    ) -> None:  # fmt: skip
         self.export_id = export_id
         self._client = client
         self._path = path
-        self._job = group_id, first, last
+        self._job = group_id, first, last, compress
         self._attempts = 0
 
     def start(self) -> None:
@@ -129,14 +131,18 @@ def _new_export_file(directory: DataPath) -> IO[bytes]:
 
 
 def export_inline(
-    verifier: StateVerifier, group_id: int, first: bytes, last: bytes
+    verifier: StateVerifier, group_id: int, first: bytes, last: bytes, compress: bool
 ) -> tuple[int, bytes, Sequence[bytes]] | None:
     """Return (durable applied index, replica state, at most one chunk) for a small span, or None for a larger one."""
     chunks = list(islice(_encode_chunks(verifier.rows(first, last), INLINE_EXPORT_BYTES_MAX), 2))
-    return (*_read_replica_state(verifier, group_id), chunks) if len(chunks) < 2 else None
+    if len(chunks) > 1:
+        return None
+    return (*_read_replica_state(verifier, group_id), list(map(compress_chunk, chunks)) if compress else chunks)
 
 
-def write_export(trees: StateTrees, group_id: int, first: bytes, last: bytes, file: IO[bytes]) -> None:
+def write_export(
+    trees: StateTrees, group_id: int, first: bytes, last: bytes, file: IO[bytes], compress: bool = False
+) -> None:
     """Write the span's chunks and the footer, all from one commit. Every row is verified against its digest."""
     with (
         trees.environment.begin(),
@@ -144,10 +150,13 @@ def write_export(trees: StateTrees, group_id: int, first: bytes, last: bytes, fi
         StateVerifier(trees.path, data.fileno()) as verifier,
     ):
         index, replica_state = _read_replica_state(verifier, group_id)
-        _write_file(file, index, replica_state, _encode_chunks(verifier.rows(first, last), SNAPSHOT_CHUNK_BYTES))
+        chunks = _encode_chunks(verifier.rows(first, last), SNAPSHOT_CHUNK_BYTES)
+        _write_file(file, index, replica_state, chunks, compress)
 
 
-def write_fast_export(trees: StateTrees, group_id: int, first: bytes, last: bytes, file: IO[bytes]) -> None:
+def write_fast_export(
+    trees: StateTrees, group_id: int, first: bytes, last: bytes, file: IO[bytes], compress: bool = False
+) -> None:
     """Do the same as `write_export`, but read through LMDB. A damaged page can crash the process."""
     try:
         with trees.environment.begin() as transaction:
@@ -156,14 +165,14 @@ def write_fast_export(trees: StateTrees, group_id: int, first: bytes, last: byte
             if not (index and replica_state):
                 raise corruption_error(trees.path, f"the state of group {group_id} was not found")
             segments = DigestingRowWriter(trees, transaction).verified_columns(first, last)
-            _write_file(file, int.from_bytes(index, "big"), replica_state, _encode_segments(segments))
+            _write_file(file, int.from_bytes(index, "big"), replica_state, _encode_segments(segments), compress)
     except LMDB_READ_ERRORS as error:
         raise corruption_error(trees.path, error) from error
 
 
-def _write_file(file: IO[bytes], index: int, replica_state: bytes, chunks: Iterable[bytes]) -> None:
+def _write_file(file: IO[bytes], index: int, replica_state: bytes, chunks: Iterable[bytes], compress: bool) -> None:
     sizes = []
-    for chunk in chunks:
+    for chunk in map(compress_chunk, chunks) if compress else chunks:
         file.write(chunk)
         sizes.append(len(chunk))
         del chunk  # It may be large, and so may the next one.
@@ -217,15 +226,15 @@ def _encode_stored(keys: list[bytes], rows: list[bytes]) -> bytes:
 
 
 def _serve(path: DataPath, control: socket.socket) -> None:
-    """Execute jobs until the node closes the socket. A job is (group id, start, end, whether to read strictly)."""
+    """Execute jobs until the node closes the socket. A job is (group id, start, end, compress, read strictly)."""
     while True:
         job, descriptors, _, _ = socket.recv_fds(control, JOB_BYTES_MAX, 1)
         if not job:
             return
-        group_id, first, last, is_strict = decode_plain(job)
+        group_id, first, last, compress, is_strict = decode_plain(job)
         trees = StateTrees(path, readonly=True)
         with open(descriptors[0], "wb") as file:
-            (write_export if is_strict else write_fast_export)(trees, group_id, first, last, file)
+            (write_export if is_strict else write_fast_export)(trees, group_id, first, last, file, compress)
         trees.environment.close()
         control.sendall(b"\x01")
 

@@ -128,6 +128,7 @@ class StateStore(StateReader):
         self._fetched_extents = 0
         self._probed_keys = 0
         self.is_cold = False
+        self.may_compress = False  # The node sets this once its cluster version allows compressed rows and chunks.
         self._start_writer(writer_class, meanwhile)
 
     def _start_writer(self, writer_class: type[WriterClient], meanwhile: Callable[[], None] | None) -> None:
@@ -177,7 +178,7 @@ class StateStore(StateReader):
     # -- writes and batches ------------------------------------------------------------------------------------------
 
     def put(self, prefix: bytes, suffix: bytes, value: bytes) -> None:
-        """Write one row, from inside `StateMachine.apply`. Raises `ValueError` for a suffix longer than 255 bytes."""
+        """Write one row, from inside `StateMachine.apply`. The suffix must be shorter than 255 bytes."""
         self._suffix_lengths.append(len(suffix))
         self._keys.append(self.write(prefix, suffix, value))
         self._values.append(value)
@@ -326,7 +327,7 @@ class StateStore(StateReader):
                 (
                     WriterCommand.ROWS, sequence, list(self._indexes), list(self._indexes.values()),
                     list(map(self._replica_states.get, self._indexes)),
-                    bytes(self._suffix_lengths), self._keys, self._values,
+                    bytes(self._suffix_lengths), self._keys, self._values, self.may_compress,
                 )
             ),
         )  # fmt: skip
@@ -464,13 +465,15 @@ class StateStore(StateReader):
             if self._transaction is None:
                 self._begin_read()
             with StateVerifier(self._path, self._data_fd) as verifier:
-                result = export_inline(verifier, group_id, start, end)
+                result = export_inline(verifier, group_id, start, end, self.may_compress)
         except CORRUPTION_ERRORS as error:
             raise self._on_corruption(error) from None
         if result is not None:
             self._notify(SnapshotExported(export_id, *result))
             return
-        self._exports.append(SnapshotExport(self._export_client, self._path, export_id, group_id, start, end))
+        self._exports.append(
+            SnapshotExport(self._export_client, self._path, export_id, group_id, start, end, self.may_compress)
+        )
         self.needs_pump = True
         if len(self._exports) == 1:
             self._start_export()

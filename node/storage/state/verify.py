@@ -9,6 +9,7 @@ from argosy.node.base.pinned_path import DataPath
 from argosy.node.storage.disk.integrity import ID_KEY
 from argosy.node.storage.disk.lmdb_btree import KEYS_END, TreeCursor, TreeReader
 from argosy.node.storage.disk.lmdb_pages import CorruptPageError
+from argosy.node.storage.state.compressed_rows import COMPRESSED_MARK
 from argosy.node.storage.state.digests import (
     KEY_PREFIX,
     Digest,
@@ -26,6 +27,7 @@ from argosy.node.storage.state.format import (
     ROWS_TREE,
     corruption_error,
     decode_row,
+    expand_row,
 )
 from argosy.node.storage.state.long_keys import LongKeyCursor
 
@@ -111,13 +113,14 @@ class StateVerifier:
         return takewhile(lambda row: row[0] < last, cursor.iternext())
 
     def verify_segment(self, segment: DigestSegment) -> list[tuple[bytes, bytes]]:
-        """Check a segment, and return its keys and stored values."""
-        rows = list(self._read_rows(segment.start, segment.end))
+        """Check a segment, and return its keys and plain rows."""
+        stored = self._read_rows(segment.start, segment.end)
+        rows = [row if row[1] < COMPRESSED_MARK else (row[0], expand_row(*row, self._path)) for row in stored]
         check_digest(segment, compute_digest(rows, self._path), self._path)
         return rows
 
     def rows(self, first: bytes, last: bytes) -> Iterator[tuple[bytes, bytes]]:
-        """Yield the keys and stored values with `first <= key < last`. Each segment is checked before it is used."""
+        """Yield the keys and plain rows with `first <= key < last`. Each segment is checked before it is used."""
         for segment in self.segments(first):
             for row in self.verify_segment(segment):
                 if first <= row[0] < last:

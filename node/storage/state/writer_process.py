@@ -24,12 +24,15 @@ import lmdb
 
 from argosy.node.base.child_process import exit_with_parent
 from argosy.node.base.codec import encode, typed_decoder
+from argosy.node.base.compression import Compressor
 from argosy.node.base.errors import CorruptionError, DiskError, Malformed, UpgradeNeeded
 from argosy.node.base.pinned_path import DataPath, PinnedPath, as_path
 from argosy.node.storage.disk.integrity import check_environment, ensure_environment_id, write_environment_id
 from argosy.node.storage.disk.lmdb_environment import convert_format, describe_error
 from argosy.node.storage.disk.space import DiskFullGuard, disk_full_message
 from argosy.node.storage.state.chunk_file import new_chunk_list
+from argosy.node.storage.state.compressed_chunks import expand_chunk, is_compressed_chunk
+from argosy.node.storage.state.compressed_rows import compress_rows
 from argosy.node.storage.state.digests import EMPTY_DIGEST, DigestingRowWriter, encode_digest
 from argosy.node.storage.state.format import (
     FORMAT_KEY,
@@ -57,7 +60,7 @@ _decode_columns = typed_decoder(tuple[bytes, tuple[bytes, ...], tuple[bytes, ...
 class WriterCommand(IntEnum):
     """The first field of a frame from the node. The comments list the remaining fields."""
 
-    ROWS = 1  # sequence, group ids, applied indexes, replica states, suffix lengths, keys, values
+    ROWS = 1  # sequence, group ids, applied indexes, replica states, suffix lengths, keys, values, may compress
     COMMIT = 2  # sequence
     RESTORE = 3  # sequence, group id, index, replica state, start, end, tombstones, number of chunks that follow
     CHUNK = 4  # one encoded chunk
@@ -125,7 +128,7 @@ def decode_chunk(chunk: bytes, first: bytes, last: bytes) -> tuple[bytes, tuple[
     body = memoryview(chunk)[4:]
     if crc32(body) != int.from_bytes(chunk[:4], "big"):
         raise Malformed(f"a snapshot chunk of {len(chunk)} bytes has a wrong checksum")
-    lengths, keys, values = _decode_columns(body)
+    lengths, keys, values = _decode_columns(expand_chunk(chunk) if is_compressed_chunk(chunk) else body)
     if not len(lengths) == len(keys) == len(values):
         raise Malformed("a snapshot chunk has columns of different lengths")
     if not all(map(lt, keys, keys[1:])):
@@ -147,9 +150,10 @@ def _encode_uint64(value: int) -> bytes:
     return value.to_bytes(8, "big")
 
 
-def _write_sorted(writer: DigestingRowWriter, rows: dict[bytes, bytes | None]) -> None:
+def _write_sorted(writer: DigestingRowWriter, rows: dict[bytes, bytes | None], compressor: Compressor | None) -> None:
     keys = sorted(rows)
-    writer.write_columns(keys, list(rows.values() if keys == list(rows) else map(rows.__getitem__, keys)))
+    ordered = list(rows.values() if keys == list(rows) else map(rows.__getitem__, keys))
+    writer.write_columns(keys, ordered if compressor is None else compress_rows(keys, ordered, compressor))
 
 
 def check_state_file(path: DataPath) -> bytes:
@@ -181,6 +185,7 @@ class StateCommitter:
         self._indexes: dict[int, int] = {}
         self._replica_states: dict[int, bytes] = {}
         self._buffered_sequence = 0  # The sequence of the last buffered frame, or 0 if nothing is buffered.
+        self._compressor: Compressor | None = None  # It is absent until the node allows compression.
         self._restoring: list[Any] = []
         self._blocked_commit: Callable[[], list[tuple[Any, ...]]] | None = None
         self._backlog: deque[tuple[Any, ...]] = deque()
@@ -260,8 +265,10 @@ class StateCommitter:
 
     def _on_rows(
         self, sequence: int, group_ids: Sequence[int], indexes: Sequence[int], replica_states: Sequence[bytes | None],
-        lengths: bytes, keys: Sequence[bytes], values: Sequence[bytes | None],
+        lengths: bytes, keys: Sequence[bytes], values: Sequence[bytes | None], may_compress: bool = False,
     ) -> list[tuple[Any, ...]]:  # fmt: skip
+        if may_compress and self._compressor is None:
+            self._compressor = Compressor()
         if None in values:
             columns = zip(keys, lengths, values, strict=True)
             self._rows.update(
@@ -289,7 +296,7 @@ class StateCommitter:
         return self._finish_commit(sequence)
 
     def _put_rows(self, transaction: Any) -> None:
-        _write_sorted(DigestingRowWriter(self.trees, transaction), self._rows)
+        _write_sorted(DigestingRowWriter(self.trees, transaction), self._rows, self._compressor)
 
     def _put_metadata(
         self,
@@ -331,7 +338,11 @@ class StateCommitter:
             writer.clear(first, last)
             for chunk in chunks:
                 lengths, keys, values = decode_chunk(chunk, first, last)
-                writer.write_columns(keys, list(encode_rows(keys, lengths, values)))
+                rows: Sequence[bytes | None] = list(encode_rows(keys, lengths, values))
+                if is_compressed_chunk(chunk):  # Its sender knows that every node has promised the version (rule UP2).
+                    rows = compress_rows(keys, rows, Compressor())
+                writer.write_columns(keys, rows)
+                del rows  # They may be large, and so may the next ones.
             replica_states = dict(tombstones)
             self._put_metadata(
                 transaction,

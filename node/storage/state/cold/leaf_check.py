@@ -10,7 +10,8 @@ from zlib import crc32
 from argosy.node.storage.disk.lmdb_pages import BIG_DATA, HEADER_BYTES, LEAF, NODE_BYTES, NUMBER_BYTES, CorruptPageError
 from argosy.node.storage.disk.lmdb_search import LeafBounds, TreeSearch, node_header, page_number_at, unused_space
 from argosy.node.storage.state.cold.read_ahead import HUGE_ROW_BYTES
-from argosy.node.storage.state.format import CHECKSUM_BYTES, CRC_RESIDUE, encode_row
+from argosy.node.storage.state.compressed_rows import COMPRESSED_RESIDUE, PLAIN_CHECKSUM, plain_checksum
+from argosy.node.storage.state.format import CHECKSUM_BYTES, CRC_RESIDUE, INTACT_RESIDUES, encode_row
 
 _checksum_at: Final = Struct("<I").unpack_from
 T = TypeVar("T")
@@ -66,6 +67,8 @@ class CheckedRows:
                 end = key_end + NUMBER_BYTES
                 self._large_rows.append(_LargeRow(len(self.keys), page_number_at(data, key_end)[0], size))
                 self.checksums.append(0)
+            elif not flags and crc32(data[key_start:end]) == COMPRESSED_RESIDUE:
+                self.checksums += _checksum_at(data, end + PLAIN_CHECKSUM.start)
             else:
                 raise CorruptPageError("a row has wrong flags or a wrong checksum")
             self.keys.append(data[key_start:key_end])
@@ -77,9 +80,9 @@ class CheckedRows:
         values = search.read_large_values([(row.page_number, row.size) for row in rows])
         for row, value in zip(rows, values, strict=True):
             key = self.keys[row.position]
-            if crc32(value, crc32(key)) != CRC_RESIDUE:
+            if crc32(value, crc32(key)) not in INTACT_RESIDUES:
                 raise CorruptPageError(f"the value at page {row.page_number} has a wrong checksum")
-            self.checksums[row.position] = _checksum_at(value, row.size - CHECKSUM_BYTES)[0]
+            self.checksums[row.position] = _checksum_at(plain_checksum(value))[0]
             if row.size >= HUGE_ROW_BYTES:
                 self.huge_rows.append(key)
 

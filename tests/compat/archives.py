@@ -21,6 +21,7 @@ from tests.compat import (
     dataset14,
     dataset16,
     dataset18,
+    dataset20,
 )
 from tests.compat.cluster import NODES, Cluster
 
@@ -81,6 +82,7 @@ def _embedded_session(folder: Path, killed: bool) -> None:
     ahead_seconds = 3
     time.time = lambda: correct_time() + ahead_seconds
     with argosy.open(folder) as db:
+        dataset20.write(db)
         dataset8.write(db)
         ahead_seconds = 0  # From format 17, the later idle periods store this step of the clock.
         dataset7.write(db)
@@ -107,6 +109,7 @@ def _write_cluster(folder: Path, killed: bool) -> None:
             cluster.retry("split", key)
         cluster.wait_until_replicated()
         with argosy.connect(cluster.address) as db:
+            dataset20.write(db)
             dataset8.write(db)
             dataset7.write(db)
             dataset9.write(db)

@@ -28,6 +28,7 @@ from argosy.node.storage.disk.lmdb_pages import BRANCH, HEADER_BYTES, LEAF, META
 from argosy.node.storage.log.batch import LogBatch, encode_group_records
 from argosy.node.storage.log.record import GroupHeader, decode_record, encode_record, make_entry_run, record_key
 from argosy.node.storage.log.wal import PAGE_BYTES, WriteAheadLog
+from argosy.node.storage.state.compressed_chunks import compress_chunk
 from argosy.node.storage.state.writer_process import decode_chunk, encode_chunk
 from argosy.node.transport import frame, handshake
 from argosy.ranges.base import keys
@@ -226,6 +227,8 @@ def snapshot_chunks(rng: Random, _: Path) -> None:
     row_keys = tuple(sorted({b"m" + blob(rng) for _ in range(rng.randrange(5))}))
     columns = bytes(rng.randrange(len(key)) for key in row_keys), row_keys, tuple(blob(rng) for _ in row_keys)
     chunk = encode_chunk(*columns)
+    if len(row_keys) % 2:
+        chunk = compress_chunk(chunk)
     assert decode_chunk(chunk, b"m", b"n") == columns
     with suppress(Malformed):
         assert decode_chunk(mutate(rng, chunk), b"m", b"n") == columns

@@ -11,6 +11,7 @@ from contextlib import closing, suppress
 from functools import partial
 from itertools import count
 from pathlib import Path
+from random import Random
 
 import pytest
 
@@ -20,7 +21,7 @@ from argosy.bench.harness.cluster import ProcessCluster, wait_for
 
 RETENTION_SECONDS = 2
 RESUME_SECONDS = 120.0
-LARGE_VALUE = bytes(50_000)
+LARGE_VALUE = Random(0).randbytes(50_000)
 
 
 def mount(directory: Path, mib: int) -> Path:
@@ -68,7 +69,7 @@ def put_large_with_known_outcome(db: argosy.Database, number: int) -> None:
 
 
 def put_many(db: argosy.Database, numbers: range, size: int) -> None:
-    db.run(lambda transaction: [transaction.put(key(number), bytes(size)) for number in numbers])
+    db.run(lambda transaction: [transaction.put(key(number), Random(0).randbytes(size)) for number in numbers])
 
 
 def delete_many(db: argosy.Database, numbers: range) -> None:
@@ -137,7 +138,7 @@ def fragmented(directory: Path) -> None:
         written = write_until_full(partial(put_large, db), disk)
         delete_many(db, range(0, written, 2))
         wait_for_writes(db, megabytes=1)
-        write_until_full(lambda number: db.put(f"wide{number}", bytes(500_000)), disk)
+        write_until_full(lambda number: db.put(f"wide{number}", Random(0).randbytes(500_000)), disk)
         delete_many(db, range(1, written, 2))
         wait_for_writes(db, megabytes=10)
 

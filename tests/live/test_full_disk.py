@@ -4,6 +4,7 @@ import shutil
 import subprocess
 import sys
 import textwrap
+from random import Random
 
 import pytest
 
@@ -14,7 +15,7 @@ from argosy.node.base.child_process import PACKAGE_ROOT
 from tests.live.full_disk_scenarios import SCENARIOS
 from tests.node.support.full_disk import limit_file_size
 
-VALUE = bytes(20_000)
+VALUE = Random(0).randbytes(20_000)
 SECONDS = 120.0
 
 
@@ -115,8 +116,8 @@ acknowledged = {}
 def write(db, count):
     for number in range(len(acknowledged), len(acknowledged) + count):
         key = b"%05d" % number
-        db[key] = bytes(1000)
-        acknowledged[key] = bytes(1000)
+        db[key] = Random(0).randbytes(1000)
+        acknowledged[key] = Random(0).randbytes(1000)
 
 
 with argosy.open(data) as db:

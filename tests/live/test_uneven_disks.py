@@ -1,6 +1,7 @@
 """Real nodes that reach their --max-disk, and a further node that makes room."""
 
 import json
+from random import Random
 
 import pytest
 from click.testing import CliRunner
@@ -26,12 +27,12 @@ def test_added_node_makes_room():
         with argosy.connect(cluster.addresses, timeout=60) as db:
             with pytest.raises(argosy.Unavailable, match="--max-disk of 16"):
                 for number in range(1000):
-                    db[f"{number % 8}/{number}"] = bytes(50_000)
+                    db[f"{number % 8}/{number}"] = Random(0).randbytes(50_000)
             assert 200 < number < 340
             wait_for("an obstacle", lambda: "cannot shed" in run("ranges", "--history").output)
             cluster.add_node()
             wait_for("room on all nodes", lambda: all((each.room_bytes or 0) > 1 << 20 for each in db.nodes()), 120)
-            db["more"] = bytes(50_000)
+            db["more"] = Random(0).randbytes(50_000)
             assert db.count() == number + 1
         assert "make room; node" in run("ranges", "--history", "--json").stdout
 

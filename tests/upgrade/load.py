@@ -40,6 +40,7 @@ class Load:
         self._clients: dict[str, Client] = {}
         self._records: list[Record] = []
         self._longest_gap = (0.0, "")
+        self._documents: dict[bytes, bytes] = {}
         # An application uses two numbers. With an odd step, every second one reads from the nearest replica.
         self._numbers = itertools.count(1, step=3)
         cluster.checks.append(self._check)
@@ -49,6 +50,16 @@ class Load:
             sql.execute(CREATE_LISTS)
         for number in range(1, native.RANGES + 1):
             self._cluster.command("split", chaos.range_prefix(number))
+
+    def add_documents(self) -> None:
+        """Check the large compressible values so far, and write more. Every release must read them after a rollback."""
+        with argosy.connect(self._cluster.address(), tls_dir=self._tls_dir, timeout=STALL_SECONDS) as db:
+            if dict(db.scan(prefix="documents/")) != self._documents:
+                raise RunFailed("the large values differ from those that were written")
+            for repeats in 100, 1000, 12_000:
+                key = b"documents/%03d" % len(self._documents)
+                self._documents[key] = key * repeats
+                db.put(key, self._documents[key])
 
     def start_gateway_clients(self, release: Release) -> None:
         checklist = self._cluster.checklist

@@ -52,6 +52,7 @@ class Upgrade:
                 self.cluster.start_node(slot, release)
                 self.cluster.wait_until_healthy()
             self._load.wait_for_progress()
+            self._load.add_documents()
 
     def hold(self) -> None:
         self.cluster.command("upgrade", "hold")
@@ -78,7 +79,9 @@ class Upgrade:
 
     def finish(self) -> None:
         backups = self.cluster.count_scheduled_backups()
+        self._load.add_documents()
         self.cluster.command("check")
+        self._load.add_documents()
         self.cluster.command("check", "--sql")
         say(self._load.finish())
         self.cluster.wait("a scheduled backup", lambda: self.cluster.count_scheduled_backups() > backups)

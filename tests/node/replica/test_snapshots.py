@@ -17,6 +17,7 @@ from argosy.node.raft.progress import ProgressState
 from argosy.node.replica import lifecycle
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
 from argosy.node.replica.snapshot_pacing import Bursts
+from argosy.node.storage.state.compressed_chunks import compress_chunk
 from argosy.ranges.state.state_machine import unpack_range_state
 from tests.node.raftstore.store_support import (
     CONN_ID,
@@ -222,3 +223,10 @@ def test_disconnected_follower_releases_its_snapshot_slot() -> None:
     ((request_id, *_),) = next(rows for _, kind, rows in effects.sends if kind == FrameKind.REQUESTS)
     node.step(Frame(33, FrameKind.REPLIES, ((request_id, encode(NotLeader(GROUP, 0))),)))
     assert export_ids == [1, 2, 3]
+
+
+def test_a_compressed_snapshot_needs_room_for_its_plain_bytes() -> None:
+    node = Node()
+    chunk = compress_chunk(bytes(4 + 100_000))
+    node.store.snapshots.handle_chunk((GROUP, 2, become_leader(node).replica_id, 0, chunk, 9))
+    assert node.store.snapshots._incoming[GROUP].size == 100_000

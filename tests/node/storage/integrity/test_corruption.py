@@ -17,7 +17,7 @@ from tests.node.support.state_helpers import FULL_SPAN, no_inline_export, wait_f
 
 COUNT = 1500
 SUFFIX = b"\1"
-VALUE = b"value" * 8
+VALUES = {"plain": b"value" * 8, "compressed": b"a longer value " * 60}
 
 
 def prefix(number: int) -> bytes:
@@ -43,11 +43,17 @@ READS = {
 }
 
 
+@pytest.fixture(scope="module", params=VALUES)
+def value(request) -> bytes:
+    return VALUES[request.param]
+
+
 @pytest.fixture(scope="module")
-def template(tmp_path_factory) -> Path:
+def template(tmp_path_factory, value) -> Path:
     path = tmp_path_factory.mktemp("template") / "state"
     state = StateStore(path, print)
-    state.bootstrap([(prefix(number), SUFFIX, VALUE) for number in range(0, COUNT, 2)], {1: (1, b"mark")})
+    state.may_compress = True
+    state.bootstrap([(prefix(number), SUFFIX, value) for number in range(0, COUNT, 2)], {1: (1, b"mark")})
     state.close()
     return path
 
@@ -80,10 +86,10 @@ def clear_failure(state: StateStore) -> StateStore:
 
 @pytest.mark.extended
 @pytest.mark.parametrize("damage", DAMAGE)
-def test_damage_before_startup_is_never_served(path, open_store, damage):
+def test_damage_before_startup_is_never_served(path, open_store, value, damage):
     damage(path, VICTIM)
     state = open_store()
-    assert state.get(prefix(2), SUFFIX) == VALUE
+    assert state.get(prefix(2), SUFFIX) == value
     assert not is_suspect(path)
     for read in READS.values():
         with pytest.raises(CorruptionError, match=r"is corrupt: .* `argosy check --data"):
@@ -95,10 +101,10 @@ def test_damage_before_startup_is_never_served(path, open_store, damage):
 
 @pytest.mark.extended
 @pytest.mark.parametrize("mask", [1, 2, 4, 0x10, 0x40])
-def test_key_corrupted_at_run_time_hides_no_row(path, open_store, mask):
+def test_key_corrupted_at_run_time_hides_no_row(path, open_store, value, mask):
     state = open_store()
     assert state.verify(b"", KEYS_END, 1000) == (KEYS_END, COUNT // 2)
-    assert state.first_row(VICTIM) == (SUFFIX, VALUE)  # The same seek lands elsewhere below, and is checked again.
+    assert state.first_row(VICTIM) == (SUFFIX, value)  # The same seek lands elsewhere below, and is checked again.
     corruption.flip_key(path, VICTIM, mask)
     for read in READS.values():
         with pytest.raises(CorruptionError):
@@ -137,10 +143,10 @@ def test_large_snapshot_with_a_lost_row_is_not_exported(path, open_store, monkey
     assert state.is_corrupt
 
 
-def test_digest_describes_the_rows_at_its_index(open_store):
+def test_digest_describes_the_rows_at_its_index(open_store, value):
     state = open_store()
-    for index, value in enumerate((VALUE, b"other", VALUE), 2):
-        state.put(VICTIM, SUFFIX, value)
+    for index, written in enumerate((value, b"other", value), 2):
+        state.put(VICTIM, SUFFIX, written)
         state.commit_batch(1, index, None)
         state.digest(1, index, prefix(100), prefix(1100))
     first, second, third = [each for each in wait_for(state, DigestComputed, 3) if type(each) is DigestComputed]

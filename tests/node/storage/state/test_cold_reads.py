@@ -39,7 +39,9 @@ def prefix(number):
 
 
 def value(number):
-    """Return values of one size, then of varying sizes, and then large ones."""
+    """Return values of one size, then of varying sizes, then compressed ones, and then large ones."""
+    if 5_000 <= number < 5_500:
+        return b"<%04d>" % number * 100
     return b"<%04d>" % number * (20 if number < 3_000 else 2 + number % 41 if number < 6_000 else 900)
 
 
@@ -49,6 +51,8 @@ def original(tmp_path_factory):
     state = StateStore(directory / "state", print)
     rows = [(prefix(number), b"\3", value(number)) for number in range(6_400)]
     state.bootstrap([(b"huge", b"\3", bytes(200_000)), *rows, (LONG_KEY, b"\3", b"long")], {1: (1, b"state")})
+    state.may_compress = True
+    state.bootstrap(rows[5_000:5_500], {1: (1, b"state")})
     state.close()
     return directory
 
@@ -90,7 +94,7 @@ def test_intact_segments_without_long_keys_are_confirmed(path):
         assert verifier.confirm(last.start) is None
 
 
-@pytest.mark.parametrize("number", [1_000, 4_000, 6_200])
+@pytest.mark.parametrize("number", [1_000, 4_000, 5_200, 6_200])
 def test_nothing_is_confirmed_that_the_full_check_rejects(path, number):
     page, _ = corruption.locate(path, prefix(number))
     rng = Random(number)

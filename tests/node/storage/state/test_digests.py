@@ -100,3 +100,17 @@ def test_long_run_and_export_notice_a_lost_row(tmp_path):
         store.write({key(number): b"v" for number in range(10, 500)}, as_columns=True)
     with pytest.raises(CorruptionError, match="do not match their digest"):
         store.with_writer(lambda writer: list(writer.verified_columns(b"", KEYS_END)))
+
+
+@pytest.mark.parametrize("has_deletions", [False, True])
+@pytest.mark.parametrize(("other", "bytes_max"), [(b"a", 145), (b"z", 170)])
+def test_rows_that_arrive_in_order_fill_their_pages(tmp_path, monkeypatch, other, bytes_max, has_deletions):
+    monkeypatch.undo()
+    store = Store(tmp_path)
+    store.write({other: b""})
+    changes = {b"m%05d version" % number: bytes(100) for number in range(10_000)}
+    if has_deletions:
+        changes |= {b"m%05d intent" % number: None for number in range(10_000)}
+    store.write(changes, as_columns=True)
+    assert store.verified()[0] == sorted(store.rows.items())
+    assert (tmp_path / "data.mdb").stat().st_size < 10_000 * bytes_max

@@ -6,8 +6,8 @@ import pytest
 
 from argosy.node.base.errors import CorruptionError
 from argosy.node.protocol.state_machine import CUT_BYTES, row_head, whole_size
+from argosy.node.storage.state import compressed_rows, reader
 from argosy.node.storage.state import format as row_format
-from argosy.node.storage.state import reader
 from argosy.node.storage.state.cut_rows import CUT_ROW_BYTES_MIN
 from argosy.node.storage.state.store import StateStore
 from argosy.ranges.base.keys import encode_key, version_suffix
@@ -19,10 +19,11 @@ SIZES = [0, 10, CUT_BYTES - 1, CUT_BYTES, CUT_BYTES + 1, CUT_ROW_BYTES_MIN - 6, 
 SPAN = b"\x10", b"\x11"
 
 
-@pytest.fixture
-def state(tmp_path, monkeypatch):
+@pytest.fixture(params=["plain", "compressed"])
+def state(tmp_path, monkeypatch, request):
     monkeypatch.setattr(reader, "OVERFLOW_BYTES_MIN", 1)
     store = StateStore(tmp_path / "state", print)
+    store.may_compress = request.param == "compressed"
     yield store
     store.close(flush=False)
 
@@ -39,6 +40,7 @@ def checked_sizes(monkeypatch):
 
     monkeypatch.setattr(reader, "crc32", counting)
     monkeypatch.setattr(row_format, "crc32", counting)
+    monkeypatch.setattr(compressed_rows, "crc32", counting)
     return sizes
 
 
@@ -66,7 +68,8 @@ def test_cut_and_whole_reads_agree_with_a_model(state, padding):
                 model.pop(key, None)
                 state.delete(*key)
             else:
-                model[key] = rng.randbytes(rng.choice(SIZES))
+                size = rng.choice(SIZES)
+                model[key] = rng.randbytes(size).hex().encode()[:size]
                 state.put(*key, model[key])
         state.commit_batch(1, index, b"state")
         if index % 2:

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from argosy.cli.support.cert_expiry import CertificateReport
 
 NODE_COLUMNS = ("node", "address", "state", "last heartbeat", "replicas", "leaders", "busy", "labels")
-DISK_COLUMNS = ("node", "stored", "room", "capacity", "sync", "condition")
+DISK_COLUMNS = ("node", "stored", "reclaimable", "room", "capacity", "sync", "condition")
 FIRST_TRY_SECONDS = 2.0  # After this long without the placement driver, the nodes are asked whether it has a majority.
 LEADER_HEARTBEATS_MAX = 6  # The longest wait for unknown leaders, in intervals between heartbeats.
 
@@ -250,6 +250,8 @@ def _node_cells(node: NodeStatus) -> tuple[object, ...]:
 
 
 def _disk_cells(node: NodeStatus) -> tuple[object, ...]:
-    sizes = ["-" if each is None else format_size(each) for each in (node.used, node.room, node.capacity)]
+    sizes = [
+        "-" if each is None else format_size(each) for each in (node.used, node.reusable, node.room, node.capacity)
+    ]
     sync = "-" if node.sync_seconds is None else f"{node.sync_seconds * 1000:.1f} ms"
     return node.node, *sizes, sync, ": ".join(filter(None, (node.condition, node.condition_reason)))

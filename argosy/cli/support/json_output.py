@@ -92,6 +92,7 @@ def node_json(status: NodeStatus, pd_members: tuple[int, ...]) -> dict[str, Any]
         "condition_reason": status.condition_reason,
         "capacity_bytes": status.capacity,
         "used_bytes": status.used,
+        "reclaimable_bytes": status.reusable,
         "room_bytes": status.room,
         "sync_seconds": status.sync_seconds,
         "work": status.work,

@@ -54,6 +54,7 @@ class NodeStatus(Message, frozen=True, tag=Tag.NODE_STATUS):
     used: int | None = None
     room: int | None = None
     sync_seconds: float | None = None
+    reusable: int | None = None
 
 
 class ListNodesResponse(Message, frozen=True, tag=Tag.LIST_NODES_RESPONSE):

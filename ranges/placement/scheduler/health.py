@@ -79,6 +79,7 @@ def list_nodes(cluster_view: ClusterView, rows: Mapping[int, NodeRecord]) -> Lis
             work=cluster_view.load.work(node) if node in alive else 0,
             condition="silent" if is_lost else conditions[node].name,
             condition_reason="its connection has closed" if is_lost else conditions[node].reason,
+            reusable=view.vitals.reusable if view.vitals is not None and view.vitals.capacity else None,
             sync_seconds=None if view.vitals is None else view.vitals.sync_seconds,
         )
         if view.vitals is not None and view.vitals.capacity:

@@ -144,7 +144,7 @@ def build_store(
     parts.lease_keeper = _lease_keeper(identity, router, settings, now, wall_clock)
     parts.tracker = SafePointTracker(router, parts.gc_worker, retention, wall_clock, identity.cluster)
     parts.outage = OutageService(lambda: store, router, retention.max_staleness_seconds)
-    parts.collector = NodeCollector(lambda: store, rng, busy_seconds, retention.gc_interval_seconds)
+    parts.collector = NodeCollector(lambda: store, rng, busy_seconds, retention.gc_interval_seconds, retention.seconds)
     versions = versions or VersionGate()
     make_range = _range_factory(parts, versions, settings.memory_scale)
 

@@ -6,5 +6,6 @@
 - `worker`: one pass over all ranges, which advances the safe point.
 - `collector`: the choice of the ranges that a node collects, and its pace.
 - `survey`: the scan that finds the garbage of one range.
+- `history`: the warning that old versions take many times the space of the live data.
 - `dropped_tables`: removal of the rows of dropped SQL tables and indexes.
 """

@@ -13,6 +13,7 @@ from argosy.node.raftstore.store import Store
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.statistics import RangeSummary
+from argosy.txn.gc.history import HistoryMonitor
 from argosy.txn.gc.survey import Survey, random_prefix
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 from argosy.txn.protocol.replies import GcResponse, SurveyBegun
@@ -64,11 +65,13 @@ class NodeCollector:
         rng: Callable[[], float],
         busy_seconds: Callable[[], float],
         interval_seconds: float,
+        retention_seconds: float,
     ) -> None:
         self._store = store
         self._rng = rng
         self._busy_seconds = busy_seconds
         self._interval_seconds = interval_seconds
+        self.history = HistoryMonitor(retention_seconds)
         self.safe_point = 0
         self.is_held = False  # `run` does nothing, and `catch_up` works without pauses.
         self._has_risen = Signal()
@@ -103,6 +106,7 @@ class NodeCollector:
             self._has_risen.clear()
             if self.is_held or self._store().hooks.versions.version < SUMMARIES_VERSION:
                 continue
+            self.history.check(self._store())
             due = self._due_ranges()
             if is_first_round and (large := [each for each in due if each.size > SMALL_RANGE_BYTES]):
                 # A database that is only ever open for a second would otherwise scan the same rows each time.

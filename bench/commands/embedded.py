@@ -18,6 +18,23 @@ def embedded(seconds: float, runs: int, seed: int, as_json: bool) -> None:
     run_and_print(as_json, lambda progress: run(seconds, runs, seed, progress))
 
 
+@click.command(short_help="Compare the bytes on disk with SQLite and LMDB.")
+@click.option("--rows", default=100_000, type=click.IntRange(100), help="Write this many keys or rows.")
+@seed_option
+@json_option
+def space(rows: int, seed: int, as_json: bool) -> None:
+    """Compare the size of a closed embedded database with SQLite and LMDB, and show what Argosy's bytes hold.
+
+    \b
+    json-1000, json-100  JSON of about that many bytes, under random UUIDs
+    deleted              json-100, after all keys are deleted and collected
+    sql-row, sql-index   a table that is loaded in order, and what an index adds
+    """
+    from argosy.bench.scenarios.local.space import run
+
+    run_and_print(as_json, lambda progress: run(rows, seed, progress))
+
+
 @click.command(short_help="Measure how long a short program takes.")
 @click.option("--runs", default=9, type=click.IntRange(1), help="Report the median of this many runs.")
 @click.option("--baseline", metavar="PYTHON", help="Alternate with the release installed for this interpreter.")

@@ -221,6 +221,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "secrets": (),
     "uuid": (  # only the type; none of these modules calls its generators that use a clock or randomness
         "argosy/api/mapping/keys.py",
+        "bench/scenarios/local/space.py",
         "sql_lite_frontend/base/datatypes/parameters.py",
         "sql_lite_frontend/base/datatypes/builtin/uuid.py",
         "sql_lite_frontend/functions/environment.py",

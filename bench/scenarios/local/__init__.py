@@ -2,6 +2,7 @@
 
 - `takeover`: the write outage after the owner of a shared directory is killed.
 - `embedded`: an embedded database compared with SQLite and LMDB.
+- `space`: its bytes on disk compared with theirs.
 - `startup`: the time of short programs, optionally compared with another release.
 - `event_loops`: the async API under asyncio compared with trio.
 - `sql`: embedded SQL compared with SQLite.

@@ -15,6 +15,7 @@ from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.routing.router import Router
 from argosy.txn.gc.collector import ENDED_CATCH_UP_SECONDS, NodeCollector, led_ranges
+from argosy.txn.gc.history import measure_history
 from argosy.txn.gc.safe_point import SafePointTracker
 from argosy.txn.leases.reaper import LeaseKeeper
 
@@ -26,6 +27,7 @@ BRIEF_PASS_SECONDS: Final = 0.1
 SPLIT_SECONDS_MAX: Final = 2.0
 CLOSE_SECONDS_MAX: Final = 0.5
 POSTPONED_SECONDS: Final = 1.0
+SAMPLED_DEAD_BYTES_MIN: Final = 256 << 10
 
 _log = logging.getLogger("argosy")
 
@@ -40,6 +42,7 @@ class Housekeeping:
     tracker: SafePointTracker
     collector: NodeCollector
     is_postponed: bool = False
+    _writes_alone: bool = False  # The node has no peers, and is not read-only.
     _is_closing: Signal = field(default_factory=Signal)
     _has_finished: Signal = field(default_factory=Signal)
 
@@ -56,6 +59,7 @@ class Housekeeping:
             _log.warning("some expired keys could not be deleted, and are still readable; check the disk's space")
         if read_only:
             return
+        self._writes_alone = True
         self.is_postponed = may_postpone and not self.store.dispatcher.disk.active
         if self.is_postponed:
             yield Spawn(self._maintain_ranges())
@@ -63,12 +67,22 @@ class Housekeeping:
             yield from self._maintain_ranges()
 
     def finish(self) -> Coro[None]:
-        """Do the postponed work now."""
+        """Do the postponed work now, and start the retention period of much new garbage."""
         if self.is_postponed:
             self._is_closing.set()
             # The next open would have to replay the removals of a close that gave up.
             removal_seconds = ENDED_CATCH_UP_SECONDS if self._newest_ending() else 0.0
             yield from Wait(self._has_finished, COLLECTION_SECONDS_MAX + removal_seconds + SPLIT_SECONDS_MAX)
+        if self._writes_alone:
+            self.collector.history.check(self.store)
+            if measure_history(self.store).exceeds(SAMPLED_DEAD_BYTES_MIN, times_live=1):
+                finished = Signal()
+                yield Spawn(self._take_last_sample(finished))
+                yield from Wait(finished, CLOSE_SECONDS_MAX)
+
+    def _take_last_sample(self, finished: Signal) -> Coro[None]:
+        yield from self.tracker.take_last_sample()
+        finished.set()
 
     def remove_ended_keys(self) -> Coro[bool]:
         """Remove the rows of the keys that have expired in bulk below the safe point. Returns whether all are gone."""

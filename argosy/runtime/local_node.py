@@ -25,7 +25,7 @@ from argosy.node.protocol.events import Hello, PeerRole, StateFlushed
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.ports import HousekeepingPort, NodeIdentity
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, COMPRESSION_VERSION, VersionGate
-from argosy.node.storage.compaction import try_compact_log
+from argosy.node.storage.compaction import shrink_at_close, try_compact_log
 from argosy.node.storage.disk.data_dir import (
     CLUSTER_ID_BYTES,
     DataDir,
@@ -34,6 +34,7 @@ from argosy.node.storage.disk.data_dir import (
     open_stopped_data_dir,
     store_directories,
 )
+from argosy.node.storage.disk.space import LmdbUsage
 from argosy.node.storage.integrity.repair import repair_or_upgrade
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.state.local_writers import InlineWriter, NoWriter
@@ -175,6 +176,7 @@ class LocalNode:
         self._locked = locked
         self._hello: Callable[[], Hello] = lambda: UNINITIALIZED_HELLO
         self._started = False
+        self._final_usage: LmdbUsage | None = None  # It is set only if the close may shrink the directory.
         self.read_only = options.read_only
         try:
             with pinned(options.pinned_path()) as self.path:
@@ -209,6 +211,7 @@ class LocalNode:
         self._closers.append(self.event_loop.close)
         self._listen(options)
         directory = self._open_directory(options)
+        self._closers.append(lambda: shrink_at_close(directory, self._final_usage) if self._final_usage else None)
         self._listen_local(directory, options)
         state_store = self._state_store = open_state_store(
             directory.state_path,
@@ -232,6 +235,9 @@ class LocalNode:
         self._closers.append(log_store.close)
         self._start_store(directory, stored, log_store, options, settings)
         if settings.is_embedded and not _knows_peers(stored) and not self._other_voters():
+            # The directory of a node that is not attachable is temporary, read-only, or in the hands of a tool.
+            if options.attachable and options.listen is None and not options.shared:
+                self._closers.append(self._measure_final_usage)
             self._catch_up(options.shared)
         self._closers.append(transport.disconnect_all)  # This runs first; the flush can be slow.
 
@@ -257,6 +263,11 @@ class LocalNode:
         file = directory.log_path / "data.mdb"
         if file.exists() and file.stat().st_size > BLOATED_LOG_BYTES:
             try_compact_log(directory.log_path, self._state_store.replica_states())
+
+    def _measure_final_usage(self) -> None:
+        state_store = self._state_store
+        if self._may_flush and not (state_store.is_corrupt or state_store.space.write_error):
+            self._final_usage = state_store.usage()
 
     def _catch_up(self, is_shared: bool) -> None:
         """Do the housekeeping, and cut the logs both now and at the close, since a run may be killed."""

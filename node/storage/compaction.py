@@ -5,42 +5,50 @@ is built and synced in a subdirectory, and replaces its original by a rename. Af
 thus holds a valid combination of old and new files.
 """
 
+import fcntl
 import logging
 import os
 import shutil
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
+from stat import S_IMODE
 from typing import Any, Final
 
 import lmdb
 
 from argosy.node.base.errors import DirectoryError, DiskError
-from argosy.node.base.files import make_directory, sync_directory
+from argosy.node.base.files import copy_owner, make_directory, sync_directory, sync_file
 from argosy.node.base.pinned_path import DataPath
 from argosy.node.protocol.events import GroupRecord, LogRecord, RecoveredLog
 from argosy.node.protocol.replica_state import decode_replica_state, decode_tombstone
 from argosy.node.storage.disk.ballast import Ballast
-from argosy.node.storage.disk.data_dir import open_stopped_data_dir
+from argosy.node.storage.disk.data_dir import DataDir, is_deleted, open_stopped_data_dir
 from argosy.node.storage.disk.integrity import ID_KEY, read_environment_id
 from argosy.node.storage.disk.lmdb_environment import (
     DATA_FILE,
+    LOCK_FILE,
     LOG_MAP_DIVISOR,
     STATE_MAP_DIVISOR,
     describe_error,
     map_size,
     open_environment,
 )
-from argosy.node.storage.integrity.inspection import Inspection, inspect_state
+from argosy.node.storage.disk.space import LmdbUsage, ballast_bytes, low_space_reason
+from argosy.node.storage.integrity.inspection import Inspection, inspect_state, open_data_file
 from argosy.node.storage.integrity.repair import writer_lock
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.log.wal import WAL_FILE, WriteAheadLog
 from argosy.node.storage.state.format import ROWS_TREE, TREES, corruption_error, decode_replica_states
+from argosy.node.storage.state.verify import StateVerifier
 
 WORK_DIRECTORY: Final = "compacting"
 SMALL_WAL_BYTES: Final = 128 << 10  # The WAL grows again under load.
 BYTES_PER_COMMIT: Final = 16 << 20
+CLOSE_LIVE_BYTES_MAX: Final = 32 << 20  # This bounds the time that a close spends on copying.
+CLOSE_SLACK_BYTES: Final = 4 << 20  # The WAL and the ballast of a new directory take three quarters of this.
+IDLE_LOG_BYTES_MAX: Final = 3 << 19  # A close leaves a log store of this size alone.
 
 Progress = Callable[[str, int, int], None]
 
@@ -60,9 +68,7 @@ def compact_files(path: DataPath, progress: Progress) -> None:
         with writer_lock(directory.state_path):
             for store in (directory.state_path, directory.log_path):
                 shutil.rmtree(store / WORK_DIRECTORY, ignore_errors=True)
-            inspection = inspect_state(directory.state_path, partial(progress, "checking"))
-            if inspection.problem:  # LMDB would crash on a damaged page, or copy it into a sound-looking tree.
-                raise corruption_error(directory.state_path, inspection.problem)
+            inspection = _inspect_intact(directory.state_path, progress)
             for store in (directory.state_path, directory.log_path):
                 Ballast(store).release()
             _compact_log(directory.log_path, decode_replica_states(inspection.records.items(), directory.state_path))
@@ -74,6 +80,58 @@ def compact_files(path: DataPath, progress: Progress) -> None:
         ) from error
     finally:
         directory.close()
+
+
+def _inspect_intact(path: DataPath, progress: Progress) -> Inspection:
+    inspection = inspect_state(path, partial(progress, "checking"))
+    if inspection.problem:  # LMDB would crash on a damaged page, or copy it into a sound-looking tree.
+        raise corruption_error(path, inspection.problem)
+    return inspection
+
+
+def shrink_at_close(directory: DataDir, usage: LmdbUsage) -> None:
+    """Compact a small directory that is mostly unused. A failure is only logged.
+
+    The directory must still be locked, and its stores closed. `usage` is that of the state store's last commit.
+    """
+    stores = directory.state_path, directory.log_path
+    try:
+        if not usage.high_water or is_deleted(directory.path):  # A forked child cannot measure the store.
+            return
+        for store in stores:
+            shutil.rmtree(store / WORK_DIRECTORY, ignore_errors=True)
+        live = (directory.state_path / DATA_FILE).stat().st_size - usage.reusable
+        is_due = live <= CLOSE_LIVE_BYTES_MAX and directory_bytes(directory.path) > 2 * live + CLOSE_SLACK_BYTES
+        if is_due and all(map(_is_replaceable, stores)):
+            with writer_lock(directory.state_path):
+                _shrink(directory, live, is_mostly_free=usage.reusable > live)
+    except Exception as error:
+        logging.getLogger("argosy").warning("cannot shrink %s, which keeps its data: %s", directory.path, error)
+
+
+def _is_replaceable(store: DataPath) -> bool:
+    """Return whether a closed store has room for a copy, no file that is a link, and no reader in another process."""
+    if low_space_reason(store) or any(os.path.islink(store / name) for name in (DATA_FILE, WAL_FILE)):
+        return False
+    # While any process uses LMDB's lock file, that keeps the transaction number of the old data file.
+    with open(store / LOCK_FILE, "r+b") as lock:
+        try:
+            fcntl.lockf(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return False
+    return True
+
+
+def _shrink(directory: DataDir, live: int, is_mostly_free: bool) -> None:
+    path = directory.state_path
+    if is_mostly_free:
+        _compact_state(path, _inspect_intact(path, lambda *_: None), lambda *_: None)
+    for ballast in Ballast(path), Ballast(directory.log_path):  # The next open may find the disk full.
+        ballast.release(ballast.size() - ballast_bytes(live, ballast.size()))
+    if sum([(directory.log_path / name).stat().st_size for name in (DATA_FILE, WAL_FILE)]) > IDLE_LOG_BYTES_MAX:
+        with open_data_file(path) as fd, StateVerifier(path, fd) as verifier:
+            records = verifier.metadata_records()
+        _compact_log(directory.log_path, decode_replica_states(records.items(), path))
 
 
 @contextmanager
@@ -88,7 +146,13 @@ def _work_directory(store: DataPath) -> Iterator[DataPath]:
 
 
 def _install(file: DataPath, store: DataPath) -> None:
-    """Replace the store's file of the same name. `file` must be durable."""
+    """Replace the store's file of the same name, and keep its owner and permissions."""
+    original = (store / file.name).stat()
+    with open(file, "rb") as copy:
+        with suppress(PermissionError):  # Some file systems have no permissions.
+            os.fchmod(copy.fileno(), S_IMODE(original.st_mode))
+        copy_owner(copy.fileno(), original)
+        sync_file(copy.fileno())
     os.replace(file, store / file.name)
     sync_directory(store)
 

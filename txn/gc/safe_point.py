@@ -79,7 +79,8 @@ class SafePointTracker:
 
     1. A sample's time is read after its timestamp has arrived, so every lower timestamp was issued before that time
        (rule F5).
-    2. A sample is dropped only when the pass up to it has finished, or when a newer sample has expired.
+    2. A sample is dropped only when the pass up to it has finished, when a newer sample has expired, or when
+       `take_last_sample` replaces it.
     3. A pass that has begun is resumed before any other. A large database therefore completes a pass even if it is open
        for a second at a time. Loss-of-quorum recovery can undo progress, so a position is valid only for the cluster id
        that stored it.
@@ -133,6 +134,21 @@ class SafePointTracker:
         if gc_pass.samples != gc_pass.stored:
             yield from self._save_samples(gc_pass)
 
+    def take_last_sample(self) -> Coro[None]:
+        """Store a sample before an exit, so that the retention period of the latest writes does not start only later.
+
+        It replaces a sample that was not due, so frequent exits add none.
+        """
+        with suppress(*OPERATION_ERRORS):
+            samples = yield from read_samples(self._database)
+            timestamp = yield from self._router.get_timestamps()
+            if timestamp is None:
+                return
+            now = self._wall_clock()
+            if len(samples) > 1 and now < samples[-2].time + self._retention.seconds / SAMPLES_PER_RETENTION:
+                samples.pop()
+            yield from self._store_samples([*samples, GcSample(now, timestamp)])
+
     def _plan_pass(self) -> Coro[_GcPass]:
         """Choose the next safe point, and the samples to keep."""
         samples = yield from read_samples(self._database)
@@ -171,5 +187,8 @@ class SafePointTracker:
 
     def _save_samples(self, gc_pass: _GcPass) -> Coro[None]:
         samples = gc_pass.samples
-        yield from self._database.put(SAMPLES_KEY, encode_plain(tuple(each.stored_fields() for each in samples)))
+        yield from self._store_samples(samples)
         gc_pass.stored = samples
+
+    def _store_samples(self, samples: list[GcSample]) -> Coro[None]:
+        yield from self._database.put(SAMPLES_KEY, encode_plain(tuple(each.stored_fields() for each in samples)))

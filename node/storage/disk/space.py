@@ -155,7 +155,7 @@ class DiskSpaceMonitor:
         self.used = max(0, usage.high_water - usage.reusable)
         self.capacity = min(total, self.capacity_max)
         self._apply_capacity_max(was_full=needed > reserve)
-        kept_for_garbage_collection = _ballast_bytes(usage.high_water, reserve // 2) // 2
+        kept_for_garbage_collection = ballast_bytes(usage.high_water, reserve // 2) // 2
         self.delete_headroom = self._available + ballast - kept_for_garbage_collection
 
     def _apply_capacity_max(self, was_full: bool) -> None:
@@ -195,7 +195,7 @@ class DiskSpaceMonitor:
             self.release_ballast()
         elif self._ballast is not None:
             limit = self.reserve // 2 + (self.reserve if self._is_log else 0)
-            missing = _ballast_bytes(largest_file, limit) - self._ballast.size()
+            missing = ballast_bytes(largest_file, limit) - self._ballast.size()
             if 0 < missing <= spare:
                 self._ballast.grow(missing)
 
@@ -279,7 +279,8 @@ def _reserve_bytes(total: int) -> int:
     return min(FREE_BYTES_MIN, total // SMALL_DISK_RESERVE_DIVISOR)
 
 
-def _ballast_bytes(file_bytes: int, limit: int) -> int:
+def ballast_bytes(file_bytes: int, limit: int) -> int:
+    """Return the size of the ballast for an LMDB file."""
     return min(limit, max(BALLAST_BYTES_MIN, file_bytes // BALLAST_FILE_DIVISOR))
 
 

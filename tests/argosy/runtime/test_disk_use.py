@@ -1,0 +1,187 @@
+"""The space that an embedded database takes, returns at its close, and warns of."""
+
+import errno
+import os
+import shutil
+import subprocess
+import sys
+import time
+from random import Random
+
+import pytest
+
+import argosy
+from argosy.node.protocol.versions import COMPRESSION_VERSION
+from argosy.node.storage import compaction
+from argosy.node.storage.compaction import directory_bytes
+from argosy.node.storage.integrity.inspection import inspect_state
+from argosy.ranges.base.keys import SYSTEM_SPACE
+from argosy.runtime import local_node
+from argosy.txn.gc import history
+from argosy.txn.gc.safe_point import read_samples
+from tests.compat import archives
+
+MIB = 1 << 20
+FILES = ("state/data.mdb", "journal/data.mdb", "journal/front")
+
+
+def fill_and_delete(path, count, size):
+    rng = Random(count)
+    with argosy.open(path, timeout=600) as db:
+        db.batch((f"k/{rng.randbytes(16).hex()}", rng.randbytes(size)) for _ in range(count))
+        assert db.delete_range(prefix="k/") == count
+
+
+def pass_retention(monkeypatch):
+    monkeypatch.setattr(local_node, "wall_time", lambda: time.time() + 3700)
+
+
+def short_run(path, **options):
+    with argosy.open(path, **options) as db:
+        return dict(db.scan())
+
+
+def inodes(path):
+    return [(path / name).stat().st_ino for name in FILES]
+
+
+@pytest.fixture(scope="module")
+def template(tmp_path_factory):
+    path = tmp_path_factory.mktemp("template")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(compaction, "CLOSE_LIVE_BYTES_MAX", 0)
+        fill_and_delete(path, 60, 100_000)
+        pass_retention(patch)
+        short_run(path)
+    return path
+
+
+@pytest.fixture
+def bloated(template, tmp_path, monkeypatch):
+    """Return a directory whose next close is due to replace all its files."""
+    pass_retention(monkeypatch)
+    monkeypatch.setattr(compaction, "IDLE_LOG_BYTES_MAX", 0)
+    return shutil.copytree(template, tmp_path / "data")
+
+
+@pytest.mark.parametrize(("count", "size"), [(2000, 4000), pytest.param(100_000, 100, marks=pytest.mark.long)])
+def test_short_runs_return_the_space_after_one_retention_period(tmp_path, monkeypatch, count, size):
+    fill_and_delete(tmp_path, count, size)
+    assert directory_bytes(tmp_path) > 8 * MIB
+    pass_retention(monkeypatch)
+    for _ in range(2 + count // 10_000):
+        assert short_run(tmp_path) == {}
+    assert directory_bytes(tmp_path) < 5 * MIB
+    before = inodes(tmp_path)
+    short_run(tmp_path)
+    assert inodes(tmp_path) == before
+
+
+def test_frequent_closes_add_no_samples(tmp_path):
+    fill_and_delete(tmp_path, 5, 100_000)
+    for _ in range(4):
+        with argosy.open(tmp_path) as db:
+            assert len(db.runner.run(read_samples(db._core.with_keyspace(SYSTEM_SPACE)))) == 2
+            db["key"] = "value"
+
+
+def test_a_close_keeps_history_permissions_ballast_and_linked_stores(bloated, tmp_path):
+    (bloated / "state").rename(tmp_path / "elsewhere")
+    (bloated / "state").symlink_to(tmp_path / "elsewhere")
+    for name in FILES:
+        (bloated / name).chmod(0o640)
+    with argosy.open(bloated) as db:
+        db["key"] = "old"
+        with db.snapshot() as past:
+            assert past["key"] == b"old"
+            timestamp = past.timestamp
+        db["key"] = "new"
+    assert directory_bytes(bloated) < 3 * MIB
+    assert (bloated / "state").is_symlink() and (bloated / "state/ballast").stat().st_size == MIB
+    assert {(bloated / name).stat().st_mode & 0o777 for name in FILES} == {0o640}
+    with argosy.open(bloated) as db, db.snapshot(timestamp) as past:
+        assert (past["key"], db["key"]) == (b"old", b"new")
+
+
+def test_a_kill_at_any_step_of_a_close_loses_nothing(bloated, tmp_path, monkeypatch):
+    copies = []
+
+    def copying(function):
+        def step(*arguments):
+            with pytest.raises(argosy.DirectoryInUse):
+                compaction.open_stopped_data_dir(bloated)
+            copies.append(shutil.copytree(bloated, tmp_path / f"copy{len(copies)}"))
+            return function(*arguments)
+
+        return step
+
+    with monkeypatch.context() as patch, argosy.open(bloated) as db:
+        db["key"] = "value" * 200
+        for name in "_copy_tree", "_use_log_store", "_install", "sync_directory":
+            patch.setattr(compaction, name, copying(getattr(compaction, name)))
+    assert len(copies) == 14
+    for each in copies:
+        assert not inspect_state(each / "state").problem
+        assert short_run(each) == {b"key": b"value" * 200}
+        assert directory_bytes(each) < 5 * MIB and not list(each.glob("*/compacting"))
+
+
+@pytest.mark.parametrize("step", ["_copy_tree", "_use_log_store", "sync_directory"])
+def test_a_failure_does_not_fail_the_close(bloated, monkeypatch, caplog, step):
+    def fail(*_):
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+    with monkeypatch.context() as patch, argosy.open(bloated) as db:
+        db["key"] = "value"
+        patch.setattr(compaction, step, fail)
+    assert "cannot shrink" in caplog.text and not list(bloated.glob("*/compacting"))
+    assert short_run(bloated) == {b"key": b"value"}
+
+
+@pytest.mark.parametrize("case", ["read_only", "shared", "listen", "full", "large", "link"])
+def test_some_directories_are_left_alone(bloated, tmp_path, monkeypatch, case):
+    options = {"read_only": True, "shared": True, "listen": "127.0.0.1:0"}
+    if case == "full":
+        monkeypatch.setattr(compaction, "low_space_reason", lambda path: "full")
+    elif case == "large":
+        monkeypatch.setattr(compaction, "CLOSE_LIVE_BYTES_MAX", 4096)
+    elif case == "link":
+        (bloated / FILES[0]).rename(tmp_path / "elsewhere")
+        (bloated / FILES[0]).symlink_to(tmp_path / "elsewhere")
+    before = inodes(bloated)
+    short_run(bloated, **{name: value for name, value in options.items() if name == case})
+    assert inodes(bloated) == before
+
+
+def test_a_file_that_another_process_reads_is_left_alone(bloated):
+    code = "import lmdb, sys; held = lmdb.open(sys.argv[1], readonly=True); print(flush=True); sys.stdin.read()"
+    command = [sys.executable, "-c", code, bloated / "state"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as reader:
+        assert reader.stdout.readline()
+        before = inodes(bloated)
+        short_run(bloated)
+        assert inodes(bloated) == before
+
+
+@pytest.mark.parametrize("has_risen", [False, True])
+def test_nothing_is_compressed_before_the_cluster_version_rises(tmp_path, monkeypatch, has_risen):
+    archives.extract(18, "embedded-stopped", tmp_path)
+    if not has_risen:
+        older = local_node.CLUSTER_VERSIONS._replace(highest=COMPRESSION_VERSION - 1)
+        monkeypatch.setattr(local_node, "CLUSTER_VERSIONS", older)
+    with argosy.open(tmp_path) as db:
+        db["key"] = b"needle" * 200
+    assert (b"needle" * 200 in (tmp_path / FILES[0]).read_bytes()) != has_risen
+
+
+@pytest.mark.parametrize(("others", "overwrites", "warnings"), [(5, 80, 1), (40, 80, 0), (0, 20, 0)])
+def test_one_warning_names_the_key_with_much_history(tmp_path, monkeypatch, caplog, others, overwrites, warnings):
+    monkeypatch.setattr(history, "WARNED_BYTES_MIN", 4 * MIB)
+    for count in overwrites - 1, 1, 0:
+        with argosy.open(tmp_path) as db:
+            db.batch((f"cold/{number}", bytes(100_000)) for number in range(others if count > 1 else 0))
+            for _ in range(count):
+                db["hot"] = bytes(100_000)
+        if count > 1:
+            caplog.clear()
+    assert ["key hot," in text and "retention_seconds" in text for text in caplog.messages] == [True] * warnings

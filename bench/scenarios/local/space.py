@@ -36,7 +36,7 @@ def document(rng: Random, size: int) -> bytes:
     """Return an order as JSON of about `size` bytes, with random ids, numbers and words."""
     items = [
         {"sku": rng.randbytes(4).hex(), "name": " ".join(rng.sample(WORDS, 3)), "price": rng.randrange(99_999) / 100}
-        for _ in range((size - 100) // 68)
+        for _ in range((size - 100) // 64)
     ]
     order = {"customer": rng.randbytes(12).hex(), "created": 1_700_000_000 + rng.randrange(10**8), "items": items}
     return json.dumps(order | {"status": rng.choice(("ordered", "shipped", "delivered"))}).encode()

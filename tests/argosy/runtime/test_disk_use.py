@@ -126,7 +126,7 @@ def test_a_kill_at_any_step_of_a_close_loses_nothing(bloated, tmp_path, monkeypa
         assert directory_bytes(each) < 5 * MIB and not list(each.glob("*/compacting"))
 
 
-@pytest.mark.parametrize("step", ["_copy_tree", "_use_log_store", "sync_directory"])
+@pytest.mark.parametrize("step", ["_copy_tree", "WriteAheadLog", "sync_directory"])
 def test_a_failure_does_not_fail_the_close(bloated, monkeypatch, caplog, step):
     def fail(*_):
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))

@@ -50,6 +50,7 @@ from argosy.node.storage.state.verify import StateVerifier
 ROWS_PER_COMMIT = 100_000
 ROWS_PER_COMMIT_MIN = 12_000
 COMMIT_DUE_SECONDS = 3.0  # The time from the first buffered row until the writer asks the node for a commit.
+LARGE_COMMIT_ROWS = 2048
 LARGE_SNAPSHOT_CHUNKS = 8
 READ_BYTES = 1 << 20
 FRAME_HEADER_BYTES = 4
@@ -292,8 +293,22 @@ class StateCommitter:
         with self._environment.begin(write=True) as transaction:
             self._put_rows(transaction)
             self._put_metadata(transaction, sequence, self._indexes, self._replica_states)
+        if len(self._rows) >= LARGE_COMMIT_ROWS:
+            self._release_old_pages(sequence)
         self._rows, self._indexes, self._replica_states, self._buffered_sequence = {}, {}, {}, 0
         return self._finish_commit(sequence)
+
+    def _release_old_pages(self, sequence: int) -> None:
+        """Add a commit that changes nothing, because LMDB reuses a freed page only in the second commit after.
+
+        Scattered rows copy a page each, so the file would otherwise hold the old pages of two large commits.
+        """
+        try:
+            with self._environment.begin(write=True) as transaction:
+                self._put_metadata(transaction, sequence, {}, {})
+        except lmdb.Error as error:
+            if not self._guard.is_retryable(error):  # The rows are durable, so a full disk must not repeat them.
+                raise DiskError(f"a commit to the state store {self.trees.path} failed: {error}") from error
 
     def _put_rows(self, transaction: Any) -> None:
         _write_sorted(DigestingRowWriter(self.trees, transaction), self._rows, self._compressor)

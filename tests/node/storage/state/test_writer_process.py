@@ -210,3 +210,15 @@ def test_reader_of_a_killed_process_does_not_make_the_file_grow(committer: State
         committer.handle(rows_command(sequence, {b"at": bytes([sequence]) * 100_000}, {1: (sequence, b"m")}))
         committer.handle((WriterCommand.COMMIT, sequence + 1))
     assert committer._environment.info()["last_pgno"] * committer._environment.stat()["psize"] < 1_500_000
+
+
+def test_a_large_commit_reuses_the_pages_that_the_previous_one_has_freed(committer: StateCommitter, path: Path) -> None:
+    keys = [b"%05d" % number for number in range(writer_process.LARGE_COMMIT_ROWS)]
+    sizes = []
+    for sequence in range(1, 9, 2):
+        committer.handle(
+            (WriterCommand.ROWS, sequence, [1], [1], [None], bytes(len(keys)), keys, [bytes(400)] * len(keys))
+        )
+        committer.handle((WriterCommand.COMMIT, sequence + 1))
+        sizes.append((path / "data.mdb").stat().st_size)
+    assert sizes[-1] < 2.2 * sizes[0]

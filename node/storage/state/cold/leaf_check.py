@@ -48,7 +48,8 @@ class CheckedRows:
                 self._add_each(data, lower, upper)
             if keys[position] < low or keys[-1] >= high:
                 raise CorruptPageError(f"page {number} holds keys that belong to another part of the tree")
-        if keys != sorted(keys):  # A repeated key would not match the digest.
+        # A repeated key fails its checksum, unless its value is large and is not read.
+        if keys != sorted(keys) or (self._large_rows and len(set(keys)) < len(keys)):
             raise CorruptPageError(f"the keys from {first!r} on are out of order")
         if self._large_rows:
             self._check_large(search, [each for each in self._large_rows if first <= keys[each.position] < last])

@@ -39,9 +39,7 @@ def prefix(number):
 
 
 def value(number):
-    """Return values of one size, then of varying sizes, then compressed ones, and then large ones."""
-    if 5_000 <= number < 5_500:
-        return b"<%04d>" % number * 100
+    """Return values of one size, then of varying sizes, and then large ones."""
     return b"<%04d>" % number * (20 if number < 3_000 else 2 + number % 41 if number < 6_000 else 900)
 
 
@@ -51,8 +49,6 @@ def original(tmp_path_factory):
     state = StateStore(directory / "state", print)
     rows = [(prefix(number), b"\3", value(number)) for number in range(6_400)]
     state.bootstrap([(b"huge", b"\3", bytes(200_000)), *rows, (LONG_KEY, b"\3", b"long")], {1: (1, b"state")})
-    state.may_compress = True
-    state.bootstrap(rows[5_000:5_500], {1: (1, b"state")})
     state.close()
     return directory
 
@@ -94,12 +90,18 @@ def test_intact_segments_without_long_keys_are_confirmed(path):
         assert verifier.confirm(last.start) is None
 
 
-@pytest.mark.parametrize("number", [1_000, 4_000, 5_200, 6_200])
+@pytest.mark.parametrize("number", [1_000, 4_000, 6_200, 7_200])
 def test_nothing_is_confirmed_that_the_full_check_rejects(path, number):
+    if number > 7_000:
+        state = StateStore(path, print)
+        state.may_compress = True
+        state.bootstrap([(prefix(each), b"\3", value(each)) for each in range(7_000, 7_400)], {1: (2, b"state")})
+        state.close()
     page, _ = corruption.locate(path, prefix(number))
     rng = Random(number)
     rejected = 0
     with open_data_file(path) as fd:
+        assert QuickVerifier(CachedFile(fd)).confirm(prefix(number))
         for offset in [*range(48), *rng.sample(range(len(page.data)), 150)]:
             corruption.flip_bits(path, page, offset, 1 << rng.randrange(8))
             try:
@@ -110,6 +112,14 @@ def test_nothing_is_confirmed_that_the_full_check_rejects(path, number):
                 assert QuickVerifier(CachedFile(fd)).confirm(prefix(number)) is None, offset
             corruption.flip_bits(path, page, offset, 0)
     assert rejected > 40
+
+
+def test_a_repeated_key_of_an_unread_large_row_is_not_confirmed(path):
+    with open_data_file(path) as fd:
+        segment = QuickVerifier(CachedFile(fd)).confirm(prefix(6_200))
+        page, _ = corruption.locate(path, prefix(6_200))
+        corruption.flip_key(path, next(key for key in page.keys[2:-2] if not segment.start <= key <= segment.end)[:5])
+        assert QuickVerifier(CachedFile(fd)).confirm(prefix(6_200)) is None
 
 
 def test_first_pass_verifies_everything_although_a_process_is_killed(state):

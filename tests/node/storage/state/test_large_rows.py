@@ -29,7 +29,7 @@ def state(tmp_path, monkeypatch, request):
 
 
 @pytest.fixture
-def checked_sizes(monkeypatch):
+def checked_sizes(monkeypatch, state):
     """Return a list that gets the size of each row that is read, since every read computes its checksum."""
     sizes = []
     crc32 = reader.crc32
@@ -39,8 +39,7 @@ def checked_sizes(monkeypatch):
         return crc32(data, start)
 
     monkeypatch.setattr(reader, "crc32", counting)
-    monkeypatch.setattr(row_format, "crc32", counting)
-    monkeypatch.setattr(compressed_rows, "crc32", counting)
+    monkeypatch.setattr(compressed_rows if state.may_compress else row_format, "crc32", counting)
     return sizes
 
 

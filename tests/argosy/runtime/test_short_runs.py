@@ -92,6 +92,7 @@ def test_each_run_removes_a_share_of_a_bloated_directory(tmp_path, next_run, mon
     with monkeypatch.context() as without_housekeeping:
         without_housekeeping.setattr(local_node.LocalNode, "_catch_up", lambda node, is_shared: None)
         without_housekeeping.setattr(local_writers, "COMMIT_DUE_SECONDS", HOUR)
+        without_housekeeping.setattr(local_node, "shrink_at_close", lambda directory, usage: None)
         for _ in range(20):
             with next_run(0) as db:
                 rewrite_keys(db)

@@ -47,7 +47,6 @@ if TYPE_CHECKING:
     from argosy.api.coordination.watch import AsyncWatch, Watch
     from argosy.api.decorator import transactional
     from argosy.api.mapping.asynchronous import AsyncObjectMapping
-    from argosy.api.mapping.keys import pack, unpack
     from argosy.api.mapping.sync import ObjectMapping
     from argosy.api.mapping.watch import AsyncMappingWatch, MappingBatch, MappingChange, MappingWatch
     from argosy.api.placement import PlacementInfo
@@ -87,10 +86,13 @@ if TYPE_CHECKING:
         Unavailable,
         VersionMismatch,
     )
+    from argosy.txn.protocol.mapping_keys import pack, unpack
     from argosy.txn.recipes.election import Leader
     from argosy.txn.recipes.queue import QueueItem
     from argosy.txn.recipes.queue_inspection import QueueEntry
     from argosy.txn.recipes.registry import ServiceInstance
+    from argosy.txn.tracing.recording import TracedRequest
+    from argosy.txn.tracing.trace import Trace
     from argosy.txn.watch.buffer import Batch, Change
 
     __version__: str
@@ -165,6 +167,8 @@ __all__ = [
     "TableWatch",
     "Tcp",
     "Term",
+    "Trace",
+    "TracedRequest",
     "Transaction",
     "Unavailable",
     "VersionMismatch",
@@ -218,7 +222,7 @@ _FEATURE_EXPORTS = {
     "argosy.api.asynchronous": ("AsyncDatabase", "AsyncTransaction"),
     "argosy.api.decorator": ("transactional",),
     "argosy.api.mapping.asynchronous": ("AsyncObjectMapping",),
-    "argosy.api.mapping.keys": ("pack", "unpack"),
+    "argosy.txn.protocol.mapping_keys": ("pack", "unpack"),
     "argosy.api.mapping.sync": ("ObjectMapping",),
     "argosy.api.cluster_info": ("ClusterStatus", "NodeInfo", "RangeInfo"),
     "argosy.api.placement": ("PlacementInfo",),
@@ -244,6 +248,8 @@ _FEATURE_EXPORTS = {
     "argosy.txn.recipes.queue": ("QueueItem",),
     "argosy.txn.recipes.queue_inspection": ("QueueEntry",),
     "argosy.txn.recipes.registry": ("ServiceInstance",),
+    "argosy.txn.tracing.recording": ("TracedRequest",),
+    "argosy.txn.tracing.trace": ("Trace",),
 }
 
 if not TYPE_CHECKING:  # A type checker would accept any name if it saw `__getattr__`.

@@ -50,6 +50,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "hpack": ("argosy/gateway/rpc/h2_state.py",),
     "google": ("argosy/gateway/rpc/*", "argosy/gateway/etcd/schema.py"),
     "prometheus_client": ("argosy/gateway/http/metrics.py",),
+    "opentelemetry": ("txn/tracing/*", "argosy/api/cluster_methods.py"),
     "click": COMMAND_LINE,
     "rich": (*COMMAND_LINE, SHELL),
     "prompt_toolkit": (SHELL,),
@@ -220,8 +221,9 @@ OWNERS: dict[str, tuple[str, ...]] = {
     ),
     "secrets": (),
     "uuid": (  # only the type; none of these modules calls its generators that use a clock or randomness
-        "argosy/api/mapping/keys.py",
         "bench/scenarios/local/space.py",
+        "txn/protocol/key_notation.py",
+        "txn/protocol/mapping_keys.py",
         "sql_lite_frontend/base/datatypes/parameters.py",
         "sql_lite_frontend/base/datatypes/builtin/uuid.py",
         "sql_lite_frontend/functions/environment.py",

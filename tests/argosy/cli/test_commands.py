@@ -336,7 +336,7 @@ def test_split_appears_in_ranges_with_its_key_escaped(address):
     assert len(after) == before + 1
     assert "b\\x1b" in [row["start"] for row in after]
     table = run("ranges", "--at", address).output
-    assert "b\\x1b" in table
+    assert "0x621b" in table
     assert "\x1b" not in table
 
 

@@ -161,7 +161,10 @@ def writer_lock(path: DataPath) -> Iterator[None]:
         raise DiskError(f"the state store {path} cannot be opened: {error}") from error
     try:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        yield
+        try:
+            yield
+        finally:
+            fcntl.flock(lock, fcntl.LOCK_UN)  # A forked child may share the descriptor.
     finally:
         os.close(lock)
 

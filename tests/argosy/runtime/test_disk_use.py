@@ -1,8 +1,10 @@
 """The space that an embedded database takes, returns at its close, and warns of."""
 
 import errno
+import fcntl
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import time
@@ -11,9 +13,11 @@ from random import Random
 import pytest
 
 import argosy
+from argosy.node.base.files import create_file
 from argosy.node.protocol.versions import COMPRESSION_VERSION
 from argosy.node.storage import compaction
 from argosy.node.storage.compaction import directory_bytes
+from argosy.node.storage.integrity import repair
 from argosy.node.storage.integrity.inspection import inspect_state
 from argosy.ranges.base.keys import SYSTEM_SPACE
 from argosy.runtime import local_node
@@ -185,3 +189,36 @@ def test_one_warning_names_the_key_with_much_history(tmp_path, monkeypatch, capl
         if count > 1:
             caplog.clear()
     assert ["key hot," in text and "retention_seconds" in text for text in caplog.messages] == [True] * warnings
+
+
+def test_a_child_that_is_forked_during_a_close_keeps_no_lock(bloated, monkeypatch):
+    inherited = []
+
+    def create_shared(*arguments):
+        inherited.append(create_file(*arguments))
+        return os.dup(inherited[-1])  # A fork shares the lock in the same way.
+
+    with argosy.open(bloated):
+        monkeypatch.setattr(repair, "create_file", create_shared)
+    with open(inherited.pop()), open(bloated / "state/writer.lock") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+
+@pytest.mark.parametrize("step", ["_copy_tree", "_use_log_store", "sync_directory"])
+def test_ctrl_c_during_a_close_arrives_after_it(bloated, monkeypatch, step):
+    original = getattr(compaction, step)
+
+    def interrupted(*arguments):
+        monkeypatch.setattr(compaction, step, original)
+        signal.raise_signal(signal.SIGINT)
+        return original(*arguments)
+
+    handler = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        with pytest.raises(KeyboardInterrupt), argosy.open(bloated) as db:
+            db["key"] = "value"
+            monkeypatch.setattr(compaction, step, interrupted)
+    finally:
+        signal.signal(signal.SIGINT, handler)
+    assert directory_bytes(bloated) < 3 * MIB
+    assert short_run(bloated) == {b"key": b"value"}

@@ -101,12 +101,18 @@ def shrink_at_close(directory: DataDir, usage: LmdbUsage) -> None:
         for store in stores:
             shutil.rmtree(store / WORK_DIRECTORY, ignore_errors=True)
         live = (directory.state_path / DATA_FILE).stat().st_size - usage.reusable
-        is_due = live <= CLOSE_LIVE_BYTES_MAX and directory_bytes(directory.path) > 2 * live + CLOSE_SLACK_BYTES
+        # Other files in the directory do not count, because they would make every close due.
+        unused = usage.reusable + _log_bytes(directory) + sum([Ballast(store).size() for store in stores])
+        is_due = live <= CLOSE_LIVE_BYTES_MAX and unused > live + CLOSE_SLACK_BYTES
         if is_due and all(map(_is_replaceable, stores)):
             with writer_lock(directory.state_path):
                 _shrink(directory, live, is_mostly_free=usage.reusable > live)
     except Exception as error:
         logging.getLogger("argosy").warning("cannot shrink %s, which keeps its data: %s", directory.path, error)
+
+
+def _log_bytes(directory: DataDir) -> int:
+    return sum([(directory.log_path / name).stat().st_size for name in (DATA_FILE, WAL_FILE)])
 
 
 def _is_replaceable(store: DataPath) -> bool:
@@ -128,7 +134,7 @@ def _shrink(directory: DataDir, live: int, is_mostly_free: bool) -> None:
         _compact_state(path, _inspect_intact(path, lambda *_: None), lambda *_: None)
     for ballast in Ballast(path), Ballast(directory.log_path):  # The next open may find the disk full.
         ballast.release(ballast.size() - ballast_bytes(live, ballast.size()))
-    if sum([(directory.log_path / name).stat().st_size for name in (DATA_FILE, WAL_FILE)]) > IDLE_LOG_BYTES_MAX:
+    if _log_bytes(directory) > IDLE_LOG_BYTES_MAX:
         with open_data_file(path) as fd, StateVerifier(path, fd) as verifier:
             records = verifier.metadata_records()
         _compact_log(directory.log_path, decode_replica_states(records.items(), path))

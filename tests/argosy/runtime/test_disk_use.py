@@ -222,3 +222,14 @@ def test_ctrl_c_during_a_close_arrives_after_it(bloated, monkeypatch, step):
         signal.signal(signal.SIGINT, handler)
     assert directory_bytes(bloated) < 3 * MIB
     assert short_run(bloated) == {b"key": b"value"}
+
+
+def test_other_files_in_the_directory_cause_no_rewrite(tmp_path, monkeypatch):
+    short_run(tmp_path)
+    (tmp_path / "export.csv").write_bytes(bytes(5 * MIB))
+    rewrites = []
+    monkeypatch.setattr(compaction, "_install", lambda file, store: rewrites.append(file))
+    for number in range(6):
+        with argosy.open(tmp_path) as db:
+            db["key"] = str(number)
+    assert not rewrites

@@ -25,7 +25,7 @@ from argosy.node.protocol.events import Hello, PeerRole, StateFlushed
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.ports import HousekeepingPort, NodeIdentity
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, COMPRESSION_VERSION, VersionGate
-from argosy.node.storage.compaction import shrink_at_close, try_compact_log
+from argosy.node.storage.compaction import FinalUsage, shrink_at_close, try_compact_log
 from argosy.node.storage.disk.data_dir import (
     CLUSTER_ID_BYTES,
     DataDir,
@@ -34,7 +34,6 @@ from argosy.node.storage.disk.data_dir import (
     open_stopped_data_dir,
     store_directories,
 )
-from argosy.node.storage.disk.space import LmdbUsage
 from argosy.node.storage.integrity.repair import repair_or_upgrade
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.state.local_writers import InlineWriter, NoWriter
@@ -176,7 +175,7 @@ class LocalNode:
         self._locked = locked
         self._hello: Callable[[], Hello] = lambda: UNINITIALIZED_HELLO
         self._started = False
-        self._final_usage: LmdbUsage | None = None  # It is set only if the close may shrink the directory.
+        self._final_usage: FinalUsage | None = None  # It is set only if the close may shrink the directory.
         self.read_only = options.read_only
         try:
             with pinned(options.pinned_path()) as self.path:
@@ -267,7 +266,8 @@ class LocalNode:
     def _measure_final_usage(self) -> None:
         state_store = self._state_store
         if self._may_flush and not (state_store.is_corrupt or state_store.space.write_error):
-            self._final_usage = state_store.usage()
+            machines = [each.machine for each in self.store.replicas.by_group.values() if each.machine is not None]
+            self._final_usage = FinalUsage(state_store.usage(), sum([each.size for each in machines]))
 
     def _catch_up(self, is_shared: bool) -> None:
         """Do the housekeeping, and cut the logs both now and at the close, since a run may be killed."""

@@ -14,7 +14,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from stat import S_IMODE
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import lmdb
 
@@ -47,10 +47,18 @@ WORK_DIRECTORY: Final = "compacting"
 SMALL_WAL_BYTES: Final = 128 << 10  # The WAL grows again under load.
 BYTES_PER_COMMIT: Final = 16 << 20
 CLOSE_LIVE_BYTES_MAX: Final = 32 << 20  # This bounds the time that a close spends on copying.
+CLOSE_PLAIN_BYTES_MAX: Final = 256 << 20  # This bounds the time of its checks, which decompress every row.
 CLOSE_SLACK_BYTES: Final = 4 << 20  # The WAL and the ballast of a new directory take three quarters of this.
 IDLE_LOG_BYTES_MAX: Final = 3 << 19  # A close leaves a log store of this size alone.
 
 Progress = Callable[[str, int, int], None]
+
+
+class FinalUsage(NamedTuple):
+    """The use of a state store's file at its last commit, and the size of its rows before compression."""
+
+    file: LmdbUsage
+    plain_bytes: int
 
 
 def directory_bytes(path: DataPath) -> int:
@@ -89,24 +97,25 @@ def _inspect_intact(path: DataPath, progress: Progress) -> Inspection:
     return inspection
 
 
-def shrink_at_close(directory: DataDir, usage: LmdbUsage) -> None:
+def shrink_at_close(directory: DataDir, usage: FinalUsage) -> None:
     """Compact a small directory that is mostly unused. A failure is only logged.
 
-    The directory must still be locked, and its stores closed. `usage` is that of the state store's last commit.
+    The directory must still be locked, and its stores closed.
     """
     stores = directory.state_path, directory.log_path
     try:
-        if not usage.high_water or is_deleted(directory.path):  # A forked child cannot measure the store.
+        if not usage.file.high_water or is_deleted(directory.path):  # A forked child cannot measure the store.
             return
         for store in stores:
             shutil.rmtree(store / WORK_DIRECTORY, ignore_errors=True)
-        live = (directory.state_path / DATA_FILE).stat().st_size - usage.reusable
+        live = (directory.state_path / DATA_FILE).stat().st_size - usage.file.reusable
         # Other files in the directory do not count, because they would make every close due.
-        unused = usage.reusable + _log_bytes(directory) + sum([Ballast(store).size() for store in stores])
-        is_due = live <= CLOSE_LIVE_BYTES_MAX and unused > live + CLOSE_SLACK_BYTES
+        unused = usage.file.reusable + _log_bytes(directory) + sum([Ballast(store).size() for store in stores])
+        is_small = live <= CLOSE_LIVE_BYTES_MAX and usage.plain_bytes <= CLOSE_PLAIN_BYTES_MAX
+        is_due = is_small and unused > live + CLOSE_SLACK_BYTES
         if is_due and all(map(_is_replaceable, stores)):
             with writer_lock(directory.state_path):
-                _shrink(directory, live, is_mostly_free=usage.reusable > live)
+                _shrink(directory, live, is_mostly_free=usage.file.reusable > live)
     except Exception as error:
         logging.getLogger("argosy").warning("cannot shrink %s, which keeps its data: %s", directory.path, error)
 

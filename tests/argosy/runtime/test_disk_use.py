@@ -233,3 +233,11 @@ def test_other_files_in_the_directory_cause_no_rewrite(tmp_path, monkeypatch):
         with argosy.open(tmp_path) as db:
             db["key"] = str(number)
     assert not rewrites
+
+
+def test_a_close_does_not_expand_many_compressed_rows(bloated, monkeypatch):
+    monkeypatch.setattr(compaction, "CLOSE_PLAIN_BYTES_MAX", MIB)
+    before = inodes(bloated)
+    with argosy.open(bloated) as db:
+        db.batch((str(number), bytes(100_000)) for number in range(20))
+    assert inodes(bloated) == before

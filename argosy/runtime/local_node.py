@@ -25,7 +25,7 @@ from argosy.node.protocol.events import Hello, PeerRole, StateFlushed
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.ports import HousekeepingPort, NodeIdentity
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, COMPRESSION_VERSION, VersionGate
-from argosy.node.storage.compaction import FinalUsage, shrink_at_close, try_compact_log
+from argosy.node.storage.compaction import BLOATED_LOG_BYTES, FinalUsage, shrink_at_close, try_compact_log
 from argosy.node.storage.disk.data_dir import (
     CLUSTER_ID_BYTES,
     DataDir,
@@ -60,7 +60,6 @@ OLD_ADDRESS_PROBE_SECONDS = 2.0  # timeout for a reply from this node's previous
 UNINITIALIZED_HELLO = Hello(PeerRole.NODE, b"", 0, 0, "", ())  # The handshake of a node that has no identity yet.
 EMBEDDED_ADDRESS = "127.0.0.1:0"  # the placeholder address of a node that does not listen
 EMBEDDED_SETTINGS = NodeSettings(is_embedded=True)
-BLOATED_LOG_BYTES = 32 << 20  # An embedded node rewrites a larger log file when it opens.
 
 
 @dataclass(frozen=True, slots=True)

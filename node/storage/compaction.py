@@ -49,6 +49,7 @@ BYTES_PER_COMMIT: Final = 16 << 20
 CLOSE_LIVE_BYTES_MAX: Final = 32 << 20  # This bounds the time that a close spends on copying.
 CLOSE_PLAIN_BYTES_MAX: Final = 256 << 20  # This bounds the time of its checks, which decompress every row.
 CLOSE_SLACK_BYTES: Final = 4 << 20  # The WAL and the ballast of a new directory take three quarters of this.
+BLOATED_LOG_BYTES: Final = 32 << 20  # An embedded node of any size rewrites a larger log.
 IDLE_LOG_BYTES_MAX: Final = 3 << 19  # A close leaves a log store of this size alone.
 
 Progress = Callable[[str, int, int], None]
@@ -98,7 +99,7 @@ def _inspect_intact(path: DataPath, progress: Progress) -> Inspection:
 
 
 def shrink_at_close(directory: DataDir, usage: FinalUsage) -> None:
-    """Compact a small directory that is mostly unused. A failure is only logged.
+    """Compact a small directory that is mostly unused, or the bloated log of any other. A failure is only logged.
 
     The directory must still be locked, and its stores closed.
     """
@@ -116,6 +117,8 @@ def shrink_at_close(directory: DataDir, usage: FinalUsage) -> None:
         if is_due and all(map(_is_replaceable, stores)):
             with writer_lock(directory.state_path):
                 _shrink(directory, live, is_mostly_free=usage.file.reusable > live)
+        elif _log_bytes(directory) > BLOATED_LOG_BYTES and _is_replaceable(directory.log_path):
+            _shrink_log(directory)
     except Exception as error:
         logging.getLogger("argosy").warning("cannot shrink %s, which keeps its data: %s", directory.path, error)
 
@@ -144,9 +147,14 @@ def _shrink(directory: DataDir, live: int, is_mostly_free: bool) -> None:
     for ballast in Ballast(path), Ballast(directory.log_path):  # The next open may find the disk full.
         ballast.release(ballast.size() - ballast_bytes(live, ballast.size()))
     if _log_bytes(directory) > IDLE_LOG_BYTES_MAX:
-        with open_data_file(path) as fd, StateVerifier(path, fd) as verifier:
-            records = verifier.metadata_records()
-        _compact_log(directory.log_path, decode_replica_states(records.items(), path))
+        _shrink_log(directory)
+
+
+def _shrink_log(directory: DataDir) -> None:
+    path = directory.state_path
+    with open_data_file(path) as fd, StateVerifier(path, fd) as verifier:
+        records = verifier.metadata_records()
+    _compact_log(directory.log_path, decode_replica_states(records.items(), path))
 
 
 @contextmanager

@@ -241,3 +241,15 @@ def test_a_close_does_not_expand_many_compressed_rows(bloated, monkeypatch):
     with argosy.open(bloated) as db:
         db.batch((str(number), bytes(100_000)) for number in range(20))
     assert inodes(bloated) == before
+
+
+def test_a_large_database_returns_the_log_of_a_bulk_load(tmp_path, monkeypatch):
+    monkeypatch.setattr(compaction, "CLOSE_LIVE_BYTES_MAX", 0)
+    monkeypatch.setattr(compaction, "BLOATED_LOG_BYTES", 2 * MIB)
+    rows = {bytes([number]): Random(number).randbytes(100_000) for number in range(40)}
+    with argosy.open(tmp_path) as db:
+        db.batch(rows.items())
+        before = inodes(tmp_path)
+    assert inodes(tmp_path)[0] == before[0]
+    assert sum((tmp_path / name).stat().st_size for name in FILES[1:]) < MIB
+    assert short_run(tmp_path) == rows

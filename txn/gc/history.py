@@ -5,8 +5,10 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from argosy.node.raftstore.store import Store
-from argosy.ranges.base.keys import decode_key, format_range_key
+from argosy.ranges.base.keys import decode_key
 from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.txn.protocol.key_names import SHOWN_CHARACTERS_MAX
+from argosy.txn.protocol.key_notation import KeyNotation
 
 WARNED_BYTES_MIN: Final = 64 << 20
 WARNED_TIMES_LIVE: Final = 8
@@ -63,11 +65,12 @@ class HistoryMonitor:
         if max(versions.values(), default=0) < (WARNED_TIMES_LIVE if machine.mvcc.statistics.is_estimate else 2):
             return
         self._has_warned = True
+        key = KeyNotation().format(decode_key(max(versions, key=versions.__getitem__)))
         logging.getLogger("argosy").warning(
             "overwritten and deleted values, such as those of the key %s, take about %d MiB before compression, and "
             "the live data %d MiB; they are kept for %g seconds, so lower retention_seconds (--retention-seconds) to "
             "keep less",
-            format_range_key(decode_key(max(versions, key=versions.__getitem__))),
+            f"{key[:SHOWN_CHARACTERS_MAX]}..." if key[SHOWN_CHARACTERS_MAX:] else key,
             history.dead_bytes >> 20,
             history.live_bytes >> 20,
             self._retention_seconds,

@@ -253,3 +253,11 @@ def test_a_large_database_returns_the_log_of_a_bulk_load(tmp_path, monkeypatch):
     assert inodes(tmp_path)[0] == before[0]
     assert sum((tmp_path / name).stat().st_size for name in FILES[1:]) < MIB
     assert short_run(tmp_path) == rows
+
+
+def test_the_warning_names_the_key_of_a_mapping(tmp_path, monkeypatch, caplog):
+    monkeypatch.setattr(history, "WARNED_BYTES_MIN", MIB)
+    with argosy.open(tmp_path) as db:
+        for _ in range(20):
+            db.mapping("stock")["pear"] = "x" * 100_000
+    assert "key mapping:stock['pear']," in caplog.text

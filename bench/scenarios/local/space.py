@@ -1,6 +1,6 @@
 """`argosy bench space`: the files of a closed embedded database, beside those of SQLite and LMDB.
 
-The figures for each byte and each row leave out Argosy's logs and ballast, whose sizes have fixed limits.
+`bytes_per_byte` and `bytes_per_row` leave out Argosy's logs and ballast. `total_bytes_per_byte` counts all files.
 """
 
 import json
@@ -141,4 +141,5 @@ def _result(peer: str, name: str, rows: int, parts: Counter[str], user_bytes: in
     row["bytes_per_row"] = round(stored / rows)
     if user_bytes:
         row["bytes_per_byte"] = round(stored / user_bytes, 2)
+        row["total_bytes_per_byte"] = round(parts["total"] / user_bytes, 2)
     return row | {f"{part}_mib": round(size / (1 << 20), 2) for part, size in parts.items()}

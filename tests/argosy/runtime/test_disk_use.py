@@ -257,7 +257,8 @@ def test_a_large_database_returns_the_log_of_a_bulk_load(tmp_path, monkeypatch):
 
 def test_the_warning_names_the_key_of_a_mapping(tmp_path, monkeypatch, caplog):
     monkeypatch.setattr(history, "WARNED_BYTES_MIN", MIB)
-    with argosy.open(tmp_path) as db:
-        for _ in range(20):
-            db.mapping("stock")["pear"] = "x" * 100_000
+    for _ in range(2):  # The key is sought among the flushed rows.
+        with argosy.open(tmp_path) as db:
+            for _ in range(20):
+                db.mapping("stock")["pear"] = "x" * 100_000
     assert "key mapping:stock['pear']," in caplog.text

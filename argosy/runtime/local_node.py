@@ -24,8 +24,8 @@ from argosy.node.drivers.event_loop import CLOSED_MESSAGE, EventLoop
 from argosy.node.protocol.events import Hello, PeerRole, StateFlushed
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.ports import HousekeepingPort, NodeIdentity
-from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
-from argosy.node.storage.compaction import try_compact_log
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, COMPRESSION_VERSION, VersionGate
+from argosy.node.storage.compaction import BLOATED_LOG_BYTES, FinalUsage, shrink_at_close, try_compact_log
 from argosy.node.storage.disk.data_dir import (
     CLUSTER_ID_BYTES,
     DataDir,
@@ -37,7 +37,7 @@ from argosy.node.storage.disk.data_dir import (
 from argosy.node.storage.integrity.repair import repair_or_upgrade
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.state.local_writers import InlineWriter, NoWriter
-from argosy.node.storage.state.store import open_state_store
+from argosy.node.storage.state.store import StateStore, open_state_store
 from argosy.node.storage.state.writer_client import WriterClient
 from argosy.node.transport.address import format_address, is_wildcard, parse_address, parse_address_list
 from argosy.node.transport.handshake import foreign_node_message
@@ -60,7 +60,6 @@ OLD_ADDRESS_PROBE_SECONDS = 2.0  # timeout for a reply from this node's previous
 UNINITIALIZED_HELLO = Hello(PeerRole.NODE, b"", 0, 0, "", ())  # The handshake of a node that has no identity yet.
 EMBEDDED_ADDRESS = "127.0.0.1:0"  # the placeholder address of a node that does not listen
 EMBEDDED_SETTINGS = NodeSettings(is_embedded=True)
-BLOATED_LOG_BYTES = 32 << 20  # An embedded node rewrites a larger log file when it opens.
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,8 +127,17 @@ def _writer_class(options: NodeOptions, settings: NodeSettings) -> type[WriterCl
     return InlineWriter if settings.is_embedded and options.listen is None else WriterClient
 
 
-def _version_gate(stored: StoredIdentity, directory: DataDir) -> VersionGate:
-    return VersionGate(CLUSTER_VERSIONS, stored.cluster_version, stored.promised_version, directory.save_versions)
+def _version_gate(stored: StoredIdentity, directory: DataDir, state_store: StateStore) -> VersionGate:
+    """Return the node's gate, and let the state store compress as soon as the stored cluster version allows it."""
+
+    def save(version: int, promised: int) -> bool:
+        is_saved = directory.save_versions(version, promised)
+        if is_saved:
+            state_store.may_compress = version >= COMPRESSION_VERSION
+        return is_saved
+
+    state_store.may_compress = stored.cluster_version >= COMPRESSION_VERSION
+    return VersionGate(CLUSTER_VERSIONS, stored.cluster_version, stored.promised_version, save)
 
 
 def _knows_peers(stored: StoredIdentity) -> bool:
@@ -166,6 +174,7 @@ class LocalNode:
         self._locked = locked
         self._hello: Callable[[], Hello] = lambda: UNINITIALIZED_HELLO
         self._started = False
+        self._final_usage: FinalUsage | None = None  # It is set only if the close may shrink the directory.
         self.read_only = options.read_only
         try:
             with pinned(options.pinned_path()) as self.path:
@@ -200,6 +209,7 @@ class LocalNode:
         self._closers.append(self.event_loop.close)
         self._listen(options)
         directory = self._open_directory(options)
+        self._closers.append(lambda: shrink_at_close(directory, self._final_usage) if self._final_usage else None)
         self._listen_local(directory, options)
         state_store = self._state_store = open_state_store(
             directory.state_path,
@@ -223,6 +233,9 @@ class LocalNode:
         self._closers.append(log_store.close)
         self._start_store(directory, stored, log_store, options, settings)
         if settings.is_embedded and not _knows_peers(stored) and not self._other_voters():
+            # The directory of a node that is not attachable is temporary, read-only, or in the hands of a tool.
+            if options.attachable and options.listen is None and not options.shared:
+                self._closers.append(self._measure_final_usage)
             self._catch_up(options.shared)
         self._closers.append(transport.disconnect_all)  # This runs first; the flush can be slow.
 
@@ -248,6 +261,12 @@ class LocalNode:
         file = directory.log_path / "data.mdb"
         if file.exists() and file.stat().st_size > BLOATED_LOG_BYTES:
             try_compact_log(directory.log_path, self._state_store.replica_states())
+
+    def _measure_final_usage(self) -> None:
+        state_store = self._state_store
+        if self._may_flush and not (state_store.is_corrupt or state_store.space.write_error):
+            machines = [each.machine for each in self.store.replicas.by_group.values() if each.machine is not None]
+            self._final_usage = FinalUsage(state_store.usage(), sum([each.size for each in machines]))
 
     def _catch_up(self, is_shared: bool) -> None:
         """Do the housekeeping, and cut the logs both now and at the close, since a run may be killed."""
@@ -304,7 +323,7 @@ class LocalNode:
             Retention(KEEP_EVERYTHING_SECONDS) if options.read_only else options.retention,
             cold_seconds=inf if options.read_only else MERGE_IDLE_SECONDS,  # A merge stalls reads until it is durable.
             busy_seconds=lambda: self.event_loop.busy_seconds,
-            versions=_version_gate(stored, directory),
+            versions=_version_gate(stored, directory, state_store),
         )
         if settings.memory_scale < 1:
             self._limit_input(settings.memory_scale)

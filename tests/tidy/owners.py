@@ -18,10 +18,11 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/storage/state/format.py",
         "node/storage/state/writer_process.py",
         "bench/scenarios/local/embedded.py",
+        "bench/scenarios/local/space.py",
     ),
     "cbor2": ("node/base/codec.py",),
-    "backports": ("argosy/backup/blocks.py",),
-    "compression": ("argosy/backup/blocks.py",),
+    "backports": ("argosy/backup/blocks.py", "node/base/compression.py"),
+    "compression": ("argosy/backup/blocks.py", "node/base/compression.py"),
     "msgspec": (
         "node/base/codec.py",
         "argosy/backup/manifest.py",
@@ -220,6 +221,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     ),
     "secrets": (),
     "uuid": (  # only the type; none of these modules calls its generators that use a clock or randomness
+        "bench/scenarios/local/space.py",
         "txn/protocol/key_notation.py",
         "txn/protocol/mapping_keys.py",
         "sql_lite_frontend/base/datatypes/parameters.py",

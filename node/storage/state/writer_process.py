@@ -24,12 +24,15 @@ import lmdb
 
 from argosy.node.base.child_process import exit_with_parent
 from argosy.node.base.codec import encode, typed_decoder
+from argosy.node.base.compression import Compressor
 from argosy.node.base.errors import CorruptionError, DiskError, Malformed, UpgradeNeeded
 from argosy.node.base.pinned_path import DataPath, PinnedPath, as_path
 from argosy.node.storage.disk.integrity import check_environment, ensure_environment_id, write_environment_id
 from argosy.node.storage.disk.lmdb_environment import convert_format, describe_error
 from argosy.node.storage.disk.space import DiskFullGuard, disk_full_message
 from argosy.node.storage.state.chunk_file import new_chunk_list
+from argosy.node.storage.state.compressed_chunks import expand_chunk, is_compressed_chunk
+from argosy.node.storage.state.compressed_rows import compress_rows
 from argosy.node.storage.state.digests import EMPTY_DIGEST, DigestingRowWriter, encode_digest
 from argosy.node.storage.state.format import (
     FORMAT_KEY,
@@ -47,6 +50,7 @@ from argosy.node.storage.state.verify import StateVerifier
 ROWS_PER_COMMIT = 100_000
 ROWS_PER_COMMIT_MIN = 12_000
 COMMIT_DUE_SECONDS = 3.0  # The time from the first buffered row until the writer asks the node for a commit.
+LARGE_COMMIT_ROWS = 2048
 LARGE_SNAPSHOT_CHUNKS = 8
 READ_BYTES = 1 << 20
 FRAME_HEADER_BYTES = 4
@@ -57,7 +61,7 @@ _decode_columns = typed_decoder(tuple[bytes, tuple[bytes, ...], tuple[bytes, ...
 class WriterCommand(IntEnum):
     """The first field of a frame from the node. The comments list the remaining fields."""
 
-    ROWS = 1  # sequence, group ids, applied indexes, replica states, suffix lengths, keys, values
+    ROWS = 1  # sequence, group ids, applied indexes, replica states, suffix lengths, keys, values, may compress
     COMMIT = 2  # sequence
     RESTORE = 3  # sequence, group id, index, replica state, start, end, tombstones, number of chunks that follow
     CHUNK = 4  # one encoded chunk
@@ -125,7 +129,7 @@ def decode_chunk(chunk: bytes, first: bytes, last: bytes) -> tuple[bytes, tuple[
     body = memoryview(chunk)[4:]
     if crc32(body) != int.from_bytes(chunk[:4], "big"):
         raise Malformed(f"a snapshot chunk of {len(chunk)} bytes has a wrong checksum")
-    lengths, keys, values = _decode_columns(body)
+    lengths, keys, values = _decode_columns(expand_chunk(chunk) if is_compressed_chunk(chunk) else body)
     if not len(lengths) == len(keys) == len(values):
         raise Malformed("a snapshot chunk has columns of different lengths")
     if not all(map(lt, keys, keys[1:])):
@@ -147,9 +151,10 @@ def _encode_uint64(value: int) -> bytes:
     return value.to_bytes(8, "big")
 
 
-def _write_sorted(writer: DigestingRowWriter, rows: dict[bytes, bytes | None]) -> None:
+def _write_sorted(writer: DigestingRowWriter, rows: dict[bytes, bytes | None], compressor: Compressor | None) -> None:
     keys = sorted(rows)
-    writer.write_columns(keys, list(rows.values() if keys == list(rows) else map(rows.__getitem__, keys)))
+    ordered = list(rows.values() if keys == list(rows) else map(rows.__getitem__, keys))
+    writer.write_columns(keys, ordered if compressor is None else compress_rows(keys, ordered, compressor))
 
 
 def check_state_file(path: DataPath) -> bytes:
@@ -181,6 +186,7 @@ class StateCommitter:
         self._indexes: dict[int, int] = {}
         self._replica_states: dict[int, bytes] = {}
         self._buffered_sequence = 0  # The sequence of the last buffered frame, or 0 if nothing is buffered.
+        self._compressor: Compressor | None = None  # It is absent until the node allows compression.
         self._restoring: list[Any] = []
         self._blocked_commit: Callable[[], list[tuple[Any, ...]]] | None = None
         self._backlog: deque[tuple[Any, ...]] = deque()
@@ -260,8 +266,10 @@ class StateCommitter:
 
     def _on_rows(
         self, sequence: int, group_ids: Sequence[int], indexes: Sequence[int], replica_states: Sequence[bytes | None],
-        lengths: bytes, keys: Sequence[bytes], values: Sequence[bytes | None],
+        lengths: bytes, keys: Sequence[bytes], values: Sequence[bytes | None], may_compress: bool = False,
     ) -> list[tuple[Any, ...]]:  # fmt: skip
+        if may_compress and self._compressor is None:
+            self._compressor = Compressor()
         if None in values:
             columns = zip(keys, lengths, values, strict=True)
             self._rows.update(
@@ -285,11 +293,25 @@ class StateCommitter:
         with self._environment.begin(write=True) as transaction:
             self._put_rows(transaction)
             self._put_metadata(transaction, sequence, self._indexes, self._replica_states)
+        if len(self._rows) >= LARGE_COMMIT_ROWS:
+            self._release_old_pages(sequence)
         self._rows, self._indexes, self._replica_states, self._buffered_sequence = {}, {}, {}, 0
         return self._finish_commit(sequence)
 
+    def _release_old_pages(self, sequence: int) -> None:
+        """Add a commit that changes nothing, because LMDB reuses a freed page only in the second commit after.
+
+        Scattered rows copy a page each, so the file would otherwise hold the old pages of two large commits.
+        """
+        try:
+            with self._environment.begin(write=True) as transaction:
+                self._put_metadata(transaction, sequence, {}, {})
+        except lmdb.Error as error:
+            if not self._guard.is_retryable(error):  # The rows are durable, so a full disk must not repeat them.
+                raise DiskError(f"a commit to the state store {self.trees.path} failed: {error}") from error
+
     def _put_rows(self, transaction: Any) -> None:
-        _write_sorted(DigestingRowWriter(self.trees, transaction), self._rows)
+        _write_sorted(DigestingRowWriter(self.trees, transaction), self._rows, self._compressor)
 
     def _put_metadata(
         self,
@@ -327,11 +349,15 @@ class StateCommitter:
         (sequence, group_id, index, replica_state, first, last, tombstones, _), chunks = self._restoring
         with self._environment.begin(write=True) as transaction:
             # All pages of the range stay in memory until the commit.
-            writer = DigestingRowWriter(self.trees, transaction, fill_pages=True)
+            writer = DigestingRowWriter(self.trees, transaction)
             writer.clear(first, last)
             for chunk in chunks:
                 lengths, keys, values = decode_chunk(chunk, first, last)
-                writer.write_columns(keys, list(encode_rows(keys, lengths, values)))
+                rows: Sequence[bytes | None] = list(encode_rows(keys, lengths, values))
+                if is_compressed_chunk(chunk):  # Its sender knows that every node has promised the version (rule UP2).
+                    rows = compress_rows(keys, rows, Compressor())
+                writer.write_columns(keys, rows)
+                del rows  # They may be large, and so may the next ones.
             replica_states = dict(tombstones)
             self._put_metadata(
                 transaction,

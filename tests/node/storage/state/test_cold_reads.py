@@ -90,12 +90,18 @@ def test_intact_segments_without_long_keys_are_confirmed(path):
         assert verifier.confirm(last.start) is None
 
 
-@pytest.mark.parametrize("number", [1_000, 4_000, 6_200])
+@pytest.mark.parametrize("number", [1_000, 4_000, 6_200, 7_200])
 def test_nothing_is_confirmed_that_the_full_check_rejects(path, number):
+    if number > 7_000:
+        state = StateStore(path, print)
+        state.may_compress = True
+        state.bootstrap([(prefix(each), b"\3", value(each)) for each in range(7_000, 7_400)], {1: (2, b"state")})
+        state.close()
     page, _ = corruption.locate(path, prefix(number))
     rng = Random(number)
     rejected = 0
     with open_data_file(path) as fd:
+        assert QuickVerifier(CachedFile(fd)).confirm(prefix(number))
         for offset in [*range(48), *rng.sample(range(len(page.data)), 150)]:
             corruption.flip_bits(path, page, offset, 1 << rng.randrange(8))
             try:
@@ -106,6 +112,14 @@ def test_nothing_is_confirmed_that_the_full_check_rejects(path, number):
                 assert QuickVerifier(CachedFile(fd)).confirm(prefix(number)) is None, offset
             corruption.flip_bits(path, page, offset, 0)
     assert rejected > 40
+
+
+def test_a_repeated_key_of_an_unread_large_row_is_not_confirmed(path):
+    with open_data_file(path) as fd:
+        segment = QuickVerifier(CachedFile(fd)).confirm(prefix(6_200))
+        page, _ = corruption.locate(path, prefix(6_200))
+        corruption.flip_key(path, next(key for key in page.keys[2:-2] if not segment.start <= key <= segment.end)[:5])
+        assert QuickVerifier(CachedFile(fd)).confirm(prefix(6_200)) is None
 
 
 def test_first_pass_verifies_everything_although_a_process_is_killed(state):

@@ -1,5 +1,6 @@
 """The trace of the calls in one `with` block."""
 
+from contextvars import ContextVar
 from typing import TYPE_CHECKING, Self
 
 from argosy.node.base.clock import wall_time
@@ -10,6 +11,16 @@ from argosy.txn.tracing.waterfall import draw, summarize
 
 if TYPE_CHECKING:
     from opentelemetry.trace import Tracer
+
+_Entry = tuple[object, ClientRecorder]  # an item of RECORDERS
+_ENTERED: ContextVar[tuple[_Entry, ...]] = ContextVar("entered traces", default=())
+
+
+def _update_recorders(*added: _Entry) -> None:
+    """Give each runner its newest open trace. The blocks in generators can end in any order."""
+    entries = tuple((run, recorder) for run, recorder in (*_ENTERED.get(), *added) if not recorder.is_closed)
+    _ENTERED.set(entries)
+    RECORDERS.set(dict(entries))
 
 
 class Trace:
@@ -28,15 +39,14 @@ class Trace:
     def __enter__(self) -> Self:
         if self._run is None:
             raise RuntimeError("a trace can be entered only once; call db.trace() again")
-        self._outer = RECORDERS.get()
-        RECORDERS.set({**self._outer, self._run: self._recorder})
+        _update_recorders((self._run, self._recorder))
         self._run = None
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: object) -> None:
         recorder = self._recorder
         recorder.close()
-        RECORDERS.set(self._outer)
+        _update_recorders()
         if self._tracer is not None and recorder.started_at is not None:
             from argosy.txn.tracing.spans import export_spans
 

@@ -1,7 +1,7 @@
 """Tests of `db.trace()` on real databases, and of its export to OpenTelemetry."""
 
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import ExitStack, closing
 
 import anyio
 import pytest
@@ -14,6 +14,7 @@ from opentelemetry.trace import SpanKind, StatusCode
 
 import argosy
 from argosy import dbapi
+from argosy.node.protocol.recorder import RECORDERS
 from argosy.txn.tracing.recording import REQUESTS_MAX
 from argosy.txn.tracing.waterfall import ROWS_MAX
 from tests.argosy.event_loops import on_each_loop
@@ -65,6 +66,17 @@ async def test_a_task_that_outlives_the_block_is_no_longer_recorded(db):
         with db.trace() as trace:
             group.start_soon(db.put, "a", "1")
     assert str(trace) == "No time was spent in the database."
+
+
+def test_traces_can_end_out_of_order(memory):
+    with memory.trace() as outer, ExitStack() as first:
+        first.enter_context(memory.trace())
+        with memory.trace() as second:
+            first.close()
+            memory.put("a", "1")
+        memory.get("a")
+    assert (kinds(second), kinds(outer)) == (["put"], ["get"])
+    assert not RECORDERS.get()
 
 
 def test_shared_database(tmp_path):

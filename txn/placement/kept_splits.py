@@ -47,15 +47,21 @@ def review_splits(router: Router, catalog: ClusterCatalog, term: int) -> Coro[No
     """Tell the scheduler which splits are kept, and delete the rows of the others, for one term."""
     database = KvDatabase(router, SYSTEM_SPACE)
     tables_read_at = router.now()
+    has_read_rows = False
     yield Sleep(REVIEW_SECONDS)
     while catalog.is_leader_in(term):
         view = catalog.cluster_view
-        if view.kept or any(view.merge_candidates.idle_pairs(view.now - MERGE_IDLE_SECONDS / 2)):
+        idle = list(view.merge_candidates.idle_pairs(view.now - MERGE_IDLE_SECONDS / 2))
+        if view.kept or idle:
             with suppress(ArgosyError):
                 yield from _review(database, catalog)
+                has_read_rows = True
                 if router.now() > tables_read_at + MERGE_IDLE_SECONDS:
                     tables_read_at = router.now()
                     yield from _delete_dropped(database, catalog)
+        if not has_read_rows and catalog.is_leader_in(term):
+            for group_id in idle:  # Any of them may have a row. A later review releases the others.
+                view.set_kept(group_id, True)
         yield Sleep(REVIEW_SECONDS)
 
 

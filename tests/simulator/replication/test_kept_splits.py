@@ -14,6 +14,7 @@ from argosy.sql.storage.key_owners import SEARCH_SECONDS, all_owners, find_owner
 from argosy.txn.client.admin import ranges_between
 from argosy.txn.placement import kept_splits
 from argosy.txn.placement.messages import KeepSplit
+from argosy.txn.protocol.errors import Unavailable
 from tests.simulator.cluster_harness import ClusterHarness
 from tests.sql.support.postgres_client import PostgresClient
 
@@ -67,6 +68,25 @@ def test_split_outlasts_the_leader_until_it_is_filled_or_expires(monkeypatch):
     monkeypatch.setattr(kept_splits, "KEPT_SECONDS_MAX", 0.0)
     assert KEYS[1] not in starts_after(3 * IDLE_SECONDS)
     assert row_count() == 0
+
+
+def test_new_leader_merges_nothing_until_it_has_read_the_rows(monkeypatch):
+    def unavailable(*_):
+        raise Unavailable("the first range has no leader")
+
+    monkeypatch.setattr(kept_splits, "MERGE_IDLE_SECONDS", IDLE_SECONDS)
+    monkeypatch.setattr(kept_splits, "REVIEW_SECONDS", IDLE_SECONDS / 10)
+    harness = ClusterHarness()
+    for node in harness.cluster.nodes:
+        node.store.replicas.by_group[0].machine.cluster_view.merge_idle_seconds = IDLE_SECONDS
+    order(harness, SetSettings(NEW_CLUSTER_SETTINGS.replace(merge_bytes=10_000)))
+    order(harness, *map(AdminSplit, KEYS[:3]), *map(KeepSplit, KEYS[:2]))
+    with monkeypatch.context() as outage:
+        outage.setattr(kept_splits, "_review", unavailable)
+        order(harness, MoveLeader(0, harness.leader(0).node % 3 + 1))
+        harness.world.run(4 * IDLE_SECONDS)
+    harness.world.run(2 * IDLE_SECONDS)
+    assert [each.descriptor.start for each in ranges(harness)[1:]] == KEYS[:2]
 
 
 def test_rows_end_with_a_merge_and_with_their_table_or_index(monkeypatch):

@@ -109,6 +109,10 @@ class AsyncObjectMapping(Generic[K, V]):
         """Iterate over the (key, value) pairs."""
         return self.scan()
 
+    async def copy(self) -> dict[K, V]:
+        """Return all items as a `dict` in memory, from one scan."""
+        return {key: value async for key, value in self.scan()}
+
     def __aiter__(self) -> AsyncIterator[K]:
         return self.keys()
 
@@ -243,6 +247,15 @@ class AsyncObjectMapping(Generic[K, V]):
 
     def __iter__(self) -> NoReturn:
         raise _not_awaitable("async for key in mapping")
+
+    def __or__(self, other: object) -> NoReturn:
+        raise _not_awaitable("await mapping.copy() | other")
+
+    def __ror__(self, other: object) -> NoReturn:
+        raise _not_awaitable("other | await mapping.copy()")
+
+    def __ior__(self, other: object) -> NoReturn:
+        raise _not_awaitable("await mapping.update(other)")
 
     def __len__(self) -> NoReturn:
         raise _not_awaitable("await mapping.count()")

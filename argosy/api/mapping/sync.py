@@ -1,8 +1,8 @@
 """`ObjectMapping`, the mapping of the sync API, and its views."""
 
-from collections.abc import ItemsView, Iterator, KeysView, MutableMapping, ValuesView
+from collections.abc import ItemsView, Iterable, Iterator, KeysView, Mapping, MutableMapping, ValuesView
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, Self, TypeVar, cast, overload
 
 from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, K, RowFormat, V
 from argosy.api.mapping.watch import MappingWatch, prepare_watch
@@ -99,6 +99,20 @@ class ObjectMapping(MutableMapping[K, V]):
     def items(self) -> ItemsView[K, V]:
         """Return a view of the (key, value) pairs. Iterating over it is one scan."""
         return _Items(self)
+
+    def copy(self) -> dict[K, V]:
+        """Return all items as a `dict` in memory, from one scan. `mapping | other` and `other | mapping` do so too."""
+        return dict(self.scan())
+
+    def __or__(self, other: Mapping[K, V]) -> dict[K, V]:
+        if not isinstance(other, Mapping):
+            return NotImplemented
+        return self.copy() | dict(other.items())
+
+    def __ror__(self, other: Mapping[K, V]) -> dict[K, V]:
+        if not isinstance(other, Mapping):
+            return NotImplemented
+        return dict(other.items()) | self.copy()
 
     def __getitem__(self, key: K) -> V:
         value: V = self.get(key, MISSING)
@@ -211,6 +225,10 @@ class ObjectMapping(MutableMapping[K, V]):
         """Store all items or none. Takes the arguments of `dict.update`. Raises `BadInput` beyond one transaction."""
         rows = self._format.encode_update(items, named)
         self._owner._atomically(lambda transaction: transaction._txn.write_many(rows))
+
+    def __ior__(self, items: Mapping[K, V] | Iterable[tuple[K, V]]) -> Self:
+        self.update(items)
+        return self
 
     def clear(self, *, atomic: bool = True) -> None:
         """Delete all items. Raises `BadInput` and deletes nothing if they exceed the limits of a transaction.

@@ -65,3 +65,15 @@ async def test_sync_syntax_names_its_replacement(db):
     for operation in (len, bool, iter, lambda m: 1 in m, lambda m: m.__setitem__(1, 2), lambda m: m.__delitem__(1)):
         with pytest.raises(TypeError, match=r"use `(await|async for)"):
             operation(users)
+
+
+async def test_a_copy_is_a_dict_and_unions_name_their_replacement(db):
+    users = db.mapping("users")
+    await users.update(a=1)
+    assert await users.copy() | {"b": 2} == {"a": 1, "b": 2}
+    with pytest.raises(TypeError, match=r"await mapping\.copy"):
+        users | {}
+    with pytest.raises(TypeError, match=r"await mapping\.copy"):
+        {} | users
+    with pytest.raises(TypeError, match=r"await mapping\.update"):
+        users |= {}

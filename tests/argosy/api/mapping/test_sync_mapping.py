@@ -221,3 +221,29 @@ def test_special_decimals_durations_and_naive_times_come_back_as_they_were():
 def test_earlier_releases_read_special_decimals_as_they_did():
     values = [*map(Decimal, ("Infinity", "-Infinity", "NaN", "-0.00"))]
     assert repr(cbor2.loads(encode_object(values))) == "[inf, -inf, nan, Decimal('0.00')]"
+
+
+def test_has_every_method_of_a_dict_except_its_constructor(users):
+    assert set(dir(dict)) - set(dir(users)) == {"fromkeys"}
+
+
+def test_copies_and_unions_are_dicts_from_one_scan(mapping, monkeypatch):
+    mapping.update(b=2, a=1)
+    monkeypatch.delattr(sync.ObjectMapping, "__iter__")  # Reading key by key would mix snapshots.
+    results = [mapping.copy(), mapping | mapping, mapping | {"b": 0, "c": 3}, {"b": 0, "c": 3} | mapping]
+    assert results == [{"a": 1, "b": 2}, {"a": 1, "b": 2}, {"a": 1, "b": 0, "c": 3}, {"a": 1, "b": 2, "c": 3}]
+    assert {type(each) for each in results} == {dict}
+    assert mapping == {"a": 1, "b": 2}
+    with pytest.raises(TypeError, match="unsupported operand"):
+        mapping | [("c", 3)]
+    with pytest.raises(TypeError, match="unsupported operand"):
+        [("c", 3)] | mapping
+
+
+def test_a_union_in_place_stores_all_items_or_none(mapping):
+    original = mapping
+    mapping |= {"a": 1}
+    mapping |= [("b", 2)]
+    with pytest.raises(argosy.BadInput):
+        mapping |= {"c": 3, "d": object()}
+    assert mapping is original and mapping == {"a": 1, "b": 2}

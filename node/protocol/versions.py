@@ -46,6 +46,7 @@ SYNC_TIMES_VERSION: Final = 16  # the one whose heartbeats report a sync time bo
 PROBES_VERSION: Final = 16  # the one whose ranges answer probes
 TRACES_VERSION: Final = 16  # the one whose nodes report the time of a traced request
 SEQUENCE_DATA_VERSION: Final = 16  # the one that has `pg_get_sequence_data`
+NESTED_SUMS_VERSION: Final = 16  # the one whose SQL does not add signs to the depth of parentheses
 COMPRESSION_VERSION: Final = 16  # the one whose nodes compress large rows and snapshots
 LEASED_WRITES_VERSION: Final = 15  # the one in which a single command puts an etcd key with a lease
 RULES_VERSION: Final = 15  # the one that has placement rules

@@ -11,7 +11,7 @@ from argosy.sql.base.errors import SqlError
 STATEMENT_BYTES_MAX = 1 << 20
 RECORD_CHARS_MAX = 40 << 20  # of a row in a file or in COPY, where a byte may take two characters
 TOKENS_MAX = 300_000  # enough for a VALUES list of PARAMETERS_MAX rows
-DEPTH_MAX = 110  # nesting of brackets, CASE and consecutive unary operators
+DEPTH_MAX = 110  # nesting of brackets and CASE; also the number of consecutive unary operators
 TYPE_DEPTH_MAX = 3  # nesting of brackets that follow a type name
 BACKTRACKS_PER_TOKEN_MAX = 50  # Valid statements are known to need up to 8.
 EXPRESSION_DEPTH_MAX = 120  # tree depth: a + b + c is one level deeper than a + b
@@ -85,10 +85,11 @@ def check_text(text: str) -> None:
         raise SqlError("42601", "statement contains invalid UTF-8 or an unpaired surrogate", error.start) from None
 
 
-def check_tokens(tokens: Iterable[tuple[str, bool, int]], depth_max: int = DEPTH_MAX) -> None:
+def check_tokens(tokens: Iterable[tuple[str, bool, int]], combined_max: int | None = None) -> None:
     """Raise 54000 if there are too many tokens, or 54001 if they nest too deeply.
 
-    Each token is a tuple of its upper-case text, whether it is a type or function keyword, and its offset.
+    Each token is a tuple of its upper-case text, whether it is a type or function keyword, and its offset. Tokens do
+    not tell a sign from a binary operator, so signs are counted apart from brackets. `combined_max` limits their sum.
     """
     depth: list[bool] = []  # for each open bracket, whether it follows a type name
     types = unary_count = 0
@@ -102,8 +103,10 @@ def check_tokens(tokens: Iterable[tuple[str, bool, int]], depth_max: int = DEPTH
             types += after_type
         elif (text in CLOSE_BRACKETS or text == "END") and depth:
             types -= depth.pop()
-        if len(depth) + unary_count > depth_max:
-            raise SqlError("54001", f"statement is nested more than {depth_max} levels deep", offset)
+        if len(depth) > DEPTH_MAX or unary_count > DEPTH_MAX:
+            raise SqlError("54001", f"statement is nested more than {DEPTH_MAX} levels deep", offset)
+        if combined_max is not None and len(depth) + unary_count > combined_max:
+            raise SqlError("54001", f"statement is nested more than {combined_max} levels deep", offset)
         if types > TYPE_DEPTH_MAX:
             raise SqlError("54001", f"type names are nested more than {TYPE_DEPTH_MAX} levels deep", offset)
         after_type = is_type

@@ -232,8 +232,8 @@ def _syntax_text(token: Token) -> str:
     return "" if token.token_type in _QUOTED_TOKENS else token.text.upper()
 
 
-def tokenize(text: str, depth_max: int = DEPTH_MAX) -> list[Token]:
-    """Return the tokens of a text that is within the limits. Raises SqlError."""
+def tokenize(text: str, combined_max: int | None = None) -> list[Token]:
+    """Return the tokens of a text that is within the limits of `check_tokens`. Raises SqlError."""
     check_text(text)
     try:
         tokens: list[Token] = quoting.tokenize(text, _dialect.tokenize)
@@ -244,7 +244,7 @@ def tokenize(text: str, depth_max: int = DEPTH_MAX) -> list[Token]:
         terminated = _TERMINATED_PREFIX.match(text)
         raise unterminated(terminated.end() if terminated else 0) from None
     words = ((_syntax_text(token), token.token_type in parser.Parser.TYPE_TOKENS, token.start) for token in tokens)
-    check_tokens(words, depth_max)
+    check_tokens(words, combined_max)
     for token in tokens:
         followed_by_letter = token.token_type is TokenType.NUMBER and text[token.end + 1 : token.end + 2].isidentifier()
         if followed_by_letter or (token.token_type is TokenType.HEX_STRING and text[token.start] == "0"):

@@ -112,7 +112,9 @@ def check_tokens(text: str) -> int:
                 chain = 0
             elif token in (")", "]") and outer_chains:
                 chain = outer_chains.pop()
-        if chain > CHAIN_TOKENS_MAX or len(outer_chains) > NESTING_MAX:
+        if len(outer_chains) > NESTING_MAX:
+            raise SqlError("54001", f"statement is nested more than {NESTING_MAX} levels deep", start)
+        if chain > CHAIN_TOKENS_MAX:
             raise too_deep(start)
     if _reread_chars(text) > REREAD_CHARS_MAX and sum(map(_reread_chars, _unquoted_parts(text))) > REREAD_CHARS_MAX:
         raise SqlError("54001", "statement has too many adjacent signs or comments", hint="put spaces between them")

@@ -15,6 +15,7 @@ from argosy.node.protocol.versions import (
     EXACT_DECIMALS_VERSION,
     FIRST_VERSION,
     HOSTS_VERSION,
+    NESTED_SUMS_VERSION,
     POSTGRES_VERSION,
 )
 from argosy.sql.base.datatypes.builtin.bits import Bit
@@ -23,6 +24,7 @@ from argosy.sql.base.datatypes.pg_types import TYPES_BY_OID
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES
 from argosy.sql.base.datatypes.user_types import Composite, Domain, TypeDescriptor
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.limits import DEPTH_MAX
 from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import SHORT_DIGITS
@@ -124,11 +126,14 @@ def _width_requirements(columns: Sized) -> Iterator[Requirement]:
 
 
 def _depth_requirements(text: str) -> Iterator[Requirement]:
-    try:
-        if postgres_source(text) is None:
-            tokenize(text, EARLIER_DEPTH_MAX)
-    except SqlError:
-        yield Requirement(HOSTS_VERSION, f"storing a text that is nested more than {EARLIER_DEPTH_MAX} deep")
+    """Yield the versions that a deep text needs. Earlier releases count each sign as a level, even a binary one."""
+    for version, depth_max in ((HOSTS_VERSION, EARLIER_DEPTH_MAX), (NESTED_SUMS_VERSION, DEPTH_MAX)):
+        try:
+            if postgres_source(text) is None:
+                tokenize(text, depth_max)
+            return
+        except SqlError:
+            yield Requirement(version, f"storing a text that is nested more than {depth_max} deep")
 
 
 def _type_requirements(kind: Type | DataType | None, in_rows: bool = False) -> Iterator[Requirement]:

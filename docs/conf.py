@@ -1,12 +1,14 @@
 """The Sphinx configuration of `make docs`.
 
 The source directory is the root of the repository, so links to the README, the examples and the code resolve as they do
-in plain Markdown. The pages contain no directives. The hooks below add the navigation and the API reference.
+in plain Markdown. The pages contain no directives. The hooks below add the navigation, the API reference and
+the parts of tests/docs/generated.py.
 """
 
 import re
 
 import argosy
+from tests.docs.generated import expand
 
 project = "Argosy"
 release = argosy.__version__
@@ -42,7 +44,8 @@ def navigation(index: str) -> str:
 
 
 def extend_page(app, name: str, source: list[str]) -> None:
-    """Append the generated parts to the text of a page."""
+    """Add the generated parts to the text of a page."""
+    source[0] = expand(source[0])
     if name == root_doc:
         source[0] += navigation(source[0])
     elif name == INTERNALS_INDEX:  # As an orphan, it keeps its pages out of the users' navigation.

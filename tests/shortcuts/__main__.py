@@ -5,7 +5,7 @@ from itertools import groupby
 import click
 
 from tests.shortcuts.entries import SHORTCUTS
-from tests.shortcuts.manual import PAGE, updated_page
+from tests.shortcuts.manual import record_saving
 from tests.shortcuts.measuring import measure
 from tests.shortcuts.workloads.lab import open_lab
 from tests.work import lines_of
@@ -23,7 +23,7 @@ def _data_of(name: str) -> str:
 @click.argument("names", nargs=-1, type=click.Choice(list(SHORTCUTS)), metavar="[NAMES]...")
 @click.option("--seconds", default=1.5, type=click.FloatRange(0), help="Measure each shortcut for about this long.")
 @click.option("--lines", is_flag=True, help="Count executed lines instead, which other programs cannot disturb.")
-@click.option("--record", is_flag=True, help="Write the savings of time into docs/internals/shortcuts.md.")
+@click.option("--record", is_flag=True, help="Write the savings of time into tests/shortcuts/savings.json.")
 def main(names, seconds, lines, record):
     """Print the share of its workload's CPU time that each shortcut saves, by default for all of them."""
     if lines and record:
@@ -37,7 +37,7 @@ def main(names, seconds, lines, record):
                 verdict = f"  BELOW {SAVING_MIN:.0%}" if saving.median < SAVING_MIN else ""
                 click.echo(f"{name:28} {_data_of(name):18} {saving.median:6.1%}  ({spread}){verdict}")
                 if record:
-                    PAGE.write_text(updated_page({name: f"{100 * saving.median:.0f} %"}), encoding="utf-8")
+                    record_saving(name, round(100 * saving.median))
 
 
 if __name__ == "__main__":

@@ -1,19 +1,26 @@
-"""The table of shortcuts in the manual, which also stores their last measurements."""
+"""The manual's table of shortcuts, and the last measurements that it shows."""
 
-import re
+import json
 from pathlib import Path
 
 from tests.shortcuts.entries import SHORTCUTS
 
-PAGE = Path(__file__).parents[2] / "docs/internals/shortcuts.md"
-HEADER = "| Shortcut | Assumption | Saves |\n|---|---|---:|\n"
+SAVINGS = Path(__file__).with_name("savings.json")
 
 
-def updated_page(figures: dict[str, str]) -> str:
-    """Return the page with a row for each shortcut. One that is not among `figures` keeps its figure."""
-    text, _, table = PAGE.read_text(encoding="utf-8").partition(HEADER)
-    figures = dict(re.findall(r"^\| `(.*?)` .*\| (.*) \|$", table, re.MULTILINE)) | figures
-    text += HEADER
-    for name, each in SHORTCUTS.items():
-        text += f"| `{name}` | {each.assumes} | {figures.get(name, '')} |\n"
-    return text
+def read_savings() -> dict[str, int]:
+    """Return the percentage that each measured shortcut saves."""
+    return json.loads(SAVINGS.read_text(encoding="utf-8"))
+
+
+def record_saving(name: str, percent: int) -> None:
+    """Store one measurement, and keep the others."""
+    savings = read_savings() | {name: percent}
+    SAVINGS.write_text(json.dumps(savings, indent=2, sort_keys=True) + "\n", encoding="utf-8")
+
+
+def render() -> str:
+    """Return the table in Markdown."""
+    figures = {name: f"{percent} %" for name, percent in read_savings().items()}
+    rows = [f"| `{name}` | {each.assumes} | {figures.get(name, '')} |\n" for name, each in SHORTCUTS.items()]
+    return "| Shortcut | Assumption | Saves |\n|---|---|---:|\n" + "".join(rows)

@@ -13,7 +13,7 @@ from argosy.sql.session.session import SqlEngine
 from argosy.sql.storage.unpublished.storage import LoadLimits
 from argosy.txn.client.context import MemoryLimits
 from tests.shortcuts.entries import SHORTCUTS
-from tests.shortcuts.manual import PAGE, updated_page
+from tests.shortcuts.manual import read_savings
 from tests.shortcuts.patching import holders_of, resolve
 from tests.shortcuts.sameness import find_difference
 from tests.shortcuts.selection import AuditFailed, Selection, take_failures
@@ -99,7 +99,5 @@ def test_tiny_limits_reach_every_module_and_new_engine_and_then_end(db):
     assert (list(map(resolve, sizes)), LoadLimits(), MemoryLimits()) == real
 
 
-def test_manual_lists_every_shortcut(rewrite):
-    if rewrite:
-        PAGE.write_text(updated_page({}), encoding="utf-8")
-    assert PAGE.read_text(encoding="utf-8") == updated_page({}), "run this test with --rewrite"
+def test_every_measurement_belongs_to_a_shortcut():
+    assert read_savings().keys() <= SHORTCUTS.keys()

@@ -6,8 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.docs.generated import expand
+
 DOCS = Path(__file__).parents[3] / "docs" / "reference"
-GUIDE = (DOCS / "monitoring.md").read_text() + (DOCS / "metrics.md").read_text()
+GUIDE = (DOCS / "monitoring.md").read_text() + expand((DOCS / "metrics.md").read_text())
 
 
 def promtool(*arguments, stdin=""):

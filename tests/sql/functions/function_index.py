@@ -1,6 +1,4 @@
-"""The manual's index of functions, from the registries. `python -m tests.sql.functions.function_index` rewrites it."""
-
-from pathlib import Path
+"""The manual's index of functions, from the registries."""
 
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.functions.registry import Aggregate
@@ -8,16 +6,7 @@ from argosy.sql.functions.windows import WindowFunction
 from argosy.sql.parser.query.lowering import OPERATOR_NAMES
 from argosy.sql.planner.binding.rules import rules_of
 
-PAGE = Path(__file__).parents[3] / "docs/reference/sql/function-index.md"
-HEAD = """# Index of functions
-
-This page lists the functions in the engine's registry, from which it is generated. It leaves out those that a parser
-rewrites, casts that are written as calls, and the `generate_series` of Argosy's dialect. Their
-[descriptions](functions.md) have a page of their own.
-
-| Kind | Dialects | Functions |
-|---|---|---|
-"""
+HEAD = "| Kind | Dialects | Functions |\n|---|---|---|\n"
 # The registry also has the calls that the parser makes of operators and other syntax.
 SYNTAX = {*OPERATOR_NAMES, "and", "or", "not", "in", "case", "array", "interval", "slice", "subscript"}
 DIALECTS = {(Dialect.ARGOSY, Dialect.POSTGRES): "Both", (Dialect.ARGOSY,): "Argosy", (Dialect.POSTGRES,): "PostgreSQL"}
@@ -39,7 +28,3 @@ def render():
     for (kind, name), found in sorted(dialects.items()):
         rows.setdefault((kind, DIALECTS[tuple(found)]), []).append(f"`{name}`")
     return HEAD + "".join(f"| {kind} | {who} | {', '.join(names)} |\n" for (kind, who), names in sorted(rows.items()))
-
-
-if __name__ == "__main__":
-    PAGE.write_text(render())

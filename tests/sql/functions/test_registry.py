@@ -1,6 +1,7 @@
 """The registries of functions, and the tables of functions in the manual."""
 
 import re
+from pathlib import Path
 
 import pytest
 
@@ -8,9 +9,8 @@ from argosy.sql.base.dialect import Dialect
 from argosy.sql.functions.registry import in_argosy, in_both, in_postgres
 from argosy.sql.planner.binding.registry import Registry
 from argosy.sql.planner.binding.rules import rules_of
-from tests.sql.functions import function_index
 
-PAGES = function_index.PAGE.parent
+PAGES = Path(__file__).parents[3] / "docs/reference/sql"
 SETTINGS = PAGES.parent / "settings.md"
 POSTGRES_HEADING = "\n## In PostgreSQL's dialect\n"
 
@@ -38,12 +38,8 @@ def test_a_range_may_not_evaluate_a_function_that_can_return_null():
         in_argosy("f", "text", "text", str, nullable=True, pushdown=True)
 
 
-def test_the_index_in_the_manual_is_current():
-    assert function_index.PAGE.read_text() == function_index.render(), function_index.__doc__
-
-
 def test_the_manual_names_every_function_of_the_own_dialect():
-    pages = [each.read_text() for each in [*PAGES.glob("*.md"), SETTINGS] if each != function_index.PAGE]
+    pages = [each.read_text() for each in [*PAGES.glob("*.md"), SETTINGS]]
     manual = "".join(each.partition(POSTGRES_HEADING)[0] for each in pages)
     words = set(re.findall(r"\w+", " ".join(re.findall(r"`([^`\n]+)`", manual)).lower()))
     # The manual says once that each `json` function has a `jsonb` twin.

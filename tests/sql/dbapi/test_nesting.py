@@ -53,4 +53,4 @@ def test_a_view_keeps_nested_sums(connection):
 @pytest.mark.parametrize(("levels", "versions"), [(23, []), (24, [15]), (109, [15]), (110, [15, 16])])
 def test_stored_sums_need_the_version_that_can_read_them(levels, versions):
     text = "(a + " * levels + "a" + ")" * levels
-    assert [version for version, _ in _depth_requirements(text)] == versions
+    assert [each.version for each in _depth_requirements(text)] == versions

@@ -18,14 +18,25 @@ from argosy.bench.commands.options import (
 )
 from argosy.bench.commands.output import run_and_print
 
+best_option = click.option(
+    "--best", is_flag=True, help="Also find each system's best concurrency, and measure it there."
+)
+
 
 @click.command(short_help="Measure puts, gets or the YCSB workloads A to F.")
 @nodes_option
-@click.option("--connections", default=64, type=click.IntRange(1, 4096), help="Open this many TCP connections.")
 @click.option(
-    "--inflight", default=1, type=click.IntRange(1, 1024), help="Keep this many requests in flight per connection."
+    "--connections",
+    default=64,
+    type=click.IntRange(1, 4096),
+    help="Run this many clients with connections of their own.",
+)
+@click.option(
+    "--inflight", default=1, type=click.IntRange(1, 1024), help="Keep this many requests in flight per client."
 )
 @click.option("--ranges", default=1, type=click.IntRange(1, 1024), help="Spread the keys over this many ranges.")
+@click.option("--pinned", is_flag=True, help="Give each client the keys of one range, and not those of all.")
+@best_option
 @operation_options
 @click.option(
     "--ycsb", "mixes", multiple=True, type=click.Choice("ABCDEF"), help="Run this YCSB workload. May be repeated."
@@ -59,8 +70,11 @@ def kv(as_json: bool, peer: str | None, operation: str, mixes: tuple[str, ...], 
     value of every get. YCSB uses the client library. It checks that every value read was written for its key and that
     scans miss nothing, and it reads all records back at the end. Several workloads run in sequence on one cluster.
     """
+    pinned = shape.pop("pinned")
+    best = shape.pop("best")
+    reject_ignored_options(("pinned",) if best else (), "with --best")
     reject_ignored_options(
-        ("operation", "peer") if mixes else ("keys", "records", "value_bytes"),
+        ("operation", "peer", "pinned", "best") if mixes else ("keys", "records", "value_bytes"),
         "with --ycsb" if mixes else "without --ycsb",
     )
     if mixes:
@@ -71,7 +85,8 @@ def kv(as_json: bool, peer: str | None, operation: str, mixes: tuple[str, ...], 
     from argosy.bench.scenarios.kv import KvParams, run
 
     kv_options = {name: value for name, value in shape.items() if name not in ("records", "value_bytes")}
-    run_and_print(as_json, lambda progress: run(KvParams(operation=operation, **kv_options), peer, progress))
+    params = KvParams(operation=operation, all_ranges=not pinned, best=best, **kv_options)
+    run_and_print(as_json, lambda progress: run(params, peer, progress))
 
 
 @click.command(short_help="Measure transactions that span two ranges.")
@@ -83,7 +98,7 @@ def kv(as_json: bool, peer: str | None, operation: str, mixes: tuple[str, ...], 
     type=click.IntRange(1, 1024),
     help="Share this many connections among the Argosy clients.",
 )
-@click.option("--ranges", default=2, type=click.IntRange(2, 64), help="Spread the accounts over this many ranges.")
+@click.option("--ranges", default=2, type=click.IntRange(2, 1000), help="Spread the accounts over this many ranges.")
 @click.option(
     "--accounts", default=10_000, type=click.IntRange(10, 1_000_000), help="Create this many accounts per range."
 )
@@ -95,6 +110,7 @@ def kv(as_json: bool, peer: str | None, operation: str, mixes: tuple[str, ...], 
     help="Alternate with etcd or with Argosy's puts, and print the ratios.",
 )
 @seed_option
+@best_option
 @json_option
 def bank(as_json: bool, peer: str | None, **shape: Any) -> None:
     """Measure bank transfers between ranges whose leaders are on different nodes.
@@ -146,6 +162,7 @@ def coordination(as_json: bool, peer: str | None, **options: Any) -> None:
 @runs_option
 @peer_option
 @seed_option
+@best_option
 @json_option
 def etcd(as_json: bool, peer: str | None, **options: Any) -> None:
     """Measure puts of 100 bytes and linearizable gets through etcd's API, on three nodes with gateways.

@@ -64,7 +64,8 @@ share_option = click.option(
     "--inflight",
     default=256,
     type=click.IntRange(1, 1024),
-    help="Keep this many puts in flight per node. Gets use twice that, YCSB a quarter and transfers an eighth.",
+    help="Keep this many puts in flight per node. Gets use twice that, YCSB a quarter and transfers an eighth, "
+    "or as many with --realistic.",
 )
 @click.option(
     "--seconds", default=2.0, type=SECONDS_TYPE, help="Make each run this long, or four times as long for tpcc."
@@ -73,8 +74,12 @@ share_option = click.option(
     "--runs",
     default=3,
     type=click.IntRange(1),
-    help="Report the mean of this many runs. The sizes take turns. Without this option, runs are added for up to a "
-    "minute per workload while the speed-up is unreliable.",
+    help="Report the mean of this many runs. The sizes take turns.",
+)
+@click.option(
+    "--extra-seconds",
+    type=StrictFloatRange(0),
+    help="Add runs for up to this long per workload while the speed-up is unreliable.  [default: 60, or 0 with --runs]",
 )
 @click.option(
     "--settle", default=90.0, type=SECONDS_TYPE, help="Give insert and tpcc-auto this many seconds to balance."
@@ -111,7 +116,9 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
         reject_ignored_options(("tls_dir",), "without --connect")
         reject_ignored_options(() if peer else ("etcd_sizes",), "without --peer")
     else:
-        reject_ignored_options(("sizes", "share", "peer", "etcd_sizes", "settle", "realistic"), "with --connect")
+        reject_ignored_options(
+            ("sizes", "share", "peer", "etcd_sizes", "settle", "realistic", "extra_seconds"), "with --connect"
+        )
         for name in SQL_WORKLOAD_NAMES:
             if name in options["workloads"]:
                 raise click.UsageError(f"--workload {name} cannot be used with --connect")
@@ -138,8 +145,9 @@ def _scaling_params(peer: str | None, **options: Any) -> "ScalingParams":
     options["etcd_sizes"] = options["etcd_sizes"] if peer else ()
     if context.get_parameter_source("sizes") is ParameterSource.COMMANDLINE:
         options["sql_sizes"] = options["sizes"]
-    if context.get_parameter_source("runs") is ParameterSource.DEFAULT:
-        options["extra_seconds"] = EXTRA_SECONDS
+    if options["extra_seconds"] is None:
+        has_runs = context.get_parameter_source("runs") is not ParameterSource.DEFAULT
+        options["extra_seconds"] = 0.0 if has_runs else EXTRA_SECONDS
     for name, value in (("ranges", REALISTIC_RANGES), ("inflight", REALISTIC_INFLIGHT)):
         if options["realistic"] and context.get_parameter_source(name) is ParameterSource.DEFAULT:
             options[name] = context.params[name] = value  # The output records the context's parameters.

@@ -5,7 +5,7 @@ from typing import Any
 
 import click
 
-from argosy.bench.commands.options import SECONDS_TYPE, json_option, nodes_option, runs_option, seed_option
+from argosy.bench.commands.options import NODES_MAX, SECONDS_TYPE, json_option, nodes_option, runs_option, seed_option
 from argosy.bench.commands.output import rows_of, run_and_print
 from argosy.cli.support.options import StrictFloatRange
 
@@ -60,7 +60,8 @@ def sql_size(rows: int, runs: int, nodes: int, as_json: bool) -> None:
     run_and_print(as_json, lambda progress: run(rows, runs, nodes, progress))
 
 
-@click.command(short_help="Compare a node with PostgreSQL under pgbench.")
+@click.command(short_help="Compare Argosy with PostgreSQL under pgbench.")
+@click.option("--nodes", default=1, type=click.IntRange(1, NODES_MAX), help="Start this many nodes.")
 @click.option("--scale", default=10, type=click.IntRange(1, 200), help="Load this many branches of 100,000 accounts.")
 @click.option("--clients", default=8, type=click.IntRange(1, 90), help="Run this many clients.")
 @click.option("--seconds", default=5, type=click.IntRange(1, 3600), help="Make each run this long.")
@@ -69,10 +70,13 @@ def sql_size(rows: int, runs: int, nodes: int, as_json: bool) -> None:
 @click.option("--read-committed", is_flag=True, help="Run both at READ COMMITTED, and Argosy with --postgres-defaults.")
 @json_option
 def pgbench(as_json: bool, read_committed: bool, **shape: int) -> None:
-    """Run pgbench's select-only and TPC-B-like scripts against one node and one PostgreSQL server, alternately.
+    """Run pgbench's select-only and TPC-B-like scripts against Argosy and PostgreSQL, alternately.
 
     Both are started for the benchmark, are serializable by default, and sync every commit. pgbench uses prepared
     statements and retries conflicts. The balances are verified. This needs the programs of PostgreSQL 15 or later.
+
+    The runs begin when the ranges are at rest. With several nodes, each table has a range, and so have the accounts
+    of each branch. All clients then use the first node's gateway, and PostgreSQL gets a synchronous standby.
     """
     from argosy.bench.scenarios.pgbench.run import PgbenchParams, run
 

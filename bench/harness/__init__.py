@@ -10,6 +10,7 @@ application would and therefore needs more CPU. Both verify every reply.
 - `postgres`: a temporary PostgreSQL server as a baseline.
 - `processes`: CPU and memory accounting from /proc, free ports and cleanup.
 - `closed_loop`: the loop of a client, with its latencies.
+- `concurrency`: the search for each system's best concurrency.
 - `runner`: workloads that check their own history, through the client library in this process.
 - `compiled_build`: the switch to the mypyc build in a clone.
 - `steady`: load from child processes, continuous or in separate runs.

@@ -176,7 +176,9 @@ class EtcdCluster:
         usage = meter.usage()
         if latencies is None:
             raise BenchFailed(f"etcd: some of {requests} {operation} requests failed")
-        span = (latencies[-1][0] - latencies[0][0]) / 1e6  # Uses h2load's clock, which excludes its startup.
+        requests = len(latencies)  # There is at least one for each stream.
+        ended = max(started + latency for started, latency in latencies)
+        span = (ended - latencies[0][0]) / 1e6  # Uses h2load's clock, which excludes its startup.
         sorted_latencies = sorted(each[1] for each in latencies)
         result = RunResult(requests, span if span > 0 else usage.seconds, sorted_latencies, usage.per_request(requests))
         self._rates[operation, connections, inflight] = result.per_second

@@ -7,12 +7,14 @@ puts the same key. Argosy's clients share `connections` connections, while h2loa
 import random
 import time
 from collections import Counter
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 
 from argosy.bench.harness import etcd, runner
 from argosy.bench.harness.cluster import CLUSTER_SETTINGS, ProcessCluster, wait_for
+from argosy.bench.harness.concurrency import Concurrency, System, compare_at_best
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow, RunResult, ratio_row, shape_of, summary_row
@@ -20,6 +22,10 @@ from argosy.bench.scenarios import kv
 from argosy.bench.workloads.transfers import TransferWorkload, bank_split_keys
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import MoveLeader, MoveReplica
+
+CONCURRENCIES = (Concurrency(1, 64), Concurrency(1, 256), Concurrency(1, 1024), Concurrency(4, 512))
+
+RunFn = Callable[[], RunResult]
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,67 +40,77 @@ class BankParams:
     seconds: float = 5.0
     runs: int = 3
     seed: int = 1
+    best: bool = False  # Whether to add rows for each system's best concurrency.
 
 
 def run(params: BankParams, baseline: str | None, progress: ProgressFn) -> list[ResultRow]:
     """Run the benchmark and return Argosy's row. With a baseline, add its row and the ratios."""
-    if baseline == "puts":
-        return _compare_with_puts(params, progress)
-    if baseline != "etcd":
-        progress(f"starting {params.nodes} nodes")
-        argosy_runs, leaders = _measure(params, progress, lambda: None)
-        return [summary_row("argosy", "transfer", shape_of(params), argosy_runs, leaders=leaders)]
-    etcd.require_etcd()
-    etcd_runs: list[RunResult] = []
-    progress(f"starting {params.nodes} nodes and {etcd.MEMBERS} etcd members")
-    with etcd.EtcdCluster() as etcd_cluster:
-        etcd_cluster.warm_up("txn", params.clients, 1)
-
-        def run_etcd() -> None:
-            progress("bank: measuring etcd's compare-and-put")
-            etcd_runs.append(etcd_cluster.run_for("txn", params.clients, 1, params.seconds))
-
-        argosy_runs, leaders = _measure(params, progress, run_etcd)
-    argosy_row = summary_row("argosy", "transfer", shape_of(params), argosy_runs, leaders=leaders)
-    etcd_shape = {"clients": params.clients, "connections": params.clients}
-    etcd_row = summary_row("etcd", "compare-and-put", etcd_shape, etcd_runs, leader=etcd_cluster.leader)
-    return [argosy_row, etcd_row, ratio_row(argosy_row, etcd_row)]
-
-
-def _compare_with_puts(params: BankParams, progress: ProgressFn) -> list[ResultRow]:
-    """Alternate with the default load of `argosy bench kv`, from as many clients."""
-    put_params = kv.KvParams(params.nodes, params.clients, 1, 1, "put", params.seconds, params.runs, params.seed)
-    put_runs: list[RunResult] = []
-    progress(f"starting two clusters of {params.nodes} nodes")
-    with ProcessCluster() as cluster:
-        kv.start_cluster(cluster, put_params)
-        with kv.closed_loop(cluster, put_params) as measure:
-            measure(min(params.seconds, kv.WARMUP_SECONDS))
-            runs, leaders = _measure(params, progress, lambda: put_runs.append(measure(params.seconds)))
-    transfers = summary_row("argosy", "transfer", shape_of(params), runs, leaders=leaders)
-    puts = summary_row("argosy", "put", put_params.to_json(), put_runs)
-    return [transfers, puts, ratio_row(transfers, puts) | {"ratio": "transfer/put"}]
+    if baseline == "etcd":
+        etcd.require_etcd()
+    progress(f"starting {params.nodes} nodes")
+    with _bank(params, progress) as (bank, leaders), ExitStack() as stack:
+        systems = [bank]
+        transfer = partial(bank.measure, Concurrency(params.connections, params.clients // params.connections))
+        summarize = partial(summary_row, "argosy", "transfer", shape_of(params, "best"), leaders=leaders)
+        if baseline == "etcd":
+            members = stack.enter_context(etcd.EtcdCluster())
+            peer = System("etcd", "compare-and-put", partial(_compare_and_put, members, params.seconds))
+            systems.append(peer)
+            ours, theirs = _alternate(transfer, partial(peer.measure, Concurrency(params.clients, 1)), params.runs)
+            etcd_shape = {"clients": params.clients, "connections": params.clients}
+            rows = [summarize(ours), summary_row("etcd", peer.operation, etcd_shape, theirs, leader=members.leader)]
+            rows.append(ratio_row(*rows))
+        elif baseline == "puts":
+            puts = kv.KvParams(params.nodes, params.clients, 1, 1, "put", params.seconds, params.runs, params.seed)
+            ours, theirs = _alternate_with_puts(transfer, puts)
+            rows = [summarize(ours), summary_row("argosy", "put", puts.to_json(), theirs)]
+            rows.append(ratio_row(*rows) | {"ratio": "transfer/put"})
+        else:
+            rows = [summarize([transfer() for _ in range(params.runs)])]
+        if params.best:
+            shape = shape_of(params, "clients", "connections")
+            rows += compare_at_best(systems, CONCURRENCIES, shape, params.runs, progress)
+    return rows
 
 
-def _measure(
-    params: BankParams, progress: ProgressFn, after_run: Callable[[], None]
-) -> tuple[list[RunResult], list[int]]:
-    """Measure the runs, calling `after_run` after each. Returns them and the result of `spread_leaders`."""
+@contextmanager
+def _bank(params: BankParams, progress: ProgressFn) -> Iterator[tuple[System, list[int]]]:
+    """Yield a cluster at rest with its accounts, and the result of `spread_leaders`. Verify the balances afterwards."""
     workload = TransferWorkload(random.Random(params.seed), time.perf_counter, params.ranges, params.accounts)
-    runs = []
+
+    def measure(concurrency: Concurrency) -> RunResult:
+        load = runner.LoadConfig(concurrency.connections, concurrency.inflight, params.seconds)
+        return runner.measure(cluster, workload, load, progress)
+
     with ProcessCluster() as cluster:
         cluster.start(params.nodes, CLUSTER_SETTINGS)
         cluster.split_at(bank_split_keys(params.ranges))
         cluster.wait_healthy(params.nodes)
+        if params.ranges > params.nodes > 1:
+            cluster.wait_settled(params.ranges)
         leaders = spread_leaders(cluster, min(params.nodes, params.ranges))
-        load = runner.LoadConfig(params.connections, params.clients // params.connections, params.seconds)
         with runner.loaded(cluster, workload):
-            for _ in range(params.runs):
-                runs.append(runner.measure(cluster, workload, load, progress))
-                after_run()
+            yield System("argosy", "transfer", measure), leaders
             progress("bank: verifying the current and past total balances")
     workload.check()
-    return runs, leaders
+
+
+def _compare_and_put(members: etcd.EtcdCluster, seconds: float, concurrency: Concurrency) -> RunResult:
+    members.warm_up("txn", concurrency.connections, concurrency.inflight)
+    return members.run_for("txn", concurrency.connections, concurrency.inflight, seconds)
+
+
+def _alternate(ours: RunFn, theirs: RunFn, runs: int) -> tuple[list[RunResult], list[RunResult]]:
+    results = [measure() for _ in range(runs) for measure in (ours, theirs)]
+    return results[::2], results[1::2]
+
+
+def _alternate_with_puts(transfer: RunFn, params: kv.KvParams) -> tuple[list[RunResult], list[RunResult]]:
+    with ProcessCluster() as cluster:
+        kv.start_cluster(cluster, params)
+        with kv.closed_loop(cluster, params) as measure:
+            measure(min(params.seconds, kv.WARMUP_SECONDS))
+            return _alternate(transfer, partial(measure, params.seconds), params.runs)
 
 
 def spread_leaders(cluster: ProcessCluster, node_count: int) -> list[int]:

@@ -1,12 +1,14 @@
 """`argosy bench kv`: autocommit puts or gets against a local cluster, optionally compared with etcd."""
 
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import asdict, dataclass, replace
+from functools import partial
 from itertools import cycle, islice
 
 from argosy.bench.harness import etcd
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
+from argosy.bench.harness.concurrency import Concurrency, System, compare_at_best
 from argosy.bench.harness.steady.load import measure_run
 from argosy.bench.harness.steady.processes import Worker, load_processes
 from argosy.bench.harness.steady.sources import LoadSpec
@@ -23,6 +25,15 @@ KEYS_PER_RANGE = 10_000
 WARMUP_SECONDS = 1.0
 GENERATOR_SHARE_MAX = 0.7  # A generator that shares the cores with the servers rarely gets a whole one.
 REPEATS_MAX = 3  # Of a run during which a leader moved.
+CONCURRENCIES = (
+    Concurrency(64, 1),
+    Concurrency(64, 16),
+    Concurrency(1, 256),
+    Concurrency(1, 1024),
+    Concurrency(4, 1024),
+)
+
+MeasureFn = Callable[[float], RunResult]
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,22 +48,30 @@ class KvParams:
     seconds: float
     runs: int
     seed: int = 1
+    all_ranges: bool = False  # Whether each client draws its keys from all ranges, and not from one.
+    best: bool = False  # Whether to add rows for each system's best concurrency.
+
+    @property
+    def clients(self) -> int:
+        """The number of clients that each use several ranges."""
+        return self.connections if self.all_ranges and self.ranges > 1 else 0
 
     def to_json(self) -> dict[str, int]:
         """Return the parameters that must match for two rows to be comparable."""
         names = ("nodes", "connections", "inflight", "ranges")
-        return {name: getattr(self, name) for name in names}
+        return {name: getattr(self, name) for name in names} | ({"all_ranges": True} if self.clients else {})
+
+
+LoopFn = Callable[[KvParams], AbstractContextManager[MeasureFn]]
 
 
 @contextmanager
-def closed_loop(cluster: ProcessCluster, params: KvParams) -> Iterator[Callable[[float], RunResult]]:
+def closed_loop(cluster: ProcessCluster, params: KvParams) -> Iterator[MeasureFn]:
     """Start the load generator, and yield a function that measures one run of the given seconds.
 
     The generator's routes are fixed, so a run during which a leader moves is repeated with new ones. The function
     raises BenchFailed if a reply was wrong, or if the leaders keep moving.
     """
-    if params.operation == "get":
-        cluster.run(lambda database: database.bulk_load(_initial_rows(params)))
 
     def start_generator() -> Worker:
         return stack.enter_context(load_processes(_load_spec(cluster, params)))[0]
@@ -82,7 +101,8 @@ def _initial_rows(params: KvParams) -> Iterator[tuple[bytes, bytes]]:
 def _load_spec(cluster: ProcessCluster, params: KvParams) -> LoadSpec:
     inflight = params.connections * params.inflight
     spec = LoadSpec("wire", params.operation, "", inflight, params.ranges, seed=params.seed, keys=KEYS_PER_RANGE)
-    return with_routes(cluster, spec, params.connections)
+    routes = params.ranges if params.clients else params.connections
+    return with_routes(cluster, replace(spec, clients=params.clients), routes)
 
 
 def with_routes(cluster: ProcessCluster, spec: LoadSpec, connections: int) -> LoadSpec:
@@ -122,62 +142,79 @@ def _boundary_key_number(key: bytes) -> int:
 
 
 def start_cluster(cluster: ProcessCluster, params: KvParams) -> int:
-    """Start the nodes and create the ranges. Returns the zero-based process index of the first range's leader."""
+    """Start the nodes with their ranges and rows. Returns the zero-based process index of the first range's leader."""
     cluster.start_settled(params.nodes, split_keys(params.ranges))
+    if params.operation == "get":
+        cluster.run(lambda database: database.bulk_load(_initial_rows(params)))
     return cluster.addresses.index(lookup_routes(cluster, params.ranges)[0].address)
 
 
-def measure_runs(
-    cluster: ProcessCluster, params: KvParams, progress: ProgressFn, after_run: Callable[[], None] = lambda: None
-) -> list[RunResult]:
-    """Do a warm-up run and then the measured runs, calling `after_run` after each measured run."""
+def measure_runs(cluster: ProcessCluster, params: KvParams, progress: ProgressFn) -> list[RunResult]:
+    """Do a warm-up run and then the measured runs."""
     runs = []
     with closed_loop(cluster, params) as measure:
         measure(WARMUP_SECONDS)
         for number in range(params.runs):
             progress(f"run {number + 1} of {params.runs}")
             runs.append(measure(params.seconds))
-            after_run()
     return runs
 
 
 def run(params: KvParams, baseline: str | None, progress: ProgressFn) -> list[ResultRow]:
     """Run the benchmark and return Argosy's row. With the etcd baseline, add etcd's row and the ratios."""
     if baseline == "etcd":
-        return _compare_with_etcd(params, progress)
-    with ProcessCluster() as cluster:
+        etcd.require_etcd(with_h2load=False)
+    with ProcessCluster() as cluster, ExitStack() as stack:
         progress(f"starting {params.nodes} nodes with {params.ranges} ranges")
-        leader = start_cluster(cluster, params)
-        runs = measure_runs(cluster, params, lambda text: progress(f"kv: {params.operation}, {text}"))
-    return [summary_row("argosy", params.operation, params.to_json(), runs, leader=leader)]
+        leaders = {"argosy": start_cluster(cluster, params)}
+        loops: dict[str, LoopFn] = {"argosy": partial(closed_loop, cluster)}
+        if baseline == "etcd":
+            progress(f"starting {etcd.MEMBERS} etcd members")
+            members = stack.enter_context(etcd.EtcdCluster(probes=0))
+            members.load(_initial_rows(params))
+            leaders["etcd"] = members.leader
+            loops["etcd"] = partial(_etcd_loop, cluster, members)
+        rows = [
+            summary_row(name, params.operation, params.to_json(), runs, leader=leaders[name])
+            for name, runs in _alternate(loops, params, progress).items()
+        ]
+        rows += [ratio_row(rows[0], theirs) for theirs in rows[1:]]
+        if params.best:
+            systems = [System(name, params.operation, partial(_run_at, loop, params)) for name, loop in loops.items()]
+            shape = {"nodes": params.nodes, "ranges": params.ranges}
+            rows += compare_at_best(systems, CONCURRENCIES, shape, params.runs, progress)
+    for row in rows:
+        if baseline and "peer" in row:
+            row["limited_by_load"] = row["generator_cpu_share"] >= GENERATOR_SHARE_MAX
+    return rows
 
 
-def _compare_with_etcd(params: KvParams, progress: ProgressFn) -> list[ResultRow]:
-    """Alternate runs of Argosy and etcd, so that changes in the machine's speed affect both alike.
+@contextmanager
+def _etcd_loop(cluster: ProcessCluster, members: etcd.EtcdCluster, params: KvParams) -> Iterator[MeasureFn]:
+    """Do for etcd what `closed_loop` does for the cluster, with the same keys."""
+    spec = replace(_load_spec(cluster, params), client="etcd-wire", addresses=members.leader_address)
+    with load_processes(spec) as (worker,):
+        yield partial(measure_run, worker, members.pids)
 
-    Both clusters stay up throughout. Each is idle while the other is measured.
-    """
-    etcd.require_etcd(with_h2load=False)
-    etcd_runs: list[RunResult] = []
-    progress(f"starting {params.nodes} nodes and {etcd.MEMBERS} etcd members")
-    with ProcessCluster() as cluster, etcd.EtcdCluster(probes=0) as etcd_cluster, ExitStack() as stack:
 
-        def run_etcd() -> None:
-            progress(f"kv: {params.operation}, run {len(etcd_runs) + 1} of {params.runs}: etcd")
-            etcd_runs.append(measure_run(worker, etcd_cluster.pids, params.seconds))
+def _alternate(loops: Mapping[str, LoopFn], params: KvParams, progress: ProgressFn) -> dict[str, list[RunResult]]:
+    """Let the systems take turns, so that changes in the machine's speed affect them alike."""
+    runs: dict[str, list[RunResult]] = {name: [] for name in loops}
+    with ExitStack() as stack:
+        measures = {name: stack.enter_context(loop(params)) for name, loop in loops.items()}
+        for measure in measures.values():
+            measure(WARMUP_SECONDS)
+        for number in range(1, params.runs + 1):
+            for name, measure in measures.items():
+                progress(f"kv: {params.operation}, run {number} of {params.runs}: {name}")
+                runs[name].append(measure(params.seconds))
+    return runs
 
-        leader = start_cluster(cluster, params)
-        progress("kv: loading the rows")
-        etcd_cluster.load(_initial_rows(params))
-        spec = replace(_load_spec(cluster, params), client="etcd-wire", addresses=etcd_cluster.leader_address)
-        (worker,) = stack.enter_context(load_processes(spec))
-        measure_run(worker, etcd_cluster.pids, WARMUP_SECONDS)
-        runs = measure_runs(cluster, params, lambda text: progress(f"kv: {params.operation}, {text}: argosy"), run_etcd)
-    argosy_row = summary_row("argosy", params.operation, params.to_json(), runs, leader=leader)
-    etcd_row = summary_row("etcd", params.operation, params.to_json(), etcd_runs, leader=etcd_cluster.leader)
-    for row in (argosy_row, etcd_row):
-        row["limited_by_load"] = row["generator_cpu_share"] >= GENERATOR_SHARE_MAX
-    return [argosy_row, etcd_row, ratio_row(argosy_row, etcd_row)]
+
+def _run_at(loop: LoopFn, params: KvParams, concurrency: Concurrency) -> RunResult:
+    with loop(replace(params, connections=concurrency.connections, inflight=concurrency.inflight)) as measure:
+        measure(params.seconds / 4)
+        return measure(params.seconds)
 
 
 assert USER_SPACE + b"9" * KEY_DIGITS < MAX_KEY, "the benchmark's keys must lie within the key space"

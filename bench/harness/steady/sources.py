@@ -11,6 +11,7 @@ from argosy.bench.harness.closed_loop import ClosedLoop
 from argosy.bench.harness.wire.etcd_generator import ETCD_PUT, ETCD_RANGE, EtcdGenerator
 from argosy.bench.harness.wire.grpc_client import GrpcConnection, connect_grpc, encode_fields
 from argosy.bench.harness.wire.load_generator import LoadGenerator
+from argosy.bench.harness.wire.sharded_generator import ShardedGenerator
 from argosy.bench.harness.wire.wire_client import LoadRoute
 from argosy.bench.workloads.keys import expected_value
 from argosy.bench.workloads.spread import KEYS_PER_RANGE, SPREAD_WORKLOADS, KeyLayout
@@ -26,7 +27,8 @@ from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 class LoadSpec:
     """A load of `inflight` concurrent steps. `client` is a key of `SOURCES`.
 
-    - "wire" and "etcd-wire" open one connection for each of the `routes`, and use `keys` keys there.
+    - "wire" and "etcd-wire" open one connection for each of the `routes`, and use `keys` keys there. With
+      `clients`, that many clients each use all routes instead.
     - "libpq" uses the fields from `warehouses` to `first_client`, which numbers its clients. Its `addresses` are URLs.
     - "library" runs an open loop if `rate`, in steps per second, is not 0.
     """
@@ -47,6 +49,7 @@ class LoadSpec:
     isolation: str = ""
     first_client: int = 0
     rate: float = 0.0
+    clients: int = 0
 
 
 class Source(ClosedLoop):
@@ -130,9 +133,18 @@ async def etcd_put(connection: GrpcConnection, key: bytes, value: bytes) -> None
     await connection.call(ETCD_PUT, encode_fields((1, key), (2, value)))
 
 
+def _wire_source(spec: LoadSpec) -> ClosedLoop:
+    if not spec.clients:
+        return WireSource(spec)
+    routes = [LoadRoute(**each) for each in spec.routes]
+    rng = Random(spec.seed)
+    return ShardedGenerator(routes, spec.keys, spec.workload, spec.created_ts, spec.clients, spec.inflight, rng)
+
+
 def _etcd_wire_source(spec: LoadSpec) -> ClosedLoop:
     routes = [LoadRoute(**each) for each in spec.routes]
-    return EtcdGenerator(spec.addresses, routes, spec.keys, spec.workload, spec.inflight, Random(spec.seed))
+    by_client = [routes] * spec.clients if spec.clients else [[route] for route in routes]
+    return EtcdGenerator(spec.addresses, by_client, spec.keys, spec.workload, spec.inflight, Random(spec.seed))
 
 
 def _libpq_source(spec: LoadSpec) -> ClosedLoop:
@@ -146,7 +158,7 @@ def _libpq_source(spec: LoadSpec) -> ClosedLoop:
 
 SOURCES: dict[str, Callable[[LoadSpec], ClosedLoop]] = {
     "library": LibrarySource,
-    "wire": WireSource,
+    "wire": _wire_source,
     "etcd": EtcdSource,
     "etcd-wire": _etcd_wire_source,
     "libpq": _libpq_source,

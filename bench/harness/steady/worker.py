@@ -7,6 +7,7 @@ flight finish.
 
 import json
 import os
+import resource
 import sys
 import threading
 import time
@@ -29,6 +30,8 @@ def _run(source: ClosedLoop, errors: list[str]) -> None:
 def main() -> None:
     """Run the load in a thread, and answer the commands."""
     GcTuner(Clock()).install()
+    files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]  # Each client may connect to every node.
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     spec = LoadSpec(**json.loads(sys.stdin.readline()))
     source = SOURCES[spec.client](spec)
     errors: list[str] = []

@@ -41,12 +41,12 @@ class _Call(GrpcCall):
 
 
 class _Connection(GrpcConnection):
-    """A connection on a blocking socket, for the keys of one route."""
+    """A connection on a blocking socket, for the keys of some routes."""
 
-    def __init__(self, address: str, route: LoadRoute) -> None:
+    def __init__(self, address: str, routes: Sequence[LoadRoute]) -> None:
         super().__init__()
         host, _, port = address.rpartition(":")
-        self.route = route
+        self.routes = routes
         self.socket = socket.create_connection((host, int(port)))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._send_preface()
@@ -71,17 +71,23 @@ class _Connection(GrpcConnection):
 
 
 class EtcdGenerator(ClosedLoop):
-    """One connection to `address` for each of the `routes`, with `keys` keys and an equal part of `inflight` each."""
+    """One connection to `address` for each client, with an equal part of `inflight`. A route has `keys` keys."""
 
     def __init__(
-        self, address: str, routes: Sequence[LoadRoute], keys: int, operation: str, inflight: int, rng: Random
+        self,
+        address: str,
+        routes_by_client: Sequence[Sequence[LoadRoute]],
+        keys: int,
+        operation: str,
+        inflight: int,
+        rng: Random,
     ) -> None:
         super().__init__()
         self._keys = keys
         self._is_put = operation == "put"
-        self._inflight = inflight // len(routes)
+        self._inflight = inflight // len(routes_by_client)
         self._rng = rng
-        connections = [_Connection(address, route) for route in routes]
+        connections = [_Connection(address, routes) for routes in routes_by_client]
         self._connections = {each.socket.fileno(): each for each in connections}
 
     def run(self) -> None:
@@ -104,8 +110,9 @@ class EtcdGenerator(ClosedLoop):
                     self._refill(connection)
 
     def _refill(self, connection: _Connection) -> None:
-        for _ in range(0 if self.stopped else self._inflight - connection.inflight):
-            key = route_key(connection.route, self._keys, int(self._rng.random() * self._keys))
+        missing = 0 if self.stopped else self._inflight - connection.inflight
+        for route in self._rng.choices(connection.routes, k=missing):
+            key = route_key(route, self._keys, int(self._rng.random() * self._keys))
             value = expected_value(key)
             call = _Call(b"" if self._is_put else value, self)
             message = encode_fields((1, key), (2, value)) if self._is_put else encode_fields((1, key))

@@ -9,7 +9,7 @@ import random
 import select
 import time
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache, partial
 from itertools import cycle, islice
@@ -18,6 +18,7 @@ from argosy.bench.harness.closed_loop import ClosedLoop
 from argosy.bench.harness.wire.wire_client import (
     OVERLOADED_BODY,
     LoadRoute,
+    RequestRow,
     RequestTemplate,
     WireConnection,
     is_retryable_reply,
@@ -56,7 +57,9 @@ class LoadGenerator(ClosedLoop):
         self._txn_id_prefix = os.urandom(8)
         self._sent = 0
         cached = lru_cache(CACHED_KEYS // len(set(routes)))
-        self._suffixes = {route: cached(partial(self._encode_suffix, route)) for route in routes}
+        self._suffixes: dict[LoadRoute, Callable[[int], bytes]] = {
+            route: cached(partial(self._encode_suffix, route)) for route in routes
+        }
         self._poller = select.epoll()
         self._connections = {each.socket.fileno(): each for each in map(WireConnection, routes)}
         for each in self._connections.values():
@@ -146,14 +149,18 @@ class LoadGenerator(ClosedLoop):
 
     def _send(self, connection: WireConnection, request_ids: Sequence[int]) -> None:
         """Send the requests with these ids in one frame."""
-        route, keys = connection.route, self._keys
+        self._send_rows(connection, self._encode(connection.route, request_ids))
+
+    def _encode(self, route: LoadRoute, request_ids: Sequence[int]) -> list[RequestRow]:
+        keys = self._keys
         group_id, version, suffix = route.group_id, route.range_version, self._suffixes[route]
         if self._is_put:
             before_id, before_ts = self._template.fragments[:2]
             head, middle, join = before_id + self._txn_id_prefix, before_ts + self._created_ts, b"".join
-            rows = [(n, group_id, version, join((head, n.to_bytes(8), middle, suffix(n % keys)))) for n in request_ids]
-        else:
-            rows = [(n, group_id, version, suffix(n % keys)) for n in request_ids]
+            return [(n, group_id, version, join((head, n.to_bytes(8), middle, suffix(n % keys)))) for n in request_ids]
+        return [(n, group_id, version, suffix(n % keys)) for n in request_ids]
+
+    def _send_rows(self, connection: WireConnection, rows: Sequence[RequestRow]) -> None:
         connection.send(rows)
         if connection.unsent:
             self._poller.modify(connection.socket, select.EPOLLIN | select.EPOLLOUT)

@@ -33,6 +33,8 @@ TIMEOUT_SECONDS = 15.0
 _buffer = bytearray(RECEIVE_BYTES)
 _view = memoryview(_buffer)
 
+RequestRow = tuple[int, int, int, bytes]  # request id, group id, range version, body
+
 
 @dataclass(frozen=True, slots=True)
 class LoadRoute:
@@ -129,8 +131,8 @@ class WireConnection:
             raise BenchFailed(f"the node at {self.route.address} closed the connection")
         return _view[:count]
 
-    def send(self, rows: Sequence[tuple[int, int, int, bytes]]) -> None:
-        """Send (request id, group id, range version, body) rows in one frame. `flush` sends what does not fit yet."""
+    def send(self, rows: Sequence[RequestRow]) -> None:
+        """Send requests in one frame. `flush` sends what does not fit yet."""
         self.unsent += encode_frame(REQUESTS, rows)
         self.flush()
 

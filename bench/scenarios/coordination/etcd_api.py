@@ -3,10 +3,12 @@
 import asyncio
 from collections.abc import Generator, Sequence
 from contextlib import ExitStack, closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 from random import Random
 
 from argosy.bench.harness.cluster import CLUSTER_SETTINGS, EtcdGatewayCluster
+from argosy.bench.harness.concurrency import Concurrency, System, compare_at_best
 from argosy.bench.harness.etcd import EtcdCluster, require_etcd
 from argosy.bench.harness.wire.grpc_client import GrpcConnection, connect_grpc, encode_fields
 from argosy.bench.results.console import ProgressFn
@@ -19,6 +21,7 @@ from argosy.ranges.base.keys import ETCD_SPACE
 
 VALUE_BYTES = 100
 LOADERS = 64
+CONCURRENCIES = (Concurrency(3, 16), Concurrency(3, 64), Concurrency(12, 64), Concurrency(48, 64))
 METHODS = {"put": "/etcdserverpb.KV/Put", "get": "/etcdserverpb.KV/Range"}
 
 
@@ -33,6 +36,7 @@ class EtcdApiParams:
     seconds: float = 3.0
     runs: int = 3
     seed: int = 1
+    best: bool = False  # Whether to add rows for each system's best concurrency.
 
 
 def _key(number: int) -> bytes:
@@ -77,6 +81,20 @@ def run(params: EtcdApiParams, peer: str | None, progress: ProgressFn) -> Genera
                     results[name].append(asyncio.run(_measure(operation, addresses, params, meter)))
             rows = [summary_row(name, f"etcd-{operation}", shape, runs[1:]) for name, runs in results.items()]
             yield rows + [ratio_row(rows[0], theirs) for theirs in rows[1:]]
+            if params.best:
+                contenders = [
+                    System(name, f"etcd-{operation}", partial(_run_at, operation, addresses, pids, params))
+                    for name, (addresses, pids) in systems.items()
+                ]
+                layout = {"nodes": NODES, "ranges": params.ranges}
+                yield compare_at_best(contenders, CONCURRENCIES, layout, params.runs, progress)
+
+
+def _run_at(
+    operation: str, addresses: Sequence[str], pids: Sequence[int], params: EtcdApiParams, concurrency: Concurrency
+) -> RunResult:
+    params = replace(params, connections=concurrency.connections, inflight=concurrency.inflight)
+    return asyncio.run(_measure(operation, addresses, params, Meter(params.seconds, pids)))
 
 
 async def _load(address: str, requests: Sequence[tuple[bytes, bytes]]) -> None:

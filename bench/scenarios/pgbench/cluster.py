@@ -6,7 +6,12 @@ from argosy.bench.harness.cluster import CLUSTER_SETTINGS, GatewayCluster, wait_
 from argosy.bench.harness.postgres import USER, connect
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.scenarios.pgbench.programs import Clients
+from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.placement.protocol.messages import ClusterSettings
+from argosy.sql.storage.catalog import all_tables
+from argosy.sql.storage.descriptors import Table
+from argosy.txn.client.database import KvDatabase
 
 
 class PostgresCluster(GatewayCluster):
@@ -34,6 +39,16 @@ class PostgresCluster(GatewayCluster):
             self.add_node()
         self.wait_healthy(count)
         wait_for("the gateways", lambda: all(map(is_serving, self.urls)))
+
+    def tables(self) -> list[Table]:
+        """Return the tables of the default database."""
+        tables: list[Table] = []
+
+        def read_tables(database: KvDatabase) -> Coro[None]:
+            tables.extend((yield from all_tables(KvDatabase(database.router, SQL_SPACE).begin())))
+
+        self.run(read_tables)
+        return tables
 
     def clients(self, slot: int) -> Clients:
         """Wait until a node's gateway answers, and return the programs that connect to it."""

@@ -1,17 +1,19 @@
-"""The same pgbench commands against one Argosy node and one PostgreSQL server, in alternating runs."""
+"""The same pgbench commands against Argosy and PostgreSQL, in alternating runs."""
 
 import re
 import tempfile
-from collections.abc import Generator
+from collections.abc import Generator, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
-from argosy.bench.harness.postgres import BENCH_SETTINGS, PostgresServer, require_postgres
+from argosy.bench.harness.postgres import BENCH_SETTINGS, PostgresServer, replicated_postgres, require_postgres
 from argosy.bench.harness.processes import cpu_seconds
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow, RunResult, ratio_row, summary_row
 from argosy.bench.scenarios.pgbench.cluster import PostgresCluster
+from argosy.bench.scenarios.pgbench.placement import settle
 from argosy.bench.scenarios.pgbench.programs import PROGRAMS, Clients, Report, can_retry, parse_report
 from argosy.gateway.process.protocols import PROTOCOLS
 from argosy.node.base.errors import NodeError
@@ -32,6 +34,7 @@ class PgbenchParams:
     runs: int = 3
     seed: int = 1
     read_committed: bool = False
+    nodes: int = 1
 
     @property
     def isolation(self) -> str:
@@ -44,13 +47,13 @@ class _Server:
     """One of the two systems. `commits` counts its acknowledged TPC-B-like transactions."""
 
     name: str
-    pid: int
+    pids: Sequence[int]
     clients: Clients
     commits: int = 0
 
     def cpu_seconds(self) -> float:
         try:
-            return cpu_seconds(self.pid)
+            return sum(map(cpu_seconds, self.pids))
         except FileNotFoundError:
             raise BenchFailed(f"{self.name} has exited") from None
 
@@ -91,7 +94,8 @@ def _summarize(name: str, script: str, params: PgbenchParams, measured: list[tup
         name,
         script,
         {"scale": params.scale, "clients": params.clients}
-        | ({"read_committed": True} if params.read_committed else {}),
+        | ({"read_committed": True} if params.read_committed else {})
+        | ({"nodes": params.nodes} if params.nodes > 1 else {}),
         [result for result, _ in measured],
         isolation=params.isolation,
         retried_share=round(sum(each.retried for each in reports) / transactions, 3),
@@ -135,20 +139,23 @@ def run(
         raise BenchFailed(reason)
     progress("pgbench: starting both servers")
     isolation = {"default_transaction_isolation": params.isolation}
-    with (
-        PostgresServer(BENCH_SETTINGS | isolation) as postgres,
-        PostgresCluster(params.read_committed) as cluster,
-    ):
-        cluster.start(1)
+    with PostgresCluster(params.read_committed) as cluster, ExitStack() as stack:
+        if params.nodes > 1:
+            copies = list(stack.enter_context(replicated_postgres(isolation)))
+        else:
+            copies = [stack.enter_context(PostgresServer(BENCH_SETTINGS | isolation))]
+        primary = copies[0]
+        postgres_pids = [each.process.pid for each in copies]
+        cluster.start(params.nodes)
         servers = [
-            _Server("argosy", cluster.processes[0].pid, cluster.clients(1)),
-            _Server(
-                f"postgresql-{postgres.version()}", postgres.process.pid, Clients(postgres.port, postgres.password)
-            ),
+            _Server("argosy", cluster.pids, cluster.clients(1)),
+            _Server(f"postgresql-{primary.version()}", postgres_pids, Clients(primary.port, primary.password)),
         ]
         for server in servers:
             server.load(params.scale, progress)
             if (level := server.clients.query("SHOW transaction_isolation")[0]) != params.isolation:
                 raise BenchFailed(f"{server.name} runs at {level} instead of {params.isolation}")
+        progress("pgbench: waiting until the ranges are at rest")
+        settle(cluster, params.scale)
         for script in scripts:
             yield _compare(servers, script, params, progress)

@@ -55,7 +55,10 @@ class ScalingParams:
 
     def total_inflight(self, workload: str, nodes: int) -> int:
         """Return the number of concurrent steps for a cluster of `nodes` nodes."""
-        return max(1, round(self.inflight * SPREAD_WORKLOADS[workload].inflight_factor)) * nodes
+        factor = SPREAD_WORKLOADS[workload].inflight_factor
+        if self.realistic and workload == "transfer":
+            factor = 1.0  # Over this many ranges, fewer transfers would each need log entries of their own.
+        return max(1, round(self.inflight * factor)) * nodes
 
     def layout(self, nodes: int, prefix: str = "") -> KeyLayout:
         """Return the key layout for a cluster of `nodes` nodes. A transfer needs two ranges."""

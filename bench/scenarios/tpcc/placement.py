@@ -16,7 +16,6 @@ from argosy.node.base.coroutine import Coro, Gather
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.placement.protocol.admin import GetClusterStatus, MoveLeader, MoveReplica, RangeStatus
 from argosy.ranges.placement.protocol.config import COOLDOWN_SECONDS
-from argosy.sql.storage.catalog import all_tables
 from argosy.sql.storage.descriptors import Table
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_value, index_prefix
 from argosy.txn.client.database import KvDatabase
@@ -27,13 +26,7 @@ FOLLOWER_ROUNDS = 6  # The followers are moved only in this many rounds of moves
 
 def place_by_warehouse(cluster: PostgresCluster, nodes: int, size: Size, progress: ProgressFn) -> None:
     """Split the empty tables of a cluster of one node, add the other nodes, and move the ranges to their places."""
-    tables: list[Table] = []
-
-    def read_tables(database: KvDatabase) -> Coro[None]:
-        tables.extend((yield from all_tables(KvDatabase(database.router, SQL_SPACE).begin())))
-
-    cluster.run(read_tables)
-    owners = range_owners(tables, nodes, size)
+    owners = range_owners(cluster.tables(), nodes, size)
     cluster.split_at(sorted(owners)[1:], key_space=SQL_SPACE)  # The first range also holds the catalog.
     cluster.start_serving(nodes)
     ids = {each.address: each.node for each in cluster.nodes()}

@@ -37,6 +37,8 @@ def _series_by_system(rows: Sequence[ResultRow]) -> tuple[list[str], dict[str, l
 
 def _group_name(group: Sequence[ResultRow]) -> str:
     shape = group[0]["shape"]
+    if shape.get("best"):
+        return f"{group[0]['operation']}, best concurrency, {format_ranges(shape['ranges'])}"
     if "inflight" in shape:
         return (
             f"{group[0]['operation']}, {shape['connections']} × {shape['inflight']}, {format_ranges(shape['ranges'])}"

@@ -34,7 +34,7 @@ def _run_kv(groups: KvLoads, seed: int, progress: ProgressFn) -> RowBatches:
     for loads in groups:
         rows = []
         for operation, connections, inflight, ranges in loads:
-            params = kv.KvParams(3, connections, inflight, ranges, operation, RUN_SECONDS, RUNS, seed)
+            params = kv.KvParams(3, connections, inflight, ranges, operation, RUN_SECONDS, RUNS, seed, all_ranges=True)
             rows += kv.run(params, available_baseline(), progress)
         yield rows
 
@@ -70,11 +70,11 @@ SECTIONS = (
             "Three nodes hold one range, or 100, with three replicas each. Each put writes 100 bytes to one key and "
             "returns when a majority has synced it to disk. Each get is linearizable, and its value is "
             "verified. A three-member etcd cluster is measured in alternating runs, and each system is idle "
-            "while the other is measured. Both get the same keys: each connection draws from the 10,000 keys of one "
-            "range. The generators share the cores with the servers, so compare their CPU use too.",
-            "Puts to one range share log entries and messages. With 100 ranges, each connection writes to another "
-            "range, and they cannot. A large database is closer to the second case.",
-            "64 × 1 means 64 connections with one request in flight on each.",
+            "while the other is measured. Both get the same keys: each range has 10,000, and each client draws from "
+            "all of them. The generators share the cores with the servers, so compare their CPU use too.",
+            "Puts to one range share log entries and messages. With 100 ranges, few concurrent puts meet in "
+            "one range. A large database is closer to the second case.",
+            "64 × 1 means 64 clients with one request in flight each.",
         ),
         ID_COLUMNS
         | {"ranges": "ranges"}

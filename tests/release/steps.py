@@ -14,11 +14,11 @@ PLAIN_BENCH = f"ARGOSY_BENCH_PLAIN=1 {COMPILED_BENCH}"
 PROGRAMS = ("chromium", "etcd", "etcdctl", "h2load", "ip", "nft", "npm", "pgbench", "promtool", "psql", "sysbench")
 RANGE_COUNTS = (100, 2_000)
 HEADLINE_BENCHMARKS = (
-    "kv --write --peer etcd --seconds 2",
-    "kv --write --ranges 100 --peer etcd --seconds 2",
-    "kv --read --ranges 100 --peer etcd --seconds 2",
-    "etcd --peer etcd --seconds 2",
-    "pgbench --read-committed --seconds 2",
+    "kv --write --ranges 100 --best --peer etcd --seconds 2",
+    "kv --read --ranges 100 --best --peer etcd --seconds 2",
+    "bank --ranges 100 --accounts 1000 --best --peer etcd --seconds 3",
+    "etcd --ranges 100 --peer etcd --seconds 2",
+    "pgbench --nodes 3 --scale 4 --read-committed --seconds 3",
     "tpcc --isolation read-committed --peer postgresql",
     "embedded --seconds 0.5",
 )

@@ -222,7 +222,8 @@ mutants: $(WITH)-test
 	$(BIN)/python -m tests.mutants $(if $(PART),--part $(PART))
 
 # These record each result in release-report/, and skip the steps that have passed. ONLY=soak,fuzz repeats those.
-release-check: $(WITH)-test
+# Steps run side by side, so none of them may install into the environment.
+release-check: $(WITH)-test $(WITH)-check $(WITH)-docs
 	$(BIN)/python -m tests.release $(if $(FULL),full,check) $(if $(ONLY),--only '$(ONLY)')
 
 release-figures: $(WITH)-test

@@ -1,4 +1,4 @@
-"""The command line: runs the steps that have not passed yet, one after another, and prints a table of all."""
+"""The command line: runs the steps that have not passed yet, and prints a table of all."""
 
 import os
 import re
@@ -7,9 +7,11 @@ import signal
 import subprocess
 import sys
 import time
+from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
+from threading import Event
 
 import click
 
@@ -17,12 +19,13 @@ from argosy.bench.harness.cluster import wait_for
 from argosy.bench.results.errors import BenchFailed
 from tests.mutants.seeds import SEEDS_FILE
 from tests.release.journal import PASSED, REPORTS, Journal, Result
-from tests.release.steps import DEBIAN_PYTHON, PROGRAMS, PYTHONS, Step, checks, measurements
+from tests.release.steps import CORES, DEBIAN_PYTHON, PROGRAMS, PYTHONS, Step, checks, measurements
 
 LISTS = {"check": checks, "full": partial(checks, is_full=True), "figures": measurements}
 CHECK_PROGRAMS = (*PROGRAMS, *PYTHONS, DEBIAN_PYTHON, "micromamba")
 NEEDED_PROGRAMS = {"check": CHECK_PROGRAMS, "full": CHECK_PROGRAMS, "figures": ("etcd", "h2load", "pgbench")}
 CLEANUP_SECONDS = 60.0
+POLL_SECONDS = 0.1
 EXIT_INTERRUPTED = 130
 # make exports its variables. These would narrow a step, which would then pass in place of the whole.
 UNSET_VARIABLES = ("MAKEFLAGS", "ONLY", "TESTS", "PART", "SEED", "COUNT", "DURATION", "ROWS", "FAULTS", "KILLS")
@@ -63,7 +66,7 @@ def stop(process: subprocess.Popen) -> None:
         process.wait()
 
 
-def execute(step: Step, directory: Path) -> str:
+def execute(step: Step, directory: Path, cancelled: Event) -> str:
     """Run a step's command, and return its outcome."""
     environment = {name: value for name, value in os.environ.items() if name not in UNSET_VARIABLES}
     environment["OUTPUT"] = str(directory)
@@ -72,10 +75,13 @@ def execute(step: Step, directory: Path) -> str:
         process = subprocess.Popen(
             step.command, shell=True, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log, process_group=0
         )
+    deadline = time.monotonic() + step.minutes_max * 60
     try:
-        status = process.wait(step.minutes_max * 60)
-    except subprocess.TimeoutExpired:
-        return "TIMED OUT"
+        while (status := process.poll()) is None:
+            if cancelled.wait(POLL_SECONDS):
+                raise KeyboardInterrupt
+            if time.monotonic() > deadline:
+                return "TIMED OUT"
     finally:
         stop(process)
     if status:
@@ -86,19 +92,43 @@ def execute(step: Step, directory: Path) -> str:
     return PASSED
 
 
-def run_step(step: Step, journal: Journal, earlier: Result | None) -> None:
+def run_step(step: Step, journal: Journal, earlier: Result | None, cancelled: Event) -> None:
     if changes := uncommitted_changes():
         raise click.ClickException(f"a result is recorded with its commit, so commit these changes first:\n{changes}")
     commit = head()
     directory = journal.begin(step.name)
     plan = f", and last took {earlier.seconds / 60:.1f} minutes" if earlier else ""
     click.echo(f"{time.strftime('%H:%M')} {step.name} is running{plan}; its log is {directory / 'log'}", err=True)
-    started_at = time.monotonic()
-    outcome = execute(step, directory)
+    started_at = time.time()
+    outcome = execute(step, directory, cancelled)
     if head() != commit or uncommitted_changes():
         outcome = "INVALID, because the source changed meanwhile"
-    journal.record(step.name, Result(outcome, commit, seconds=time.monotonic() - started_at))
+    journal.record(step.name, Result(outcome, commit, time.time() - started_at, started_at))
     click.echo(f"{time.strftime('%H:%M')} {step.name}: {outcome}", err=True)
+
+
+def run_steps(steps: list[Step], journal: Journal) -> None:
+    """Start the steps in order, each as soon as its cores are free."""
+    earlier = {step: journal.result(step.name) for step in steps}
+    for step in steps:
+        journal.forget(step.name)
+    cancelled = Event()
+    running = {}  # The cores of each step's future.
+
+    def wait_for_cores(cores: int) -> None:
+        while sum(running.values()) + cores > CORES:
+            for future in wait(running, return_when=FIRST_COMPLETED).done:
+                del running[future]
+                future.result()
+
+    with ThreadPoolExecutor(CORES) as pool:
+        try:
+            for step in steps:
+                wait_for_cores(step.cores)
+                running[pool.submit(run_step, step, journal, earlier[step], cancelled)] = step.cores
+            wait_for_cores(CORES)
+        finally:
+            cancelled.set()
 
 
 @click.command()
@@ -113,12 +143,8 @@ def main(kind: str, only: str) -> None:
         raise click.UsageError(f"there is no step {unknown[0]!r}; choose from {', '.join(steps)}")
     if missing := [each for each in NEEDED_PROGRAMS[kind] if shutil.which(each) is None]:
         raise click.ClickException(f"put these programs on the PATH first: {', '.join(missing)}")
-    earlier = {name: journal.result(name) for name in names}
-    for name in names:
-        journal.forget(name)
     try:
-        for name in names:
-            run_step(steps[name], journal, earlier[name])
+        run_steps([steps[name] for name in names], journal)
     except KeyboardInterrupt:
         click.echo("Interrupted. Run the command without ONLY to continue with the unfinished steps.", err=True)
         sys.exit(EXIT_INTERRUPTED)

@@ -18,10 +18,21 @@ class Result(NamedTuple):
     outcome: str
     commit: str
     seconds: float
+    started_at: float = 0.0
 
     def is_current(self) -> bool:
         """Return whether the product's code is still that of the result's commit. Tests and docs may differ."""
         return subprocess.run(["git", "diff", "--quiet", self.commit, "--", *PRODUCT]).returncode == 0
+
+
+def elapsed_seconds(results: Iterable[Result]) -> float:
+    """Return the time during which at least one of the steps ran."""
+    total = covered_until = 0.0
+    for result in sorted(results, key=lambda each: each.started_at):
+        ended_at = max(covered_until, result.started_at + result.seconds)
+        total += ended_at - max(covered_until, result.started_at)
+        covered_until = ended_at
+    return total
 
 
 class Journal:
@@ -54,7 +65,7 @@ class Journal:
     def table(self, names: Iterable[str]) -> str:
         """Return the results as Markdown."""
         lines = ["| Step | Result | Commit | Minutes |", "|---|---|---|---|"]
-        total_seconds = 0.0
+        results = []
         for name in names:
             result = self.result(name)
             if result is None:
@@ -62,8 +73,8 @@ class Journal:
                 continue
             commit = result.commit if result.is_current() else f"{result.commit} (other product code)"
             lines.append(f"| {name} | {result.outcome} | {commit} | {result.seconds / 60:.1f} |")
-            total_seconds += result.seconds
-        return "\n".join([*lines, f"| Total | | | {total_seconds / 60:.1f} |"])
+            results.append(result)
+        return "\n".join([*lines, f"| Elapsed | | | {elapsed_seconds(results) / 60:.1f} |"])
 
     def _path(self, name: str) -> Path:
         return self._directory / name / "outcome.json"

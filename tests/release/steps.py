@@ -12,6 +12,7 @@ COMPILED_BENCH = "python -m argosy.bench"
 PLAIN_BENCH = f"ARGOSY_BENCH_PLAIN=1 {COMPILED_BENCH}"
 # Tests and faults are skipped without these.
 PROGRAMS = ("chromium", "etcd", "etcdctl", "h2load", "ip", "nft", "npm", "pgbench", "promtool", "psql", "sysbench")
+CORES = 2
 RANGE_COUNTS = (100, 2_000)
 HEADLINE_BENCHMARKS = (
     "kv --write --ranges 100 --best --peer etcd --seconds 2",
@@ -27,13 +28,15 @@ HEADLINE_BENCHMARKS = (
 class Step(NamedTuple):
     """A command that counts as hung after `minutes_max`. It finds its own empty directory in `$OUTPUT`.
 
-    The step is incomplete if its log or its results match the pattern `omission`.
+    The step is incomplete if its log or its results match the pattern `omission`. It runs alone, unless it
+    needs fewer than all `cores`.
     """
 
     name: str
     command: str
     minutes_max: float = 240
     omission: str = ""
+    cores: int = CORES
 
 
 def _make(target: str) -> Step:
@@ -41,29 +44,35 @@ def _make(target: str) -> Step:
 
 
 def checks(is_full: bool = False) -> list[Step]:
-    """Return the checks, with the quick ones first. The full ones have the largest sizes and all mutants."""
+    """Return the checks. The full ones have the largest sizes and all mutants."""
 
     def sized(name, command, option):
         return Step(f"{name}-full", command) if is_full else Step(name, f"{command} {option}")
 
     oldest, newest = PYTHONS
-    return [
-        *map(_make, ("check", "docs")),
+    # These use one core, or mostly wait. The longest come first, so that the last two end at about the same time.
+    paired = [
+        Step("test-apps", "make test-apps", omission="^SKIPPED .*"),
+        # At four times the small size, a quadratic cost exceeds the threefold allowance over a linear one.
+        sized("stress", "python -m tests.stress", "--rows 400000"),
+        sized("test-postgres", "make test-postgres", "COUNT=4"),
+        sized("test-system", "make test-system", "DURATION=0"),  # Every case runs once.
+        sized("test-upgrade", "make test-upgrade", "ORDER=before"),
+        *map(_make, ("chaos", "test-hosts")),
+        Step("bench-keys", "python -m tests.compat check-bench"),
+        _make("check"),
         Step("install-git", f"python -m tests.release.install {oldest} git"),
         Step("install-wheel", f"python -m tests.release.install {newest} wheel"),
+        Step("chaos-etcd", "make chaos FAULTS=etcd"),
+        *map(_make, ("fuzz", "docs", "test-sqlalchemy", "test-sharded")),
+    ]
+    return [
         # Each tier runs once, on an interpreter of its own.
         Step("test", f'{CREATE_CONDA} && make test PYTHON={CONDA_PYTHON} VENV="$OUTPUT/venv"'),
         Step("test-extended", f'make test-extended PYTHON={DEBIAN_PYTHON} VENV="$OUTPUT/venv"'),
-        *map(_make, ("test-long", "test-sharded", "test-sqlalchemy", "test-compiled", "fuzz", "chaos")),
-        Step("chaos-etcd", "make chaos FAULTS=etcd"),
-        Step("bench-keys", "python -m tests.compat check-bench"),
-        _make("test-hosts"),
-        Step("test-apps", "make test-apps", omission="^SKIPPED .*"),
-        _make("test-postgres"),
-        sized("test-system", "make test-system", "DURATION=0"),  # Every case runs once.
-        sized("test-upgrade", "make test-upgrade", "ORDER=before"),
-        # At four times the small size, a quadratic cost exceeds the threefold allowance over a linear one.
-        sized("stress", "python -m tests.stress", "--rows 400000"),
+        _make("test-long"),
+        sized("test-compiled", "make test-compiled", "OPTIMIZE=0"),
+        *(step._replace(cores=1) for step in paired),
         _make("soak"),
         sized("mutants", "python -m tests.mutants", f"--since {LAST_RELEASE}"),
         *(_longest_checks() if is_full else []),

@@ -7,6 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 from tests.release import __main__ as runner
+from tests.release.journal import PASSED, Result, elapsed_seconds
 from tests.release.steps import Step
 
 
@@ -55,7 +56,7 @@ def test_only_failed_steps_are_repeated_and_each_result_keeps_its_commit(run, mo
 
 
 def test_interrupted_step_loses_its_earlier_result_and_is_resumed(run, monkeypatch):
-    def interrupt(step, directory):
+    def interrupt(step, directory, cancelled):
         raise KeyboardInterrupt
 
     steps = [Step("one", "true"), Step("two", "true")]
@@ -97,3 +98,18 @@ def test_result_counts_only_for_the_product_code_that_it_ran_on(run):
     assert result.exit_code == 0
     assert "two is running, and last took" in result.stderr
     assert "one is running" not in result.stderr
+
+
+def test_two_steps_of_one_core_run_together_and_any_other_alone(run):
+    steps = [
+        Step("first", "mkfifo pipe.ignored"),
+        Step("writes", "test -p pipe.ignored && echo met > pipe.ignored", minutes_max=1, cores=1),
+        Step("reads", "cat pipe.ignored > copy.ignored", minutes_max=1, cores=1),
+        Step("last", "grep met copy.ignored"),
+    ]
+    assert run(steps).exit_code == 0
+
+
+def test_elapsed_time_counts_overlaps_once_and_leaves_out_pauses():
+    results = [Result(PASSED, "", seconds, started_at) for started_at, seconds in ((100, 5), (0, 10), (2, 3), (8, 4))]
+    assert elapsed_seconds(results) == 17

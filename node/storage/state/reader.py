@@ -38,6 +38,7 @@ from argosy.node.storage.state.format import (
     checksum_error,
     corruption_error,
     decode_row,
+    encode_row,
     expand_row,
     plain_row,
 )
@@ -647,6 +648,12 @@ class StateReader(MemtableStack):
             if bytes_left < 0 or key >= last:
                 return
 
+    def _expand_within(self, key: bytes, stored: bytes, is_in_span: bool) -> bytes:
+        """Do the same as `expand_row`, but return an empty row for an intact one whose key only ends a scan."""
+        if is_in_span or crc32(stored, crc32(key)) not in INTACT_RESIDUES:
+            return expand_row(key, stored, self._path)
+        return encode_row(key, 0, b"")
+
     def _verifying(
         self, items: Iterator[tuple[bytes, bytes]], first: bytes, last: bytes
     ) -> Iterator[tuple[bytes, bytes]]:
@@ -699,7 +706,7 @@ class StateReader(MemtableStack):
                 faults = NOT_STARTED
                 for key, stored in self._cut_items(cursor, False) if self._has_large_rows else cursor.iternext():
                     if crc32(stored, crc32(key)) != CRC_RESIDUE:  # `decode_row`, inlined because every row passes here
-                        stored = expand_row(key, stored, self._path)
+                        stored = self._expand_within(key, stored, key < last)
                     if key >= bound:
                         bound = min(last, self._ensure_verified(first, min(key, last))[1])
                         if key >= last:
@@ -767,7 +774,7 @@ class StateReader(MemtableStack):
                 faults = NOT_STARTED
                 for key, stored in self._cut_items(cursor, False) if self._has_large_rows else cursor.iternext():
                     if crc32(stored, crc32(key)) != CRC_RESIDUE:  # `decode_row`, inlined because every row passes here
-                        stored = expand_row(key, stored, self._path)
+                        stored = self._expand_within(key, stored, key < last)
                     if key >= bound:
                         bound = min(last, self._ensure_verified(first, min(key, last))[1])
                         if key >= last:
@@ -817,7 +824,7 @@ class StateReader(MemtableStack):
                 items = self._cut_items(cursor, True) if self._has_large_rows else cursor.iterprev()
             for key, stored in items:
                 if crc32(stored, crc32(key)) != CRC_RESIDUE:
-                    stored = expand_row(key, stored, self._path)
+                    stored = self._expand_within(key, stored, key >= first)
                 value = stored[1:-CHECKSUM_BYTES]
                 if key < covered:
                     covered = self._ensure_verified(max(key, first), last)[0]

@@ -122,6 +122,17 @@ def test_a_bulk_read_counts_plain_bytes(stores):
     assert (len(keys), resume, is_full) == (12, b"012", True)
 
 
+@pytest.mark.parametrize("padding", [0, 300])
+def test_a_scan_does_not_decompress_the_neighbours_of_its_span(stores, monkeypatch, padding):
+    state = stores[1]
+    before, inside, after = [b"k" * padding + each for each in (b"a", b"b", b"c")]
+    write(state, {before: bytes(9000), inside: b"small", after: bytes(9000)})
+    state.verify(*FULL_SPAN, 1000)
+    monkeypatch.delattr(compressed_rows, "decompress")
+    for rows in state.scan(inside, after), state.first_rows(inside, after), state.first_rows(inside, after, True):
+        assert list(rows) == [(inside, b"\1", b"small")]
+
+
 def test_a_store_cuts_rows_while_their_plain_bytes_are_many(stores, monkeypatch):
     monkeypatch.setattr(reader, "OVERFLOW_BYTES_MIN", 1 << 20)
     state = stores[1]

@@ -71,7 +71,7 @@ def room_warnings(projection: ProjectedView) -> Iterator[str]:
     stores: dict[int, list[int]] = {}
     for node in sorted(projection.staying, key=lambda node: (-projection.range_bytes[node], node)):
         stores.setdefault(cluster_view.machine(node), []).append(node)
-    spare = {node: max(0.0, projection.rooms[node].spare()) for node in projection.staying}
+    spare = {node: max(0.0, projection.rooms[node].likely_spare()) for node in projection.staying}
     eligible = {policy: _rebuilding_nodes(projection, policy) for policy in projection.index.policies()}
     for machine, lost in stores.items():
         size = sum([projection.range_bytes[node] for node in lost])

@@ -1,6 +1,7 @@
 """The disk space of the nodes, with the moves that are planned or under way (rules SP1 to SP4).
 
-Sizes of ranges count their keys and values. `amplification` converts those to bytes on disk.
+Sizes of ranges count their keys and values. `amplification` converts those to bytes on disk. It is at least 1, because
+any one range may be incompressible. Only warnings, which concern many ranges, count on the measured `compression`.
 """
 
 from collections import Counter
@@ -38,6 +39,7 @@ class Room:
     shared_disk: int = 0
     incoming: int = 0
     outgoing: int = 0
+    compression: float = 1.0
 
     def fill(self, added: int = 0) -> float:
         """Return the share of its usable space that the node will soon fill, with `added` more bytes of ranges."""
@@ -61,6 +63,10 @@ class Room:
         """Return the bytes of ranges that the node can still receive. Outgoing replicas still take room."""
         margin = (1 - REPAIR_FILL) * max(0, self.used + self.free)
         return (self.free - margin) / self.amplification - self.incoming
+
+    def likely_spare(self) -> float:
+        """Return `spare` for ranges that compress as well as the stored ones."""
+        return (self.spare() + self.incoming) * self.compression - self.incoming
 
     def fits(self, size: int) -> bool:
         """Return whether a replica fits. A node refuses a snapshot unless it has room for twice its size."""
@@ -105,7 +111,8 @@ class SpaceView:
         reports = {node: view.vitals for node, view in nodes.items() if view.vitals and view.vitals.capacity}
         sharers = Counter([vitals.file_system for node, vitals in reports.items() if nodes[node].is_responsive])
         ratios = [vitals.used / self.range_bytes[node] for node, vitals in reports.items() if self.range_bytes[node]]
-        amplification = min(max(1.0, median_low(ratios or [1.0])), AMPLIFICATION_MAX)
+        ratio = median_low(ratios or [1.0]) or 1.0
+        amplification = min(max(1.0, ratio), AMPLIFICATION_MAX)
         for node, vitals in reports.items():
             share = vitals.reusable + vitals.free // max(1, sharers[vitals.file_system])
             rate = max(0.0, self._written.get(node, 0.0)) / GROWTH_AVERAGE_SECONDS
@@ -115,6 +122,7 @@ class SpaceView:
                 free=min(vitals.room, share),
                 growth=amplification * rate * GROWTH_HORIZON_SECONDS,
                 amplification=amplification,
+                compression=max(1.0, 1 / ratio),
                 shared_disk=0 if has_own_limit else vitals.file_system,
             )
         for changes in self.reservations.values():

@@ -160,7 +160,7 @@ class RuleReporter:
         projection = self._projection
         for policy, size in moving.items():
             rooms = [projection.rooms[node] for node in projection.topology.under(policy).permitted(projection.targets)]
-            spare = int(sum(max(0.0, room.spare() + room.incoming) for room in rooms))
+            spare = int(sum(max(0.0, room.likely_spare() + room.incoming) for room in rooms))
             if spare < size:
                 return (
                     f"up to {format_size(size)} must move to nodes that have room for {format_size(spare)}; add nodes"

@@ -12,7 +12,7 @@ from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.conditions import NodeVitals
 from argosy.ranges.placement.scheduler.nodes.sickness import SickList, leader_share
 from argosy.ranges.placement.scheduler.nodes.view import NodeView
-from argosy.ranges.placement.scheduler.obstacles import obstacles
+from argosy.ranges.placement.scheduler.obstacles import obstacles, room_warnings
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas
 from argosy.ranges.placement.scheduler.policy import diversify, schedule
 from argosy.ranges.placement.scheduler.projection import ProjectedView
@@ -93,10 +93,10 @@ class Disks(SchedulerHarness):
     def stored(self):
         return [self.cluster_view.space.range_bytes[node] // MIB for node in self.sizes]
 
-    def report(self):
+    def report(self, compression=1):
         view, nodes = self.cluster_view, {}
         for node, size in self.sizes.items():
-            used = view.space.range_bytes[node]
+            used = view.space.range_bytes[node] // compression
             room = size * MIB - (view.space.range_bytes.total() if self.is_shared else used)
             vitals = NodeVitals(size * MIB, used, room, 0, max(0, room), 1 if self.is_shared else node)
             nodes[node] = replace(view.nodes[node], vitals=vitals)
@@ -119,6 +119,14 @@ def test_repair_never_fills_its_target_and_says_so():
     assert disks.stored()[3] == 121
     (problem,) = obstacles(disks.cluster_view)
     assert problem.startswith("range 3 and 7 more cannot be repaired: no other machine is in service and has room")
+
+
+@pytest.mark.parametrize(("spare_disk", "warns"), [(300, False), (180, True)])
+def test_the_room_for_a_rebuild_counts_compressed_bytes(spare_disk, warns):
+    disks = Disks(9000, 9000, 9000, spare_disk)
+    disks.add_ranges(10, 1, 2, 3, size=60 * MIB)
+    disks.report(compression=4)
+    assert any("no room to rebuild" in each for each in room_warnings(ProjectedView(disks.cluster_view))) == warns
 
 
 def test_running_move_reserves_its_room():

@@ -8,6 +8,7 @@ DEBIAN_PYTHON = "/usr/bin/python3"
 CREATE_CONDA = 'micromamba create --yes --prefix "$OUTPUT/conda" --channel conda-forge python=3.14'
 CONDA_PYTHON = '"$OUTPUT/conda/bin/python"'
 LAST_RELEASE = "0ec271d7"
+DIFFERENTIAL = "python -m tests.postgres_differential"
 COMPILED_BENCH = "python -m argosy.bench"
 PLAIN_BENCH = f"ARGOSY_BENCH_PLAIN=1 {COMPILED_BENCH}"
 # Tests and faults are skipped without these.
@@ -55,7 +56,9 @@ def checks(is_full: bool = False) -> list[Step]:
         Step("test-apps", "make test-apps", omission="^SKIPPED .*"),
         # At four times the small size, a quadratic cost exceeds the threefold allowance over a linear one.
         sized("stress", "python -m tests.stress", "--rows 400000"),
-        sized("test-postgres", "make test-postgres", "COUNT=4"),
+        sized("postgres-statements", DIFFERENTIAL, "--count 4"),
+        sized("postgres-histories", f"{DIFFERENTIAL}.histories", "--count 50"),
+        *(Step(f"postgres-{each}", f"{DIFFERENTIAL}.{each}") for each in ("locks", "effects", "money", "catalog")),
         sized("test-system", "make test-system", "DURATION=0"),  # Every case runs once.
         sized("test-upgrade", "make test-upgrade", "ORDER=before"),
         *map(_make, ("chaos", "test-hosts")),

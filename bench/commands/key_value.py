@@ -18,6 +18,8 @@ from argosy.bench.commands.options import (
 )
 from argosy.bench.commands.output import run_and_print
 
+BEST_ACCOUNTS_MIN = 10_000  # The search runs up to 2,048 transfers at once, and an aborted one fails the benchmark.
+
 best_option = click.option(
     "--best", is_flag=True, help="Also find each system's best concurrency, and measure it there."
 )
@@ -125,6 +127,8 @@ def bank(as_json: bool, peer: str | None, **shape: Any) -> None:
 
     if shape["clients"] % shape["connections"]:
         raise click.UsageError("--clients must be a multiple of --connections")
+    if shape["best"] and shape["ranges"] * shape["accounts"] < BEST_ACCOUNTS_MIN:
+        raise click.UsageError(f"--best needs {BEST_ACCOUNTS_MIN:,} accounts in all; raise --accounts or --ranges")
     run_and_print(as_json, lambda progress: run(BankParams(**shape), peer, progress))
 
 

@@ -27,6 +27,7 @@ def forbid_cluster(monkeypatch):
         ("check", "--operations", "-5"),
         ("bank", "--clients", "4", "--connections", "8"),
         ("bank", "--clients", "64", "--connections", "10"),
+        ("bank", "--accounts", "10", "--best"),
         ("scale", "--nodes", "³"),
         ("kv", "--ycsb", "A", "--read"),
         ("kv", "--ycsb", "A", "--peer", "etcd"),

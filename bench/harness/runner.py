@@ -64,8 +64,10 @@ def loaded(cluster: ProcessCluster, workload: Workload) -> Iterator[None]:
 
 async def _run_once(address: str, operation: Operation) -> None:
     async with _connect_client(address) as execute:
-        with trio.fail_after(FINISH_SECONDS_MAX):
+        with trio.move_on_after(FINISH_SECONDS_MAX) as deadline:
             await execute(operation)
+    if deadline.cancelled_caught:
+        raise BenchFailed(f"loading or verifying the data took over {FINISH_SECONDS_MAX:.0f} s; use less data")
 
 
 @dataclass(frozen=True, slots=True)

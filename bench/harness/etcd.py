@@ -160,12 +160,10 @@ class EtcdCluster:
         command = ["etcd", *(part for name, value in options.items() for part in (f"--{name}", value))]
         return subprocess.Popen(command, env=self._environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
-    def warm_up(self, operation: str, connections: int, inflight: int) -> None:
-        """Do an unreported run, which also gives `run_for` its first estimate of the request rate."""
-        self._run(operation, connections, inflight, REQUESTS_MIN)
-
     def run_for(self, operation: str, connections: int, inflight: int, seconds: float) -> RunResult:
         """Send as many requests as will take about `seconds`, judging by the previous run with the same parameters."""
+        if (operation, connections, inflight) not in self._rates:
+            self._run(operation, connections, inflight, max(REQUESTS_MIN, 4 * connections * inflight))  # a warm-up
         rate = self._rates[operation, connections, inflight]
         return self._run(operation, connections, inflight, max(REQUESTS_MIN, int(rate * seconds)))
 

@@ -23,7 +23,7 @@ from argosy.bench.workloads.transfers import TransferWorkload, bank_split_keys
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import MoveLeader, MoveReplica
 
-CONCURRENCIES = (Concurrency(1, 64), Concurrency(1, 256), Concurrency(1, 1024), Concurrency(4, 512))
+CONCURRENCIES = (Concurrency(64, 1), Concurrency(1, 64), Concurrency(1, 256), Concurrency(1, 1024))
 
 RunFn = Callable[[], RunResult]
 
@@ -96,7 +96,6 @@ def _bank(params: BankParams, progress: ProgressFn) -> Iterator[tuple[System, li
 
 
 def _compare_and_put(members: etcd.EtcdCluster, seconds: float, concurrency: Concurrency) -> RunResult:
-    members.warm_up("txn", concurrency.connections, concurrency.inflight)
     return members.run_for("txn", concurrency.connections, concurrency.inflight, seconds)
 
 

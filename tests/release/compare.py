@@ -25,7 +25,7 @@ RATIO_MIN = 0.9
 
 def rates(release: Release, benchmark: str) -> dict[str, float]:
     """Run a benchmark on a release, and return Argosy's rate for each operation."""
-    without_peer = re.sub(r"--peer \w+", "", benchmark)
+    without_peer = re.sub(r"--peer \w+|--best", "", benchmark)  # The search would only add noise.
     command = release.command("-m", "argosy.bench", *without_peer.split(), "--runs", "2", "--json")
     output = subprocess.check_output(command, env=release.environment | {INTERPRETED_ENV_VAR: "1"}, text=True)
     rows = map(json.loads, output.splitlines())

@@ -21,7 +21,7 @@ from argosy.ranges.base.keys import ETCD_SPACE
 
 VALUE_BYTES = 100
 LOADERS = 64
-CONCURRENCIES = (Concurrency(3, 16), Concurrency(3, 64), Concurrency(12, 64), Concurrency(48, 64))
+CONCURRENCIES = (Concurrency(64, 1), Concurrency(3, 64), Concurrency(12, 64), Concurrency(48, 64))
 METHODS = {"put": "/etcdserverpb.KV/Put", "get": "/etcdserverpb.KV/Range"}
 
 

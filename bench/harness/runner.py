@@ -106,6 +106,7 @@ async def _measure(cluster: ProcessCluster, workload: Workload, load: LoadConfig
     async with running_clients(cluster, workload, load.connections, load.connections * load.inflight, steps):
         await trio.sleep(WARMUP_SECONDS)
         while len(loop.latencies) < load.connections * load.inflight:  # The first steps all start at once.
+            progress(f"{workload.name}: warming up")
             await trio.sleep(WARMUP_SECONDS / 4)
         meter, warmup_steps = CpuMeter(cluster.pids), len(loop.take())
         while (elapsed := time.perf_counter() - meter.started) < load.seconds or not loop.latencies:

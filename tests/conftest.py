@@ -112,6 +112,17 @@ def _no_internal_errors(request: pytest.FixtureRequest, _error_file: Path) -> It
 
 
 @pytest.fixture
+def launcher():
+    """Return a `Launcher` whose processes end with the test. A failed test shows their logs."""
+    from argosy.bench.harness.launcher import Launcher
+
+    with Launcher() as launcher:
+        yield launcher
+        for process in launcher.launched:
+            print(process.describe())
+
+
+@pytest.fixture
 def rewrite(request: pytest.FixtureRequest) -> bool:
     """Return whether golden scripts are rewritten instead of compared."""
     return bool(request.config.getoption("--rewrite"))

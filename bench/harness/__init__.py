@@ -3,6 +3,7 @@
 Load comes from a generator that speaks the wire protocol, or from `runner`, which uses the client library as an
 application would and therefore needs more CPU. Both verify every reply.
 
+- `launcher`: the start, logs and cleanup of processes.
 - `cluster`: a cluster of node processes on loopback.
 - `admin`: admin requests to a cluster.
 - `cpu_cap`: a fixed CPU share for each server.

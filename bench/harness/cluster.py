@@ -1,21 +1,16 @@
 """A cluster of node processes on loopback. The processes and their temporary data directories are removed on exit."""
 
-import os
 import signal
-import subprocess
-import sys
-import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from http.client import HTTPConnection, HTTPException
-from pathlib import Path
-from types import TracebackType
-from typing import Self, TypeVar
+from typing import TypeVar
 
 from argosy.bench.harness.admin import ClusterAdmin
-from argosy.bench.harness.processes import free_ports, kill_and_clean_up
+from argosy.bench.harness.launcher import ARGOSY, Launcher, LoggedProcess
+from argosy.bench.harness.processes import free_ports
 from argosy.bench.results.errors import BenchFailed
 from argosy.node.base.child_process import without_start_variables
 from argosy.node.base.errors import NodeError
@@ -26,7 +21,6 @@ from argosy.txn.protocol.errors import Unavailable
 
 START_SECONDS_MAX = 90.0  # Nine nodes need 30 s on a slow processor.
 POLL_SECONDS = 0.05
-LOG_TAIL_LINES = 40  # Log lines printed per node when a measurement fails.
 SETTLE_POLL_SECONDS = 0.25
 STABLE_SECONDS = 5.0  # Longer than a range's cooldown between two moves.
 SETTLE_SECONDS_MAX = 90.0
@@ -66,24 +60,15 @@ def is_healthy(address: str) -> bool:
             return False
 
 
-class ProcessCluster(ClusterAdmin):
+class ProcessCluster(Launcher, ClusterAdmin):
     """Node processes in slots 1 to n. Slot k has the process `processes[k - 1]` and the address `addresses[k - 1]`."""
 
     def __init__(self, directory: str | None = None) -> None:
-        base = directory or os.environ.get("ARGOSY_BENCH_DIR")
-        self.directory = Path(tempfile.mkdtemp(prefix="argosy-", dir=base))
-        self.processes: list[subprocess.Popen[bytes]] = []
+        super().__init__(directory)
+        self.processes: list[LoggedProcess] = []
         self.addresses: list[str] = []
-        self._python = [sys.executable]
+        self._program: Sequence[str] = ARGOSY
         self._environment: dict[str, str] | None = None  # By default, the nodes inherit that of this process.
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None) -> None:
-        if isinstance(error, Exception):  # Ctrl-C does not print the logs.
-            self._print_logs()
-        kill_and_clean_up(self.processes, self.directory)
 
     @property
     def pids(self) -> list[int]:
@@ -148,12 +133,10 @@ class ProcessCluster(ClusterAdmin):
         self.processes.append(self._spawn(len(self.addresses), [*join, *extra_args]))
         return len(self.addresses)
 
-    def _spawn(self, slot: int, extra_args: list[str]) -> "subprocess.Popen[bytes]":
-        command = [*self._python, "-m", "argosy.cli", "start", "--data", str(self.directory / f"n{slot}")]
-        command += ["--listen", self.addresses[slot - 1], *extra_args]
-        with open(self.directory / f"n{slot}.log", "ab") as log:
-            environment = self._environment or without_start_variables()
-            return subprocess.Popen(command, env=environment, stdout=log, stderr=log, stdin=subprocess.DEVNULL)
+    def _spawn(self, slot: int, extra_args: list[str]) -> LoggedProcess:
+        options = ["--data", self.directory / f"n{slot}", "--listen", self.addresses[slot - 1], *extra_args]
+        environment = self._environment or without_start_variables()
+        return self.launch(f"n{slot}", *self._program, "start", *options, env=environment)
 
     def restart(self, slot: int, *extra_args: str) -> None:
         """Restart a killed node on its data directory. `extra_args` are options of `argosy start`."""
@@ -161,9 +144,7 @@ class ProcessCluster(ClusterAdmin):
 
     def kill(self, slot: int) -> None:
         """Kill a node with SIGKILL, and wait for its process to exit."""
-        process = self.processes[slot - 1]
-        process.send_signal(signal.SIGKILL)
-        process.wait()
+        self.processes[slot - 1].stop(signal.SIGKILL)
 
     def live_addresses(self) -> list[str]:
         """Return the addresses of the nodes whose processes are running."""
@@ -174,7 +155,7 @@ class ProcessCluster(ClusterAdmin):
         """Return the comma-separated addresses of all running nodes. Raises BenchFailed if there are none."""
         addresses = self.live_addresses()
         if not addresses:
-            raise BenchFailed("all node processes have exited")
+            raise self._exit_error("all node processes have exited")
         return ",".join(addresses)
 
     def wait_healthy(self, nodes: int, timeout: float = START_SECONDS_MAX) -> None:
@@ -182,7 +163,7 @@ class ProcessCluster(ClusterAdmin):
 
         def healthy() -> bool:
             if len(self.live_addresses()) < nodes:
-                raise BenchFailed(
+                raise self._exit_error(
                     f"expected {nodes} healthy nodes, but only {len(self.live_addresses())} processes are running"
                 )
             status = self.request(GetClusterStatus())
@@ -201,11 +182,9 @@ class ProcessCluster(ClusterAdmin):
         address = next(each.address for each in self.nodes() if each.node == node)
         return self.addresses.index(address) + 1
 
-    def _print_logs(self) -> None:
-        for path in sorted(self.directory.glob("*.log")):
-            tail = path.read_text(errors="replace").splitlines()[-LOG_TAIL_LINES:]
-            if tail:
-                print(f"--- {path.name}", *tail, sep="\n", file=sys.stderr)
+    def _exit_error(self, summary: str) -> BenchFailed:
+        exits = [process.describe() for process in self.processes if process.poll() is not None]
+        return BenchFailed("\n".join([summary, *exits]))
 
 
 class GatewayCluster(ProcessCluster):
@@ -222,7 +201,7 @@ class GatewayCluster(ProcessCluster):
         """The host:port of each gateway."""
         return [f"127.0.0.1:{port}" for port in self.ports.values()]
 
-    def _spawn(self, slot: int, extra_args: list[str]) -> "subprocess.Popen[bytes]":
+    def _spawn(self, slot: int, extra_args: list[str]) -> LoggedProcess:
         port = self.ports.setdefault(slot, free_ports(1)[0])
         return super()._spawn(slot, [*extra_args, f"{self.listen_option}=127.0.0.1:{port}"])
 

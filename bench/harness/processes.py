@@ -5,15 +5,20 @@ import shutil
 import signal
 import socket
 import subprocess
+import threading
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from itertools import islice
 from pathlib import Path
 
+from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import RunResult
 
 TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
+# The first port of each block. The kernel gives only higher ports to connections and to listeners on port 0.
+PORT_BLOCKS = range(20_000, 32_000, 50)
 
 
 def child_pids(pid: int) -> list[int]:
@@ -58,16 +63,43 @@ def kill_and_clean_up(processes: Iterable["subprocess.Popen[bytes]"], directory:
             signal.signal(number, handler)
 
 
-def free_ports(count: int) -> list[int]:
-    """Return `count` loopback ports that are currently unused."""
-    sockets = [socket.socket() for _ in range(count)]
+def _reserve_ports() -> Iterator[int]:
+    """Yield unused TCP ports. A process owns a block of them while it holds the block's first port for UDP."""
+    start = os.getpid() % len(PORT_BLOCKS)
+    for first in (*PORT_BLOCKS[start:], *PORT_BLOCKS[:start]):
+        with socket.socket(type=socket.SOCK_DGRAM) as claim:
+            if not _try_bind(claim, first):
+                continue
+            claim.detach()  # The socket stays open until this process exits.
+        for port in range(first, first + PORT_BLOCKS.step):
+            with socket.socket() as probe:
+                is_unused = _try_bind(probe, port)
+            if is_unused:
+                yield port
+
+
+def _try_bind(sock: socket.socket, port: int) -> bool:
     try:
-        for each in sockets:
-            each.bind(("127.0.0.1", 0))
-        return [each.getsockname()[1] for each in sockets]
-    finally:
-        for each in sockets:
-            each.close()
+        sock.bind(("127.0.0.1", port))
+    except OSError:
+        return False
+    return True
+
+
+_ports = _reserve_ports()
+_ports_lock = threading.Lock()
+
+
+def free_ports(count: int) -> list[int]:
+    """Return loopback ports that stay free before a node binds them, and while it is down. Raises BenchFailed.
+
+    No other call, in this or another process, returns them while this process runs.
+    """
+    with _ports_lock:
+        ports = list(islice(_ports, count))
+    if len(ports) < count:
+        raise BenchFailed(f"no port from {PORT_BLOCKS.start} to {PORT_BLOCKS.stop} is free; stop other benchmarks")
+    return ports
 
 
 def system_busy_seconds() -> float:

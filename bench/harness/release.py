@@ -54,7 +54,7 @@ class ReleaseCluster(ProcessCluster):
     def __init__(self, release: Release) -> None:
         super().__init__()
         self._release = release
-        self._python = release.command()
+        self._program = release.command("-m", "argosy.cli")
         self._environment = release.environment
 
     def run_script(self, script: Path, **arguments: Any) -> Any:

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from argosy.bench.harness.processes import child_pids, cpu_seconds, free_ports, resident_bytes
+from argosy.bench.harness.processes import child_pids, cpu_seconds, resident_bytes
 from argosy.bench.harness.wire.wire_client import RequestTemplate
 from argosy.bench.results import console
 from argosy.bench.results.statistics import RunResult, ratio_row, summary_row
@@ -88,10 +88,6 @@ def test_cpu_time_includes_child_processes():
         process.communicate(b"\n")
     assert cpu_seconds(os.getpid()) > 0
     assert resident_bytes(os.getpid()) > 1 << 20
-
-
-def test_free_ports_are_distinct():
-    assert len(set(free_ports(6))) == 6
 
 
 @pytest.mark.parametrize("mixed", [False, True])

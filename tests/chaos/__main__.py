@@ -15,6 +15,7 @@ from random import Random
 
 import click
 
+from argosy.bench.results.errors import BenchFailed
 from argosy.testing.checkers.history import Violation
 from tests.chaos import history
 from tests.chaos.cluster import ZONES, Cluster
@@ -23,7 +24,6 @@ from tests.chaos.faults import DISK_FAULTS, FAULTS, NETWORK_FAULTS, ZONE_FAULTS,
 from tests.chaos.network import Network
 from tests.chaos.outage import Outage, longest_outage
 from tests.chaos.system import Unsupported
-from tests.production.monitor import RunFailed
 
 BASELINE = "no fault"
 BASELINE_SECONDS = 3.0
@@ -67,8 +67,7 @@ def set_up(cleanup: ExitStack, kinds: list[str], nodes: int, seed: int) -> tuple
     for kind in kinds:
         if kind in skipped:
             say(f"skipping {kind}: {skipped[kind]}")
-    cluster = Cluster(folder, nodes, seed, network, disks)
-    cleanup.callback(cluster.close)
+    cluster = cleanup.enter_context(Cluster(nodes, seed, network, disks))
     return cluster, [kind for kind in kinds if kind not in skipped]
 
 
@@ -82,12 +81,12 @@ def schedule(kinds: list[str], seed: int) -> Iterator[tuple[str, Random]]:
 
 def inject(cluster: Cluster, kind: str, random: Random, seconds: float) -> Outage:
     """Run one fault from a healthy cluster to its recovery. Returns the longest outage in between."""
-    victim, peer = random.sample(cluster.nodes, 2)
+    victim, peer = random.sample(cluster.slots, 2)
     if cluster.zones:
         cluster.prefer_zone(cluster.zones[victim])
         leaders = f"zone {cluster.zones[victim]} has all leaders"
     else:
-        control_leader = random.choice(cluster.nodes)
+        control_leader = random.choice(cluster.slots)
         cluster.place_leaders(control_leader)
         leaders = f"node {control_leader} leads the placement driver"
     cluster.wait_for_progress()
@@ -114,7 +113,7 @@ def measure(cluster: Cluster, start: float) -> Outage:
 
 
 def run(cluster: Cluster, kinds: list[str], outages: dict[str, list[Outage]], options: dict) -> None:
-    say(f"seed {options['seed']}: starting {len(cluster.nodes)} nodes and {options['clients']} clients")
+    say(f"seed {options['seed']}: starting {len(cluster.slots)} nodes and {options['clients']} clients")
     cluster.form()
     for slot in range(1, options["clients"] + 1):
         cluster.start_client(slot)
@@ -216,7 +215,7 @@ def run_and_judge(cleanup: ExitStack, faults: list[str], output: Path | None, op
     try:
         run(cluster, kinds, outages, options)
         completed = True
-    except RunFailed as failure:
+    except BenchFailed as failure:
         say(f"FAILED: {failure}")
         for slot in list(cluster.clients):  # The history is complete only when nothing adds to it.
             cluster.kill_client(slot)

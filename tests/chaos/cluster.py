@@ -1,17 +1,15 @@
 """The node and client processes of a run, and the history that the clients have written so far."""
 
 import signal
-import subprocess
-import sys
 import time
 from collections.abc import Callable
-from contextlib import nullcontext
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import Any
 
 import argosy
+from argosy.bench.harness.launcher import LoggedProcess
 from argosy.cli.support.admin_client import list_ranges
-from argosy.node.base.child_process import child_environment
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import USER_SPACE
@@ -25,9 +23,9 @@ from tests.chaos.disks import Disk
 from tests.chaos.history import HistoryReader, Record
 from tests.chaos.network import CLIENTS, Network, host_address
 from tests.chaos.outage import Probe, stalled
-from tests.production.checklist import ADMIN, APPLICATION, Checklist
-from tests.production.monitor import Monitor, RunFailed, require_running
-from tests.production.processes import start_service
+from tests.production.checklist import APPLICATION
+from tests.production.cluster import THIS_TREE, ProductionCluster
+from tests.production.monitor import RunFailed
 
 WAIT_SECONDS = 90.0  # for any condition that a cluster without faults must reach
 POLL_SECONDS = 0.1
@@ -36,116 +34,108 @@ ZONES = "aabbcc"  # the zone of each node in a run with zones
 
 
 class ClientProcess:
-    def __init__(self, slot: int, process: subprocess.Popen, history: Path) -> None:
+    def __init__(self, slot: int, process: LoggedProcess, history: Path) -> None:
         self.slot = slot
         self.process = process
         self.reader = HistoryReader(history)
         self.probes: dict[str, Probe] = {}  # empty until the client has connected
 
 
-class Cluster:
+class Cluster(ProductionCluster):
     """Nodes 1 to n, which follow the checklist, and ranges r1 to rn. Before each fault, node k leads range rk.
 
     Six nodes are in `ZONES` and keep three replicas. Otherwise every node has a replica of every range.
     """
 
-    def __init__(self, folder: Path, size: int, seed: int, network: Network | None, disks: dict[int, Disk]) -> None:
-        self.nodes = list(range(1, size + 1))
+    def __init__(self, size: int, seed: int, network: Network | None, disks: dict[int, Disk]) -> None:
         self.zones = dict(enumerate(ZONES, 1)) if size == len(ZONES) else {}
         self.network = network
         self.disks = disks
-        self.logs = folder / "logs"
-        self.logs.mkdir()
+        super().__init__(size)
         self.records: list[Record] = []
         self.probes: list[Probe] = []
         self.clients: dict[int, ClientProcess] = {}
-        self.processes: dict[int, subprocess.Popen] = {}
-        self._folder = folder
         self._seed = seed
         self._clients_started = 0
-        self._running: dict[subprocess.Popen, Path] = {}  # each process that must not end, with its log
-        self._checklist = Checklist(folder, [host_address(node) if network else "127.0.0.1" for node in self.nodes])
-        self._monitor = Monitor(self._checklist)
-        self._addresses = [each.listen for each in self._checklist.addresses.values()]
+        self.checks = [self.poll]
 
     # -- processes ---------------------------------------------------------------------------------------------------
 
-    def _spawn(self, host: int, name: str, *arguments: object) -> subprocess.Popen:
-        path = self.logs / f"{name}.log"
-        command = [sys.executable, "-m", *map(str, arguments)]
-        with self.network.inside(host) if self.network else nullcontext():
-            process = start_service(command, child_environment(), path, self._folder)
-            self._running[process] = path
-        return process
+    def host(self, slot: int) -> str:
+        return host_address(slot) if self.network else super().host(slot)
 
-    def start_node(self, node: int) -> None:
-        data = (self.disks[node].path if self.disks else self._folder) / f"node{node}"
-        options = self._checklist.node_options(node, join=self._addresses if self.processes else ())
+    def _inside(self, host: int) -> AbstractContextManager:
+        return self.network.inside(host) if self.network else nullcontext()
+
+    def start_arguments(self, slot: int) -> list[str]:
+        data = (self.disks[slot].path if self.disks else self.directory) / f"node{slot}"
+        options = self.checklist.node_options(slot, join=self._seeds if self.node_processes else ())
         if self.zones:
-            options.append(f"--label=zone={self.zones[node]}")
-        self.processes[node] = self._spawn(node, f"node{node}", "argosy", "start", "--data", data, *options)
-        self._watch(node)
+            options.append(f"--label=zone={self.zones[slot]}")
+        return ["start", f"--data={data}", *options]
 
-    def _watch(self, node: int) -> None:
-        self._monitor.watch(node, self.processes[node], self._running[self.processes[node]])
+    def start_node(self, slot: int) -> None:
+        with self._inside(slot):
+            process = self.spawn(THIS_TREE, f"node{slot}", "argosy", *self.start_arguments(slot))
+        self.node_processes[slot] = process
+        self.monitor.watch(slot, process)  # A scraper's thread would inherit the node's namespace inside the block.
 
     def pause_node(self, node: int) -> None:
-        self._monitor.release(node)
-        self.processes[node].send_signal(signal.SIGSTOP)
+        self.monitor.release(node)
+        self.node_processes[node].send_signal(signal.SIGSTOP)
 
     def resume_node(self, node: int) -> None:
-        self.processes[node].send_signal(signal.SIGCONT)
-        self._watch(node)
+        self.node_processes[node].send_signal(signal.SIGCONT)
+        self.monitor.watch(node, self.node_processes[node])
 
     def kill_nodes(self, *nodes: int) -> None:
-        for node in self._monitor.scrapers.keys() & nodes:
-            self._monitor.release(node)
-        self._kill(*(self.processes[node] for node in nodes))
+        for node in self.monitor.scrapers.keys() & nodes:
+            self.monitor.release(node)
+        for node in nodes:
+            self.node_processes[node].kill()
+        for node in nodes:
+            self.node_processes[node].wait()
 
     def start_client(self, slot: int) -> None:
         self._clients_started += 1
         name = f"client{slot}-{self._clients_started}"
         history = self.logs / f"{name}.jsonl"
         history.touch()
-        first = (slot - 1) % len(self.nodes)  # Clients differ in the node that they reach first.
-        addresses = ",".join(self._addresses[first:] + self._addresses[:first])
-        tls_dir = self._checklist.tls_dir(APPLICATION)
-        arguments = (addresses, tls_dir, history, len(self.nodes), slot, self._clients_started, self._seed)
-        self.clients[slot] = ClientProcess(slot, self._spawn(CLIENTS, name, client.__name__, *arguments), history)
-
-    def _kill(self, *processes: subprocess.Popen) -> None:
-        for process in processes:
-            process.kill()
-        for process in processes:
-            process.wait()
-            del self._running[process]
+        first = (slot - 1) % len(self.slots)  # Clients differ in the node that they reach first.
+        addresses = ",".join(self._seeds[first:] + self._seeds[:first])
+        tls_dir = self.checklist.tls_dir(APPLICATION)
+        arguments = (addresses, tls_dir, history, len(self.slots), slot, self._clients_started, self._seed)
+        with self._inside(CLIENTS):
+            process = self.spawn(THIS_TREE, name, client.__name__, *arguments)
+        self.clients[slot] = ClientProcess(slot, process, history)
 
     def kill_client(self, slot: int) -> None:
         victim, now = self.clients.pop(slot), time.monotonic()
-        self._kill(victim.process)
+        victim.process.stop(signal.SIGKILL)
         self._read_history(victim)
         for probe in victim.probes.values():
             probe.stopped = now
 
     def close(self) -> None:
-        self._monitor.close()
-        self._kill(*self._running)
+        """Kill all processes, so that the checkers have the machine."""
+        self.monitor.close()
+        for process in self.launched:
+            process.stop(signal.SIGKILL)
 
     # -- waiting -----------------------------------------------------------------------------------------------------
 
     def poll(self) -> None:
-        """Read new history records. Raises `RunFailed` if a process has ended, or the monitor has found a problem."""
+        """Read new history records. Raises BenchFailed if a process has ended, or the monitor has found a problem."""
         for each in self.clients.values():
             self._read_history(each)
-        for process, log in self._running.items():
-            require_running(process, log)
-        self._monitor.check()
+            each.process.require_running()
+        self.monitor.check()
 
     def _read_history(self, source: ClientProcess) -> None:
         for record in source.reader.read():
             self.records.append(record)
             if not source.probes:
-                for name in client.probes(len(self.nodes), source.slot):
+                for name in client.probes(len(self.slots), source.slot):
                     source.probes[name] = Probe(f"client {source.slot}, {name}", record.begin)
                 self.probes += source.probes.values()
             if record.probe and record.outcome == "ok":
@@ -182,16 +172,12 @@ class Cluster:
 
         self._wait(obstacle)
 
-    def wait_for_scrapes(self) -> None:
-        since = time.monotonic()
-        self._wait(lambda: "" if self._monitor.has_scraped_all(since) else "a node or a gateway answers no scrape")
-
     def wait_until_healthy(self) -> None:
         def obstacle() -> str:
             status = self._ask(GetClusterStatus())
             ready = (
                 status.healthy
-                and status.nodes == len(self.nodes)
+                and status.nodes == len(self.slots)
                 and status.fault_tolerance
                 and not status.active_operators
             )
@@ -203,31 +189,31 @@ class Cluster:
     # -- administration ----------------------------------------------------------------------------------------------
 
     def _ask(self, message: Any) -> Any:
-        addresses = ",".join(self._addresses[node - 1] for node in self.processes)
-        with remote.admin_client(addresses, self._checklist.tls_dir(ADMIN)) as control:
+        addresses = ",".join(self._seeds[node - 1] for node in self.node_processes)
+        with remote.admin_client(addresses, self.tls_dir) as control:
             return control(message)
 
     def form(self) -> None:
         """Start the nodes one by one, so that node ids match their numbers here, and create the ranges."""
-        for node in self.nodes:
+        for node in self.slots:
             self.start_node(node)
             self._wait(
                 lambda node=node: "" if self._ask(GetClusterStatus()).nodes == node else f"node {node} is missing"
             )
             if node == 1:
-                self._ask(SetSettings(RULES.replace(replicas=3 if self.zones else len(self.nodes))))
+                self._ask(SetSettings(RULES.replace(replicas=3 if self.zones else len(self.slots))))
         self.wait_until_healthy()
-        self._checklist.secure()
+        self.checklist.secure()
         self._wait(self._split)
 
     def _ranges(self) -> dict[int, Any]:
         """Return the status of each existing range of the workload by its number."""
         by_start = {each.descriptor.start: each for each in list_ranges(self._ask)}
-        starts = {number: _first_key(number) for number in self.nodes}
+        starts = {number: _first_key(number) for number in self.slots}
         return {number: by_start[start] for number, start in starts.items() if start in by_start}
 
     def _split(self) -> str:
-        missing = sorted(set(self.nodes) - set(self._ranges()))
+        missing = sorted(set(self.slots) - set(self._ranges()))
         return f"r{missing[0]} is not split off: {self._ask(AdminSplit(_first_key(missing[0])))}" if missing else ""
 
     def place_leaders(self, control_leader: int) -> None:
@@ -264,11 +250,11 @@ class Cluster:
         """Add a final read of every key to the history, so that the checkers notice a lost write."""
 
         def obstacle() -> str:
-            with argosy.connect(",".join(self._addresses), tls_dir=self._checklist.tls_dir(APPLICATION)) as db:
+            with argosy.connect(self.address(), tls_dir=self.checklist.tls_dir(APPLICATION)) as db:
                 begin = time.monotonic()
                 with db.transaction() as tx:
                     rows = {key.decode(): value for key, value in tx.scan()}
-                self.records += client.final_reads(rows, len(self.nodes), begin, time.monotonic())
+                self.records += client.final_reads(rows, len(self.slots), begin, time.monotonic())
             return ""
 
         self._wait(obstacle)

@@ -26,7 +26,7 @@ class Injection:
 
     @property
     def others(self) -> list[int]:
-        return [node for node in self.cluster.nodes if node != self.victim]
+        return [node for node in self.cluster.slots if node != self.victim]
 
     @property
     def zone_nodes(self) -> list[int]:
@@ -113,7 +113,7 @@ def power_cut(at: Injection) -> None:
 
 def blackout(at: Injection) -> None:
     at.announce("all nodes lose power; the outage counts from their restart")
-    _cut_power(at.cluster, at.cluster.nodes, 0.0)
+    _cut_power(at.cluster, at.cluster.slots, 0.0)
     at.measured_from = time.monotonic()
 
 
@@ -123,7 +123,7 @@ def _cut_power(cluster: Cluster, nodes: list[int], seconds: float) -> None:
     A machine without power does not close its connections. Where there are namespaces, its packets are dropped too.
     """
     if cluster.network:
-        cluster.network.drop([(node, host) for node in nodes for host in (CLIENTS, *cluster.nodes)])
+        cluster.network.drop([(node, host) for node in nodes for host in (CLIENTS, *cluster.slots)])
     for node in nodes:
         cluster.pause_node(node)
     for node in nodes:
@@ -148,7 +148,7 @@ def kill_zone(at: Injection) -> None:
 
 def isolate_zone(at: Injection) -> None:
     at.announce(f"nodes {at.zone_nodes} are cut off from the other zones and from clients")
-    outside = [host for host in (CLIENTS, *at.cluster.nodes) if host not in at.zone_nodes]
+    outside = [host for host in (CLIENTS, *at.cluster.slots) if host not in at.zone_nodes]
     at.cluster.network.drop(
         [link for node in at.zone_nodes for host in outside for link in ((node, host), (host, node))]
     )

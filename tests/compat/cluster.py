@@ -2,14 +2,14 @@
 
 import json
 import signal
-import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
 from click.testing import CliRunner
 
 from argosy.bench.harness.cluster import wait_for
+from argosy.bench.harness.launcher import ARGOSY, Launcher, LoggedProcess
+from argosy.bench.harness.processes import free_ports
 from argosy.cli import main
 
 NODES = (1, 2, 3)
@@ -22,44 +22,33 @@ def cli(*arguments: object, status: int | None = 0) -> str:
     return result.stdout
 
 
-class Cluster:
+class Cluster(Launcher):
     """Nodes with data directories `folder/1`, `folder/2` and so on. Leaving the block kills the running nodes."""
 
     def __init__(self, folder: Path, *client_options: object) -> None:
-        self.folder = folder
+        super().__init__()
+        folder.mkdir(parents=True, exist_ok=True)
+        self.folder = self.logs = folder
         self.addresses: dict[int, str] = {}
         self._client_options = client_options
-        self._processes: dict[int, subprocess.Popen[bytes]] = {}
-
-    def __enter__(self) -> "Cluster":
-        self.folder.mkdir(parents=True, exist_ok=True)
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.stop(*self._processes, how=signal.SIGKILL)
+        self._processes: dict[int, LoggedProcess] = {}
 
     @property
     def address(self) -> str:
         """The addresses of the running nodes, separated by commas."""
         return ",".join(self.addresses.values())
 
-    def start(self, node: int, *options: object, listen: str = "127.0.0.1:0") -> None:
-        """Start a node that joins the running ones, and wait until it serves. The kernel chooses the port."""
+    def start(self, node: int, *options: object, listen: str = "") -> None:
+        """Start a node that joins the running ones, and wait until it serves."""
+        listen = listen or f"127.0.0.1:{free_ports(1)[0]}"
         command = ["start", "--data", self.folder / str(node), "--listen", listen, "--log-json", *options]
         command += ["--label", f"host=h{node}", *(["--join", self.address] if self.addresses else [])]
-        log = self.folder / f"{node}.log"
-        with log.open("wb") as output:
-            process = subprocess.Popen([sys.executable, "-m", "argosy", *map(str, command)], stderr=output)
-        self._processes[node] = process
-        wait_for(f"node {node} starts", lambda: self.serving_line(node) or process.poll() is not None)
-        assert process.poll() is None, log.read_text()
+        self._processes[node] = self.launch(str(node), *ARGOSY, *command)
         self.addresses[node] = self.serving_line(node)["address"]
 
     def serving_line(self, node: int) -> dict[str, Any]:
-        """Return the log line that announces the node's address, or an empty dict before it is written."""
-        complete = (self.folder / f"{node}.log").read_text().split("\n")[:-1]
-        lines = (json.loads(line) for line in complete if line.startswith("{"))
-        return next((line for line in lines if line["event"] == "serving"), {})
+        """Wait for the log line that announces the node's address, and return it."""
+        return self._processes[node].expect_events("serving")[0]
 
     def stop(self, *nodes: int, how: signal.Signals = signal.SIGTERM) -> list[int]:
         """Send a signal to all of these nodes, then wait for them. Returns their exit statuses."""

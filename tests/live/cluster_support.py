@@ -1,8 +1,19 @@
-"""The helpers that test_cluster.py shares with other tests."""
+"""Helpers for the tests of real nodes."""
 
+import subprocess
 import threading
 
 import argosy
+from argosy.bench.harness.cluster import START_SECONDS_MAX
+from argosy.bench.harness.launcher import ARGOSY
+
+
+def refused_start(data: object, listen: str = "127.0.0.1:0") -> str:
+    """Start a node that must fail without a traceback, and return the last line of its output."""
+    command = [*ARGOSY, "start", f"--data={data}", f"--listen={listen}"]
+    result = subprocess.run(command, capture_output=True, text=True, timeout=START_SECONDS_MAX, check=False)
+    assert result.returncode == 1 and "Traceback" not in result.stderr, result.stderr
+    return result.stderr.splitlines()[-1]
 
 
 class Writer(threading.Thread):

@@ -11,6 +11,7 @@ import pytest
 import argosy
 from argosy.bench.harness.cluster import ProcessCluster
 from argosy.bench.harness.processes import free_ports
+from tests.live.cluster_support import refused_start
 
 SECONDS = 30.0
 
@@ -22,26 +23,15 @@ def cluster(tmp_path_factory):
         yield cluster
 
 
-def start(*arguments: str) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-m", "argosy.cli", "start", *arguments]
-    return subprocess.run(command, capture_output=True, text=True, timeout=SECONDS, check=False)
-
-
-def last_line(result: subprocess.CompletedProcess[str]) -> str:
-    assert result.returncode == 1
-    assert "Traceback" not in result.stderr
-    return result.stderr.splitlines()[-1]
-
-
 def test_port_in_use_is_reported(cluster, tmp_path):
-    line = last_line(start("--data", str(tmp_path / "other"), "--listen", cluster.addresses[0]))
+    line = refused_start(tmp_path / "other", cluster.addresses[0])
     assert cluster.addresses[0] in line
     assert "in use" in line
 
 
 def test_data_directory_in_use_is_reported(cluster):
     data = str(cluster.directory / "n1")
-    line = last_line(start("--data", data, "--listen", f"127.0.0.1:{free_ports(1)[0]}"))
+    line = refused_start(data)
     assert data in line
     assert "in use" in line
 
@@ -49,7 +39,7 @@ def test_data_directory_in_use_is_reported(cluster):
 def test_unrelated_directory_is_rejected_and_left_intact(tmp_path):
     (tmp_path / "letters").mkdir()
     (tmp_path / "letters" / "to-anna.txt").write_text("Dear Anna")
-    line = last_line(start("--data", str(tmp_path / "letters"), "--listen", f"127.0.0.1:{free_ports(1)[0]}"))
+    line = refused_start(str(tmp_path / "letters"))
     assert "letters" in line
     assert (tmp_path / "letters" / "to-anna.txt").read_text() == "Dear Anna"
 

@@ -11,8 +11,8 @@ from click.testing import CliRunner
 import argosy
 from argosy.bench.cli import main
 from argosy.bench.harness.admin import ExistingCluster
-from argosy.bench.harness.cluster import wait_for
-from argosy.bench.harness.processes import child_pids, free_ports
+from argosy.bench.harness.cluster import ProcessCluster, wait_for
+from argosy.bench.harness.processes import child_pids
 from argosy.bench.scenarios.scaling import existing
 from argosy.cli import main as argosy_main
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
@@ -38,17 +38,14 @@ def tls_node(tmp_path_factory):
         ["client", client, "--authority", authority],
     ):
         assert CliRunner().invoke(argosy_main, ["cert", *words]).exit_code == 0
-    address = f"127.0.0.1:{free_ports(1)[0]}"
-    command = [sys.executable, "-m", "argosy.cli", "start", "--data", str(root / "data"), "--listen", address]
-    with subprocess.Popen([*command, "--tls-dir", node], stderr=subprocess.DEVNULL) as process:
-        try:
-            wait_for("the node", ExistingCluster(address, client).nodes)
-            with argosy.connect(address, tls_dir=client) as db:
-                for key, value in OWN_ROWS:
-                    db.put(key, value)
-            yield address, client
-        finally:
-            process.kill()
+    with ProcessCluster() as cluster:
+        cluster.tls_dir = client
+        cluster.add_node("--tls-dir", node)
+        wait_for("the node", cluster.nodes)
+        with argosy.connect(cluster.address(), tls_dir=client) as db:
+            for key, value in OWN_ROWS:
+                db.put(key, value)
+        yield cluster.address(), client
 
 
 @pytest.mark.long

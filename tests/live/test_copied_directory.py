@@ -1,13 +1,12 @@
 """A copied data directory: only one of the two processes may serve."""
 
 import shutil
-import subprocess
-import sys
 
 import pytest
 
-from argosy.bench.harness.cluster import START_SECONDS_MAX, ProcessCluster, wait_for
+from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from argosy.bench.harness.processes import free_ports
+from tests.live.cluster_support import refused_start
 
 
 @pytest.fixture(scope="module")
@@ -17,26 +16,9 @@ def cluster(tmp_path_factory):
         yield cluster
 
 
-def start_error(cluster: ProcessCluster, address: str) -> str:
-    """Start a node on the copy, check that it fails, and return its error message."""
-    command = [
-        sys.executable,
-        "-m",
-        "argosy.cli",
-        "start",
-        "--data",
-        str(cluster.directory / "copy"),
-        "--listen",
-        address,
-    ]
-    result = subprocess.run(command, capture_output=True, text=True, timeout=START_SECONDS_MAX, check=False)
-    assert result.returncode == 1
-    return result.stderr.splitlines()[-1]
-
-
 def test_copy_does_not_start_while_original_runs(cluster):
     shutil.copytree(cluster.directory / "n3", cluster.directory / "copy", ignore=shutil.ignore_patterns("*.new"))
-    assert f"is already running at {cluster.addresses[2]}" in start_error(cluster, f"127.0.0.1:{free_ports(1)[0]}")
+    assert f"is already running at {cluster.addresses[2]}" in refused_start(cluster.directory / "copy")
     cluster.wait_healthy(3)
 
 
@@ -50,5 +32,5 @@ def test_copy_with_same_incarnation_is_refused_permanently(cluster):
     cluster.restart(3)
     wait_for("the node to serve", lambda: new_address in [each.address for each in cluster.nodes()])
     for _ in range(2):
-        assert f"is already running at {new_address}" in start_error(cluster, old_address)
+        assert f"is already running at {new_address}" in refused_start(cluster.directory / "copy", old_address)
     cluster.wait_healthy(3)

@@ -5,8 +5,6 @@ import os
 import shutil
 import signal
 import socket
-import subprocess
-import sys
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -19,6 +17,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 import argosy
 from argosy.bench.harness.cluster import START_SECONDS_MAX, wait_for
+from argosy.bench.harness.launcher import ARGOSY
 from argosy.bench.harness.processes import free_ports
 from argosy.cli import main
 from tests.live.dev_support import is_alive
@@ -30,22 +29,18 @@ KEYS = "abcd"
 class Machine:
     """One data directory, and the supervisor that currently runs on it."""
 
-    def __init__(self, directory):
-        self.data, self._log, self.process = directory, directory.with_suffix(".log"), None
+    def __init__(self, launcher, directory):
+        self._launcher, self.data = launcher, directory
 
     def start(self, cores, *options):
-        command = [sys.executable, "-m", "argosy.cli", "start", f"--data={self.data}", "--listen=127.0.0.1:0"]
-        with self._log.open("wb") as log:
-            self.process = subprocess.Popen([*command, f"--cores={cores}", "--log-json", *options], stderr=log)
+        command = [*ARGOSY, "start", f"--data={self.data}", "--listen=127.0.0.1:0", f"--cores={cores}", "--log-json"]
+        self.process = self._launcher.launch(self.data.name, *command, *options)
         self.address = self.logged("serving", cores)[0]["address"]
 
     def logged(self, event, count=1):
-        def records():
-            lines = self._log.read_text().split("\n")[:-1]
-            found = [record for record in map(json.loads, lines) if record["event"].startswith(event)]
-            return len(found) >= count and found
-
-        return wait_for(f"{count} times {event!r}", records)
+        records = self.process.expect_events(event, count)
+        assert all(map(json.loads, self.process.output().splitlines())), "each line of the shared log is a record"
+        return records
 
     def pids(self):
         return [int(lock.read_text()) for lock in [self.data / "lock", *sorted(self.data.glob("store*/lock"))]]
@@ -56,25 +51,10 @@ class Machine:
     def holders(self):
         return [[replica["node"] for replica in each["replicas"]] for each in self.ask("ranges")]
 
-    def stop(self, signum=signal.SIGTERM):
-        self.process.send_signal(signum)
-        return self.process.wait(START_SECONDS_MAX)
-
-    def close(self):
-        if self.process is not None:
-            self.stop(signal.SIGKILL)
-            print(self._log.read_text())
-
 
 @pytest.fixture
-def machine(tmp_path):
-    with ExitStack() as stack:
-
-        def make(name="data"):
-            stack.callback((made := Machine(tmp_path / name)).close)
-            return made
-
-        yield make
+def machine(launcher, tmp_path):
+    return lambda name="data": Machine(launcher, tmp_path / name)
 
 
 def fails(*arguments):
@@ -144,7 +124,7 @@ def check_stopped_directory(data, tmp_path):
 def test_restart_without_labels_keeps_them_for_all_stores(machine, host):
     one = machine()
     one.start(1, "--label=region=eu", *[f"--label=host={name}" for name in host.values()])
-    one.stop()
+    one.process.stop()
     one.start(2)
     first = {"region": "eu", "host": os.uname().nodename, **host}
     expected = [first, {**first, "first-store": "1"}]
@@ -171,7 +151,7 @@ def test_directory_grows_to_two_cores_and_shrinks_again(machine, tmp_path):
     with argosy.connect(one.address, timeout=START_SECONDS_MAX) as db:
         assert [db.get(key) for key in KEYS] == [key.encode() for key in KEYS]
     processes = one.pids() + workers
-    one.stop(signal.SIGKILL)
+    one.process.stop(signal.SIGKILL)
     wait_for("all processes to exit", lambda: not any(map(is_alive, processes)))
     check_stopped_directory(one.data, tmp_path)
 
@@ -179,7 +159,7 @@ def test_directory_grows_to_two_cores_and_shrinks_again(machine, tmp_path):
     wait_for("a healthy cluster", lambda: one.ask("status")["healthy"])
     cli("decommission", 2, "--yes", "--data", one.data)
     one.logged("the store is not restarted")
-    assert one.stop(signal.SIGINT) == 0
+    assert one.process.stop(signal.SIGINT) == 0
     (one.data / "store2").rename(tmp_path / "removed")
     with argosy.open(one.data) as db:
         assert [db.get(key) for key in KEYS] == [key.encode() for key in KEYS]
@@ -220,7 +200,7 @@ def test_machines_with_tls_are_replicated_drained_upgraded_and_removed_as_a_whol
     assert "only 2 nodes can hold them" in fails("decommission", 5, "--yes", "--data", first.data)
     cli("drain", 5, "--yes", "--data", first.data)
     assert [(each["state"], each["leaders"]) for each in first.ask("nodes")[4:]] == [("draining", 0)] * 2
-    assert third.stop() == 0
+    assert third.process.stop() == 0
     third.start(2, tls, join)
     wait_for("the end of the drain", lambda: (status := first.ask("status"))["healthy"] and not status["draining"])
     assert len(json.loads(cli("upgrade", "finalize", "--data", first.data, "--json"))["nodes"]) == 6
@@ -234,7 +214,7 @@ def test_machines_with_tls_are_replicated_drained_upgraded_and_removed_as_a_whol
     cli("get", "b", "--data", first.data)
     wait_for("settled ranges", lambda: not first.ask("status")["moving"])
     for each in (second, fourth, first):
-        each.stop()
+        each.process.stop()
     cli("recover", "collect", "--data", first.data, "--output", collected := tmp_path / "collected")
     cli("recover", "plan", "--collected", collected, "--lost=3,4,7,8", "--output", plan := tmp_path / "plan")
     cli("recover", "apply", "--data", first.data, "--yes-lose-writes", plan)
@@ -255,5 +235,5 @@ def test_restarted_stores_and_gateways_follow_a_renamed_directory(machine, tmp_p
         assert db["a"] == b"1"
     connection = HTTPConnection("127.0.0.1", port, timeout=START_SECONDS_MAX)
     wait_for("the metrics", lambda: 'argosy_disk_free_bytes{store="2"}' in fetch(connection, "/metrics")[1])
-    assert server.stop() == 0
+    assert server.process.stop() == 0
     assert not (tmp_path / "data").exists()

@@ -2,17 +2,14 @@
 
 import os
 import shutil
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
 import argosy
-from argosy.bench.harness.processes import free_ports
 from argosy.node.base.errors import NodeError
+from tests.live.cluster_support import refused_start
 
-SECONDS = 30.0
 PAGE = 4096
 
 
@@ -35,16 +32,6 @@ def open_error(data: Path) -> str:
     with pytest.raises(NodeError) as caught, argosy.open(data):
         pass
     return str(caught.value)
-
-
-def start_error(data: Path) -> str:
-    """Return the error line that `argosy start` prints for the data directory."""
-    command = [sys.executable, "-m", "argosy.cli", "start", "--data", str(data)]
-    command += ["--listen", f"127.0.0.1:{free_ports(1)[0]}"]
-    result = subprocess.run(command, capture_output=True, text=True, timeout=SECONDS, check=False)
-    assert result.returncode == 1
-    assert "Traceback" not in result.stderr
-    return result.stderr.splitlines()[-1]
 
 
 def content(directory: Path) -> dict[str, bytes]:
@@ -85,7 +72,7 @@ def test_error_names_the_damaged_file(data, part, damage):
 
 def test_cli_prints_the_same_error_in_one_line(data):
     truncate_half(data / "journal" / "data.mdb")
-    assert open_error(data) in start_error(data)
+    assert open_error(data) in refused_start(data)
 
 
 def test_missing_log_store_is_not_recreated(data):

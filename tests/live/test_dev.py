@@ -25,8 +25,8 @@ def start(tmp_path):
 
     yield start
     for each in started:
-        each.process.kill()
-        each.process.wait()
+        each.kill()
+        each.wait()
 
 
 @pytest.mark.long
@@ -49,7 +49,7 @@ def test_cluster_survives_a_dead_node_and_keeps_its_data_across_a_restart(start,
     with argosy.connect(addresses) as db:
         assert db["kept"] == b"yes"
     rival = start("--data", tmp_path / "data")
-    assert rival.process.wait(SECONDS) == 1
+    assert rival.wait(SECONDS) == 1
     rival.expect("Error: node 1 could not start: .* is in use")
 
     descendants = [*pids, *(child for pid in pids for child in child_pids(pid))]
@@ -62,7 +62,7 @@ def test_cluster_survives_a_dead_node_and_keeps_its_data_across_a_restart(start,
 def test_signal_during_startup_leaves_nothing_behind(start, number, moment):
     dev = start()
     dev.expect(moment)
-    pids = wait_for("a node process", lambda: child_pids(dev.process.pid))
+    pids = wait_for("a node process", lambda: child_pids(dev.pid))
     assert dev.expect("temporary directory") and list(dev.folder.iterdir())
     assert dev.stop(number) == 0
     assert not any(map(is_alive, pids))
@@ -73,12 +73,12 @@ def test_signal_during_startup_leaves_nothing_behind(start, number, moment):
 def test_command_fails_when_its_last_node_dies(start):
     dev = start("--nodes", "1", "--postgres-defaults")
     _, (pid,) = dev.ready()
-    connection = HTTPConnection(dev.expect(r"Console: http://(\S+)/\n")[1], timeout=SECONDS)
+    connection = HTTPConnection(dev.expect(r"Console: http://(\S+)/\n")[0], timeout=SECONDS)
     with closing(connection):
         connection.request("GET", "/")
         assert b"<title>Argosy</title>" in connection.getresponse().read()
-    with psycopg.connect(dev.expect(r"psql (postgresql://\S+)")[1]) as postgres:
+    with psycopg.connect(dev.expect(r"psql (postgresql://\S+)")[0]) as postgres:
         assert postgres.execute("SHOW transaction_isolation").fetchone() == ("read committed",)
     os.kill(pid, signal.SIGKILL)
-    assert dev.process.wait(SECONDS) == 1
+    assert dev.wait(SECONDS) == 1
     dev.expect("no node is left")

@@ -4,7 +4,6 @@ import json
 import os
 import re
 import signal
-import subprocess
 import sys
 from http.client import HTTPConnection
 
@@ -29,12 +28,10 @@ main()
 
 class Node(Cluster):
     def _spawn(self, slot, extra_args):
-        self.ports[slot], self.pg_port, self.etcd_port = free_ports(3)
-        ports = {"http": self.ports[slot], "pg-listen": self.pg_port, "etcd-listen": self.etcd_port}
-        command = [sys.executable, "-c", IMPATIENT_NODE, "start", f"--data={self.directory / 'n1'}"]
-        command += [f"--listen={self.addresses[0]}", *(f"--{name}=127.0.0.1:{port}" for name, port in ports.items())]
-        with (self.directory / "n1.log").open("ab") as log:
-            return subprocess.Popen(command, stdout=log, stderr=log)
+        self._program = [sys.executable, "-c", IMPATIENT_NODE]
+        self.pg_port, self.etcd_port = free_ports(2)
+        listeners = [f"--pg-listen=127.0.0.1:{self.pg_port}", f"--etcd-listen=127.0.0.1:{self.etcd_port}"]
+        return super()._spawn(slot, listeners)
 
     def log(self):
         return (self.directory / "n1.log").read_text()

@@ -2,8 +2,6 @@
 
 import os
 import shutil
-import subprocess
-import sys
 from itertools import chain, repeat
 from unittest.mock import Mock
 
@@ -11,90 +9,75 @@ import pytest
 from click.testing import CliRunner
 
 import argosy
-from argosy.bench.harness.cluster import wait_for
+from argosy.bench.harness.cluster import ProcessCluster, wait_for
+from argosy.bench.harness.launcher import ARGOSY
 from argosy.bench.harness.processes import free_ports
 from argosy.cli import main
-from argosy.ranges.placement.protocol.admin import ListNodes
-from argosy.runtime import remote
 
 
-class Nodes:
-    def __init__(self, directory):
-        self.directory, self.processes = directory, {}
-        self.addresses = [f"127.0.0.1:{port}" for port in free_ports(2)]
+class Nodes(ProcessCluster):
+    """Two nodes that take their options from the environment."""
 
-    def start(self, number):
+    def _spawn(self, slot, extra_args):
         variables = {
-            "ARGOSY_DATA": str(self.directory / str(number)),
-            "ARGOSY_LISTEN": self.addresses[number],
+            "ARGOSY_DATA": str(self.directory / f"n{slot}"),
+            "ARGOSY_LISTEN": self.addresses[slot - 1],
             "ARGOSY_JOIN": ",".join(self.addresses),
-            "ARGOSY_LABEL": f"zone={number}, region=",
+            "ARGOSY_LABEL": f"zone={slot}, region=",
         }
-        with (self.directory / f"{number}.log").open("w") as log:
-            command = [sys.executable, "-m", "argosy", "start"]
-            self.processes[number] = subprocess.Popen(command, env=os.environ | variables, stderr=log)
+        return self.launch(f"n{slot}", *ARGOSY, "start", env=os.environ | variables)
 
-    def wait_for_log(self, number, text):
-        wait_for(text, lambda: text in (self.directory / f"{number}.log").read_text())
+    def init(self, slot, *options):
+        return CliRunner().invoke(main, ["init", *options], env={"ARGOSY_DATA": str(self.directory / f"n{slot}")})
 
-    def init(self, number, *options):
-        return CliRunner().invoke(main, ["init", *options], env={"ARGOSY_DATA": str(self.directory / str(number))})
-
-    def kill(self, number):
-        self.processes[number].kill()
-        self.processes.pop(number).wait()
+    def create(self):
+        self.addresses = [f"127.0.0.1:{port}" for port in free_ports(2)]
+        self.processes = [self._spawn(slot, []) for slot in (1, 2)]
+        assert self.init(2).output.startswith("created cluster ")
+        self.processes[0].expect("joined the cluster")
 
     def members(self):
-        with remote.admin_client(",".join(self.addresses)) as admin:
-            return [(each.address, dict(each.labels)) for each in admin(ListNodes()).nodes]
+        return [(each.address, dict(each.labels)) for each in self.nodes()]
 
 
 @pytest.fixture
-def nodes(tmp_path):
-    nodes = Nodes(tmp_path)
-    yield nodes
-    for number in list(nodes.processes):
-        nodes.kill(number)
-
-
-def create_cluster(nodes):
-    for number in (0, 1):
-        nodes.start(number)
-    assert nodes.init(1).output.startswith("created cluster ")
-    nodes.wait_for_log(0, "joined the cluster")
-    return nodes.members()
+def nodes():
+    with Nodes() as nodes:
+        yield nodes
 
 
 def test_cluster_is_created_once(nodes):
-    assert create_cluster(nodes) == [(nodes.addresses[number], {"zone": str(number)}) for number in (1, 0)]
-    assert "already belongs to cluster" in nodes.init(0).output
+    nodes.create()
+    assert nodes.members() == [(nodes.addresses[slot - 1], {"zone": str(slot)}) for slot in (2, 1)]
+    assert "already belongs to cluster" in nodes.init(1).output
 
 
 @pytest.mark.long
 def test_wiped_node_waits_for_its_cluster_and_rejoins(nodes):
-    expected = create_cluster(nodes)
+    nodes.create()
+    expected = nodes.members()
     with argosy.connect(nodes.addresses[1]) as db:
         db["key"] = b"value"
 
-    for number in (0, 1):
-        nodes.kill(number)
-    shutil.rmtree(nodes.directory / "0")
-    nodes.start(0)
-    nodes.wait_for_log(0, "waiting to join")
+    for slot in (1, 2):
+        nodes.kill(slot)
+    shutil.rmtree(nodes.directory / "n1")
+    nodes.restart(1)
+    nodes.processes[0].expect("waiting to join")
     wait_for(
-        "the refusal", lambda: f"no node answers at {nodes.addresses[1]} (" in nodes.init(0, "--timeout=1.5").output
+        "the refusal", lambda: f"no node answers at {nodes.addresses[1]} (" in nodes.init(1, "--timeout=1.5").output
     )
-    assert not (nodes.directory / "0" / "init").exists()
+    assert not (nodes.directory / "n1" / "init").exists()
 
-    nodes.start(1)
-    nodes.wait_for_log(0, "run `argosy decommission 2`")
+    nodes.restart(2)
+    nodes.processes[0].expect("run `argosy decommission 2`")
     assert nodes.members() == [*expected, expected[1]]
     with argosy.connect(nodes.addresses[0]) as db:
         assert db["key"] == b"value"
 
 
 def test_init_without_a_node_creates_nothing(nodes):
-    result = nodes.init(0, "--timeout=0.1")
+    result = nodes.init(1, "--timeout=0.1")
     assert result.exit_code == 1 and "--join ...` is running" in result.output
     assert not list(nodes.directory.iterdir())
 

@@ -1,15 +1,14 @@
 """A node that has lost its disk does not bootstrap a second cluster, and can be replaced with --join."""
 
 import shutil
-import subprocess
-import sys
 
 import pytest
 from click.testing import CliRunner
 
 import argosy
-from argosy.bench.harness.cluster import START_SECONDS_MAX, ProcessCluster, wait_for
+from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from argosy.cli import main
+from tests.live.cluster_support import refused_start
 
 
 @pytest.fixture
@@ -27,13 +26,10 @@ def test_first_node_with_lost_disk_is_refused_then_replaced(cluster):
     cluster.kill(1)
     shutil.rmtree(cluster.directory / "n1")
 
-    command = [sys.executable, "-m", "argosy.cli", "start", "--data", str(cluster.directory / "n1")]
-    command += ["--listen", cluster.addresses[0]]
     for _ in range(2):  # A supervisor may restart the node.
-        result = subprocess.run(command, capture_output=True, text=True, timeout=START_SECONDS_MAX, check=False)
-        assert result.returncode == 1
-        assert f"expects its node {lost} at this address" in result.stderr
-        assert "check that its disk is mounted" in result.stderr
+        error = refused_start(cluster.directory / "n1", cluster.addresses[0])
+        assert f"expects its node {lost} at this address" in error
+        assert "check that its disk is mounted" in error
 
     cluster.restart(1, "--join", cluster.addresses[1])
     arguments = ["decommission", str(lost), "--yes", "--at", cluster.address()]

@@ -1,14 +1,14 @@
 """TLS on a real node: only clients with a certificate from its CA connect. Also covers `argosy cert`."""
 
 import json
-import subprocess
-import sys
+import re
 
 import pytest
 from click.testing import CliRunner
 
 import argosy
 from argosy.bench.harness.cluster import wait_for
+from argosy.bench.harness.launcher import ARGOSY
 from argosy.bench.harness.processes import free_ports
 from argosy.cli import main
 from argosy.node.base.errors import AddressError
@@ -42,28 +42,23 @@ def test_only_clients_with_valid_certificate_connect(tmp_path):
             pass
 
 
-def test_running_node_loads_renewed_certificate(tmp_path):
+def test_running_node_loads_renewed_certificate(launcher, tmp_path):
     authority, node, client = (str(tmp_path / name) for name in ("authority", "node", "client"))
     cert("ca", authority)
     cert("client", client, "--authority", authority)
     create_certificate(authority, node, days=0)
     address = f"127.0.0.1:{free_ports(1)[0]}"
-    command = [sys.executable, "-m", "argosy.cli", "start", "--data", str(tmp_path / "data")]
-    command += ["--listen", address, "--tls-dir", node]
+    options = ["--data", tmp_path / "data", "--listen", address, "--tls-dir", node]
+    process = launcher.launch("node", *ARGOSY, "start", *options)
 
     def status_output() -> str:
         return CliRunner().invoke(main, ["status", "--at", address, "--tls-dir", client]).output
 
-    log = tmp_path / "log"
-    with log.open("w") as file, subprocess.Popen(command, stderr=file) as process:
-        try:
-            wait_for("the node to be refused", lambda: "certificate has expired" in status_output())
-            assert "renewed node.crt" in cert("node", node, "--authority", authority)
-            wait_for("the node to be accepted", lambda: status_output().startswith("healthy"))
-            wait_for("the log message", lambda: f"loaded new certificates from {node}" in log.read_text())
-        finally:
-            process.terminate()
-    assert "node.crt has expired: renew it" in log.read_text()
+    wait_for("the node to be refused", lambda: "certificate has expired" in status_output())
+    assert "renewed node.crt" in cert("node", node, "--authority", authority)
+    wait_for("the node to be accepted", lambda: status_output().startswith("healthy"))
+    process.expect(re.escape(f"loaded new certificates from {node}"))
+    assert "node.crt has expired: renew it" in process.output()
 
 
 def test_cert_show_lists_purpose_and_expiry(tmp_path):

@@ -15,6 +15,7 @@ from click.testing import CliRunner
 import argosy
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from argosy.cli import main
+from argosy.node.base.child_process import child_environment
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
 from argosy.ranges.placement.protocol.upgrade import HoldUpgrade
 from tests.live import next_release
@@ -56,14 +57,11 @@ class MixedCluster(ProcessCluster):
     source = ROOT
 
     def _spawn(self, slot, extra_args):
-        command = [sys.executable, "-m", "argosy.cli", "start", "--data", str(self.directory / f"n{slot}")]
-        command += ["--listen", self.addresses[slot - 1], *extra_args]
-        with open(self.directory / f"n{slot}.log", "ab") as log:
-            return subprocess.Popen(command, stdout=log, stderr=log, **from_source(self.source))
+        self._environment = child_environment(self.source)
+        return super()._spawn(slot, extra_args)
 
     def stop(self, slot):
-        self.processes[slot - 1].terminate()
-        assert self.processes[slot - 1].wait(60.0) == 0
+        assert self.processes[slot - 1].stop() == 0
 
     def roll(self, slot, source):
         """Restart a node from another source tree, and wait until the cluster knows its release."""

@@ -1,8 +1,10 @@
 """A monitored cluster on loopback that follows the checklist. Each node and each command can be of any release."""
 
+import ctypes
 import json
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -15,20 +17,28 @@ import psycopg
 
 from argosy.bench.harness.admin import ClusterAdmin
 from argosy.bench.harness.cluster import wait_for
-from argosy.bench.harness.processes import kill_and_clean_up
+from argosy.bench.harness.launcher import Launcher, LoggedProcess
 from argosy.bench.harness.release import Release
 from argosy.node.base.child_process import child_environment
 from tests.production.checklist import ADMIN, APPLICATION, Checklist
 from tests.production.monitor import Monitor, RunFailed
-from tests.production.processes import start_service
 from tests.sharding.background import keep_sharded
 
 THIS_TREE = Release("this tree", sys.executable, child_environment())
 POLL_SECONDS = 0.2
 STOP_SECONDS_MAX = 60  # `TimeoutStopSec` in the manual's systemd unit
+PR_SET_PDEATHSIG = 1
+
+_libc = ctypes.CDLL(None)
 
 
-class ProductionCluster(ClusterAdmin):
+def _die_with_parent() -> None:
+    """Have the kernel kill this process when its parent ends, even if the parent had no chance to clean up."""
+    if sys.platform == "linux":
+        _libc.prctl(PR_SET_PDEATHSIG, int(signal.SIGKILL), 0, 0, 0)
+
+
+class ProductionCluster(Launcher, ClusterAdmin):
     """Nodes in slots 1 to `size`, and a spare slot. `operator` is the release that runs the commands.
 
     Every wait also makes the `checks`. After a failure, the logs stay in a directory that the error names.
@@ -37,23 +47,19 @@ class ProductionCluster(ClusterAdmin):
     wait_seconds_max = 120
 
     def __init__(self, size: int, operator: Release = THIS_TREE, **settings: int | None) -> None:
-        self.directory = Path(tempfile.mkdtemp(prefix="argosy-"))
+        super().__init__()
         self.logs = Path(tempfile.mkdtemp(prefix="argosy-logs-"))
         self.keeps_logs = False  # even without a failure
         self.slots = range(1, size + 1)
         self.spare_slot = size + 1
         self.operator = operator
-        self.checklist = Checklist(self.directory, ["127.0.0.1"] * self.spare_slot, **settings)
+        self.checklist = Checklist(self.directory, [*map(self.host, (*self.slots, self.spare_slot))], **settings)
         self.tls_dir = self.checklist.tls_dir(ADMIN)
         self.monitor = Monitor(self.checklist)
         self.checks = [self.monitor.check]
-        self.node_processes: dict[int, subprocess.Popen] = {}
-        self.processes: list[subprocess.Popen] = []
+        self.node_processes: dict[int, LoggedProcess] = {}
         self._sharding = ExitStack()
         self._seeds = [self.checklist.addresses[slot].listen for slot in self.slots]
-
-    def __enter__(self):
-        return self
 
     def __exit__(self, *failure) -> None:
         cleanup = ExitStack()
@@ -63,7 +69,7 @@ class ProductionCluster(ClusterAdmin):
 
     def _stop(self, _kind, error, _traceback) -> None:
         self.monitor.close()
-        kill_and_clean_up(self.processes, self.directory)
+        super().__exit__(None, None, None)  # The logs are kept instead of printed.
         if isinstance(error, Exception):
             for slot, scraper in self.monitor.scrapers.items():
                 (self.logs / f"node{slot}.metrics").write_text(scraper.metrics)
@@ -72,6 +78,9 @@ class ProductionCluster(ClusterAdmin):
             print(f"The logs are in {self.logs}", flush=True)
         else:
             shutil.rmtree(self.logs)
+
+    def host(self, slot: int) -> str:
+        return "127.0.0.1"
 
     def address(self) -> str:
         return ",".join(self._seeds)
@@ -86,15 +95,11 @@ class ProductionCluster(ClusterAdmin):
 
     # -- processes ---------------------------------------------------------------------------------------------------
 
-    def log(self, name: str) -> Path:
-        return self.logs / f"{name}.log"
-
-    def spawn(self, release: Release, name: str, *arguments: object) -> subprocess.Popen:
-        """Start a module with its arguments. Its output goes to the log `name`."""
-        command = release.command("-m", *map(str, arguments))
-        process = start_service(command, release.environment, self.log(name), self.directory)
-        self.processes.append(process)
-        return process
+    def spawn(self, release: Release, name: str, *arguments: object) -> LoggedProcess:
+        """Start a module in a session of its own, as a service manager does. Ctrl-C then reaches only the test."""
+        command = [*release.command("-m"), *arguments]
+        as_service = {"start_new_session": True, "preexec_fn": _die_with_parent}
+        return self.launch(name, *command, env=release.environment, cwd=self.directory, **as_service)
 
     def execute(
         self, *arguments: object, release: Release | None = None, stdin: str = "", statuses: Collection[int] = (0,)
@@ -105,7 +110,7 @@ class ProductionCluster(ClusterAdmin):
         command = release.command("-m", "argosy", *map(str, arguments))
         pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
         process = subprocess.Popen(command, env=release.environment, cwd=self.directory, text=True, **pipes)
-        self.processes.append(process)
+        self.launched.append(process)
         unsent = iter([stdin])  # Only the first call of `communicate` may have input.
 
         def output():
@@ -141,12 +146,12 @@ class ProductionCluster(ClusterAdmin):
 
     def start_node(self, slot: int, release: Release) -> None:
         self.node_processes[slot] = self.spawn(release, f"node{slot}", "argosy", *self.start_arguments(slot))
-        self.monitor.watch(slot, self.node_processes[slot], self.log(f"node{slot}"))
+        self.monitor.watch(slot, self.node_processes[slot])
 
     def stop_node(self, slot: int) -> None:
         self.monitor.release(slot)
         self.node_processes[slot].terminate()
-        self.wait_for_exit(f"node{slot}", self.node_processes[slot])
+        self.wait_for_exit(self.node_processes[slot])
 
     def start(self, release: Release = THIS_TREE, is_sharded: bool = True) -> None:
         """Create the cluster, and wait until all its ports serve under access control.
@@ -175,10 +180,10 @@ class ProductionCluster(ClusterAdmin):
 
         return wait_for(description, checked_probe, seconds or self.wait_seconds_max, pause)
 
-    def wait_for_exit(self, name: str, process: subprocess.Popen, seconds: float = STOP_SECONDS_MAX) -> None:
-        self.wait(f"{name} to exit", lambda: process.poll() is not None, seconds)
+    def wait_for_exit(self, process: LoggedProcess, seconds: float = STOP_SECONDS_MAX) -> None:
+        self.wait(f"{process.log.stem} to exit", lambda: process.poll() is not None, seconds)
         if process.returncode:
-            raise RunFailed(f"{name} exited with status {process.returncode}")
+            raise RunFailed(process.describe())
 
     def wait_for_scrapes(self) -> None:
         """Wait for a new scrape of each node, so that the checks cover all that has happened."""

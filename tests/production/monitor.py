@@ -2,32 +2,26 @@
 
 import re
 import ssl
-import subprocess
 import threading
 import time
 from contextlib import closing
 from http.client import HTTPException, HTTPSConnection
 from pathlib import Path
 
+from argosy.bench.harness.launcher import LoggedProcess
+from argosy.bench.results.errors import BenchFailed
 from tests.production.checklist import Checklist
 
 SCRAPE_PAUSE_SECONDS = 2.0
 SILENT_SECONDS_MAX = 30.0
 START_SECONDS_MAX = 120.0
-LOG_LINES = 15
 # Nodes log "internal error contained". The other texts are those of a bug in a gateway, and of its exit.
 BUG_LINE = re.compile(r"^.*(internal error|failed unexpectedly|has stopped and will be restarted).*", re.MULTILINE)
 PARTS = ("argosy_node_up", 'argosy_gateway_up{protocol="pg"}', 'argosy_gateway_up{protocol="etcd"}')
 
 
-class RunFailed(Exception):
-    """A process ended by itself or reported a bug, or the cluster did not do what the run expected."""
-
-
-def require_running(process: subprocess.Popen, log: Path) -> None:
-    if process.poll() is not None:
-        tail = "\n".join(log.read_text(errors="replace").splitlines()[-LOG_LINES:])
-        raise RunFailed(f"{log.stem} exited with status {process.returncode}:\n{tail}")
+class RunFailed(BenchFailed):
+    """A process reported a bug, or the cluster did not do what the run expected."""
 
 
 def fetch(address: str, tls: ssl.SSLContext, path: str) -> str:
@@ -89,13 +83,13 @@ class Monitor:
         self.scrapers: dict[int, Scraper] = {}
         self._addresses = checklist.addresses
         self._tls = ssl.create_default_context(cafile=checklist.authority / "ca.crt")
-        self._processes: dict[int, tuple[subprocess.Popen, Path]] = {}
+        self._processes: dict[int, LoggedProcess] = {}
         self._log_offsets: dict[Path, int] = {}
 
-    def watch(self, slot: int, process: subprocess.Popen, log: Path) -> None:
+    def watch(self, slot: int, process: LoggedProcess) -> None:
         assert slot not in self.scrapers
-        self._processes[slot] = (process, log)
-        self._log_offsets.setdefault(log, 0)
+        self._processes[slot] = process
+        self._log_offsets.setdefault(process.log, 0)
         self.scrapers[slot] = Scraper(self._addresses[slot].http, self._tls)
         self.scrapers[slot].start()
 
@@ -112,9 +106,9 @@ class Monitor:
         return all(scraper.complete_at > since for scraper in self.scrapers.values())
 
     def check(self) -> None:
-        """Raise `RunFailed` if a node has exited, has failed a scrape, or has logged or counted an internal error."""
-        for process, log in self._processes.values():
-            require_running(process, log)
+        """Raise BenchFailed if a node has exited, has failed a scrape, or has logged or counted an internal error."""
+        for process in self._processes.values():
+            process.require_running()
         for log, offset in self._log_offsets.items():
             with log.open("rb") as file:
                 file.seek(offset)

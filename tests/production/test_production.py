@@ -1,12 +1,14 @@
 """The checklist of the tests agrees with the manual, and the monitor reports each kind of problem."""
 
 import re
+import sys
 from http.client import HTTPException
 from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
 
+from argosy.bench.results.errors import BenchFailed
 from tests.production import monitor
 from tests.production.checklist import DATABASE_SETTINGS, ITEMS, OMITTED_OPTIONS, Checklist
 from tests.production.monitor import PARTS, Monitor, RunFailed, Scraper
@@ -56,31 +58,33 @@ def test_a_bad_scrape_of_a_started_node_fails_the_run(checklist, tmp_path, monke
     monkeypatch.setattr(monitor, "fetch", Mock(side_effect=[ConnectionRefusedError(), HEALTHY, answer]))
     monkeypatch.setattr(monitor, "SCRAPE_PAUSE_SECONDS", 0)
     monkeypatch.setattr(monitor, "SILENT_SECONDS_MAX", -1)
-    watcher = watching(checklist, tmp_path / "node1.log")
+    watcher = watching(checklist, Mock(log=tmp_path / "node1.log"))
     watcher.scrapers[1].join()
     assert watcher.has_scraped_all(since=0)
     with pytest.raises(RunFailed, match=problem):
         watcher.check()
 
 
-def watching(checklist, log, exit_status=None):
-    log.touch()
+def watching(checklist, process):
+    process.log.touch()
     watcher = Monitor(checklist)
-    watcher.watch(1, Mock(poll=lambda: exit_status, returncode=exit_status), log)
+    watcher.watch(1, process)
     return watcher
 
 
-def test_an_exit_fails_the_run_even_with_status_0(checklist, tmp_path, monkeypatch):
+def test_an_exit_fails_the_run_even_with_status_0(checklist, launcher, monkeypatch):
     monkeypatch.setattr(Scraper, "start", Mock())
-    with pytest.raises(RunFailed, match="node1 exited with status 0"):
-        watching(checklist, tmp_path / "node1.log", exit_status=0).release(1)
+    process = launcher.launch("node1", sys.executable, "-c", "")
+    process.wait()
+    with pytest.raises(BenchFailed, match="node1 exited with status 0"):
+        watching(checklist, process).release(1)
 
 
 def test_a_contained_error_is_found_in_a_line_that_a_stopping_node_completes(checklist, tmp_path, monkeypatch):
     monkeypatch.setattr(Scraper, "start", Mock())
     log = tmp_path / "node1.log"
     log.write_text('{"event": "serving"}\n{"event": "inter')
-    watcher = watching(checklist, log)
+    watcher = watching(checklist, Mock(log=log))
     watcher.release(1)
     log.write_text(log.read_text() + 'nal error contained"}\n')
     with pytest.raises(RunFailed, match="internal error contained"):

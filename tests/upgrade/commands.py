@@ -13,7 +13,6 @@ from argosy.ranges.base.keys import USER_SPACE
 from argosy.txn.protocol.ticket import Ticket
 from tests.production.checklist import APPLICATION
 from tests.production.cluster import ProductionCluster
-from tests.production.monitor import require_running
 from tests.upgrade.releases import command_names, highest_version
 
 EXEMPT = {
@@ -57,8 +56,9 @@ class Shell:
         """Run a command that does not end by itself, until it has printed `shows`."""
         self.used.add(name)
         process = self.cluster.spawn(self.release, name, "argosy", name, *self.cluster.target, *arguments)
-        log = self.cluster.log(name)
-        self.cluster.wait(f"{name} to print {shows}", lambda: require_running(process, log) or shows in log.read_text())
+        self.cluster.wait(
+            f"{name} to print {shows}", lambda: process.require_running() or shows in process.log.read_text()
+        )
         process.kill()
 
     def connect(self):
@@ -226,7 +226,7 @@ def membership(shell: Shell) -> None:
     shell.run("recommission", node, shows=f"node {node} is up")
     cluster.monitor.release(slot)
     shell.run("decommission", node, "--yes")
-    cluster.wait_for_exit(f"node{slot}", cluster.node_processes[slot])
+    cluster.wait_for_exit(cluster.node_processes[slot])
     cluster.wait_until_healthy()
 
 
@@ -240,7 +240,7 @@ def second_cluster(shell: Shell) -> None:
         init = cluster.spawn(shell.release, "init", "argosy", "init", "--data=node1")
         cluster.wait_until_healthy()
         if not shell.is_outdated:  # An outdated command cannot read the new directory to confirm its success.
-            cluster.wait_for_exit("init", init)
+            cluster.wait_for_exit(init)
         cluster.execute("bench", "scaling", *cluster.target, "--runs=1", "--inflight=8", "--seconds=0.5")
 
         def use_directory(*arguments: str) -> None:

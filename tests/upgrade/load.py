@@ -1,7 +1,6 @@
 """The client processes of an upgrade, their progress and their history."""
 
 import itertools
-import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -10,13 +9,14 @@ from math import inf
 from types import ModuleType
 
 import argosy
+from argosy.bench.harness.launcher import LoggedProcess
 from argosy.bench.harness.release import Release
 from tests.chaos import client as chaos
 from tests.chaos import history
 from tests.chaos.history import HistoryReader, Record
 from tests.production.checklist import APPLICATION
 from tests.production.cluster import ProductionCluster
-from tests.production.monitor import RunFailed, require_running
+from tests.production.monitor import RunFailed
 from tests.upgrade.clients import gateways, native
 from tests.upgrade.clients.probes import CREATE_LISTS
 
@@ -25,7 +25,7 @@ STALL_SECONDS = 30.0
 
 @dataclass
 class Client:
-    process: subprocess.Popen
+    process: LoggedProcess
     reader: HistoryReader
     succeeded_at: dict[str, float]  # by probe; 0 until the first success
     excused_until: float = 0.0  # the end of the last restart of the only node that the client uses
@@ -90,7 +90,7 @@ class Load:
         oldest_allowed = time.monotonic() - STALL_SECONDS
         stalled = []
         for name, client in self._clients.items():
-            require_running(client.process, self._cluster.log(name))
+            client.process.require_running()
             for record in client.reader.read():
                 self._records.append(record)
                 if record.probe and record.outcome == "ok":
@@ -122,8 +122,8 @@ class Load:
         self._cluster.checks.remove(self._check)
         for client in self._clients.values():
             client.process.terminate()
-        for name, client in self._clients.items():
-            self._cluster.wait_for_exit(name, client.process)
+        for client in self._clients.values():
+            self._cluster.wait_for_exit(client.process)
             self._records += client.reader.read()
         history.check([*self._records, *self._read_everything()])
         count = sum(record.outcome == "ok" for record in self._records)

@@ -141,5 +141,5 @@ def run_order(name: str, old: Release) -> None:
             ORDERS[name](upgrade)
             upgrade.finish()
         except Exception:
-            save_stacks([process.pid for process in cluster.processes if process.poll() is None], stacks)
+            save_stacks([process.pid for process in cluster.launched if process.poll() is None], stacks)
             raise

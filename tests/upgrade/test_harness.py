@@ -39,7 +39,6 @@ def test_one_probe_without_a_success_is_a_stall(tmp_path, monkeypatch):
     clock = Mock(return_value=0.0)
     monkeypatch.setattr(load, "time", Mock(monotonic=clock))
     cluster = Mock(logs=tmp_path, slots=[1], checks=[], checklist=Mock(addresses={1: Mock()}))
-    cluster.spawn().poll.return_value = None
     load.Load(cluster).start_gateway_clients(THIS_TREE)
     outcomes = {"psql": "unknown", "psycopg": "ok", "etcd": "ok"}
     lines = [Record(1, 0, 0.1, 0.2, "ok", "psql").line()]

@@ -8,6 +8,7 @@ from threading import Event
 import argosy
 from argosy.bench.harness.admin import ExistingCluster
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
+from argosy.bench.harness.launcher import LoggedProcess
 from argosy.bench.scenarios.endurance.clients import scan_pairs
 from argosy.node.base.child_process import without_start_variables
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
@@ -29,7 +30,7 @@ class EnduranceCluster(ProcessCluster):
         self.restarting = 0
         self._retention_seconds = retention_seconds
 
-    def _spawn(self, slot: int, extra_args: list[str]) -> "subprocess.Popen[bytes]":
+    def _spawn(self, slot: int, extra_args: list[str]) -> LoggedProcess:
         return super()._spawn(slot, [*extra_args, f"--retention-seconds={self._retention_seconds}"])
 
     def restart_gracefully(self, slot: int, stop: Event) -> None:

@@ -1,8 +1,7 @@
 """A cluster of node processes with `--pg-listen`."""
 
-import subprocess
-
 from argosy.bench.harness.cluster import CLUSTER_SETTINGS, GatewayCluster, wait_for
+from argosy.bench.harness.launcher import LoggedProcess
 from argosy.bench.harness.postgres import USER, connect
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.scenarios.pgbench.programs import Clients
@@ -18,7 +17,7 @@ class PostgresCluster(GatewayCluster):
         super().__init__()
         self._options = ["--postgres-defaults"] if postgres_defaults else []
 
-    def _spawn(self, slot: int, extra_args: list[str]) -> "subprocess.Popen[bytes]":
+    def _spawn(self, slot: int, extra_args: list[str]) -> LoggedProcess:
         return super()._spawn(slot, extra_args + self._options)
 
     @property

@@ -26,7 +26,7 @@ help:
 	@echo "make stress         Check answers, time and memory at a million rows and 100 connections (about an hour)."
 	@echo "make test-system    Check loads, schema changes and restores on real nodes against a model. Options: SEED=, DURATION=300."
 	@echo "make test-upgrade   Upgrade real clusters from the last release under load, with rollbacks. Options: FROM=commit, ORDER=."
-	@echo "make soak           Run the simulator with new seeds on all cores. Options: MINUTES=10, SEED=."
+	@echo "make soak           Simulate a new seed of each workload, and require every coverage probe. Options: RUNS=, SEED=."
 	@echo "make explore        Run or resume the schedules with two departures from a calm run. Options: MINUTES=10, ONLY=locked, JOBS=."
 	@echo "make fuzz           Feed damaged input to the decoders, and random requests to real nodes (3 minutes). SEED= repeats a run."
 	@echo "make chaos          Run real nodes under faults for 5 minutes. Options: SEED=, FAULTS=, DURATION=."
@@ -147,10 +147,10 @@ test-system: $(WITH)-test
 test-upgrade: $(WITH)-test
 	$(BIN)/python -m tests.upgrade $(if $(FROM),--from '$(FROM)') $(if $(ORDER),--order '$(ORDER)')
 
-MINUTES ?= 10
 soak: $(WITH)-test
-	$(BIN)/python -m tests.simulator.soak --minutes $(MINUTES) $(if $(SEED),--seed $(SEED))
+	$(BIN)/python -m tests.simulator.soak $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED))
 
+MINUTES ?= 10
 explore: $(WITH)-test
 	$(BIN)/python -m tests.explore --minutes $(MINUTES) $(if $(ONLY),--only '$(ONLY)') $(if $(JOBS),--jobs $(JOBS))
 

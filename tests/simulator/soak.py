@@ -1,31 +1,35 @@
-"""The soak test, which runs fresh seeds on all cores: `make soak`, or `python -m tests.simulator.soak --minutes 10`.
+"""The soak test, which runs a fixed number of fresh seeds on all cores: `make soak`.
 
-It fails on a violation, or if a coverage probe (argosy/testing/runner/coverage_points.py) is not reached in time.
+It fails on a violation, or if a coverage probe (argosy/testing/runner/coverage_points.py) is not reached.
 """
 
 import os
 import signal
+import subprocess
 import sys
+import threading
 import time
-from collections import Counter
-from collections.abc import Iterator
+from collections import Counter, deque
+from collections.abc import Callable, Iterator
+from ctypes import c_double
 from dataclasses import dataclass, field
-from itertools import chain
+from itertools import chain, islice
 from math import gcd
 from multiprocessing import connection, get_context
-from random import SystemRandom
+from random import Random, SystemRandom
 from typing import Any
 
 import click
 from rich.console import Console
 
 from argosy.bench.commands.options import StrictFloatRange
-from argosy.bench.harness.processes import cpu_seconds
 from argosy.testing.faults.schedule import FAULT_WEIGHTS, ZONE_INJECTORS
 from argosy.testing.runner.coverage import CompiledCodeError, CoverageProbe, measure_coverage
 from argosy.testing.runner.coverage_points import PROBES
+from argosy.testing.runner.simulation import Simulation
 from argosy.testing.workloads import WORKLOADS
 from tests.shortcuts.variation import Variation
+from tests.simulator import rare_probes
 from tests.simulator.runs import DEFAULT_SECONDS, RunConfig, RunFailure
 
 LONG_EVERY = 10  # Every tenth run is ten times as long. All workloads get long runs in turn.
@@ -34,7 +38,10 @@ FILES_EVERY = 25  # One run in this many uses real files.
 WILD_CLOCKS_EVERY = 10  # One run in this many lets clocks exceed their drift bound.
 NO_LEASES_EVERY = 20  # One run in this many has no leases.
 ZONES_EVERY = 7  # One run in this many has zones.
-HANG_CPU_SECONDS, HANG_REAL_SECONDS = 600.0, 1_500.0  # A run that exceeds either counts as hung.
+# While a probe is missing, further batches of runs follow the planned ones.
+EXTRA_BATCHES_MAX = 12
+EXTRA_BATCH_RUNS = 10
+HANG_SECONDS = 900.0  # A run is hung if its simulated clock stands still for this long.
 POLL_SECONDS = 0.5
 SEED_LIMIT = 1 << 31
 SPAWN = get_context("spawn")
@@ -66,10 +73,10 @@ class SoakResult:
         return self.probe_hits, self.faults, self.totals
 
 
-def execute_run(run: RunConfig) -> SoakResult:
+def execute_run(run: RunConfig, prepare: Callable[[Simulation], object] | None = None) -> SoakResult:
     """Execute one run with the coverage probes enabled."""
     with measure_coverage(PROBES) as reached:
-        simulation, failure = run.execute()
+        simulation, failure = run.execute(prepare)
     return SoakResult(
         run, failure, 1, simulation.world.now, simulation.recovery_seconds,
         reached, Counter(simulation.nemesis.counts), Counter(simulation.totals()),
@@ -82,24 +89,26 @@ def unreached_probes(probes: tuple[CoverageProbe, ...], result: SoakResult) -> l
 
 
 def coverage_gaps(probes: tuple[CoverageProbe, ...], result: SoakResult) -> list[str]:
-    """Return the names of the unreached probes whose budget of simulated hours is used up."""
-    return [probe.name for probe in unreached_probes(probes, result) if 3600 * probe.hours <= result.simulated_seconds]
+    """Return the names of the unreached probes. A directed test stands in only within a probe's simulated hours."""
+    return [
+        probe.name
+        for probe in unreached_probes(probes, result)
+        if probe.name not in rare_probes.DIRECTED_PROBES or 3600 * probe.hours <= result.simulated_seconds
+    ]
 
 
 def format_coverage_gaps(probes: tuple[CoverageProbe, ...], result: SoakResult) -> Iterator[str]:
-    """Yield lines that list the unreached probes, and say whether the soak was long enough for that to be a failure."""
-    hours = result.simulated_seconds / 3600
-    unreached, missing = unreached_probes(probes, result), coverage_gaps(probes, result)
-    for budget in sorted({probe.hours for probe in unreached if probe.name not in missing}):
-        names = "; ".join(probe.name for probe in unreached if probe.hours == budget)
-        yield f"\nnot reached (allowed in a soak of under {budget:g} simulated hours): {names}"
+    """Yield lines that list the probes that no seed has reached."""
+    missing = coverage_gaps(probes, result)
+    if directed := [probe.name for probe in unreached_probes(probes, result) if probe.name not in missing]:
+        yield "\nleft to the directed tests: " + "; ".join(directed)
     if missing:
-        yield f"\nNEVER REACHED in {hours:.1f} simulated hours: " + "; ".join(missing)
+        yield f"\nNEVER REACHED in {result.runs} runs: " + "; ".join(missing)
 
 
 def generate_runs(seed: int, seconds: float, audit: bool | None = None) -> Iterator[RunConfig]:
     """Yield runs with consecutive seeds, cycling through the workloads."""
-    workloads = sorted(WORKLOADS)
+    workloads = Random(seed).sample(sorted(WORKLOADS), len(WORKLOADS))  # Each soak gives others the long runs.
     # If the cycle shared a factor with the period of a kind of run, some workloads would never get that kind.
     while gcd(len(workloads), LONG_EVERY * FILES_EVERY * WILD_CLOCKS_EVERY * NO_LEASES_EVERY * ZONES_EVERY) > 1:
         workloads.append(workloads[len(workloads) - len(WORKLOADS)])
@@ -115,15 +124,22 @@ def generate_runs(seed: int, seconds: float, audit: bool | None = None) -> Itera
         number += 1
 
 
-def worker_main(pipe: Any) -> None:
+def worker_main(pipe: Any, clock: c_double) -> None:
     """Execute the runs that arrive on the pipe. The worker ignores Ctrl-C, because its parent terminates it."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
+    current: deque[Simulation] = deque(maxlen=1)
+
+    def publish_clock() -> None:
+        while not threading.Event().wait(POLL_SECONDS):
+            clock.value = current[0].world.now if current else 0.0
+
+    threading.Thread(target=publish_clock, daemon=True).start()
     while True:
         try:
             run = pipe.recv()
         except EOFError:
             return
-        pipe.send(execute_run(run))
+        pipe.send(execute_run(run, current.append))
 
 
 class Worker:
@@ -131,22 +147,26 @@ class Worker:
 
     def __init__(self) -> None:
         self.pipe, child_pipe = SPAWN.Pipe()
-        self.process = SPAWN.Process(target=worker_main, args=(child_pipe,), daemon=True)
+        self._clock = SPAWN.RawValue(c_double)
+        self.process = SPAWN.Process(target=worker_main, args=(child_pipe, self._clock), daemon=True)
         self.process.start()
         child_pipe.close()
         self.run: RunConfig | None = None
-        self.started_at = self.cpu_at_start = 0.0
+        self._advanced_at = self._advanced_to = 0.0
         self.is_hung = False
 
     def submit(self, run: RunConfig) -> None:
         """Start a run."""
-        self.run, self.started_at, self.cpu_at_start = run, time.monotonic(), cpu_seconds(self.process.pid)
+        self.run = run
+        self._advanced_at = time.monotonic()
         self.pipe.send(run)
 
     def kill_if_hung(self) -> None:
-        """Kill the process if its run has taken too long. The closed pipe then reports the failure."""
-        cpu, real = cpu_seconds(self.process.pid) - self.cpu_at_start, time.monotonic() - self.started_at
-        if cpu > HANG_CPU_SECONDS or real > HANG_REAL_SECONDS:
+        """Kill the process if its run makes no progress. The closed pipe then reports the failure."""
+        if self._clock.value != self._advanced_to:
+            self._advanced_to = self._clock.value
+            self._advanced_at = time.monotonic()
+        if time.monotonic() - self._advanced_at > HANG_SECONDS:
             self.is_hung = True
             self.process.kill()
 
@@ -179,15 +199,16 @@ class Soak:
         self._echo = echo
         self._workers = [Worker() for _ in range(processes)]
 
-    def run_until(self, deadline: float, stop_at_failure: bool, on_progress: Any) -> None:
-        """Keep the workers busy until `deadline`. Runs that are still in progress then are not counted."""
-        while time.monotonic() < deadline and not (self.failures and stop_at_failure):
+    def run(self, count: int, stop_at_failure: bool, on_progress: Any) -> None:
+        """Execute the next `count` runs. The long ones begin first, so that the workers end together."""
+        waiting = deque(sorted(islice(self._runs, count), key=lambda run: -run.seconds))
+        while (waiting or any(each.run for each in self._workers)) and not (self.failures and stop_at_failure):
             for worker in self._workers:
-                if worker.run is None:
-                    worker.submit(next(self._runs))
-                else:
+                if worker.run is not None:
                     worker.kill_if_hung()
-            ready = connection.wait([worker.pipe for worker in self._workers], POLL_SECONDS)
+                elif waiting:
+                    worker.submit(waiting.popleft())
+            ready = connection.wait([worker.pipe for worker in self._workers if worker.run], POLL_SECONDS)
             for index, worker in enumerate(self._workers):
                 if worker.pipe in ready:
                     self._record_result(worker.receive_result())
@@ -242,7 +263,7 @@ def format_summary(soak: Soak) -> Iterator[str]:
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"], "show_default": True})
-@click.option("--minutes", default=10.0, type=StrictFloatRange(0.01), help="Run for this many real minutes.")
+@click.option("--runs", default=len(WORKLOADS), type=click.IntRange(1), help="Run at least this many seeds.")
 @click.option("--seed", type=int, help="Start at this seed, instead of a random one.")
 @click.option(
     "--seconds",
@@ -255,11 +276,10 @@ def format_summary(soak: Soak) -> Iterator[str]:
 )
 @click.option("--stop/--go-on", "stop", default=False, help="Stop at the first failure, or continue.")
 @click.option("--audit/--no-audit", default=None, help="Audit the caches in all runs or in none, instead of in half.")
-def main(minutes: float, seed: int | None, seconds: float, processes: int, stop: bool, audit: bool | None) -> None:
+def main(runs: int, seed: int | None, seconds: float, processes: int, stop: bool, audit: bool | None) -> None:
     """Run fresh seeds of all workloads, and report the failures and the coverage.
 
-    The exit code is 1 if a guarantee was violated, or if a coverage probe was not reached within its budget of
-    simulated hours.
+    The exit code is 1 if a guarantee was violated, or if a coverage probe was not reached.
     """
     try:
         with measure_coverage(PROBES):
@@ -268,18 +288,25 @@ def main(minutes: float, seed: int | None, seconds: float, processes: int, stop:
         raise click.ClickException(str(error)) from None
     console = Console(stderr=True)
     seed = SystemRandom().randrange(SEED_LIMIT) if seed is None else seed
-    click.echo(f"starting at seed {seed}; to repeat this soak, run: make soak SEED={seed}")
+    click.echo(f"starting at seed {seed}; to repeat this soak, run: make soak SEED={seed} RUNS={runs}")
     soak = Soak(seed, seconds, processes, click.echo, audit)
-    code = 0
+    directed = subprocess.Popen([sys.executable, "-m", rare_probes.__name__])
     try:
         with console.status("starting") as status:
-            soak.run_until(soak.started_at + 60 * minutes, stop, status.update)
+            soak.run(runs, stop, status.update)
+            for _ in range(EXTRA_BATCHES_MAX):
+                if coverage_gaps(PROBES, soak.total) and not soak.failures:
+                    soak.run(EXTRA_BATCH_RUNS, stop, status.update)
+        code = directed.wait()
     except KeyboardInterrupt:
         code = 130
     finally:
         soak.terminate()
+        directed.kill()
     for line in format_summary(soak):
         click.echo(line)
+    if directed.returncode:
+        click.echo(f"\nFAILED: the directed tests\n    python -m {rare_probes.__name__}")
     sys.exit(code or bool(soak.failures or coverage_gaps(PROBES, soak.total)))
 
 

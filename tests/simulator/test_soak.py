@@ -12,6 +12,7 @@ from argosy.testing.runner.simulation import Simulation
 from argosy.testing.runner.trace import enable_trace
 from argosy.testing.workloads import WORKLOADS
 from argosy.txn.coordinator.intent_resolver import IntentResolver
+from tests.simulator.rare_probes import DIRECTED_PROBES, PROBES_OF_TEST, TESTS
 from tests.simulator.runs import RunConfig
 from tests.simulator.soak import (
     FILES_EVERY,
@@ -94,20 +95,24 @@ def test_results_add_up_and_report_coverage_gaps():
     assert result.runs == 2
     assert result.simulated_seconds > 2 * SECONDS
     assert result.totals["committed"] > 0
-    probes = [CoverageProbe(name, "x:y", hours=0.0) for name in ("raft: election won", "never")]
-    assert coverage_gaps((*probes, CoverageProbe("rare", "x:y")), result) == ["never"]
+    probes = [CoverageProbe(name, "x:y") for name in ("raft: election won", "never")]
+    assert coverage_gaps(probes, result) == ["never"]
 
 
-@pytest.mark.parametrize(
-    ("hours", "excused", "missing"), [(1, ["usual", "rare"], []), (5, ["rare"], ["usual"]), (20, [], ["usual", "rare"])]
-)
-def test_unreached_probe_is_a_gap_only_in_a_long_enough_soak(hours, excused, missing):
-    probes = CoverageProbe("usual", "x:y"), CoverageProbe("rare", "x:y", hours=RARE_PROBE_HOURS)
-    result = SoakResult(simulated_seconds=3600.0 * hours)
-    assert coverage_gaps(probes, result) == missing
-    lines = list(format_coverage_gaps(probes, result))
-    assert [line.rpartition(": ")[2] for line in lines if "allowed in a soak" in line] == excused
-    assert [line.rpartition(": ")[2] for line in lines if "NEVER" in line] == ["; ".join(missing)] * bool(missing)
+@pytest.mark.parametrize("hours", [0, 5, 20])
+def test_only_a_directed_test_stands_in_for_a_probe_and_not_in_a_long_soak(hours):
+    rare = min(DIRECTED_PROBES)
+    probes = CoverageProbe("usual", "x:y"), CoverageProbe(rare, "x:y", hours=RARE_PROBE_HOURS)
+    lines = "".join(format_coverage_gaps(probes, SoakResult(simulated_seconds=3600.0 * hours)))
+    gap = "\nNEVER REACHED in 0 runs: usual"
+    assert lines == (f"{gap}; {rare}" if hours > RARE_PROBE_HOURS else f"\nleft to the directed tests: {rare}{gap}")
+
+
+def test_directed_tests_and_their_probes_exist():
+    assert {probe.name for probe in PROBES} >= DIRECTED_PROBES
+    for test in PROBES_OF_TEST:
+        path, _, name = test.partition("[")[0].partition("::")
+        assert f"def {name}(" in (TESTS / path).read_text() if name else (TESTS / path).exists()
 
 
 def test_summary_lists_faults_that_were_never_injected():
@@ -118,7 +123,7 @@ def test_summary_lists_faults_that_were_never_injected():
 def test_runs_cycle_through_workloads_and_some_are_long():
     runs = [run for run, _ in zip(generate_runs(7, SECONDS), range(3 * LONG_EVERY), strict=False)]
     assert [run.seed for run in runs] == list(range(7, 7 + len(runs)))
-    assert {run.workload for run in runs} >= {"bank", "lists", "registers"}
+    assert len({run.workload for run in runs}) == len(runs)
     assert [run.seed for run in runs if run.seconds > SECONDS] == [7 + LONG_EVERY * count - 1 for count in (1, 2, 3)]
     assert max(run.seconds for run in runs) == SECONDS * LONG_FACTOR
     assert [run.seed - 7 for run in runs if run.files] == [FILES_EVERY - 1]
@@ -142,7 +147,7 @@ def test_interrupted_soak_keeps_its_results():
             raise KeyboardInterrupt
 
     with pytest.raises(KeyboardInterrupt):
-        soak.run_until(float("inf"), False, on_progress)
+        soak.run(9, False, on_progress)
     soak.terminate()
     assert not soak.failures
     summary = "\n".join(format_summary(soak))
@@ -156,7 +161,7 @@ def test_failure_is_printed_and_stops_the_soak_on_request():
     (worker,) = soak._workers
     worker.submit(RunConfig(5, "no such workload"))
     worker.run = RunConfig(5, "bank")
-    soak.run_until(float("inf"), True, lambda _: None)
+    soak.run(9, True, lambda _: None)
     soak.terminate()
     assert [each.run for each in soak.failures] == [RunConfig(5, "bank")]
     assert "--seed 5 --workload bank" in output[0]
@@ -174,7 +179,7 @@ def test_worker_death_counts_as_a_failure_of_its_run():
 
 
 def test_hung_run_is_reported_and_its_worker_has_exited(monkeypatch):
-    monkeypatch.setattr("tests.simulator.soak.HANG_CPU_SECONDS", -1.0)
+    monkeypatch.setattr("tests.simulator.soak.HANG_SECONDS", -1.0)
     worker = Worker()
     worker.submit(RunConfig(1, "bank", 3_000.0))
     worker.kill_if_hung()

@@ -16,7 +16,7 @@ from inspect import isgeneratorfunction
 from types import FunctionType
 from typing import Any
 
-DEFAULT_PROBE_HOURS = 5.0  # simulated hours; ten minutes on two cores simulate more than this
+DEFAULT_PROBE_HOURS = 5.0  # simulated hours
 
 HitCounter = Callable[[Sequence[Any], Any], int]
 """A function of a call's arguments and result that returns how many hits the call represents."""
@@ -33,7 +33,7 @@ class CompiledCodeError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class CoverageProbe:
-    """A branch that simulations should reach. A soak of `hours` simulated hours fails if it never does."""
+    """A branch that simulations must reach. In a soak of under `hours` simulated hours, a directed test may do so."""
 
     name: str
     target: str

@@ -29,7 +29,7 @@ from argosy.txn.protocol.replies import (
 from argosy.txn.requests.read import CheckTxnStatus
 from argosy.txn.requests.resolve import PutTxnRecord, RollbackKey
 
-RARE_PROBE_HOURS = 15.0  # simulated hours, for rare events; half an hour on two cores simulates more than this
+RARE_PROBE_HOURS = 15.0  # simulated hours, for rare events
 
 
 def _result_is_true(_: Sequence[Any], result: Any) -> int:

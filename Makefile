@@ -29,7 +29,7 @@ help:
 	@echo "make soak           Simulate a new seed of each workload, and require every coverage probe. Options: RUNS=, SEED=."
 	@echo "make explore        Run or resume the schedules with two departures from a calm run. Options: MINUTES=10, ONLY=locked, JOBS=."
 	@echo "make fuzz           Feed damaged input to the decoders, and random requests to real nodes (3 minutes). SEED= repeats a run."
-	@echo "make chaos          Run real nodes under faults for 5 minutes. Options: SEED=, FAULTS=, DURATION=."
+	@echo "make chaos          Run real nodes under each kind of fault (about 7 minutes). Options: SEED=, FAULTS=, COUNT=10."
 	@echo "make chaos FAULTS=etcd  Check histories through the etcd gateways under kills. Options: SEED=, KILLS=20."
 	@echo "make mutants        Check that the simulator finds injected bugs (about 45 minutes; PART=raft for less)."
 	@echo "make bench          Run the benchmarks for 10 minutes and write bench-report/report.html."
@@ -128,6 +128,7 @@ stress: $(WITH)-test
 	$(if $(filter-out plans,$(ONLY)),,$(BIN)/python -m tests.stress.plans)
 	$(if $(filter-out loaders,$(ONLY)),,$(BIN)/python -m tests.stress.loaders $(if $(ROWS),--rows $(ROWS)))
 	$(if $(ONLY),,$(BIN)/python -m tests.stress.large $(if $(ROWS),--rows $(ROWS)))
+	$(if $(ONLY),,$(BIN)/python $(PYTEST) -o faulthandler_timeout=0 tests/live/test_undo.py --undo-rows $(or $(ROWS),1000000))
 
 test-restarts: $(WITH)-test
 	$(BIN)/python -m tests.postgres_differential.restarts $(if $(SEED),--seed $(SEED))
@@ -162,9 +163,8 @@ chaos: $(WITH)-test
 ifeq ($(FAULTS),etcd)
 	ETCD_SEED=$(or $(SEED),$$$$) ETCD_KILLS=$(or $(KILLS),20) $(BIN)/python -m pytest -s tests/live/etcd/test_histories.py
 else
-	$(BIN)/python -m tests.chaos $(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--faults $(FAULTS)) \
-		$(if $(DURATION),--seconds $(DURATION))
-	$(if $(FAULTS),,$(BIN)/python -m tests.chaos $(if $(SEED),--seed $(SEED)) --faults zones --seconds 45)
+	$(BIN)/python -m tests.chaos $(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--faults $(FAULTS)) $(if $(COUNT),--count $(COUNT))
+	$(if $(FAULTS),,$(BIN)/python -m tests.chaos $(if $(SEED),--seed $(SEED)) --faults zones --count 2)
 endif
 
 # `make -k check` continues after a check fails.

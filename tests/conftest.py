@@ -11,6 +11,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from hypothesis import HealthCheck, settings
 
 ROOT = str(Path(__file__).parent.parent)
 if ROOT not in sys.path:
@@ -28,6 +29,10 @@ if sys.dont_write_bytecode:
 
 # With the default of 700, the collector takes a quarter of the time of collecting the tests.
 gc.set_threshold(20_000)
+
+# By default, Hypothesis fails an example that takes 200 ms, or whose data is slow to draw.
+settings.register_profile("untimed", settings.default, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+settings.load_profile("untimed")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -55,6 +60,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--examples", type=int, help="run this many random examples, different ones each time")
     parser.addoption("--redraw", type=int, help="draw other latencies in every simulation, the same for each number")
     parser.addoption("--outage-seconds", type=float, default=3.0, help="keep a real placement driver down this long")
+    parser.addoption("--undo-rows", type=int, default=50_000, help="recover a table of this many rows on three nodes")
     parser.addoption("--sharded", action="store_true", help="split at and inside every table, index and key space")
     parser.addoption("--sharded-share", type=int, help="run this share of tests/sharding/pool.txt sharded")
     parser.addoption("--sharded-record", action="store_true", help="run sharded, and put what passes into that pool")

@@ -10,6 +10,7 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack
+from itertools import islice
 from pathlib import Path
 from random import Random
 
@@ -121,12 +122,9 @@ def run(cluster: Cluster, kinds: list[str], outages: dict[str, list[Outage]], op
     start = time.monotonic()
     cluster.run_for(BASELINE_SECONDS)
     outages[BASELINE] = [measure(cluster, start)]
-    deadline = time.monotonic() + options["seconds"]
-    for kind, random in schedule(kinds, options["seed"]):
+    for kind, random in islice(schedule(kinds, options["seed"]), options["count"]):
         outage = inject(cluster, kind, random, options["hold"])
         outages.setdefault(kind, []).append(outage)
-        if time.monotonic() >= deadline:
-            break
     for slot in list(cluster.clients):
         cluster.kill_client(slot)
     cluster.read_everything()
@@ -165,7 +163,7 @@ def ignore_stop_signals() -> None:
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"], "show_default": True})
 @click.option("--seed", type=int, default=lambda: Random().randrange(10**6), help="Repeat this schedule of faults.")
-@click.option("--seconds", type=click.IntRange(1, 7200), default=300, help="Start new faults for this long.")
+@click.option("--count", type=click.IntRange(1, 300), default=len(FAULTS), help="Inject this many faults.")
 @click.option("--hold", type=click.IntRange(1, 120), default=12, help="Keep each fault for this many seconds.")
 @click.option(
     "--faults",

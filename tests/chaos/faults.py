@@ -9,6 +9,7 @@ from tests.chaos.cluster import Cluster
 from tests.chaos.network import CLIENTS, Link
 
 FLAP_SECONDS = (0.3, 2.5)  # bounds of one phase; they lie on both sides of the election timeout
+CLIENT_KILLS = 5
 CLIENT_LIFE_SECONDS = (0.2, 1.0)
 
 
@@ -58,8 +59,7 @@ def pause(at: Injection) -> None:
 def kill_client(at: Injection) -> None:
     slot = at.random.choice(sorted(at.cluster.clients))
     at.announce(f"client {slot} gets SIGKILL and is replaced, repeatedly")
-    deadline = time.monotonic() + at.seconds
-    while time.monotonic() < deadline:
+    for _ in range(CLIENT_KILLS):
         at.cluster.kill_client(slot)
         at.cluster.start_client(slot)
         at.cluster.wait_for_progress()

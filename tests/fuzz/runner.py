@@ -6,7 +6,6 @@ import resource
 import signal
 import sys
 import tempfile
-import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -30,17 +29,17 @@ class Result:
 def run(
     target: Callable[[Random, Path], None],
     seed: int,
-    cases: int = sys.maxsize,
-    seconds: float = float("inf"),
+    cases: int,
     progress: Callable[[int], None] = lambda passed: None,
     case_cpu_seconds: float = CASE_CPU_SECONDS_MAX,
-    start_method: str = "spawn",
+    start_method: str = "forkserver",
 ) -> Result:
-    """Run the cases `seed`, `seed + 1` and so on until one fails or a limit is reached. At least one case runs."""
+    """Run the cases `seed`, `seed + 1` and so on until one fails, or `cases` have passed."""
     context = multiprocessing.get_context(start_method)
+    context.set_forkserver_preload(["tests.fuzz.targets"])  # The import takes longer than many runs.
     passed = context.RawValue("q", 0)
     with tempfile.TemporaryDirectory(prefix="argosy-fuzz-") as scratch:
-        arguments = target, range(seed, seed + cases), seconds, case_cpu_seconds, Path(scratch), passed
+        arguments = target, range(seed, seed + cases), case_cpu_seconds, Path(scratch), passed
         child = context.Process(target=_run_cases, args=arguments)
         child.start()
         try:
@@ -62,18 +61,15 @@ def _describe_exit(status: int, case_cpu_seconds: float) -> str:
     return "raised the exception above" if status else ""
 
 
-def _run_cases(target: Any, seeds: range, seconds: float, case_cpu_seconds: float, scratch: Path, passed: Any) -> None:
+def _run_cases(target: Any, seeds: range, case_cpu_seconds: float, scratch: Path, passed: Any) -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # The parent ends this process.
     faulthandler.enable()
     faulthandler.register(signal.SIGPROF, chain=True)
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     if sys.platform == "linux":
         resource.setrlimit(resource.RLIMIT_AS, (ADDRESS_SPACE_BYTES_MAX, ADDRESS_SPACE_BYTES_MAX))
-    deadline = time.monotonic() + seconds
     for seed in seeds:
         signal.setitimer(signal.ITIMER_PROF, case_cpu_seconds)
         target(Random(seed), scratch)
         passed.value += 1
-        if time.monotonic() > deadline:
-            break
     signal.setitimer(signal.ITIMER_PROF, 0)

@@ -1,6 +1,5 @@
 """A short run of each fuzz target with fixed seeds, and checks that the runner reports each kind of failure."""
 
-import multiprocessing
 import os
 import signal
 import sys
@@ -23,8 +22,7 @@ CASES_OF = FILE_CASES | {"plain-values": 5000, "messages": 3000}
 @pytest.mark.parametrize("name", TARGETS)
 def test_target_passes_with_fixed_seeds(name: str) -> None:
     cases = CASES_OF.get(name, CASES)
-    multiprocessing.set_forkserver_preload(["tests.fuzz.targets"])  # The import takes longer than most runs.
-    result = runner.run(TARGETS[name], seed=0, cases=cases, start_method="forkserver")
+    result = runner.run(TARGETS[name], seed=0, cases=cases)
     assert result == runner.Result(cases, ""), f"python -m tests.fuzz --target {name} --seed {result.passed} --cases 1"
 
 
@@ -62,7 +60,7 @@ def test_an_endless_loop_is_reported() -> None:
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux enforces the limit on the address space")
 def test_a_huge_allocation_is_reported(capfd: pytest.CaptureFixture[str]) -> None:
-    assert runner.run(allocates, seed=0, cases=1).failure
+    assert runner.run(allocates, seed=0, cases=1, start_method="spawn").failure
     assert "MemoryError" in capfd.readouterr().err
 
 

@@ -5,13 +5,15 @@ import signal
 import subprocess
 import sys
 from contextlib import closing
+from datetime import UTC, datetime
+from itertools import count
 
 import pytest
 
 from argosy import dbapi
+from argosy.bench.harness.cluster import wait_for
 from tests.docs.examples_support import PAGES, SHELL_BLOCK
 from tests.live.dev_support import Dev
-from tests.live.undo_support import time_with_all_writes
 
 GUIDE = PAGES["docs/guide/backup.md"].split("\n### ")[1:]
 SUMMARY = "SELECT count(*), sum(id * customer), sum(length(note)) FROM orders"
@@ -26,8 +28,14 @@ def follow(section, time):
     return "".join(subprocess.check_output(command(each, time), text=True) for each in lines)
 
 
-@pytest.mark.parametrize(("rows", "nodes"), [(100, 1), pytest.param(1_000_000, 3, marks=pytest.mark.long)])
-def test_the_guide_recovers_a_table(tmp_path, monkeypatch, rows, nodes):
+def restore_as_of_now(number):
+    line = f"argosy restore --table orders --to copy{number} --time '10 minutes ago'"
+    return subprocess.run(command(line, datetime.now(UTC)), stdout=subprocess.PIPE, text=True).stdout
+
+
+@pytest.mark.parametrize("nodes", [1, pytest.param(3, marks=pytest.mark.long)])
+def test_the_guide_recovers_a_table(tmp_path, monkeypatch, pytestconfig, nodes):
+    rows = 100 if nodes == 1 else pytestconfig.getoption("--undo-rows")
     dev = Dev(tmp_path / "dev", "--nodes", str(nodes))
     try:
         addresses, _ = dev.ready()
@@ -42,9 +50,14 @@ def test_the_guide_recovers_a_table(tmp_path, monkeypatch, rows, nodes):
             expected = connection.execute(SUMMARY).fetchall()
             assert len(GUIDE) == 3
             for section in GUIDE:
-                output = follow(section, time_with_all_writes(connection.database))
-                assert f"restored {rows} rows from the history as of 2" in output.replace(",", "")
+                # A time of day may read earlier data, by the delay of its own request. A timestamp is exact.
+                with connection.database.snapshot() as snapshot:
+                    timestamp = snapshot.timestamp
+                output = follow(section, timestamp)
+                assert f"restored {rows} rows from the history as of timestamp {timestamp}" in output.replace(",", "")
                 assert connection.execute(SUMMARY).fetchall() == expected
             assert connection.execute("SELECT min(id) FROM orders WHERE customer = 7").fetchall() == [(8,)]
+            outputs = map(restore_as_of_now, count())
+            wait_for("a copy by the time of day", lambda: f"{rows:,} rows from the history, as of 2" in next(outputs))
     finally:
         dev.stop(signal.SIGTERM)

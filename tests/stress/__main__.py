@@ -20,11 +20,10 @@ from tests.stress.crowd import CONNECTIONS, run_crowd
 from tests.stress.server import Cost, Server, capped_server
 
 SMALL_ROWS = 100_000
-CROWD_SECONDS = 40.0
 ALLOWED_FACTOR = 3  # beyond the growth that a case may have; it covers the logarithm of a sort, and spilling
 NOISE_SECONDS = 0.25
 FLAT_MEMORY_MAX = 150 << 20  # for a case whose memory may not grow, and for what stays after all work
-WAIT_SECONDS_MAX = 3.0  # A longer wait behind a single statement is a stall on any machine.
+WAIT_SECONDS_MAX = 3.0  # A longer wait behind a single statement is a stall.
 
 
 def excess(case: Case, cost: Cost, small: Cost | None, rows: int) -> str | None:
@@ -78,7 +77,7 @@ class Run:
             if rows == SMALL_ROWS and (not self.only or "crowd" in self.only):
                 click.echo(f"Running a mixed load from {CONNECTIONS} connections")
                 with server.measure() as cost:
-                    counts = run_crowd(server, theirs, rows, CROWD_SECONDS)
+                    counts = run_crowd(server, theirs, rows)
                 click.echo(f"{dict(counts)}; {cost.memory >> 20} MiB more; longest wait {cost.wait:.2f} s")
             try:
                 wait_for("memory to return", lambda: server.memory() < idle_memory + FLAT_MEMORY_MAX)

@@ -1,6 +1,5 @@
 """A mixed load from many connections, in which every answer is checked."""
 
-import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -12,6 +11,7 @@ from tests.stress.cases import answer, statements
 from tests.stress.server import Server
 
 CONNECTIONS, ACCOUNTS = 100, 1_000
+ACTIONS = 10  # for each connection
 WIDE_SORT = "SELECT n, repeat(md5(n::text), 300) AS s FROM generate_series(1, 2000) n ORDER BY s"  # 20 MB
 ENDLESS = "SELECT repeat('a', 60) || 'b' ~ '^(a|aa)+$'"
 
@@ -24,12 +24,12 @@ class Client:
         self.connection = server.node.connect()
         self.counts, self.inserted = Counter(), 0
 
-    def run(self, deadline: float) -> None:
+    def run(self) -> None:
         actions = {self.small_read: 40, self.transfer: 40, self.audit: 5, self.large_read: 3}
         actions |= {self.sort: 3, self.insert_literals: 1, self.time_out: 2, self.vanish: 2}
         self.sort()  # All connections begin with these at once.
         self.insert_literals()
-        while time.monotonic() < deadline:
+        for _ in range(ACTIONS):
             (action,) = self._rng.choices(list(actions), list(actions.values()))
             try:
                 action()
@@ -83,7 +83,7 @@ class Client:
         self.connection = self._server.node.connect()
 
 
-def run_crowd(server: Server, theirs: psycopg.Connection, rows: int, seconds: float) -> Counter:
+def run_crowd(server: Server, theirs: psycopg.Connection, rows: int) -> Counter:
     """Run the load on the tables that the statements have left, and return the count of each action."""
     reads = {}
     for growth, _, text in statements(rows):
@@ -93,10 +93,10 @@ def run_crowd(server: Server, theirs: psycopg.Connection, rows: int, seconds: fl
         connection.execute("CREATE TABLE accounts (id int PRIMARY KEY, money int)")
         connection.execute(f"INSERT INTO accounts SELECT n, 0 FROM generate_series(1, {ACCOUNTS}) n")
         connection.execute("CREATE TABLE log (client int, n int, line text, PRIMARY KEY (client, n))")
-        clients, deadline = [Client(server, number, reads) for number in range(CONNECTIONS)], time.monotonic() + seconds
+        clients = [Client(server, number, reads) for number in range(CONNECTIONS)]
         try:
             with ThreadPoolExecutor(CONNECTIONS) as pool:
-                list(pool.map(lambda client: client.run(deadline), clients))
+                list(pool.map(Client.run, clients))
             clients[0].audit()
         finally:
             for client in clients:

@@ -20,7 +20,7 @@ from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
 from argosy.runtime.remote import admin_client
 from tests.live.postgres.server import running_server
-from tests.stress.__main__ import CROWD_SECONDS, SMALL_ROWS
+from tests.stress.__main__ import SMALL_ROWS
 from tests.stress.cases import key_value_cases, sql_cases
 from tests.stress.crowd import run_crowd
 from tests.stress.server import Server
@@ -123,7 +123,7 @@ def run(meter: Meter, rows: int, memory: str, cleanup: ExitStack) -> list[str]:
             cases = sql_cases(ours, theirs, SMALL_ROWS)
             run_cases(each for each in cases if each.name.startswith(("load", "create", "analyze")))
         with meter.phase("the mixed load"):
-            run_crowd(server, theirs, SMALL_ROWS, CROWD_SECONDS)
+            run_crowd(server, theirs, SMALL_ROWS)
     with meter.phase(f"SQL on {rows:,} rows"), node.connect() as ours:
         bulk_sql(ours, rows)
     with meter.phase(f"key-value calls on {rows:,} rows"):

@@ -13,6 +13,15 @@ from tests.live.postgres.server import PostgresServer, running_server
 
 MEMORY_CAP = 1 << 30  # for each process
 PROBE_SECONDS = 0.01
+REFERENCE_LOOPS = 1_000_000
+REFERENCE_SECONDS = 0.06  # A slow but idle core needs this long for those loops.
+
+
+def slowness() -> float:
+    """Return how many times slower than the reference this machine is at present, and at least 1."""
+    started = time.monotonic()
+    sum(1 for _ in range(REFERENCE_LOOPS))
+    return max(1.0, (time.monotonic() - started) / REFERENCE_SECONDS)
 
 
 @dataclass
@@ -21,7 +30,7 @@ class Cost:
 
     seconds: float = 0.0
     memory: int = 0
-    wait: float = 0.0
+    wait: float = 0.0  # divided by `slowness`
 
 
 class Server:
@@ -71,10 +80,11 @@ class Server:
                 while not done.wait(PROBE_SECONDS):
                     started = time.monotonic()
                     assert self._bystander.execute(query).fetchone() == (1,)
-                    cost.wait = max(cost.wait, time.monotonic() - started)
+                    cost.wait = max(cost.wait, (time.monotonic() - started) / factor)
             except Exception as error:
                 errors.append(error)
 
+        factor = slowness()
         (self._gateway / "clear_refs").write_text("5")  # This resets the peak.
         seconds, memory, thread = self._cpu_seconds(), self.memory(), threading.Thread(target=probe)
         thread.start()

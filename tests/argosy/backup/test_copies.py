@@ -2,6 +2,7 @@
 
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
+from functools import partial
 
 import pytest
 
@@ -19,7 +20,6 @@ from argosy.sql.storage.unpublished.storage import LoadLimits
 from argosy.txn.client.reads import activity
 from argosy.txn.protocol.holds import ListHolds
 from tests.compat.dataset8 import PostgresClient, connect
-from tests.live.undo_support import time_with_all_writes
 
 SCHEMA = """
 CREATE TYPE mood AS ENUM ('sad', 'ok');
@@ -331,13 +331,24 @@ def test_a_postgres_transaction_reads_the_past_with_its_schema(db, pg, has_defau
 
 def test_argosys_dialect_reports_the_time_that_it_reads():
     with closing(dbapi.connect(":memory:")) as connection:
-        connection.execute("CREATE TABLE t AS SELECT 1 AS n")
-        connection.commit()
-        written = datetime.now(UTC)
-        wanted = time_with_all_writes(connection.database)
-        connection.execute("DROP TABLE t")
-        connection.commit()
-        used, _ = connection.execute(f"SET TRANSACTION SNAPSHOT '{wanted}'").fetchone()
+
+        def has_passed(time):
+            with connection.database.snapshot(timedelta(0)) as snapshot:
+                return snapshot.time > time
+
+        # A read may use a time that is earlier by a second, and by twice the delay of its own request.
+        for margin in (2, 10, 60):
+            connection.execute("CREATE TABLE t AS SELECT 1 AS n")
+            connection.commit()
+            written = datetime.now(UTC)
+            wait_for("a time after the write", partial(has_passed, written + timedelta(seconds=margin)))
+            wanted = datetime.now(UTC)
+            connection.execute("DROP TABLE t")
+            connection.commit()
+            used, _ = connection.execute(f"SET TRANSACTION SNAPSHOT '{wanted}'").fetchone()
+            if used > written:
+                break
+            connection.rollback()
         assert written < used <= wanted
         assert connection.execute("SELECT * FROM t").fetchall() == [(1,)]
 

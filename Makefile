@@ -16,10 +16,10 @@ SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 help:
 	@echo "make demo           Load three nodes, kill one, replace it and verify the data (under 2 minutes)."
 	@echo "make test           Run the quick tests of every layer (about 4 minutes). TESTS=path runs that path's tests instead."
-	@echo "make test-all       Run the quick and the extended tests (12 to 30 minutes). make test-extended runs only the latter."
+	@echo "make test-all       Run the quick and the extended tests (about 13 minutes). make test-extended runs only the latter."
 	@echo "make test-sharded   Repeat a share of the API and SQL tests on many ranges (20 seconds). Options: SHARE=, TESTS=path."
 	@echo "make test-store     Run the tests of nodes, ranges and transactions. Likewise: test-sql, test-gateways."
-	@echo "make test-long      Run the long tests that make test-all leaves out: more seeds, slow cluster faults and benchmarks."
+	@echo "make test-long      Run what make test-all leaves out: further seeds and cases, and the slow tests (about 50 minutes)."
 	@echo "make check          Check formatting, lint, types, import layers and tidiness. Changes nothing."
 	@echo "make fix            Format the code and apply automatic lint fixes."
 	@echo "make docs           Build the manual as a searchable site in build/site. Broken links fail the build."
@@ -37,7 +37,7 @@ help:
 	@echo "make figures        Rewrite the tables and plots of the manual from the results of make release-figures."
 	@echo "make wheel          Build a faster, compiled Argosy as a wheel in dist/. Needs a C compiler. Option: OPTIMIZE=0 to 3."
 	@echo "make compiled       Build that wheel and unpack it into build/compiled, for the benchmarks."
-	@echo "make test-compiled  Build the compiled version and run the real-process tests on it."
+	@echo "make test-compiled  Build the compiled version and run the real-process tests on it. TESTS='--tier extended' runs fewer."
 	@echo "make test-sqlalchemy  Run SQLAlchemy's test suite for dialects (1 minute). TESTS='-k JSON' runs a subset."
 	@echo "make test-postgres  Compare random SQL, writes and locks with PostgreSQL (20 minutes). Options: SEED=, COUNT=, DURATION=."
 	@echo "make test-restarts  Restart random SQL statements at each of their waits, and compare the results (6 minutes). Option: SEED=."
@@ -75,10 +75,10 @@ RUN_ALL := $(RUN_TESTS) --tier quick --tier extended
 
 test: $(WITH)-test
 	$(if $(TESTS),$(RUN_ALL) $(TESTS),$(RUN_TESTS) --tier quick --durations 10)
-	@echo "Run make test-all for the whole suite."
+	@echo "Run make test-all for the extended tier too."
 
 test-all: $(WITH)-test
-	$(RUN_ALL) $(TESTS)
+	$(RUN_ALL) --durations 10 $(TESTS)
 
 test-extended: $(WITH)-test
 	$(RUN_TESTS) --tier extended $(TESTS)
@@ -89,7 +89,7 @@ test-sharded: $(WITH)-test
 	$(if $(TESTS),$(RUN_ALL) --sharded $(TESTS),$(BIN)/python $(PYTEST) --sharded-share $(SHARE))
 
 test-long: $(WITH)-test
-	$(RUN_TESTS) --tier long $(TESTS)
+	$(RUN_TESTS) --tier long --durations 20 $(TESTS)
 
 # Each of these tests a layer and its direct users. A change cannot affect the layers below its own.
 test-store: $(WITH)-test
@@ -215,7 +215,7 @@ test-compiled: compiled $(WITH)-test
 	cp -r pyproject.toml Makefile *.md docs tests examples build/compiled
 	cd build/compiled && PYTHONPATH=$$PWD $(abspath $(BIN))/python -m pytest --numprocesses 3 --dist worksteal \
 		tests/live tests/bench tests/sql/logictest tests/argosy/gateway/postgres tests/argosy/gateway/rpc \
-		--ignore tests/live/test_upgrade.py -k "not test_internal_error_ends_only_the_statement"
+		--ignore tests/live/test_upgrade.py -k "not test_internal_error_ends_only_the_statement" $(TESTS)
 
 # The simulator must find every injected bug. PART names one of the lists in tests/mutants.
 mutants: $(WITH)-test

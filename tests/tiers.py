@@ -4,6 +4,7 @@ Other systems than Linux skip the tests that have the marker `linux` or whose pa
 """
 
 import sys
+from collections import defaultdict
 from pathlib import Path
 
 import pytest
@@ -36,6 +37,19 @@ def tier_of(item):
     return names[0] if names else tier_of_folder(item.path)
 
 
+def mark_repetitions(items):
+    """Move the cases that a marker `sampled` leaves out to the long tier. Those that are already long do not count."""
+    cases_of = defaultdict(list)
+    for item in items:
+        if item.get_closest_marker("sampled") and tier_of(item) != "long":
+            cases_of[item.function].append(item)
+    for cases in cases_of.values():
+        options = cases[0].get_closest_marker("sampled").kwargs
+        sample = cases[options.get("first", 0) :: options["every"]] or cases
+        for item in set(cases) - set(sample):
+            item.add_marker(pytest.mark.long)
+
+
 def pytest_ignore_collect(collection_path, config):
     """Spare the quick tier the import of files that have none of its tests."""
     if config.getoption("--tier") != ["quick"] or not collection_path.match("test_*.py"):
@@ -44,7 +58,9 @@ def pytest_ignore_collect(collection_path, config):
     return None if is_needed else True
 
 
+@pytest.hookimpl(tryfirst=True)  # `-k` must not change the samples.
 def pytest_collection_modifyitems(config, items):
+    mark_repetitions(items)
     if sys.platform != "linux":
         for each in filter(needs_linux, items):
             each.add_marker(pytest.mark.skip(reason="this test needs Linux"))

@@ -66,6 +66,7 @@ def seed_lines(output):
     return [line for line in output.splitlines() if line.startswith("seed ")]
 
 
+@pytest.mark.long
 def test_failure_prints_the_seed_that_replays_it(path):
     output = run_pytest(path, "--strict-markers")
     assert "2 failed, 4 passed" in output, output
@@ -93,6 +94,7 @@ def test_seed_option_overrides_the_marker(path):
     assert line.startswith("seed 43;")
 
 
+@pytest.mark.long
 def test_plugin_imports_the_simulator_only_when_used(path):
     (path / "test_it.py").write_text(
         "import sys\ndef test_it():\n    assert 'argosy.testing' not in sys.modules\n", encoding="utf-8"

@@ -24,7 +24,7 @@ from tests.compat import (
 from tests.compat.cluster import NODES, Cluster
 
 every_format = pytest.mark.parametrize("version", archives.recorded_formats())
-every_ending = pytest.mark.parametrize("ending", ["stopped", pytest.param("killed", marks=pytest.mark.quick)])
+every_ending = pytest.mark.parametrize("ending", [pytest.param("stopped", marks=pytest.mark.long), "killed"])
 
 
 def test_every_format_since_the_first_release_has_archives() -> None:
@@ -32,7 +32,7 @@ def test_every_format_since_the_first_release_has_archives() -> None:
     assert archives.recorded_formats() == list(range(5, FORMAT_VERSION + 1)), advice
 
 
-@pytest.mark.extended
+@pytest.mark.quick
 @every_format
 @every_ending
 def test_embedded_directory(tmp_path: Path, version: int, ending: str) -> None:
@@ -66,14 +66,14 @@ def test_embedded_directory(tmp_path: Path, version: int, ending: str) -> None:
         dataset.verify(db, *expected)
 
 
-@pytest.mark.parametrize(  # No release has written these formats, whose clusters are slow to check.
+@pytest.mark.parametrize(  # Clusters are slow to check, and the embedded directories cover each format.
     "version",
     [
-        pytest.param(each, marks=[pytest.mark.long] * (each in (6, 7, 9, 10, 12, 13)))
+        pytest.param(each, marks=[pytest.mark.long] * (5 < each < FORMAT_VERSION))
         for each in archives.recorded_formats()
     ],
 )
-@pytest.mark.parametrize("ending", [pytest.param("stopped", marks=pytest.mark.long), "killed"])
+@every_ending
 def test_cluster_directories(tmp_path: Path, version: int, ending: str) -> None:
     with Cluster(archives.extract(version, f"cluster-{ending}", tmp_path)) as cluster:
         for node in NODES:

@@ -35,6 +35,7 @@ def test_json_keys_of_the_command_line(tmp_path: Path) -> None:
     assert violations(load("cli_json"), json_output.describe_cli(tmp_path)) == []
 
 
+@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize("name", json_output.BENCH_QUICK)
 def test_json_keys_of_a_benchmark(tmp_path: Path, name: str) -> None:
     recorded = json_output.entries_of(load("bench_json"), name)
@@ -42,15 +43,21 @@ def test_json_keys_of_a_benchmark(tmp_path: Path, name: str) -> None:
     assert violations(recorded, json_output.describe_bench(name, tmp_path)) == []
 
 
-@pytest.mark.parametrize("name", json_output.BENCH_SLOW)
-def test_json_keys_of_a_slow_benchmark_are_spelled_in_the_source(name: str) -> None:
-    """Catches a renamed key without a run. `python -m tests.compat check-bench` checks the real output."""
+@pytest.fixture(scope="module")
+def words_in_bench() -> set[str]:
     spelled = set()
     for file in Path(bench.__file__).parent.rglob("*.py"):
         for node in ast.walk(ast.parse(file.read_text(encoding="utf-8"))):
             match node:
                 case ast.Constant(str(word)) | ast.keyword(str(word)) | ast.AnnAssign(ast.Name(word)) | ast.arg(word):
                     spelled.add(word)
+    return spelled
+
+
+@pytest.mark.parametrize("name", json_output.BENCH_SLOW)
+def test_json_keys_of_a_slow_benchmark_are_spelled_in_the_source(name: str, words_in_bench: set[str]) -> None:
+    """Catches a renamed key without a run. `python -m tests.compat check-bench` checks the real output."""
+    spelled = set(words_in_bench)
     spelled |= {"".join(parts) for parts in JOINED_KEYS.get(name, ()) if spelled.issuperset(parts)}
     keys = {key for path in json_output.entries_of(load("bench_json"), name) for key in re.findall(r"\.(\w+)", path)}
     assert keys

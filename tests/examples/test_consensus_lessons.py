@@ -12,6 +12,7 @@ FOLDER = Path(__file__).resolve().parents[2] / "examples" / "consensus"
 LESSONS = sorted({path.stem for path in FOLDER.glob("*.py")} - {"claims", "raft_group"})
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("lesson", LESSONS)
 def test_lesson_checks_all_of_its_claims(lesson, capsys):
     runpy.run_module(f"examples.consensus.{lesson}", run_name="__main__")

@@ -15,6 +15,7 @@ EXPECTED = {
 }
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("path", sorted(FOLDER.glob("*.py")), ids=lambda path: path.stem)
 def test_example_runs_and_is_in_the_readme(path, monkeypatch, capsys):
     monkeypatch.setattr(sys, "argv", [str(path)])

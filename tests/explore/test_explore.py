@@ -27,11 +27,19 @@ def explore(*arguments, program=("-m", "tests.explore"), status=0):
     return process
 
 
-@pytest.mark.parametrize("group", ["plain", "locked,narrow", "raft"])
+@pytest.mark.parametrize(
+    "group",
+    [
+        "one-range,nowait",
+        "raft",
+        *(pytest.param(each, marks=pytest.mark.long) for each in ("plain", "locked", "narrow")),
+    ],
+)
 def test_nothing_fails_within_the_bounds(group):
     explore("--only", group, "--departures", "1")
 
 
+@pytest.mark.long
 def test_failure_has_a_schedule_that_replays():
     program = "-c", FORGET_LOW_WATER_MARK
     lines = explore("--only", "one-range", "--departures", "1", program=program, status=1).stdout.splitlines()

@@ -58,6 +58,7 @@ def test_an_endless_loop_is_reported() -> None:
     assert runner.run(spins, seed=0, cases=1, case_cpu_seconds=0.1).failure == "used more than 0.1 s of CPU time"
 
 
+@pytest.mark.long
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux enforces the limit on the address space")
 def test_a_huge_allocation_is_reported(capfd: pytest.CaptureFixture[str]) -> None:
     assert runner.run(allocates, seed=0, cases=1, start_method="spawn").failure

@@ -36,6 +36,7 @@ def test_data_directory_in_use_is_reported(cluster):
     assert "in use" in line
 
 
+@pytest.mark.long
 def test_unrelated_directory_is_rejected_and_left_intact(tmp_path):
     (tmp_path / "letters").mkdir()
     (tmp_path / "letters" / "to-anna.txt").write_text("Dear Anna")
@@ -44,6 +45,7 @@ def test_unrelated_directory_is_rejected_and_left_intact(tmp_path):
     assert (tmp_path / "letters" / "to-anna.txt").read_text() == "Dear Anna"
 
 
+@pytest.mark.long
 def test_join_does_not_move_node_to_another_cluster(cluster, tmp_path):
     with argosy.open(tmp_path / "data") as db:
         db[b"mine"] = b"here"
@@ -80,6 +82,7 @@ def test_garbage_closes_only_its_own_connection(cluster, name):
         assert db[b"still"] == b"here"
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_signal_stops_node_cleanly(cluster, number):
     with argosy.connect(cluster.addresses[0]) as db:

@@ -65,6 +65,7 @@ def test_realistic_run_adds_the_latency_at_half_load():
     assert row.keys() >= {"retries", "elections"}
 
 
+@pytest.mark.long
 def test_connect_leaves_other_keys_and_the_settings_alone(tls_node, monkeypatch):
     address, client = tls_node
     monkeypatch.setattr(existing, "STABLE_SECONDS", 0.0)
@@ -77,6 +78,7 @@ def test_connect_leaves_other_keys_and_the_settings_alone(tls_node, monkeypatch)
         assert list(db.scan()) == OWN_ROWS
 
 
+@pytest.mark.long
 def test_ctrl_c_stops_the_load_and_deletes_its_keys(tls_node):
     address, client = tls_node
     command = [sys.executable, "-m", "bench", "scaling", "--connect", address, "--tls-dir", client, *SHORT]

@@ -7,9 +7,8 @@ from argosy.bench.scenarios.resilience.check import CheckParams, run
 OPERATIONS = 150
 
 
-@pytest.mark.parametrize(
-    "workload", ["lists", *(pytest.param(each, marks=pytest.mark.long) for each in ("bank", "sql"))]
-)
+@pytest.mark.long
+@pytest.mark.parametrize("workload", ["lists", "bank", "sql"])
 def test_workload_passes_its_checks_despite_node_kill(workload):
     row = run(CheckParams(workload, clients=4, operations=OPERATIONS, kill=True))
     assert row["operations"] == OPERATIONS

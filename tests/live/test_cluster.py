@@ -62,6 +62,7 @@ def test_stopping_node_transfers_its_leaderships(cluster):
     wait_for("the node's new label", labelled)
 
 
+@pytest.mark.long
 def test_move_command_transfers_leadership(cluster):
     first_range = cluster.ranges()[0]
     target = next(each.node for each in first_range.descriptor.replicas if each.node != first_range.leader)
@@ -85,6 +86,7 @@ def test_data_survives_killing_all_nodes(cluster):
         assert dict(db.scan("0", "1")) == {b"%04d" % number: b"v%d" % number for number in range(1000)}
 
 
+@pytest.mark.long
 def test_cluster_reforms_after_all_addresses_change(cluster):
     with argosy.connect(cluster.address()) as db:
         db["moved"] = b"not yet"

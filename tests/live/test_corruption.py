@@ -70,6 +70,7 @@ def test_corrupt_and_diverged_replicas_are_replaced(tmp_path):
             assert dict(db.scan()) == ROWS
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("corrupt", [corruption.flip_value, corruption.lose_row])
 def test_corrupt_single_node_exits_and_refuses_to_restart(tmp_path, corrupt):
     with ProcessCluster(str(tmp_path)) as cluster:

@@ -57,6 +57,7 @@ def test_cluster_survives_a_dead_node_and_keeps_its_data_across_a_restart(start,
     wait_for("the nodes to exit", lambda: not any(map(is_alive, descendants)))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("number", "moment"), [(signal.SIGINT, "Starting"), (signal.SIGTERM, "node 1 .* serving")])
 @pytest.mark.linux
 def test_signal_during_startup_leaves_nothing_behind(start, number, moment):

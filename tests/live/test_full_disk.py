@@ -71,6 +71,7 @@ def test_node_resumes_after_file_size_limit_is_lifted(cluster):
     assert acknowledged
 
 
+@pytest.mark.long
 def test_node_killed_on_full_disk_keeps_acknowledged_writes(cluster):
     with argosy.connect(cluster.addresses[0]) as db:
         db._core.timeout = 2.0
@@ -142,6 +143,7 @@ def require_mount_namespace() -> None:
         pytest.skip("needs a namespace in which a small disk may be mounted")
 
 
+@pytest.mark.long
 def test_small_disk_rejects_writes_early_and_resumes(tmp_path):
     require_mount_namespace()
     script = tmp_path / "small_disk.py"
@@ -155,9 +157,8 @@ def test_small_disk_rejects_writes_early_and_resumes(tmp_path):
     assert [str(mount_point) in line for line in result.stdout.splitlines()] == [True] * 3
 
 
-@pytest.mark.parametrize(
-    "scenario", [pytest.param(each, marks=[pytest.mark.long] * (index > 1)) for index, each in enumerate(SCENARIOS)]
-)
+@pytest.mark.long
+@pytest.mark.parametrize("scenario", SCENARIOS)
 def test_deletes_recover_a_full_disk(tmp_path, scenario):
     require_mount_namespace()
     command = ["unshare", "-rm", sys.executable, "-m", "tests.live.full_disk_scenarios", scenario, str(tmp_path)]

@@ -101,6 +101,7 @@ elif "argosy.gateway" in str(sys.orig_argv):
 """
 
 
+@pytest.mark.long
 def test_internal_errors_of_a_node_and_its_gateway_share_one_metric(tmp_path, monkeypatch, internal_errors):
     (tmp_path / "sitecustomize.py").write_text(PLANTED_BUGS)
     monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=os.pathsep)

@@ -56,7 +56,8 @@ def get_with_new_clients(cluster, tls_dir, keys, seconds):
         time.sleep(PAUSE_SECONDS)
 
 
-@pytest.mark.parametrize("transport", ["tcp", pytest.param("tls", marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("transport", ["tcp", "tls"])
 def test_gets_continue_and_writes_resume(tmp_path, pytestconfig, transport):
     with ProcessCluster(str(tmp_path)) as cluster:
         cluster.start_settled(NODES, KEYS[1:])

@@ -64,6 +64,7 @@ def behaves_as_shown(line, shown):
     return has_lines and (status != 0) == any(each.startswith("Error") for each in shown)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("page", pages_with(CONSOLE_BLOCK))
 def test_commands(page, tmp_path, monkeypatch):
     script = "".join(CONSOLE_BLOCK.findall(PAGES[page]))

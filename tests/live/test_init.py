@@ -46,6 +46,7 @@ def nodes():
         yield nodes
 
 
+@pytest.mark.long
 def test_cluster_is_created_once(nodes):
     nodes.create()
     assert nodes.members() == [(nodes.addresses[slot - 1], {"zone": str(slot)}) for slot in (2, 1)]

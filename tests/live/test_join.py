@@ -43,6 +43,7 @@ def test_nodes_that_start_together_form_one_cluster(start):
     assert wait_for("the list of nodes", lambda: members(",".join(all_addresses))) == sorted(all_addresses)
 
 
+@pytest.mark.long
 def test_node_joins_through_a_node_that_is_still_joining(start):
     one, two, three = all_addresses = addresses(3)
     last = start(three, "--join", two)
@@ -56,6 +57,7 @@ def test_node_joins_through_a_node_that_is_still_joining(start):
     assert wait_for("the list of nodes", lambda: members(three)) == sorted(all_addresses)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("number", "status"), [(signal.SIGTERM, 0), (signal.SIGINT, 130)])
 def test_signal_ends_wait_and_node_can_join_later(start, number, status):
     one, two = addresses(2)
@@ -68,6 +70,7 @@ def test_signal_ends_wait_and_node_can_join_later(start, number, status):
     start(two, "--join", one).expect_events("serving")
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     "entry", ["with opening: pass", "trio.run(opening.__aenter__)", "asyncio.run(opening.__aenter__())"]
 )

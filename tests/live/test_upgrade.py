@@ -139,6 +139,7 @@ def transfers(db):
         running.result()
 
 
+@pytest.mark.long
 def test_rolling_upgrade_with_a_rollback(tmp_path, new):
     with MixedCluster(str(tmp_path)) as cluster:
         cluster.start(3)

@@ -150,7 +150,8 @@ def ballot(number):
     return (f"/ballots/{uuid.UUID(int=number)}/{ITEMS[number % len(ITEMS)]}",)
 
 
-@pytest.mark.parametrize("workers", [pytest.param(1, marks=pytest.mark.long), 3])
+@pytest.mark.long
+@pytest.mark.parametrize("workers", [1, 3])
 def test_fastapi_service(tmp_path, workers):
     # uvicorn kills a worker that misses a health check, which a busy machine can cause. If a worker is killed during a
     # check, uvicorn ignores signals until that check times out, so the timeout must stay well below SECONDS.
@@ -170,7 +171,8 @@ def test_fastapi_service(tmp_path, workers):
         assert connection.execute("SELECT count(*) FROM orders").fetchone() == (len(range(0, count, 2)),)
 
 
-@pytest.mark.parametrize("preload", [pytest.param(False, marks=pytest.mark.long), True])
+@pytest.mark.long
+@pytest.mark.parametrize("preload", [False, True])
 def test_flask_application(tmp_path, preload):
     options = ("--workers", "3", "--timeout", "120", *(["--preload"] if preload else []))
     with serve("flask_app", tmp_path, "gunicorn", "--bind", "fd://{fd}", *options) as server:

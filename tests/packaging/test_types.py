@@ -38,6 +38,7 @@ async def main() -> None:
 CHECKERS = {"mypy": ["--strict", "--follow-imports=silent"], "pyright": ["--pythonpath", sys.executable]}
 
 
+@pytest.mark.sampled(every=2, first=1)
 @pytest.mark.parametrize("checker", CHECKERS)
 def test_only_the_mistakes_are_reported(tmp_path, checker):
     (tmp_path / "program.py").write_text(PROGRAM)

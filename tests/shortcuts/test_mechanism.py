@@ -40,6 +40,7 @@ def test_audit_fails_the_run_although_exceptions_are_caught():
         exec(WRONG_ENTRY)
 
 
+@pytest.mark.long
 def test_audit_of_a_child_process_reaches_its_parent(tmp_path):
     report = tmp_path / "report"
     subprocess.run([sys.executable, "-c", WRONG_ENTRY], env=AUDITED.environment(report), check=True)

@@ -46,6 +46,7 @@ def test_passing_run_prints_its_totals():
     assert re.match(rf"{SEED} nodes=\d .*faults=0 .*committed=\d+", result.output)
 
 
+@pytest.mark.long
 def test_failure_report_shows_the_replay_command_and_required_faults(failing_schedule):
     result = invoke("--lines", "7")
     assert result.exit_code == 1

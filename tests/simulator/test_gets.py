@@ -63,6 +63,7 @@ def run_gets(seed):
         return Simulation(seed, GetWorkload, 8.0).run()
 
 
+@pytest.mark.long
 def test_gets_agree_with_real_time_under_faults():
     totals = Counter()
     for seed in range(3):

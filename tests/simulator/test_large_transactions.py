@@ -41,6 +41,7 @@ SCENARIOS = {
 } | {"large-races": run_with_races}
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(
     "workload",
     ["lists", "watches", *(pytest.param(each, marks=pytest.mark.long) for each in ("bank", "backups", "sql-rows"))],
@@ -53,6 +54,7 @@ def test_workload_passes_with_large_transactions_under_faults(workload):
     assert totals["large"] and totals["faults"]
 
 
+@pytest.mark.long
 def test_commits_that_race_with_pushes_aborts_and_crashes_stay_atomic():
     counts = sum((run_with_races(seed, 12.0) for seed in range(2)), Counter())
     for seed in range(2, 10):  # Few commits draw a crash.

@@ -205,9 +205,9 @@ def test_locks_take_few_rounds_on_many_ranges():
     assert lock_requests("b", take.format(1)) == (3, 2)
 
 
-@pytest.mark.extended
+@pytest.mark.long
 @pytest.mark.parametrize("is_upgraded", [True, False], ids=["with claims", "before cluster version 16"])
-@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.long) for each in range(1, 6))])
+@pytest.mark.parametrize("seed", range(6))
 def test_single_statements_never_fail_each_other_while_leaders_move(seed, is_upgraded, monkeypatch):
     for module in () if is_upgraded else (prefixes, requests):
         monkeypatch.setattr(module, "CLAIMS_VERSION", 1_000)

@@ -106,6 +106,7 @@ class PostgresWorkload(Workload):
             raise Violation(f"wrongly applied: {wrong}; lost: {missing}; not counted: {self._uncounted}")
 
 
+@pytest.mark.long
 def test_reported_outcomes_are_true_under_faults():
     totals = Counter()
     for seed in SEEDS:

@@ -28,7 +28,8 @@ class HealthyWorkload(RowLockWorkload):
             yield from super()._alter(session)
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.long) for each in range(1, 12))])
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(12))
 def test_no_transaction_fails_to_serialize(seed, calm_network, monkeypatch):
     monkeypatch.setattr(simulation, "generate_schedule", lambda *given: generate_schedule(*given, BALANCING))
     monkeypatch.setattr(simulation, "SHORT_RETENTION_PROBABILITY", 0.0)
@@ -38,6 +39,7 @@ def test_no_transaction_fails_to_serialize(seed, calm_network, monkeypatch):
     assert sum(totals.get(each, 0) for each in ("AdminSplit", "AdminMerge", "MoveLeader", "MoveReplica")) > 5
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("large", [False, True], ids=["recorded", "logged"])
 def test_the_rules_hold_with_little_room_for_locks(large, monkeypatch):
     monkeypatch.setattr(RowLockWorkload, "lock_rooms", (4,))
@@ -47,7 +49,8 @@ def test_the_rules_hold_with_little_room_for_locks(large, monkeypatch):
     assert set(answers) == {False, True}
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.long) for each in range(1, 4))])
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(4))
 def test_the_rules_hold_with_barriers(seed, monkeypatch):
     monkeypatch.setattr(RowLockWorkload, "serializable_probability", 0.5)
     raised, want_barrier = [], HeldLocks.want_barrier

@@ -1,7 +1,7 @@
 """Fixed seeds of the whole cluster under faults. A failure prints its replay command.
 
-`make test-all` runs the first seed of a workload, or a short run of a slow one, and `make test-long` the rest. For
-more, run `make soak` or `python -m tests.simulator --seed 1000 --count 500 --workload lists`.
+`make test-all` runs one seed of some workloads, and `make test-long` the rest. For more, run
+`make soak` or `python -m tests.simulator --seed 1000 --count 500 --workload lists`.
 """
 
 import os
@@ -46,7 +46,8 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "sql-watch": 2,
 }
 SLOWEST = ("queues", *sorted(each for each in WORKLOADS if each.startswith("sql")))
-QUICK = ("bank", "lists", "registers")
+QUICK = ("bank", "lists", "registers", "sql", "sql-rows")
+EXTENDED = ("backups", "etcd", "followers", "queues", "sql-schema", "ttl", "watches")
 SHORT_SECONDS = 10.0
 # Their long transactions commit rarely under heavy faults, above all on slow disks.
 SECONDS_OF = dict.fromkeys(("sql-code", "sql-mixed", "sql-triggers"), 3 * DEFAULT_SECONDS)
@@ -62,8 +63,8 @@ def run(config, record_totals):
     record_totals(totals)
 
 
-def tier(workload, seed):
-    if seed or workload in SLOWEST:
+def tier(workload):
+    if workload not in QUICK + EXTENDED:
         return pytest.mark.long
     return pytest.mark.quick if workload in QUICK else pytest.mark.extended
 
@@ -71,7 +72,7 @@ def tier(workload, seed):
 @pytest.mark.parametrize(
     ("workload", "seed"),
     [
-        pytest.param(each, seed, marks=tier(each, seed))
+        pytest.param(each, seed, marks=pytest.mark.long if seed or each in SLOWEST else tier(each))
         for each in sorted(WORKLOADS)
         for seed in range(SEEDS_OF.get(each, SEEDS))
     ],
@@ -84,9 +85,7 @@ def test_guarantees_hold_under_faults(workload, seed, record_totals):
     assert reached or not probes
 
 
-@pytest.mark.parametrize(
-    "workload", [pytest.param(each, marks=[pytest.mark.quick] * (each in ("sql", "sql-rows"))) for each in SLOWEST]
-)
+@pytest.mark.parametrize("workload", [pytest.param(each, marks=tier(each)) for each in SLOWEST])
 def test_guarantees_hold_in_a_short_run(workload, record_totals):
     run(RunConfig(0, workload, SHORT_SECONDS), record_totals)
 
@@ -136,11 +135,12 @@ def traces(workloads, hash_seed):
     return process.stdout.split(b"END\n")[:-1]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "workloads",
     [
         pytest.param(TRACED_ALWAYS, id="some"),
-        pytest.param(sorted(WORKLOADS.keys() - TRACED_ALWAYS), id="others", marks=pytest.mark.long),
+        pytest.param(sorted(WORKLOADS.keys() - TRACED_ALWAYS), id="others"),
     ],
 )
 def test_history_does_not_depend_on_the_hash_seed(workloads):

@@ -78,6 +78,7 @@ def traced_run(probes):
     return lines, counts, simulation
 
 
+@pytest.mark.long
 def test_probes_count_events_without_changing_the_history():
     plain, _, _ = traced_run(())
     counted, counts, simulation = traced_run(PROBES)
@@ -130,6 +131,7 @@ def test_runs_cycle_through_workloads_and_some_are_long():
     assert sum(run.wild_clocks for run in runs) == len(runs) // WILD_CLOCKS_EVERY
 
 
+@pytest.mark.long
 def test_every_workload_gets_every_kind_of_run():
     # The cycle of workloads is padded with repetitions, so it is longer than their list.
     runs = [run for run, _ in zip(generate_runs(7, SECONDS), range(FILES_EVERY * 2 * len(WORKLOADS)), strict=False)]
@@ -155,6 +157,7 @@ def test_interrupted_soak_keeps_its_results():
     assert "x real time)" in summary
 
 
+@pytest.mark.long
 def test_failure_is_printed_and_stops_the_soak_on_request():
     output = []
     soak = Soak(1, 1.0, 1, output.append)

@@ -109,6 +109,7 @@ def lint_imports(root: Path) -> str:
     return " ".join(done.stdout.split())
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     ("name", "text", "finding"),
     [

@@ -17,6 +17,7 @@ from argosy.txn.protocol.errors import Unavailable
 from tests.txn.support.history import find_violations, run_schedule
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("focus", ["", "autocommit", "splits", "resolution"])
 @pytest.mark.parametrize("first", range(0, 60, 20))
 def test_schedules_are_serializable_and_report_true_outcomes(focus, first):
@@ -87,6 +88,7 @@ RULES = {
 }
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.extended
 @pytest.mark.parametrize("rule", RULES)
 def test_schedules_detect_each_disabled_rule(monkeypatch, rule):

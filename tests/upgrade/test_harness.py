@@ -26,6 +26,7 @@ while True:
 """
 
 
+@pytest.mark.long
 def test_every_command_has_a_script_or_a_reason():
     assert command_names(THIS_TREE) == set(EXEMPT).union(*SCRIPTS.values()), "update tests/upgrade/commands.py"
 

@@ -139,6 +139,7 @@ async def test_connect_fails_if_no_node_answers():
             pass
 
 
+@pytest.mark.sampled(every=2)
 @on_each_loop
 async def test_client_and_embedded_node_see_the_same_data(tmp_path):
     address = f"127.0.0.1:{free_ports(1)[0]}"

@@ -105,6 +105,7 @@ def test_a_table_comes_back_from_the_history(db, pg, mistake, created_types):
     assert pg("SELECT relname FROM pg_class WHERE relname LIKE 'u\\_%'  AND relkind <> 'c'") == []
 
 
+@pytest.mark.long
 def test_copies_come_from_an_encrypted_chain_of_another_cluster(db, pg, tmp_path):
     options = {"source": tmp_path, "passphrase": "a long enough passphrase"}
     pg(SCHEMA)

@@ -70,6 +70,7 @@ def test_a_changed_block_is_refused_before_its_rows_are_used(backups):
         next(repository.blocks(repository.manifest(1)))
 
 
+@pytest.mark.long
 def test_retention_ignores_a_forged_time(tmp_path):
     with argosy.open(":memory:") as db:
         db.backup(tmp_path, passphrase=PASSPHRASE)

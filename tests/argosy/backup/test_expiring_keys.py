@@ -85,6 +85,7 @@ def test_lease_that_awaits_its_cleanup_is_not_live():
     assert [leases.live_ttls(records, 10, ts) for ts in (10, 20, 30, 40)] == [{7: 2.0}, {}, {}, {7: 2.0}]
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("passphrase", [None, "a long passphrase"])
 def test_a_kept_ttl_is_restored_from_any_backup_of_a_chain(tmp_path, passphrase):
     for key, hours in ("full", 2), ("incremental", 5):

@@ -109,7 +109,8 @@ def lmdb_rows(state: Path):
             return [(row, transaction.get(row[0], db=tree)) for tree, row in rows]
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.long) for each in range(1, 4))])
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(4))
 def test_each_flipped_bit_is_harmless_or_reported(template, data, seed):
     """The four seeds make 1,000 flips. Half of them hit the first bytes of a page, where its structure is."""
     rng, file = Random(seed), data / "state" / "data.mdb"

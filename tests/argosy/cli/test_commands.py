@@ -290,6 +290,7 @@ def test_full_output_device_is_a_one_line_error(address):
     assert (result.returncode, result.stderr) == (1, expected)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("words", ["nodes --at", "sql -c 'SELECT 1' --connect"])
 def test_closed_stdin_and_stdout_are_not_an_error(address, words):
     command = f"exec {sys.executable} -m argosy.cli {words} {address} <&- >&-"
@@ -297,6 +298,7 @@ def test_closed_stdin_and_stdout_are_not_an_error(address, words):
     assert (result.returncode, result.stderr) == (0, "")
 
 
+@pytest.mark.long
 def test_node_serves_with_stderr_closed(tmp_path):
     address = f"127.0.0.1:{free_ports(1)[0]}"
     command = f"exec {sys.executable} -m argosy.cli start --data {tmp_path / 'data'} --listen {address} 2>&-"

@@ -5,6 +5,8 @@ import pickle
 import subprocess
 import sys
 
+import pytest
+
 import argosy
 
 
@@ -27,6 +29,7 @@ def test_mappings_are_listed_and_decoded(tmp_path):
     assert "the codec of mapping 'digits' is not recognized" in done.stderr
 
 
+@pytest.mark.long
 def test_rows_from_a_pipe_are_exported_as_nested_json(tmp_path):
     script, output = tmp_path / "schema.sql", tmp_path / "out.jsonl"
     script.write_text("CREATE TABLE t (k INTEGER PRIMARY KEY, j JSON, s TEXT);")

@@ -124,6 +124,7 @@ def test_terminal_output_is_escaped(db):
     assert on_terminal("scan") == "0x6b1b\tone\\n\\x1b[2Jtwo\\r\n"
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("words", [("scan",), ("get", "a")])
 def test_closed_pipe_is_quiet(db, words):
     db.batch([("a", "small"), ("b", "x" * 100_000)])

@@ -72,6 +72,7 @@ def test_async_api():
     asyncio.run(use())
 
 
+@pytest.mark.long
 def test_restore_refuses_a_rule_that_it_cannot_meet(tmp_path):
     backups = tmp_path / "backups"
     with argosy.open(tmp_path / "old", locality="region=eu") as db, closing(dbapi.connect(db, autocommit=True)) as sql:

@@ -57,6 +57,7 @@ def test_etcd_key_is_split_and_merged_in_its_own_space(cli):
     assert "etcd:/m" not in cli("ranges")
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("key", ["m", "system:config", "mapping:x", "sql:q"])
 def test_plain_key_is_split_without_being_kept(cli, monkeypatch, key):
     monkeypatch.setattr("argosy.cli.ranges.KeepSplit", lambda _: pytest.fail("the split is kept"))

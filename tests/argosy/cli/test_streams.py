@@ -35,6 +35,7 @@ def closed_pipe():
     os.close(writer)
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     "words",
     [("ranges", "--json"), ("ranges",), ("status", "--json"), ("--help",), ("sql", "-c", "SELECT 1")],
@@ -54,6 +55,7 @@ def test_failed_flush_to_a_full_device_is_reported(environment):
     )
 
 
+@pytest.mark.long
 def test_node_serves_when_its_log_pipe_is_closed(tmp_path, closed_pipe):
     def answers():
         assert node.poll() is None
@@ -70,6 +72,7 @@ def test_node_serves_when_its_log_pipe_is_closed(tmp_path, closed_pipe):
         assert node.wait(SECONDS) == 0
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     ("variables", "colored"),
     [({}, True), ({"NO_COLOR": ""}, True), ({"NO_COLOR": "1"}, False), ({"TERM": "dumb"}, False)],

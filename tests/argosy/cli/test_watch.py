@@ -36,6 +36,7 @@ def test_changes_are_printed_as_text_and_as_json(served_node):
     assert change == {"timestamp": second, "type": "DELETE", "key": "w/a", "value": None}
 
 
+@pytest.mark.long
 def test_the_rows_of_a_table_are_printed_as_text_and_as_json(served_node):
     address, db = served_node
     with closing(dbapi.connect(db, autocommit=True)) as connection:

@@ -76,6 +76,7 @@ def test_grandchild_does_not_release_resources_a_second_time(tmp_path):
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 7
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("shared", [False, True])
 @with_each_fork
 def test_inherited_client_reconnects_but_its_transactions_fail(tmp_path, shared, fork):

@@ -44,6 +44,7 @@ def enter(context, api):
         return db.get("key")
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("api", ["sync", "asyncio", "trio"])
 def test_join_times_out_and_logs_its_reason_once(tmp_path, address, caplog, api):
     with pytest.raises(argosy.AddressError, match=rf"could not join within 1 s .*{address}: Connection refused"):
@@ -51,6 +52,7 @@ def test_join_times_out_and_logs_its_reason_once(tmp_path, address, caplog, api)
     assert len(caplog.messages) <= 1
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("api", ["sync", "asyncio", "trio"])
 def test_join_succeeds_when_the_cluster_starts_later(tmp_path, address, monkeypatch, api):
     def start_cluster(retries, failure):
@@ -78,6 +80,7 @@ async def test_other_tasks_run_during_the_wait_and_can_cancel_it(tmp_path, addre
         group.cancel_scope.cancel()
 
 
+@pytest.mark.sampled(every=2)
 @on_each_loop
 async def test_node_joins_through_a_node_of_the_same_event_loop(tmp_path, address):
     """The first node can answer only if the attempt to join does not block the loop."""

@@ -51,6 +51,7 @@ for each in [module for name, module in sys.modules.items() if name.startswith("
     assert [each for each in run(code) if not LOADED_LATER.match(each)] == []
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("change", ["pass", "os.makedirs(os.path.dirname(marker)); open(marker, 'w').close()"])
 def test_program_survives_a_removal_or_an_upgrade(run, change):
     code = f"""

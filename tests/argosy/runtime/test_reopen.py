@@ -20,6 +20,7 @@ def leave_in_last_exception(path, monkeypatch, mistake):
         monkeypatch.setattr(sys, "last_value", error, raising=False)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("mistake", [lambda db: db["missing"], lambda db: db.missing, lambda db: db.add("topic")])
 def test_the_last_exception_does_not_keep_the_directory(tmp_path, monkeypatch, mistake):
     leave_in_last_exception(tmp_path, monkeypatch, mistake)

@@ -77,6 +77,7 @@ def replace_table(db):
         connection.executemany("INSERT INTO pages VALUES (?, ?)", [(n, os.urandom(VALUE_BYTES)) for n in range(ROWS)])
 
 
+@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize("runs", [30, pytest.param(1_000, marks=pytest.mark.long)])
 @pytest.mark.parametrize("killed", [False, True])
 @pytest.mark.parametrize("work", [rewrite_keys, add_expiring_keys, replace_table])
@@ -88,6 +89,7 @@ def test_the_files_level_off(tmp_path, next_run, work, killed, runs):
     assert file_bytes(tmp_path, "journal") < 12 * ROWS * VALUE_BYTES
 
 
+@pytest.mark.long
 def test_each_run_removes_a_share_of_a_bloated_directory(tmp_path, next_run, monkeypatch):
     with monkeypatch.context() as without_housekeeping:
         without_housekeeping.setattr(local_node.LocalNode, "_catch_up", lambda node, is_shared: None)
@@ -191,6 +193,7 @@ def deletion(request, monkeypatch):
     return request.param
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("commit", ["small", "killed", "large"])
 def test_no_reader_sees_a_key_that_the_open_has_deleted(next_run, deletion, commit, tmp_path_factory):
     backups, restored = tmp_path_factory.mktemp("backups"), tmp_path_factory.mktemp("restored")
@@ -548,7 +551,8 @@ print(-calls_left)
 """
 
 
-@pytest.mark.parametrize("kills", [8, pytest.param(200, marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("kills", [8, 200])
 def test_a_cron_job_survives_kills(tmp_path, kills):
     def run_job(hours, calls):
         command = [sys.executable, "-c", CRON_JOB, tmp_path, str(hours), str(calls)]

@@ -295,6 +295,7 @@ def history(seed, hash_seed, wait, limit, main):
     return process.stdout
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "variant",
     [

@@ -288,6 +288,7 @@ def history(seed, hash_seed):
     return subprocess.run(command, env=environment, check=True, capture_output=True, timeout=900).stdout
 
 
+@pytest.mark.long
 def test_seed_gives_the_same_history_in_every_process():
     first = history(5, 1)
     assert len(first.splitlines()) > 40

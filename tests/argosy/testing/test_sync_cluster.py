@@ -36,6 +36,7 @@ def test_database_is_sync_and_time_advances_only_during_calls(c):
     assert c.now == start + 5.0
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("before", [True, False])
 def test_transaction_is_retried_after_a_long_idle_period_or_attempt(c, before):
     db, tries = c.database, []
@@ -233,6 +234,7 @@ USAGE_ERRORS = {
 }
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("name", USAGE_ERRORS)
 def test_usage_error_has_a_specific_message(c, name):
     action, error, message = USAGE_ERRORS[name]

@@ -4,6 +4,8 @@ import subprocess
 import sys
 import time
 
+import pytest
+
 import argosy
 from argosy.bench.demo import airports
 from argosy.bench.demo.__main__ import trace_transfer, verify
@@ -125,6 +127,7 @@ def test_airports_are_generated_without_the_data_package(monkeypatch):
     assert 0.8 < sum(map(len, rows.values())) / real_bytes < 1.2  # The demo waits for splits by size.
 
 
+@pytest.mark.long
 def test_demo_command_cleans_up_after_sigterm(tmp_path):
     with subprocess.Popen([sys.executable, "-m", "argosy", "demo", "--folder", tmp_path]) as demo:
         try:

@@ -32,6 +32,7 @@ def test_json_output_names_the_directory(tmp_path, capsys):
     assert json.loads(capsys.readouterr().out) == {"data": str(tmp_path)}
 
 
+@pytest.mark.long
 def test_kept_rows_serve_a_later_run(tmp_path, monkeypatch):
     monkeypatch.setattr(LargeStore, "wait_until_quiet", lambda _: True)
     assert [row["operation"] for row in run(1, 1000, (), 60.0, tmp_path, print)] == ["load"]

@@ -174,6 +174,7 @@ def test_final_check_detects_a_lost_record():
         workload.check()
 
 
+@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize("name", MIXES)
 def test_mix_passes_its_checks_on_a_simulated_cluster(name):
     def make_workload(rng, clock):

@@ -11,6 +11,8 @@ from base64 import b64encode
 from contextlib import closing
 from http.client import HTTPConnection
 
+import pytest
+
 from argosy.bench.harness.cluster import START_SECONDS_MAX, wait_for
 from argosy.gateway.etcd.schema import pb
 from argosy.gateway.etcd.watches import STALL_SECONDS
@@ -63,6 +65,7 @@ def test_etcdctl_commands_work_against_three_nodes(etcd_cluster):
     assert "`argosy decommission`" in ctl("member", "remove", 3, fails=True)
 
 
+@pytest.mark.long
 def test_libraries_and_protocol(etcd_cluster):
     ports = list(etcd_cluster.ports.values())
     command = [sys.executable, "-m", "tests.live.etcd.libraries", *map(str, ports)]

@@ -214,6 +214,7 @@ def fail_statements(connect, placeholder, error):
         one.execute(f"INSERT INTO t VALUES (2, {placeholder})", [payload()])
 
 
+@pytest.mark.sampled(every=2, first=1)
 @pytest.mark.parametrize("dialect", ["argosy", "postgres"])
 def test_dbapi_statements(tmp_path, dialect):
     def connect():
@@ -241,6 +242,7 @@ def drop(connection, data):
             pass
 
 
+@pytest.mark.long
 def test_postgres_statements(server):
     with server.no_garbage():
         fail_statements(server.sql, "%s::text", psycopg.DatabaseError)

@@ -83,6 +83,7 @@ def test_error_has_its_fields(connection):
     assert caught.value.diag.statement_position == "20"
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("form", ["text", "csv", "binary"])
 def test_copy_out_gives_what_copy_in_takes(connection, form):
     connection.execute(f"CREATE TABLE copy_{form} (id integer PRIMARY KEY, note text)")

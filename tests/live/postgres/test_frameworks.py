@@ -74,6 +74,7 @@ def test_tables_are_reflected(engine):
     assert [each.name for each in books.indexes] == ["ix_orm_books_author_id"]
 
 
+@pytest.mark.long
 def test_documented_examples_run_and_retry(server):
     examples = "\n".join(PYTHON_BLOCK.findall(PAGES["docs/guide/postgres.md"]))
     script = examples.replace("4680", str(server.port)) + CONFLICTS

@@ -123,6 +123,7 @@ def test_holder_that_disconnects_loses_its_lock_and_its_write(row):
     assert waiting.result(START_SECONDS_MAX) == 1
 
 
+@pytest.mark.long
 def test_holder_whose_gateway_is_killed_loses_its_lock_and_its_write(row, defaults_cluster):
     waiting = row.start_waiting()
     os.kill(defaults_cluster.gateway_pid(2), signal.SIGKILL)

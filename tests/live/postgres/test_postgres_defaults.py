@@ -53,6 +53,7 @@ def test_rules_turns_the_setting_off_and_on_for_later_logins(defaults_cluster):
         psycopg.connect(mistyped)
 
 
+@pytest.mark.long
 def test_first_login_at_a_gateway_does_not_turn_the_setting_on_again(defaults_cluster):
     os.kill(defaults_cluster.gateway_pid(1), signal.SIGKILL)
     try:
@@ -79,6 +80,7 @@ def test_options_override_alter_database_which_overrides_the_default(defaults_cl
         assert level("strict") == "read committed"
 
 
+@pytest.mark.long
 def test_cluster_that_was_started_with_the_flag_takes_a_restore(defaults_cluster, tmp_path):
     with defaults_cluster.connect() as connection:
         connection.execute("CREATE TABLE saved AS SELECT 7 AS n")

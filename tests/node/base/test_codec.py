@@ -286,6 +286,7 @@ def depth(value: object) -> int:
     return 1 + max(map(depth, value), default=0) if isinstance(value, tuple) else 0
 
 
+@pytest.mark.long
 @given(PLAIN_VALUES, st.data())
 def test_plain_values_round_trip_and_corruption_raises_only_malformed(value: object, data: Any) -> None:
     body = encode_plain(value)

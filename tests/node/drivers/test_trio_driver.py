@@ -66,6 +66,7 @@ async def test_earlier_deadline_wakes_driver_task(node: FakeNode) -> None:
         nursery.cancel_scope.cancel()
 
 
+@pytest.mark.long
 async def test_slow_disk_is_left_to_log_store_thread(node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
     """One write takes 2 s, which is the disk's share of 8 s. The initial credit covers 1 s of those."""
     now, inline_write_times = [100.0], []

@@ -38,6 +38,7 @@ def left_fraction(requests: list[tuple[bytes, bytes]], split_key: bytes | None) 
     return bisect_left(sorted(last for _, last in requests), split_key) / len(requests)
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", range(5))
 @pytest.mark.parametrize("shape", ["even", "skewed", "drifting"])

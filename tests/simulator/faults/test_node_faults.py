@@ -88,6 +88,7 @@ def test_nodes_that_restart_at_new_addresses_are_found(harness: ClusterHarness) 
     assert_available(harness)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", range(3))
 def test_twelve_nodes_that_all_move_find_each_other_through_one(seed: int) -> None:
     ready = ReadyCluster(12, seed)
@@ -197,6 +198,7 @@ def test_no_disk_is_corrupted_while_a_dead_node_is_a_voter() -> None:
     assert not harness.inject(disk.corrupt_disk)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("lose", [lose_by_disk_loss, lose_by_corruption])
 def test_node_with_a_lost_disk_is_replaced(harness: ClusterHarness, lose: Callable[[ClusterHarness], SimNode]) -> None:
     lost = lose(harness)

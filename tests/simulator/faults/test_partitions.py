@@ -117,6 +117,7 @@ def _swap(one: bytes, other: bytes, transaction: KvTransaction) -> Coro[None]:
     transaction.put(other, first or b"2")
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("cut", CUTS)
 def test_partition_causes_a_short_outage(cut: str) -> None:
     harness = ProbedCluster()
@@ -127,6 +128,7 @@ def test_partition_causes_a_short_outage(cut: str) -> None:
     assert seconds < OUTAGE_SECONDS_MAX, probe
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("cut", ["1 and 2", "1 to 2", "2 to 1", "2 from all", "the client and 1"])
 def test_heartbeats_alone_route_around_a_partition(cut: str) -> None:
     """TCP reports nothing behind a proxy, and on systems other than Linux."""
@@ -137,6 +139,7 @@ def test_heartbeats_alone_route_around_a_partition(cut: str) -> None:
     assert seconds < OUTAGE_SECONDS_MAX, probe
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("fault", ["pause", "cut"])
 @pytest.mark.parametrize("node", [1, 2])
 def test_commit_does_not_wait_long_for_a_silent_coordinator(fault: str, node: int) -> None:
@@ -161,6 +164,7 @@ def test_commit_does_not_wait_long_for_a_silent_coordinator(fault: str, node: in
     assert attempts[1] - attempts[0] < 5.0
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", range(4))
 def test_each_cut_of_a_flapping_link_causes_a_short_outage(seed: int) -> None:
     """A link that is up for less than a request's timeout may fail again before the retry. The outages add up."""

@@ -58,6 +58,7 @@ class RelayCluster(ClusterHarness):
         return [type(reply) for reply in self.execute(iter(Gather(sends)))]
 
 
+@pytest.mark.long
 def test_guarantees_hold_with_relays_under_faults():
     assert len(run_with_relays(1).relay_checker.relayed) > 20
 

@@ -57,6 +57,7 @@ def test_large_range_is_split_up_to_the_range_limit(monkeypatch) -> None:
     assert not counts["placement: range split by load"]
 
 
+@pytest.mark.long
 def test_hot_range_is_split_and_merged_again_when_cold(monkeypatch, calm_network) -> None:
     counts = probe_hits(monkeypatch, "registers", NEVER, min(membership.EAGER_SPLIT_LOAD))
     assert counts["placement: range split by load"]

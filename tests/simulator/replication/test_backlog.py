@@ -11,6 +11,7 @@ from argosy.ranges.placement.scheduler.load.view import LoadView
 from argosy.ranges.placement.scheduler.policy import schedule
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.usefixtures("calm_network")
 @pytest.mark.parametrize("busy_percent", [0, 90])
 def test_only_a_large_round_on_idle_nodes_is_followed_early(monkeypatch, busy_percent):

@@ -56,6 +56,7 @@ def test_only_work_without_new_timestamps_continues():
             assert (next(watch).changes[0].value, db.get("expiring"), lock.held) == (b"new", None, True)
 
 
+@pytest.mark.long
 def test_each_row_of_the_table_holds_after_a_failover_inside_the_outage():
     def read_snapshot(**options):
         with db.snapshot(**options) as new:
@@ -121,12 +122,14 @@ def test_each_row_of_the_table_holds_after_a_failover_inside_the_outage():
             assert (next(watch).changes[0].value, db.get("expiring"), lock.held) == (b"new", None, True)
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("seed", [1, *(pytest.param(each, marks=pytest.mark.long) for each in range(2, 6))])
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_scenario(name, seed):
     SCENARIOS[name](seed)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("delay", [0, 20])
 def test_every_failed_write_names_the_placement_driver(delay):
     def modify(transaction):

@@ -5,6 +5,7 @@ import pytest
 from tests.simulator.load_scenarios import SCENARIOS
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(
     "name", [pytest.param(each, marks=[pytest.mark.long] * (each == "sharded_inserts")) for each in SCENARIOS]
 )

@@ -29,6 +29,7 @@ from tests.simulator.rule_scenarios import EAST
 GIVE_UP = "recover give-up --lost 4"
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("name", SCENARIOS)
 @pytest.mark.parametrize("seed", [1, *[pytest.param(each, marks=pytest.mark.long) for each in range(2, 7)]])
 def test_scenario(name, seed):
@@ -74,6 +75,7 @@ def cli(words, status=0):
     return result.stdout if "--json" in words else result.output
 
 
+@pytest.mark.long
 def test_giving_up_names_the_data_and_resumes_collection_and_backups(site, tmp_path):
     site.db.set_placement(prefix="session/", replicas=1, require="disk=cheap")
     site.db.wait_for_placement()
@@ -131,6 +133,7 @@ def test_the_advice_repairs_a_table_whose_index_has_survived(site, tmp_path):
     cli("check --sql")
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("span", [(MIN_KEY, USER_SPACE), (SQL_SPACE, SQL_SPACE + b"\x21"), (b"\x30", MAX_KEY)])
 def test_essential_keys_are_not_given_up(site, span):
     rule = EAST.replace(spans=(span,), replicas=1, required=(("disk", "cheap"),))

@@ -135,6 +135,7 @@ SCHEMA_CHANGES = (
 )
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(("batch_rows", "isolation"), [(5, "serializable"), (50, "read committed")])
 def test_schema_changes_log_no_pinned_value_in_other_regions(regions, monkeypatch, batch_rows, isolation):
     monkeypatch.setattr(index, "BACKFILL_BATCH_ROWS", batch_rows)
@@ -251,6 +252,7 @@ def test_restore_writes_rows_only_where_the_rules_allow(regions, tmp_path, monke
     assert regions.db["eu/ada"] == b"1"
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("fault", ["read", "timeout", "change"])
 def test_wait_and_backup_fail_while_the_rules_cannot_follow(regions, tmp_path, monkeypatch, fault, without_waits):
     def fail_to_read(_):
@@ -396,6 +398,7 @@ def test_truncate_does_not_wait_on_full_disks(regions):
     assert regions.world.now - started_at < WAIT_SECONDS_MAX / 4
 
 
+@pytest.mark.long
 def test_only_rows_wait_for_a_node_that_stays_away():
     regions = Regions("us/a us/b eu/a asia/a")
     regions.order(SetSettings(ClusterSettings()))

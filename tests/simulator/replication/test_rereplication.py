@@ -2,6 +2,8 @@
 
 from typing import Any
 
+import pytest
+
 import argosy.testing
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.protocol.messages import Done
@@ -37,6 +39,7 @@ def led_groups(c: SimulatedCluster, node: int) -> list[int]:
     return [group_id for group_id, replica in c._get_node(node).store.replicas.by_group.items() if replica.leader_term]
 
 
+@pytest.mark.long
 def test_dead_node_is_replaced_despite_frequent_pd_leader_changes() -> None:
     with argosy.testing.cluster(nodes=6, seed=1) as c:
         for key in ("b", "c", "d"):

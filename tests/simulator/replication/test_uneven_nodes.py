@@ -24,6 +24,7 @@ def seeds(usual, total):
     return [pytest.param(seed, marks=[] if seed in usual else [pytest.mark.long]) for seed in range(total)]
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("seed", seeds(range(4, 8), 40))
 def test_writes_return_to_the_latency_of_the_healthy_nodes(seed):
     assert "evicted" in uneven_scenarios.sickness(seed)
@@ -36,6 +37,7 @@ def test_long_scenario(scenario, seed):
     assert uneven_scenarios.SCENARIOS[scenario](seed)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("illness", ["slow disk", "slow link"])
 def test_cluster_that_is_slow_everywhere_evicts_nobody(illness):
     run = UnevenCluster(disks=[AMPLE] * 3)
@@ -90,6 +92,7 @@ def test_nearby_reads_and_commits_avoid_a_sick_node():
     assert sum(seconds_of(nearest.get(b"%d/" % prefix)) > 0.1 for prefix in range(RANGES)) == 1
 
 
+@pytest.mark.long
 def test_new_nodes_make_room_in_a_full_cluster(calm_network):
     run = UnevenCluster(disks=[AMPLE] * 3)
     run.load(6, rate=10, value=bytes(20_000))
@@ -113,6 +116,7 @@ def test_new_nodes_make_room_in_a_full_cluster(calm_network):
     assert type(reply) is Refused and "no room" in reply.reason
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(("bandwidth", "rate"), [(500_000, 0), (0, 256 << 10)])
 def test_rebuild_gives_way_to_writes(bandwidth, rate):
     run = UnevenCluster(disks=[AMPLE] * 4, link_model=CALM, split_bytes=1 << 30)

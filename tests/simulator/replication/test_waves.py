@@ -184,15 +184,18 @@ SCENARIOS = {
 }
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_scenario(name):
     SCENARIOS[name](0)
 
 
+@pytest.mark.long
 def test_few_clients_never_wait_for_a_wave():
     assert Load(writers=4).watch(0.2) == Load(writers=4, has_waves=False).watch(0.2)
 
 
+@pytest.mark.long
 def test_last_client_of_a_slow_node_is_not_delayed():
     load = slow_cluster(0.001)
     assert load.nodes[3].store._waves.meter.gather_seconds

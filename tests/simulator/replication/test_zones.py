@@ -25,6 +25,7 @@ STEADY_LAN = LinkModel("steady", (0.0003, 0.0003), 0.0, 0.0, 0.0, 1.0)
 REGION_SECONDS = 0.05
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(
     "name",
     [

@@ -236,6 +236,7 @@ def run_with_slow_surveys(seed):
         simulation.Simulation(seed, ("bank", "sets", "lists")[seed % 3]).run()
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.long) for each in range(1, 6))])
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(6))
 def test_summaries_stay_safe_under_faults(seed):
     run_with_slow_surveys(seed)

@@ -212,7 +212,8 @@ def test_digest_majority_is_needed_in_both_halves_of_a_joint_configuration():
     assert compare_digests(joint, {a: (1,), b: (1,)}) == CompareReplicasResponse((), (), (3, 4, 5))
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.long) for each in range(1, 4))])
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(4))
 def test_frequent_corruption_among_splits_merges_and_crashes_loses_nothing(seed):
     run = Simulation(seed, "bank", seconds=30.0, nodes=4)
     weights = {"rotten disk": 10, "split": 3, "merge": 3, "move replica": 1, "crash": 1}

@@ -147,6 +147,7 @@ def _never(seconds: float, callback: Any) -> None:
     raise AssertionError("nothing is written here")
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("seed", [1, 2])
 def test_hung_disk_loses_its_leaders_and_fails_the_health_checks(seed: int, calm_network: None) -> None:
     def is_healthy(readiness):

@@ -9,6 +9,7 @@ from argosy.runtime.memory.timestamp_caches import shrink_caches
 from argosy.testing.runner import simulation
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(("seed", "workload"), [(1, "lists"), (2, "crowd")])
 def test_histories_stay_correct(seed, workload, monkeypatch):
     settings, evict, evicted = simulation._random_settings, RangeLeaderState.evict_older_reads, []

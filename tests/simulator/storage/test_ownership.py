@@ -128,6 +128,7 @@ def move_table(seed):
 SCENARIOS = {"loads": lambda seed: Simulation(seed, LoadWorkload).run(), "moved-tables": move_table}
 
 
+@pytest.mark.sampled(every=2, first=1)
 @pytest.mark.extended
 @pytest.mark.parametrize("scenario", SCENARIOS)
 @pytest.mark.parametrize("seed", [1, *(pytest.param(each, marks=pytest.mark.long) for each in range(2, 6))])

@@ -26,6 +26,7 @@ TORN_WRITES = 6
 LOG_MISMATCH = "the log store of node|the recovered log of group"
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("seed", "workload"), [(1, "lists"), (2, "registers"), (SEED, WORKLOAD)])
 def test_real_files_agree_with_the_simulated_disk(seed, workload, record_totals):
     simulation = Simulation(seed, workload, SECONDS, files=True)
@@ -63,12 +64,14 @@ def short_run():
     return with_crashes(Simulation(SEED, WORKLOAD, 4.0, nodes=3, faults=(), files=True))
 
 
+@pytest.mark.long
 def test_history_does_not_depend_on_real_io_timing():
     totals = [short_run().run().totals() for _ in range(2)]
     assert totals[0] == totals[1]
     assert totals[0]["starts"] > 3
 
 
+@pytest.mark.long
 def test_log_store_that_loses_an_entry_is_detected(monkeypatch):
     recover = LogStore.recover
 
@@ -81,6 +84,7 @@ def test_log_store_that_loses_an_entry_is_detected(monkeypatch):
         short_run().run()
 
 
+@pytest.mark.long
 def test_log_store_that_compacts_too_much_is_detected(monkeypatch):
     header = GroupLog.header
 
@@ -154,16 +158,19 @@ def torn(seed=SEED):
     return simulation
 
 
+@pytest.mark.long
 def test_torn_write_is_discarded():
     assert torn().run().totals()["torn"] == TORN_WRITES
 
 
+@pytest.mark.long
 def test_log_store_that_accepts_a_torn_write_is_detected(monkeypatch):
     monkeypatch.setattr(wal, "crc32", lambda _: 0)
     with pytest.raises(Violation, match=f"{LOG_MISMATCH}|was reported corrupt"):
         torn().run()
 
 
+@pytest.mark.long
 def test_flipped_bit_is_detected_at_the_next_start():
     simulation = short_run()
     outcomes = []

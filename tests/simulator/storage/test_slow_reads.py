@@ -117,6 +117,7 @@ def test_cached_reads_pass_when_too_many_requests_wait(monkeypatch):
     assert list(harness.execute(together(cached_reads(harness), *gets)))[1:] == KEYS[:7]
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("prefix", [b"absent", b"key"], ids=["cached", "evicted"])
 def test_burst_of_large_reads_is_probed_over_many_steps(monkeypatch, prefix):
     harness = cold_cluster(1)
@@ -184,6 +185,7 @@ def test_local_reads_share_the_budget_for_probes(monkeypatch):
     assert len(probes) == 1
 
 
+@pytest.mark.long
 def test_ranges_are_served_while_all_nodes_are_warming():
     harness = ClusterHarness()
     for node in harness.cluster.nodes:

@@ -18,7 +18,7 @@ from argosy.sql.storage.descriptor_encoding import decode_descriptor, encode_des
 from argosy.sql.storage.descriptors import Column, Sequence, View
 
 
-@pytest.mark.extended
+@pytest.mark.long
 def test_a_type_in_one_module_works_in_both_dialects(tmp_path):
     # A type is registered before the engine is imported, so it needs a process of its own.
     command = [sys.executable, "-m", "tests.sql.base.macaddr", tmp_path / "node"]

@@ -98,6 +98,7 @@ async def test_a_cancelled_statement_fails_its_transaction_and_a_cancelled_block
         assert await rows_of(connection) == []
 
 
+@pytest.mark.sampled(every=2)
 @on_each_loop
 async def test_a_remote_connection_shares_its_transaction_with_another_client(tmp_path):
     address = f"127.0.0.1:{free_ports(1)[0]}"

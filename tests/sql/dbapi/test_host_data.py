@@ -57,6 +57,7 @@ def test_index_without_a_record_refuses_only_disputed_texts(build, definition):
         connection.execute(each)
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     ("key", "value"),
     [

@@ -35,6 +35,7 @@ def test_later_writes_and_their_rollback_change_no_row(connection, isolation):
         connection.rollback()
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("spills", [False, True])
 @pytest.mark.parametrize("table", ["t", "created"])
 def test_rollback_to_a_savepoint_changes_no_row(connection, monkeypatch, table, spills):

@@ -211,7 +211,7 @@ def test_data_directory_keeps_only_committed_rows(tmp_path):
     assert caught.value.sqlstate == "08001"
 
 
-@pytest.mark.extended
+@pytest.mark.long
 def test_unclosed_connection_is_closed_automatically(tmp_path):
     path = tmp_path / "node"
     dbapi.connect(path)

@@ -130,6 +130,7 @@ def test_invalid_options_create_nothing(tmp_path, database):
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.sampled(every=2)
 @with_each_fork
 def test_inherited_connection_reconnects_without_its_transaction_and_rows(tmp_path, fork):
     code = """
@@ -159,6 +160,7 @@ def test_inherited_connection_reconnects_without_its_transaction_and_rows(tmp_pa
     run_forking(tmp_path, code, fork)
 
 
+@pytest.mark.sampled(every=2)
 @with_each_fork
 def test_fork_while_another_thread_uses_the_connection(tmp_path, fork):
     code = """
@@ -174,6 +176,7 @@ def test_fork_while_another_thread_uses_the_connection(tmp_path, fork):
     run_forking(tmp_path, code, fork)
 
 
+@pytest.mark.sampled(every=2)
 @with_each_fork
 def test_private_directory_stays_with_the_parent(tmp_path, fork):
     code = """

@@ -120,6 +120,7 @@ def check_term(run, term: Term) -> None:
     assert run(f"SELECT {text} FROM t EXCEPT SELECT n FROM results") == []
 
 
+@pytest.mark.long
 def test_random_expressions_match_decimal(run, example_settings):
     run("CREATE TABLE t (id INTEGER PRIMARY KEY, cents INTEGER, price NUMERIC(20, 2), result NUMERIC)")
     run("CREATE TABLE results (id INTEGER PRIMARY KEY, n NUMERIC, r REAL)")

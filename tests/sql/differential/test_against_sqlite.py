@@ -29,7 +29,8 @@ from tests.sql.support.sync_session import open_session
 EXAMPLES = 50
 
 
-@pytest.mark.parametrize("batch_size", [None, pytest.param(2, marks=pytest.mark.long)], indirect=True)
+@pytest.mark.long
+@pytest.mark.parametrize("batch_size", [None, 2], indirect=True)
 def test_random_statements_match_sqlite(run, batch_size, example_settings):
     @example_settings(EXAMPLES)
     @given(st.randoms(use_true_random=False))
@@ -60,6 +61,7 @@ def test_operator_precedence_matches_sqlite(run, example_settings, kind):
     check()
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("batch_size", [1, 2, 3, 7], indirect=True)
 def test_operators_keep_their_state_across_batches(run, batch_size):
     rng = Random(batch_size)

@@ -23,6 +23,7 @@ def fill(pair, generator):
     pair.execute("CREATE INDEX by_a ON u (a)")
 
 
+@pytest.mark.sampled(every=3, first=1)
 @pytest.mark.skipif(not MODERN_SQLITE, reason="this SQLite has no RIGHT or FULL JOIN")
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("batch_size", [None, 2], indirect=True)
@@ -44,6 +45,7 @@ def test_random_queries_match_sqlite(run, kind, batch_size, monkeypatch, request
                     raise
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("batch_size", [2], indirect=True)
 def test_other_queries_match_sqlite_when_they_spill(run, batch_size):
     for seed in range(8):

@@ -44,6 +44,7 @@ def random_write(rng):
     )
 
 
+@pytest.mark.sampled(every=12)
 @pytest.mark.parametrize("seed", range(6))
 @pytest.mark.parametrize("batch_size", [None, 2], indirect=True)
 def test_writes_have_the_same_effects_as_in_sqlite(run, seed, batch_size):

@@ -2,6 +2,7 @@
 
 import re
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -18,6 +19,7 @@ EXTRA_TOKENS = TOKEN.findall(
 )
 
 
+@pytest.mark.long
 def test_mutated_statements_succeed_or_raise_sql_error(run, example_settings):
     @example_settings(EXAMPLES)
     @given(st.randoms(use_true_random=False))

@@ -151,15 +151,15 @@ def run_history(node, seed, variant_class, expected=None, isolation=None):
     return outcomes
 
 
-@pytest.mark.parametrize(
-    "seed", [pytest.param(each, marks=[pytest.mark.long] * (each >= SEEDS)) for each in range(LONG_SEEDS)]
-)
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(LONG_SEEDS))
 def test_no_result_changes(node, seed):
     expected = run_history(node, seed, Unchanged)
     for variant_class in (IdleTriggers, ReadingTriggers, MoreIndexes, Rewrites, ShardedKeys, SingleRows, Spilling):
         run_history(node, seed, variant_class, expected)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("isolation", sorted(set(ISOLATION_LEVELS)))
 @pytest.mark.parametrize(
     "seed", [pytest.param(each, marks=[pytest.mark.long] * (each >= SEEDS)) for each in range(LONG_SEEDS // 4)]
@@ -170,10 +170,9 @@ def test_no_result_changes_with_tiny_limits_and_fewer_shortcuts(node, seed, isol
         run_history(node, seed, Unchanged, expected, isolation)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("isolation", sorted(set(ISOLATION_LEVELS)))
-@pytest.mark.parametrize(
-    "seed", [pytest.param(each, marks=[pytest.mark.long] * (each >= SEEDS)) for each in range(LONG_SEEDS // 4)]
-)
+@pytest.mark.parametrize("seed", range(LONG_SEEDS // 4))
 def test_no_result_changes_with_unpublished_indexes(node, seed, isolation):
     expected = run_history(node, seed, Unchanged, isolation=isolation)
     for variant_class in (BufferedIndexes, SpilledIndexes):

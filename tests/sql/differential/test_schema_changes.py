@@ -39,6 +39,7 @@ def outcome(execute, statement):
     return "ok"
 
 
+@pytest.mark.sampled(every=4, first=1)
 @pytest.mark.skipif(sqlite3.sqlite_version_info < (3, 35), reason="DROP COLUMN needs SQLite 3.35")
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize("batch_size", [None, 3], indirect=True)

@@ -31,6 +31,7 @@ SOURCES = [
 ]
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("batch_size", [None, 2], indirect=True)
 def test_a_union_has_the_rows_of_its_sources(run, batch_size):
     run("CREATE TABLE t (id INTEGER PRIMARY KEY, a INTEGER, u INTEGER, s TEXT)")

@@ -17,6 +17,7 @@ def test_logic_script_passes(run, file, batch_size):
     run_script(file.read_text(), run, SqlError)
 
 
+@pytest.mark.sampled(every=9)
 @pytest.mark.parametrize(
     "distortion",
     [

@@ -32,6 +32,7 @@ def outcome(run, text):
     return sorted(rows) if "RETURNING" in text else rows
 
 
+@pytest.mark.sampled(every=8)
 @pytest.mark.parametrize("batch_size", [None, pytest.param(2, marks=pytest.mark.long)], indirect=True)
 @pytest.mark.parametrize("name", DISTORTIONS)
 def test_plan_never_changes_a_result(run, name, batch_size, monkeypatch, request):

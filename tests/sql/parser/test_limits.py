@@ -61,6 +61,7 @@ def test_long_chains_are_accepted_and_deep_trees_rejected():
     assert parse_error("SELECT " + "+".join(["1"] * 1_002)).state == "54001"
 
 
+@pytest.mark.long
 def test_case_and_coalesce_may_be_long(run):
     whens = " ".join(f"WHEN {number} THEN 'v{number}'" for number in range(3_000))
     text = (

@@ -45,6 +45,7 @@ ABSENT = {
 }  # fmt: skip
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
 def test_results_are_those_of_postgresql(pg, section):
     pg.check_script(section)

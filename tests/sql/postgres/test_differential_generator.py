@@ -17,6 +17,7 @@ def test_a_seed_always_gives_the_same_statements():
     assert first == second and not any("${" in each.text for each in first)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("batch_size", [None, 2], indirect=True)
 def test_the_statements_are_valid(pg, batch_size):
     states = []

@@ -25,6 +25,7 @@ def schema(pg):
     pg(SCHEMA)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
 def test_enum_statements_give_the_recorded_results(pg, section):
     pg.check_script(section)

@@ -7,6 +7,7 @@ import pytest
 SECTIONS = Path(__file__).with_name("evaluation.txt").read_text().split("\n== ")[1:]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
 def test_expressions_are_evaluated_in_the_recorded_order_and_number(pg, section):
     pg.check_script(section)

@@ -24,6 +24,7 @@ def columns(count):
     return ", ".join(f"c{each} {'TEXT' if each % 2 else 'INTEGER'}" for each in range(count))
 
 
+@pytest.mark.sampled(every=2)
 def test_widest_table_and_result(sql):
     sql(f"CREATE TABLE wide ({columns(1600)})")
     sql("INSERT INTO wide (c0, c1599) VALUES (1, 'a')")
@@ -60,6 +61,7 @@ def test_chain_of_thousand_operators(sql):
         sql(f"SELECT {chain} + 1 FROM t")
 
 
+@pytest.mark.sampled(every=2)
 def test_long_chain_can_be_stored_and_grouped(sql, pg):
     chain = "n" + " + 1" * 150
     sql(f"CREATE UNIQUE INDEX i ON t (({chain}))")

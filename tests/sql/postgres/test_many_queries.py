@@ -12,6 +12,7 @@ def sql(request):
     return request.getfixturevalue(request.param)
 
 
+@pytest.mark.sampled(every=2)
 def test_long_chains_of_set_operations(sql):
     numbers = [f"SELECT {each}" for each in range(COUNT)]
     assert len(sql(" UNION ".join(numbers))) == COUNT
@@ -19,6 +20,7 @@ def test_long_chains_of_set_operations(sql):
     assert sql(" INTERSECT ".join(["SELECT 7"] * COUNT)) == [(7,)]
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("condition", ["EXISTS (SELECT 1 WHERE k <> {})", "k NOT IN (SELECT {})"])
 def test_many_subqueries_in_one_clause(sql, condition):
     conditions = " AND ".join(map(condition.format, range(COUNT)))

@@ -21,6 +21,7 @@ def nested(form):
     return lambda levels: "SELECT " + reduce(lambda inner, _: form.format(inner), range(levels), "p") + " FROM s0"
 
 
+@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize(
     ("text", "levels", "expected"),
     [

@@ -25,6 +25,7 @@ CREATE VIEW v AS SELECT s FROM t ORDER BY s LIMIT 1;
 """
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.extended
 @pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
 def test_schema_changes_give_the_recorded_results(pg, section):

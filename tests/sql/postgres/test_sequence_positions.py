@@ -22,6 +22,7 @@ def drawing(request, pg, at_version):
         client("ROLLBACK")
 
 
+@pytest.mark.sampled(every=8)
 @pytest.mark.parametrize("change", ["ALTER SEQUENCE s RESTART 1000", "DROP SEQUENCE s"])
 @pytest.mark.parametrize("call", ["nextval('s')", "setval('s', 5)"])
 def test_a_deleted_counter_does_not_start_again(pg, drawing, change, call):

@@ -47,6 +47,7 @@ def summaries(monkeypatch):
     return calls
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("is_on_disk", [False, True])
 def test_sample_is_unbiased_with_uneven_keys_old_versions_and_deleted_rows(tmp_path, monkeypatch, is_on_disk):
     def check(run):

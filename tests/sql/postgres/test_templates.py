@@ -41,6 +41,7 @@ def test_a_known_shape_is_not_parsed(pg, monkeypatch):
         assert pg(f"SELECT s FROM t WHERE id = {number}") == [(f"n{number}",)]
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.extended
 @pytest.mark.parametrize("kind", ["smallint", "numeric(4, 1)", "real", "varchar(3)", "char(3)", "date", "timestamptz"])
 def test_a_template_gives_the_answers_of_the_text(pg, kind):

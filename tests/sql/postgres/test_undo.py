@@ -19,6 +19,7 @@ def node():
         yield node
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("generator", ["sessions", "histories"])
 def test_forced_restarts_change_nothing(node, generator):
     counts = Counter()
@@ -26,6 +27,7 @@ def test_forced_restarts_change_nothing(node, generator):
     assert counts["restarts"] > counts["statements"] > 0
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "lost", [each for each in Effect if each.name in ("WRITES", "MODES", "NOTICES", "DRAWN_VALUES", "SESSION")]
 )

@@ -81,6 +81,7 @@ def plain(pg, text):
         return other.text(text)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.extended
 @pytest.mark.parametrize("is_local", [True, False])
 def test_repeated_scans_follow_writes_and_schema_changes(pg, monkeypatch, is_local):

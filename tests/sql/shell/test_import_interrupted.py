@@ -32,6 +32,7 @@ def test_import_is_rejected_inside_a_transaction(shell, load):
     assert "COMMIT or ROLLBACK first" in load("f.csv", "k\n1\n", "t")
 
 
+@pytest.mark.long
 def test_oversized_field_and_unclosed_quote_are_rejected(shell, load):
     shell.rows("CREATE TABLE t (k INTEGER PRIMARY KEY, v TEXT)")
     stderr = load("f.csv", f"k,v\n1,{'x' * (33 << 20)}\n2,b\n", "t")

@@ -83,6 +83,7 @@ def outcomes(shell):
     shell.session.session_state.last_row_id = 0
 
 
+@pytest.mark.long
 def test_shared_plan_gives_the_rows_and_errors_of_a_plan_of_its_own(shell, monkeypatch):
     fast = list(outcomes(shell))
     monkeypatch.setattr("argosy.sql.session.literal_insert._is_literal_insert", lambda _: False)

@@ -78,6 +78,7 @@ def test_writer_that_missed_a_new_constraint_does_not_commit(table):
     assert expect_error(table, "COMMIT").state == "40001"
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     "query",
     [

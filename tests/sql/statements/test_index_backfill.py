@@ -250,6 +250,7 @@ def test_backfill_fails_if_the_index_is_dropped_concurrently(table):
     assert table.verify_indexes("t") == {}
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("unique", ["", "UNIQUE "])
 def test_concurrent_writers_and_builders_leave_a_consistent_index(table, seed, unique):

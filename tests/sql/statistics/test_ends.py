@@ -11,6 +11,7 @@ ROWS = 70_000
 RNG = Random(1)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("key", "integers"),
     [

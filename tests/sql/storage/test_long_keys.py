@@ -8,6 +8,7 @@ from argosy.sql.storage.long_keys import HEAD_SIZE
 from tests.sql.support.sync_session import expect_error
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("batch_size", [None, 3], indirect=True)
 @pytest.mark.parametrize("unique", ["", "UNIQUE"])
 def test_long_values_are_found_and_ordered(run, batch_size, unique):

@@ -280,6 +280,7 @@ def test_node_without_current_rules_refuses(cluster):
     assert type(ask(cluster, 3, "reader")) is Denied
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", [0, 1, 2, 33])
 def test_admins_that_remove_each_other_under_faults_leave_one(seed):

@@ -283,6 +283,7 @@ def test_lost_locks_break_nothing(group, size):
     assert not all_violations([group], size, RULES)
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.extended
 @pytest.mark.parametrize(
     ("rule", "expected"),
@@ -327,6 +328,7 @@ def test_keys_without_room_must_be_validated():
     assert found == {"lost update", "two holders committed", "duplicate number", "orphan"}
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.extended
 @pytest.mark.parametrize("omitted", [None, "pages list their keys", "no table lock without room", "barriers give way"])
 def test_transactions_without_a_common_key_both_commit(omitted):

@@ -125,6 +125,7 @@ TAKER, WRITER, SHORT_WRITER = Txn(), Txn(((0, 1, 2),)), Txn(((0,),))
 RESTARTING = Txn(((0,), (1,))), Txn(((1,), (0,)))
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("rule", "txns", "move_count", "violation"),
     [

@@ -118,6 +118,7 @@ async def test_reader_does_not_queue(cluster, load, _):
     await load.run(24, 4, read)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("ending", ["raises", "is cancelled", "writes nothing", "stalls"])
 def test_holder_that_does_not_commit_delays_the_others_only_briefly(ending):
     async def main(cluster):
@@ -186,6 +187,7 @@ async def test_full_node_falls_back_to_backoff(cluster, load, monkeypatch):
     assert await cluster.database.get("n") == b"32"
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("seed", range(2))
 def test_blind_writers_abort_as_soon_as_one_prewrite_has_lost(seed, monkeypatch):
     durations = []

@@ -125,6 +125,7 @@ def events_until_now(run, store, watch):
     return events
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.extended
 @pytest.mark.parametrize(("seed", "split_keys"), [(0, (b"", b"c", b"m")), (1, (b"", b"c", b"m")), (2, ())])
 def test_random_requests(run, store, seed, monkeypatch):

@@ -99,6 +99,7 @@ def change_at_random(rng, machine, ts, intents):
         machine.restore(machine.encode_state())
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", range(6))
 def test_blocks_agree_with_scans_that_skip_nothing(seed):

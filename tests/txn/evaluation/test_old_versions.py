@@ -115,6 +115,7 @@ def test_first_scan_verifies_no_segment_that_it_passes_over(machine, reverse):
         assert not verified.containing(encode_key(key(number)) + read.version_suffix(1_000))
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("name", ["scan", "reverse scan", "pushdown", "count"])
 def test_index_entries_that_move_among_tombstones_stay_cheap_to_read(machine, name):
     rng = Random(0)
@@ -133,6 +134,7 @@ def test_index_entries_that_move_among_tombstones_stay_cheap_to_read(machine, na
         assert rows_visited(machine, action, 300) < 250, other
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 def test_reads_agree_with_a_model(machine, monkeypatch, seed):

@@ -32,6 +32,7 @@ def write_at_random(rng, mvcc, ts):
             mvcc.put_version(encode_key(chosen), ts, TXN, value)
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", range(12))
 def test_scans_and_refreshes_agree_with_those_that_skip_nothing(monkeypatch, seed):
@@ -81,6 +82,7 @@ def test_count_of_large_values_is_bounded_by_their_bytes_and_remembered(monkeypa
     assert [count_whole_spans(machine, FIRST, LAST, ts) for ts in (3, 5, 6)] == [(24, 2), (23, 2), (23, 1)]
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("seed", range(6))
 def test_counts_agree_with_scans_that_skip_nothing(monkeypatch, seed):
     monkeypatch.setattr(read, "UNCHANGED_KEYS_MIN", 2)

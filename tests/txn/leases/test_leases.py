@@ -134,6 +134,7 @@ def test_a_renewal_after_a_checkpoint_holds_under_the_next_leader(cluster, db):
     assert "a" in db
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", [1, 2])
 @pytest.mark.parametrize("scenario", deadline_scenarios.SCENARIOS)
@@ -215,7 +216,7 @@ def test_an_expired_lease_fails_the_commit_and_nothing_is_written(db):
     assert list(db.scan()) == internal_rows(db) == []
 
 
-@pytest.mark.extended
+@pytest.mark.long
 def test_keys_with_a_ttl_share_leases_and_expire_on_time(cluster, db):
     for number in range(50):
         db.put(f"k{number}", "", ttl=100)

@@ -73,6 +73,7 @@ def requests_and_entries(cluster, act):
     return leader.machine.request_count - requests, leader.raft.log.last_index - entries
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.extended
 @pytest.mark.parametrize("commit", ["one phase", "two phases", "large", "large, earlier", "large, earlier, split"])
 @pytest.mark.parametrize("count", [3, 40])
@@ -229,6 +230,7 @@ def export_as_earlier_release(db, after, read_ts):
         request = request.replace(start=page.resume_key, start_ts=page.resume_ts)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.extended
 @pytest.mark.parametrize("small", [None, "SCAN_ROWS_MAX", "CONCURRENT_HISTORIES", "SCAN_BYTES_MAX"])
 def test_the_backup_of_an_earlier_release_has_a_row_for_each_expiring_version(cluster, db, monkeypatch, small):
@@ -317,6 +319,7 @@ def stored_kinds(cluster):
     return {row[0] for _, suffix, row in machine.mvcc.view.scan(*machine.span()) if suffix[0] == VERSION_KIND}
 
 
+@pytest.mark.long
 def test_an_upgraded_cluster_converts_its_keys(calm_network, monkeypatch):
     for module in simulation, sim_cluster, wiring:
         monkeypatch.setattr(module, "CLUSTER_VERSIONS", VersionRange(1, LEASE_NAMES_VERSION - 1))

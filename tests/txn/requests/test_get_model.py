@@ -19,6 +19,7 @@ SCENARIOS = {
 }
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_every_history_is_strictly_serializable(name):
     anomaly, complete = explore(SCENARIOS[name])

@@ -140,6 +140,7 @@ def test_an_endless_match_of_argosy_s_dialect_ends_with_its_statement_or_its_pro
         os.kill(child, 0)
 
 
+@pytest.mark.long
 def test_the_endless_matches_of_one_user_leave_a_process_for_another():
     core = Core()
 
@@ -170,7 +171,7 @@ for each in pkgutil.walk_packages(argosy.sql.__path__, "argosy.sql."):
 """
 
 
-@pytest.mark.extended
+@pytest.mark.long
 def test_no_late_import_can_pause_and_so_show_others_half_of_a_module():
     subprocess.run([sys.executable, "-c", IMPORT_ALL], check=True)
 

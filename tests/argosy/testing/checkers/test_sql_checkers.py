@@ -204,6 +204,7 @@ def test_duplicate_value_is_allowed_during_a_unique_index_backfill(run, monkeypa
     assert keyspace_error(run) == ""
 
 
+@pytest.mark.long
 def test_simulation_backfills_in_small_batches_and_restores_the_batch_size(monkeypatch):
     default_rows, sizes = indexes.BACKFILL_BATCH_ROWS, set()
     read_batch = indexes._read_batch
@@ -219,6 +220,7 @@ def test_simulation_backfills_in_small_batches_and_restores_the_batch_size(monke
     assert default_rows == indexes.BACKFILL_BATCH_ROWS
 
 
+@pytest.mark.long
 def test_transfer_does_not_time_out_while_purging_dropped_data(monkeypatch):
     monkeypatch.setattr(ddl, "PURGE_BATCH_ROWS", 1)
     monkeypatch.setattr(ddl, "CLEAR_SPAN_VERSION", VERSION_MAX)

@@ -44,6 +44,7 @@ def test_omitting_faults_does_not_change_the_others() -> None:
     assert Simulation(3, faults=()).nemesis.faults == []
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.parametrize("name", sorted(FAULT_INJECTORS))
 def test_guarantees_hold_under_one_repeated_fault(name: str) -> None:
     simulation = Simulation(5, "lists", seconds=6.0, nodes=4)
@@ -52,6 +53,7 @@ def test_guarantees_hold_under_one_repeated_fault(name: str) -> None:
     assert simulation.nemesis.counts[name]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", range(3))
 def test_raft_is_safe_under_unbounded_clock_drift(seed: int) -> None:
     simulation = Simulation(seed, "registers", seconds=10.0, wild_clocks=True)

@@ -6,6 +6,7 @@ from argosy.bench.results.errors import BenchFailed
 from argosy.bench.scenarios.local.tpch import scenario
 
 
+@pytest.mark.long
 def test_all_queries_match_sqlite(monkeypatch, tmp_path):
     monkeypatch.setenv("ARGOSY_BENCH_DIR", str(tmp_path))
     monkeypatch.setattr(scenario, "SETTLE_SECONDS", 0)

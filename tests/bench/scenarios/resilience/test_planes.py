@@ -12,6 +12,7 @@ def test_longest_pause_includes_both_ends_of_the_phase():
     assert outages.longest_pause([], 4, 9) == 5
 
 
+@pytest.mark.long
 def test_node_counts_only_the_requests_for_the_placement_driver():
     def requests(database):
         for _ in range(30):

@@ -100,6 +100,7 @@ def test_intact_file_opens_repeatedly(store_path: Path) -> None:
     read(store_path)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.extended
 @pytest.mark.parametrize("size", [1, PAGE, 2 * PAGE, 3 * PAGE + 100])
 def test_truncated_file_is_rejected(store_path: Path, size: int) -> None:
@@ -130,6 +131,7 @@ def test_non_lmdb_file_is_rejected(store_path: Path) -> None:
     assert_rejected(store_path, "not an LMDB file")
 
 
+@pytest.mark.sampled(every=2)
 def test_file_from_another_data_directory_is_rejected(store_path: Path, tmp_path: Path) -> None:
     (tmp_path / "other").mkdir()
     other = tmp_path / "other" / store_path.name
@@ -171,8 +173,8 @@ def test_bit_flip_in_replica_state_is_detected_at_startup(tmp_path: Path) -> Non
     assert file.read_bytes() == stored
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.long) for each in (1, 2))])
+@pytest.mark.long
+@pytest.mark.parametrize("seed", [0, 1, 2])
 def test_randomly_damaged_log_is_read_intact_or_rejected(tmp_path: Path, seed: int) -> None:
     """Each read runs in a child process, because a bad page may crash LMDB."""
     rng = random.Random(seed)

@@ -76,6 +76,7 @@ def test_truncated_format_3_file_is_reported_and_unchanged(format_3: Path):
     assert file.read_bytes() == before
 
 
+@pytest.mark.long
 def test_directory_opens_under_an_address_space_limit(tmp_path: Path):
     with argosy.open(tmp_path / "old") as db:  # Its meta pages record the full map size.
         db["other"] = "value"
@@ -95,7 +96,7 @@ with argosy.open(sys.argv[1]) as db:
 """
 
 
-@pytest.mark.extended
+@pytest.mark.long
 def test_full_map_reports_the_limit_and_loses_nothing(tmp_path: Path):
     result = run(FILL, tmp_path, limit_mib=1024)
     assert "outgrown its memory map under `ulimit -v 1048576`" in result.stderr

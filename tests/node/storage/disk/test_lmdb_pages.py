@@ -23,6 +23,7 @@ def check_quick_and_full(directory: Path) -> None:
     check_pages(directory / "data.mdb", check_leaves=True)
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", range(12))
 def test_every_commit_of_a_random_history_is_accepted(tmp_path: Path, seed: int) -> None:
@@ -43,7 +44,7 @@ def test_an_overflow_run_that_is_longer_than_its_value_is_accepted(tmp_path: Pat
     check_quick_and_full(tmp_path)
 
 
-@pytest.mark.extended
+@pytest.mark.long
 def test_small_commits_after_a_large_delete_are_accepted(tmp_path: Path) -> None:
     """The free list spans overflow pages, and LMDB shortens its records in place."""
     rng, keys = random.Random(1), [b"big%d" % number for number in range(18)]

@@ -25,6 +25,7 @@ def recover_logs(path: Path) -> dict[int, RecoveredLog]:
     return harness.logs
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", range(4))
 def test_kill_at_any_moment_loses_no_acknowledged_record(tmp_path: Path, seed: int) -> None:
     rng = random.Random(seed)

@@ -90,6 +90,7 @@ def test_intact_segments_without_long_keys_are_confirmed(path):
         assert verifier.confirm(last.start) is None
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("number", [1_000, 4_000, 6_200, 7_200])
 def test_nothing_is_confirmed_that_the_full_check_rejects(path, number):
     if number > 7_000:
@@ -129,6 +130,7 @@ def test_first_pass_verifies_everything_although_a_process_is_killed(state):
     assert list(state._read_ahead.huge_rows) == [b"huge\3"]
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("damage", [corruption.flip_value, corruption.zero_page])
 def test_first_pass_stops_the_node_at_damage(state, path, damage):
     damage(path, prefix(4_000))
@@ -137,6 +139,7 @@ def test_first_pass_stops_the_node_at_damage(state, path, damage):
     assert state._verified.containing(prefix(4_000)) is None
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.extended
 @pytest.mark.parametrize("event", ["nothing", "unfinished pass", "crash", "later crash", "damage", "copy", "boot"])
 def test_store_stays_verified_only_across_a_clean_stop(path, tmp_path, monkeypatch, event):
@@ -160,6 +163,7 @@ def test_store_stays_verified_only_across_a_clean_stop(path, tmp_path, monkeypat
     assert is_warming == (event != "nothing")
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("is_scrubbed", [False, True])
 def test_restarts_do_not_put_off_the_verification_for_ever(path, monkeypatch, is_scrubbed):
     monkeypatch.setattr(store, "FIRST_PASS_BYTES_MIN", 0)

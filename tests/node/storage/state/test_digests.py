@@ -16,6 +16,7 @@ def key(number: int) -> bytes:
     return b"k%04d" % number
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", range(4))
 def test_digests_follow_any_history_of_writes(tmp_path, monkeypatch, seed):

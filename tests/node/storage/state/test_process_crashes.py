@@ -87,6 +87,7 @@ def test_repeated_writer_crashes_stop_the_node(state: StateStore, monkeypatch: p
     assert state.pump() == []
 
 
+@pytest.mark.long
 def test_crashes_of_idle_writers_do_not_count_toward_the_limit(state: StateStore) -> None:
     apply_entry(state, 1)
     state.wait_flushed()

@@ -233,6 +233,7 @@ def test_read_transaction_is_released_at_each_commit(state: StateStore) -> None:
 # -- snapshots ---------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("large", [False, True])
 def test_snapshot_holds_durable_rows_and_restores_into_another_store(
     state: StateStore, reported: list[Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, large: bool

@@ -133,6 +133,7 @@ def test_thinning_keeps_the_period_before_a_step(monkeypatch):
     assert max(each.end_ms for each in rows.values()) == 60
 
 
+@pytest.mark.sampled(every=12)
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.long) for each in (1, 2, 3))])
 @pytest.mark.parametrize("nodes", [1, 3])
@@ -252,6 +253,7 @@ def value_at(cluster, at):
         return past.get("key")
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.extended
 @pytest.mark.parametrize("event", ["restart", "election"])
 def test_a_step_back_of_an_idle_cluster_outlasts_its_leader(event):
@@ -269,6 +271,7 @@ def test_a_step_back_of_an_idle_cluster_outlasts_its_leader(event):
         assert value_at(cluster, datetime.fromtimestamp(cluster.now - 16, UTC)) is None
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(("nodes", "idle_seconds"), [(1, 0.01), (3, 12)])
 def test_times_of_day_after_a_step_back_of_unknown_size_are_refused(nodes, idle_seconds):
     with idle_cluster(nodes) as (cluster, machines):
@@ -285,6 +288,7 @@ def test_times_of_day_after_a_step_back_of_unknown_size_are_refused(nodes, idle_
         assert value_at(cluster, timedelta(seconds=1)) is None
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("correction", ["before a restart", "after a restart", "by an election"])
 def test_an_age_has_no_later_writes_after_a_step_back_is_corrected(correction):
     with idle_cluster(3 if correction == "by an election" else 1) as (cluster, machines):
@@ -325,6 +329,7 @@ def test_a_new_leader_allows_for_a_step_back_that_it_measured_as_a_follower():
         assert value_at(cluster, datetime.fromtimestamp(cluster.now - 16, UTC)) is None
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.extended
 @pytest.mark.parametrize("followers_restart", [False, True])
 def test_a_constant_difference_between_clocks_causes_no_refusal(followers_restart):
@@ -353,6 +358,7 @@ def test_a_constant_difference_between_clocks_causes_no_refusal(followers_restar
         assert value_at(cluster, datetime.fromtimestamp(cluster.now - 1, UTC)) is None
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.extended
 @pytest.mark.parametrize("skew", [-40, 0, 8, 40])
 def test_an_age_allows_for_the_clock_of_a_new_leader(skew, calm_network):

@@ -30,6 +30,7 @@ def generated_cluster(seed: int, labels: bool, balance_load: bool) -> TimedSched
     return cluster
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.extended
 @pytest.mark.parametrize("labels", [False, True])
 @pytest.mark.parametrize("balance_load", [False, True])
@@ -40,6 +41,7 @@ def test_cluster_comes_to_rest_and_no_replica_returns(labels: bool, balance_load
         assert cluster.returns == [], f"seed {seed}"
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.extended
 @pytest.mark.parametrize("ranges", [6, 12, 35, 200])
 @pytest.mark.parametrize(("balance_load", "work"), [(False, 0), (True, 0), (True, 1.5 * CAPACITY)])

@@ -249,7 +249,7 @@ def test_operations_allowed_in_each_node_state() -> None:
 # -- properties ------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.extended
+@pytest.mark.long
 @settings(max_examples=200, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(random_clusters(), st.data())
 def test_a_decommission_does_what_its_plan_says(harness: SchedulerHarness, data: st.DataObject) -> None:
@@ -292,7 +292,7 @@ def test_a_decommission_does_what_its_plan_says(harness: SchedulerHarness, data:
     )
 
 
-@pytest.mark.extended
+@pytest.mark.long
 @settings(max_examples=150, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(random_clusters(), st.data())
 def test_a_drain_does_what_its_plan_says(harness: SchedulerHarness, data: st.DataObject) -> None:

@@ -21,6 +21,7 @@ def two_regions(in_eu, *voters, policy=EU):
     return cluster
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", range(12))
 def test_generated_cluster_keeps_the_order_of_goals(seed):

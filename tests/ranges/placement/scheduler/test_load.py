@@ -84,6 +84,7 @@ class LoadModel(SchedulerHarness):
             super().execute(operator)
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.extended
 @pytest.mark.parametrize("nodes", [3, 4, 6, 9])
 @pytest.mark.parametrize("follower_fraction", [0.0, 0.4])
@@ -99,6 +100,7 @@ def test_one_hot_range_spreads_evenly_and_then_stays(nodes: int, follower_fracti
     assert model.run(300) == []
 
 
+@pytest.mark.sampled(every=11)
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", range(12))
 def test_random_skew_converges_despite_cold_ranges_and_noise(seed: int) -> None:
@@ -182,7 +184,7 @@ def test_hot_key_is_reported_until_it_cools_and_keeps_its_node_to_itself() -> No
     assert load.may_sample(1)
 
 
-@pytest.mark.extended
+@pytest.mark.long
 def test_slow_node_ends_up_with_less_work() -> None:
     model = LoadModel(4)
     model.slowness = {2: 3.0}
@@ -228,6 +230,7 @@ def test_work_of_the_placement_driver_counts_for_its_leader() -> None:
     assert [model.cluster_view.load.work(node) for node in (1, 2, 3)] == [0, pytest.approx(300, abs=2), 0]
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.extended
 @pytest.mark.parametrize(("oracle_work", "remaining"), [(60, 3), (1200, 0)])
 def test_ranges_leave_the_node_of_a_busy_timestamp_oracle(oracle_work: int, remaining: int) -> None:

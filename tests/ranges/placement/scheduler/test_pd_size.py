@@ -78,7 +78,7 @@ def spare_zones(harness):
     return min(len(lost) for lost in losses if 2 * sum(map(zones.count, lost)) >= len(zones)) - 1
 
 
-@pytest.mark.extended
+@pytest.mark.long
 def test_no_step_of_a_growing_cluster_survives_fewer_zones():
     for seed in range(60):
         rng = Random(seed)

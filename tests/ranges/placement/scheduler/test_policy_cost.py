@@ -31,6 +31,7 @@ def stable_cluster(ranges: int, size: int) -> SchedulerHarness:
     return harness
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.extended
 @pytest.mark.parametrize("size", [1 << 20, 12 << 20])
 def test_idle_round_cost_is_independent_of_range_count(size: int) -> None:

@@ -87,6 +87,7 @@ def test_invalid_rule_is_rejected(fields):
         PlacementRule(b"s", "rule", **fields).check()
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", range(8))
 def test_random_policies_come_to_be_met(seed):
     rng, harness = Random(seed), RuledHarness(12)

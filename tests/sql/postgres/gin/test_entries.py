@@ -36,6 +36,7 @@ def damage(pg):
     return {each.kind: each.count for each in report.damaged}
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("batch_size", [None, 2], indirect=True)
 def test_every_writer_keeps_the_entries_right(pg, run, lookups, batch_size, monkeypatch):
     monkeypatch.setattr(index, "BACKFILL_BATCH_ROWS", 3)

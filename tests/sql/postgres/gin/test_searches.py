@@ -29,6 +29,7 @@ TESTS = st.one_of(
 CONDITIONS = st.lists(st.lists(TESTS, min_size=1, max_size=2).map(" AND ".join), min_size=5, max_size=8)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(
     ("keys", "id_prefix"), [("tags, doc, (doc -> 'a')", ""), ("doc jsonb_path_ops, tags", LONG)], ids=["short", "long"]
 )
@@ -166,6 +167,7 @@ QUERIES = st.recursive(
 )
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("id_prefix", ["", LONG], ids=["short", "long"])
 def test_random_text_searches_agree_with_a_scan(pg, run, lookups, example_settings, monkeypatch, id_prefix):
     monkeypatch.setattr(operator, "BATCH_ROWS", 2)

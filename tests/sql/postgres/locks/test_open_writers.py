@@ -78,6 +78,7 @@ b: SELECT id FROM t WHERE v = 30 => 3"""
     run_script(connect(), script)
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.extended
 @pytest.mark.parametrize(
     ("build", "outcome"),
@@ -126,6 +127,7 @@ def test_a_backfill_waits_for_a_writer_of_a_unique_entry(connect, cluster, monke
     assert both.send("b", "SELECT v FROM t WHERE v > 0 ORDER BY v") == "10;21"
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     "change",
     [

@@ -10,6 +10,7 @@ from tests.sql.support.postgres_client import simple_query
 ROWS, NAMES = 1000, "abcd"
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.extended
 @pytest.mark.parametrize("postgres_defaults", [False, True])
 def test_rewrite_succeeds_under_steady_writers(calm_network, postgres_defaults):

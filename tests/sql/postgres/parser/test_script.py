@@ -139,12 +139,14 @@ def test_no_kind_of_quoting_hides_tokens_from_the_limits(text, monkeypatch):
     assert parse_script(statement)[0].tag == "SELECT"
 
 
+@pytest.mark.long
 def test_an_insert_can_have_all_parameters():
     rows = ", ".join(f"(${n}::int, ${n + 1}, ${n + 2})" for n in range(1, 65_535, 3))
     (only,) = parse_script(f"INSERT INTO t VALUES {rows}")
     assert (only.parameter_count, len(only.statement.rows)) == (65_535, 21_845)
 
 
+@pytest.mark.long
 def test_the_other_dialect_does_not_import_pgparse():
     program = "import sys, argosy.dbapi, argosy.sql.session.session; sys.exit('pgparse' in sys.modules)"
     subprocess.run([sys.executable, "-c", program], check=True)
@@ -169,6 +171,7 @@ assert os.wait()[1] == 0
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("length", [0, 3_000, 20_000])
 def test_tls_and_forks_work_after_many_threads_have_parsed(length):
     result = subprocess.run([sys.executable, "-c", MANY_THREADS, str(length)], capture_output=True, text=True)

@@ -40,6 +40,7 @@ def test_fixed_value_bounds_an_index(pg):
     assert pg(f"SELECT id FROM item WHERE current_setting('app.account') <> '' AND id = {CALLS[0]}") == []
 
 
+@pytest.mark.long
 def test_lookups_with_a_fixed_value_share_round_trips(pg):
     for value in (
         *VALUES,

@@ -13,6 +13,7 @@ def logged(*entries):
     return Outcome(contents={CALLS: list(entries)})
 
 
+@pytest.mark.long
 def test_no_call_is_half_done_and_no_guarded_call_runs():
     rng = Random(1)
     with running_node() as node, node.new_subject() as subject:

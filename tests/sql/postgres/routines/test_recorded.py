@@ -9,6 +9,7 @@ SECTIONS = [
 ]
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
 def test_statements_give_the_results_of_postgres(either, section):
     either.check_script(section)

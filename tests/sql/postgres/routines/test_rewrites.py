@@ -24,6 +24,7 @@ CHANGES = {
 }
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("change", CHANGES)
 def test_rewrite_fires_no_trigger_and_keeps_them(pg, change):
     pg("BEGIN;" + SCHEMA)

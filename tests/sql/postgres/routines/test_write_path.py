@@ -33,6 +33,7 @@ def test_trigger_cannot_leave_an_orphan(either):
     assert either.error("DELETE FROM p").state == "23503"
 
 
+@pytest.mark.sampled(every=8)
 @pytest.mark.parametrize("keys_max", [60, 1000])
 @pytest.mark.parametrize("opening", ["", "BEGIN;"], ids=["published", "unpublished"])
 def test_rows_wait_for_the_keys_of_later_rows(either, monkeypatch, keys_max, opening):

@@ -7,6 +7,7 @@ import pytest
 SECTIONS = Path(__file__).with_name("table_features.txt").read_text().split("\n== ")[1:]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
 def test_results_are_those_of_postgresql(pg, section):
     pg.check_script(section)

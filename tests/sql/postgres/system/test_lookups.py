@@ -92,6 +92,7 @@ def work(monkeypatch):
     return counts
 
 
+@pytest.mark.long
 def test_every_key_finds_the_rows_of_a_full_scan(pg, add_tenant):
     add_tenant("second")
     pg("CREATE TABLE public._shelf (id int REFERENCES second.shelf)")
@@ -128,6 +129,7 @@ def test_key_sources_change_no_result(pg, other, add_tenant, monkeypatch):
         assert rows and rows == Counter(other.text(text)), text
 
 
+@pytest.mark.long
 def test_work_for_one_table_does_not_grow_with_the_catalog(pg, other, add_tenant, work):
     def measure(statements):
         counts = {}

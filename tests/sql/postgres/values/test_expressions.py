@@ -20,6 +20,7 @@ def outcome(pg, query):
     return [" | ".join(each) for each in (answer.types, *rows) if each]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.extended
 @pytest.mark.parametrize("topic", ["numbers", "text", "times", "edges"])
 def test_queries_give_what_postgres_gives(sample, topic):

@@ -48,6 +48,7 @@ def cells(text):
     return [list(map(cell, line.split("\t"))) for line in text.split("\n")[:-1]]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("name", "runs"), [("plain", 1), ("column_inserts", 1), ("clean_inserts", 2)])
 def test_pg_dump_loads_with_the_values_that_postgresql_prints(shell, name, runs):
     messages = ""

@@ -127,6 +127,7 @@ def create_random_table(shell, draw, table, constraint_names):
             write(shell, f"INSERT INTO {table} VALUES ({', '.join('?' * len(row))})", *row)
 
 
+@pytest.mark.long
 def test_random_tables_load_back_identically(shell, example_settings):
     @example_settings(60)
     @given(st.data())
@@ -160,7 +161,8 @@ def test_extreme_values_load_back_from_a_printable_dump(shell, kind, values):
     assert assert_round_trip(shell).replace("\n", "").isprintable()
 
 
-@pytest.mark.parametrize("row_bytes", [2**20, pytest.param(2**24, marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("row_bytes", [2**20, 2**24])
 def test_row_of_the_maximum_size_loads_back_despite_its_checks(shell, row_bytes):
     size = row_bytes - 2 - 1 - 4  # The row header, the key and the value's offset take the rest.
     write(shell, f"CREATE TABLE t (k BOOLEAN PRIMARY KEY, v BLOB NOT NULL CHECK (length(v) = {size}))")
@@ -173,6 +175,7 @@ def test_row_of_the_maximum_size_loads_back_despite_its_checks(shell, row_bytes)
     assert assert_round_trip(shell).count('DROP TABLE "argosy_dump_long_row1"') == 2
 
 
+@pytest.mark.long
 def test_wide_rows_stay_within_the_statement_limits(shell):
     count = COLUMNS_MAX - 1
     write(shell, f"CREATE TABLE t (k NUMERIC PRIMARY KEY, {', '.join(f'c{each} BLOB' for each in range(count))})")

@@ -138,6 +138,7 @@ class LongScanWorkload(Workload):
             raise Violation(f"a scan returned {rows}")
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", range(2))
 def test_scans_are_complete_and_ordered_under_faults(pages, seed):

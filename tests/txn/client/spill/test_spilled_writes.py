@@ -18,6 +18,7 @@ def db():
         yield database
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", range(3))
 def test_reads_savepoints_and_commit_agree_with_a_dict(db, monkeypatch, seed):
@@ -60,6 +61,7 @@ def test_reads_savepoints_and_commit_agree_with_a_dict(db, monkeypatch, seed):
     assert dict(db.scan()) == model
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("keys_max", [4, 25, 100])
 def test_view_reads_the_writes_before_its_savepoint(db, monkeypatch, keys_max):
     monkeypatch.setattr(writes, "BLOCK_KEYS", 1)

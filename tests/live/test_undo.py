@@ -59,6 +59,6 @@ def test_the_guide_recovers_a_table(tmp_path, monkeypatch, pytestconfig, nodes):
                 assert connection.execute(SUMMARY).fetchall() == expected
             assert connection.execute("SELECT min(id) FROM orders WHERE customer = 7").fetchall() == [(8,)]
             outputs = map(restore_as_of_now, count())
-            wait_for("a copy by the time of day", lambda: f"{rows:,} rows from the history, as of 2" in next(outputs))
+            wait_for("a copy by the time of day", lambda: f"{rows} rows from the history, as of 2" in next(outputs))
     finally:
         dev.stop(signal.SIGTERM)

@@ -16,20 +16,20 @@ SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 help:
 	@echo "make demo           Load three nodes, kill one, replace it and verify the data (under 2 minutes)."
 	@echo "make test           Run the quick tests of every layer (about 4 minutes). TESTS=path runs that path's tests instead."
-	@echo "make test-all       Run the quick and the extended tests (12 to 30 minutes). make test-extended runs only the latter."
+	@echo "make test-all       Run the quick and the extended tests (about 13 minutes). make test-extended runs only the latter."
 	@echo "make test-sharded   Repeat a share of the API and SQL tests on many ranges (20 seconds). Options: SHARE=, TESTS=path."
 	@echo "make test-store     Run the tests of nodes, ranges and transactions. Likewise: test-sql, test-gateways."
-	@echo "make test-long      Run the long tests that make test-all leaves out: more seeds, slow cluster faults and benchmarks."
+	@echo "make test-long      Run what make test-all leaves out: further seeds and cases, and the slow tests (about 50 minutes)."
 	@echo "make check          Check formatting, lint, types, import layers and tidiness. Changes nothing."
 	@echo "make fix            Format the code and apply automatic lint fixes."
 	@echo "make docs           Build the manual as a searchable site in build/site. Broken links fail the build."
 	@echo "make stress         Check answers, time and memory at a million rows and 100 connections (about an hour)."
 	@echo "make test-system    Check loads, schema changes and restores on real nodes against a model. Options: SEED=, DURATION=300."
 	@echo "make test-upgrade   Upgrade real clusters from the last release under load, with rollbacks. Options: FROM=commit, ORDER=."
-	@echo "make soak           Run the simulator with new seeds on all cores. Options: MINUTES=10, SEED=."
+	@echo "make soak           Simulate a new seed of each workload, and require every coverage probe. Options: RUNS=, SEED=."
 	@echo "make explore        Run or resume the schedules with two departures from a calm run. Options: MINUTES=10, ONLY=locked, JOBS=."
 	@echo "make fuzz           Feed damaged input to the decoders, and random requests to real nodes (3 minutes). SEED= repeats a run."
-	@echo "make chaos          Run real nodes under faults for 5 minutes. Options: SEED=, FAULTS=, DURATION=."
+	@echo "make chaos          Run real nodes under each kind of fault (about 7 minutes). Options: SEED=, FAULTS=, COUNT=10."
 	@echo "make chaos FAULTS=etcd  Check histories through the etcd gateways under kills. Options: SEED=, KILLS=20."
 	@echo "make mutants        Check that the simulator finds injected bugs (about 45 minutes; PART=raft for less)."
 	@echo "make bench          Run the benchmarks for 10 minutes and write bench-report/report.html."
@@ -37,7 +37,7 @@ help:
 	@echo "make figures        Rewrite the tables and plots of the manual from the results of make release-figures."
 	@echo "make wheel          Build a faster, compiled Argosy as a wheel in dist/. Needs a C compiler. Option: OPTIMIZE=0 to 3."
 	@echo "make compiled       Build that wheel and unpack it into build/compiled, for the benchmarks."
-	@echo "make test-compiled  Build the compiled version and run the real-process tests on it."
+	@echo "make test-compiled  Build the compiled version and run the real-process tests on it. TESTS='--tier extended' runs fewer."
 	@echo "make test-sqlalchemy  Run SQLAlchemy's test suite for dialects (1 minute). TESTS='-k JSON' runs a subset."
 	@echo "make test-postgres  Compare random SQL, writes and locks with PostgreSQL (20 minutes). Options: SEED=, COUNT=, DURATION=."
 	@echo "make test-restarts  Restart random SQL statements at each of their waits, and compare the results (6 minutes). Option: SEED=."
@@ -75,10 +75,10 @@ RUN_ALL := $(RUN_TESTS) --tier quick --tier extended
 
 test: $(WITH)-test
 	$(if $(TESTS),$(RUN_ALL) $(TESTS),$(RUN_TESTS) --tier quick --durations 10)
-	@echo "Run make test-all for the whole suite."
+	@echo "Run make test-all for the extended tier too."
 
 test-all: $(WITH)-test
-	$(RUN_ALL) $(TESTS)
+	$(RUN_ALL) --durations 10 $(TESTS)
 
 test-extended: $(WITH)-test
 	$(RUN_TESTS) --tier extended $(TESTS)
@@ -89,7 +89,7 @@ test-sharded: $(WITH)-test
 	$(if $(TESTS),$(RUN_ALL) --sharded $(TESTS),$(BIN)/python $(PYTEST) --sharded-share $(SHARE))
 
 test-long: $(WITH)-test
-	$(RUN_TESTS) --tier long $(TESTS)
+	$(RUN_TESTS) --tier long --durations 20 $(TESTS)
 
 # Each of these tests a layer and its direct users. A change cannot affect the layers below its own.
 test-store: $(WITH)-test
@@ -128,6 +128,7 @@ stress: $(WITH)-test
 	$(if $(filter-out plans,$(ONLY)),,$(BIN)/python -m tests.stress.plans)
 	$(if $(filter-out loaders,$(ONLY)),,$(BIN)/python -m tests.stress.loaders $(if $(ROWS),--rows $(ROWS)))
 	$(if $(ONLY),,$(BIN)/python -m tests.stress.large $(if $(ROWS),--rows $(ROWS)))
+	$(if $(ONLY),,$(BIN)/python $(PYTEST) -o faulthandler_timeout=0 tests/live/test_undo.py --undo-rows $(or $(ROWS),1000000))
 
 test-restarts: $(WITH)-test
 	$(BIN)/python -m tests.postgres_differential.restarts $(if $(SEED),--seed $(SEED))
@@ -147,10 +148,10 @@ test-system: $(WITH)-test
 test-upgrade: $(WITH)-test
 	$(BIN)/python -m tests.upgrade $(if $(FROM),--from '$(FROM)') $(if $(ORDER),--order '$(ORDER)')
 
-MINUTES ?= 10
 soak: $(WITH)-test
-	$(BIN)/python -m tests.simulator.soak --minutes $(MINUTES) $(if $(SEED),--seed $(SEED))
+	$(BIN)/python -m tests.simulator.soak $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED))
 
+MINUTES ?= 10
 explore: $(WITH)-test
 	$(BIN)/python -m tests.explore --minutes $(MINUTES) $(if $(ONLY),--only '$(ONLY)') $(if $(JOBS),--jobs $(JOBS))
 
@@ -162,9 +163,8 @@ chaos: $(WITH)-test
 ifeq ($(FAULTS),etcd)
 	ETCD_SEED=$(or $(SEED),$$$$) ETCD_KILLS=$(or $(KILLS),20) $(BIN)/python -m pytest -s tests/live/etcd/test_histories.py
 else
-	$(BIN)/python -m tests.chaos $(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--faults $(FAULTS)) \
-		$(if $(DURATION),--seconds $(DURATION))
-	$(if $(FAULTS),,$(BIN)/python -m tests.chaos $(if $(SEED),--seed $(SEED)) --faults zones --seconds 45)
+	$(BIN)/python -m tests.chaos $(if $(SEED),--seed $(SEED)) $(if $(FAULTS),--faults $(FAULTS)) $(if $(COUNT),--count $(COUNT))
+	$(if $(FAULTS),,$(BIN)/python -m tests.chaos $(if $(SEED),--seed $(SEED)) --faults zones --count 2)
 endif
 
 # `make -k check` continues after a check fails.
@@ -215,7 +215,7 @@ test-compiled: compiled $(WITH)-test
 	cp -r pyproject.toml Makefile *.md docs tests examples build/compiled
 	cd build/compiled && PYTHONPATH=$$PWD $(abspath $(BIN))/python -m pytest --numprocesses 3 --dist worksteal \
 		tests/live tests/bench tests/sql/logictest tests/argosy/gateway/postgres tests/argosy/gateway/rpc \
-		--ignore tests/live/test_upgrade.py -k "not test_internal_error_ends_only_the_statement"
+		--ignore tests/live/test_upgrade.py -k "not test_internal_error_ends_only_the_statement" $(TESTS)
 
 # The simulator must find every injected bug. PART names one of the lists in tests/mutants.
 mutants: $(WITH)-test

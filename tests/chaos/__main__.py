@@ -10,11 +10,13 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack
+from itertools import islice
 from pathlib import Path
 from random import Random
 
 import click
 
+from argosy.bench.results.errors import BenchFailed
 from argosy.testing.checkers.history import Violation
 from tests.chaos import history
 from tests.chaos.cluster import ZONES, Cluster
@@ -23,7 +25,6 @@ from tests.chaos.faults import DISK_FAULTS, FAULTS, NETWORK_FAULTS, ZONE_FAULTS,
 from tests.chaos.network import Network
 from tests.chaos.outage import Outage, longest_outage
 from tests.chaos.system import Unsupported
-from tests.production.monitor import RunFailed
 
 BASELINE = "no fault"
 BASELINE_SECONDS = 3.0
@@ -67,8 +68,7 @@ def set_up(cleanup: ExitStack, kinds: list[str], nodes: int, seed: int) -> tuple
     for kind in kinds:
         if kind in skipped:
             say(f"skipping {kind}: {skipped[kind]}")
-    cluster = Cluster(folder, nodes, seed, network, disks)
-    cleanup.callback(cluster.close)
+    cluster = cleanup.enter_context(Cluster(nodes, seed, network, disks))
     return cluster, [kind for kind in kinds if kind not in skipped]
 
 
@@ -82,12 +82,12 @@ def schedule(kinds: list[str], seed: int) -> Iterator[tuple[str, Random]]:
 
 def inject(cluster: Cluster, kind: str, random: Random, seconds: float) -> Outage:
     """Run one fault from a healthy cluster to its recovery. Returns the longest outage in between."""
-    victim, peer = random.sample(cluster.nodes, 2)
+    victim, peer = random.sample(cluster.slots, 2)
     if cluster.zones:
         cluster.prefer_zone(cluster.zones[victim])
         leaders = f"zone {cluster.zones[victim]} has all leaders"
     else:
-        control_leader = random.choice(cluster.nodes)
+        control_leader = random.choice(cluster.slots)
         cluster.place_leaders(control_leader)
         leaders = f"node {control_leader} leads the placement driver"
     cluster.wait_for_progress()
@@ -114,7 +114,7 @@ def measure(cluster: Cluster, start: float) -> Outage:
 
 
 def run(cluster: Cluster, kinds: list[str], outages: dict[str, list[Outage]], options: dict) -> None:
-    say(f"seed {options['seed']}: starting {len(cluster.nodes)} nodes and {options['clients']} clients")
+    say(f"seed {options['seed']}: starting {len(cluster.slots)} nodes and {options['clients']} clients")
     cluster.form()
     for slot in range(1, options["clients"] + 1):
         cluster.start_client(slot)
@@ -122,12 +122,9 @@ def run(cluster: Cluster, kinds: list[str], outages: dict[str, list[Outage]], op
     start = time.monotonic()
     cluster.run_for(BASELINE_SECONDS)
     outages[BASELINE] = [measure(cluster, start)]
-    deadline = time.monotonic() + options["seconds"]
-    for kind, random in schedule(kinds, options["seed"]):
+    for kind, random in islice(schedule(kinds, options["seed"]), options["count"]):
         outage = inject(cluster, kind, random, options["hold"])
         outages.setdefault(kind, []).append(outage)
-        if time.monotonic() >= deadline:
-            break
     for slot in list(cluster.clients):
         cluster.kill_client(slot)
     cluster.read_everything()
@@ -166,7 +163,7 @@ def ignore_stop_signals() -> None:
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"], "show_default": True})
 @click.option("--seed", type=int, default=lambda: Random().randrange(10**6), help="Repeat this schedule of faults.")
-@click.option("--seconds", type=click.IntRange(1, 7200), default=300, help="Start new faults for this long.")
+@click.option("--count", type=click.IntRange(1, 300), default=len(FAULTS), help="Inject this many faults.")
 @click.option("--hold", type=click.IntRange(1, 120), default=12, help="Keep each fault for this many seconds.")
 @click.option(
     "--faults",
@@ -216,7 +213,7 @@ def run_and_judge(cleanup: ExitStack, faults: list[str], output: Path | None, op
     try:
         run(cluster, kinds, outages, options)
         completed = True
-    except RunFailed as failure:
+    except BenchFailed as failure:
         say(f"FAILED: {failure}")
         for slot in list(cluster.clients):  # The history is complete only when nothing adds to it.
             cluster.kill_client(slot)

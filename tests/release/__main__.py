@@ -29,7 +29,7 @@ POLL_SECONDS = 0.1
 EXIT_INTERRUPTED = 130
 # make exports its variables. These would narrow a step, which would then pass in place of the whole.
 UNSET_VARIABLES = ("MAKEFLAGS", "ONLY", "TESTS", "PART", "SEED", "COUNT", "DURATION", "ROWS", "FAULTS", "KILLS")
-UNSET_VARIABLES += ("FROM", "ORDER", "MINUTES", "SHARE")
+UNSET_VARIABLES += ("FROM", "ORDER", "MINUTES", "RUNS", "SHARE")
 UNSET_VARIABLES += ("OPTIMIZE", "PYTEST_ADDOPTS", "PYTHONOPTIMIZE", "PYTHONPATH", "ARGOSY_BENCH_PLAIN")
 
 

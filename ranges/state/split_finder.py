@@ -16,7 +16,15 @@ from argosy.ranges.base.config import (
     SPLIT_CANDIDATES,
     SPLIT_SCAN_ROWS_MAX,
 )
-from argosy.ranges.base.keys import bucket_start, decode_key, encode_key, encoded_key_end, is_valid_key, key_weight
+from argosy.ranges.base.keys import (
+    KEY_TERMINATOR,
+    bucket_start,
+    decode_key,
+    encode_key,
+    encoded_key_end,
+    is_valid_key,
+    key_weight,
+)
 from argosy.ranges.base.messages import HOT_KEY, SEQUENTIAL_KEYS
 
 LCG_MULTIPLIER, LCG_INCREMENT = 1_664_525, 1_013_904_223  # a linear congruential generator modulo 2**32
@@ -102,6 +110,9 @@ class SplitKeyFinder:
     def _keys_around(self, position: bytes) -> list[tuple[int, bytes]]:
         """Return the keys on both sides of a segment's start, which may lie in a long history, as candidates."""
         first, last = encode_key(self._start), encode_key(self._end)
+        key, terminator, _ = position.partition(KEY_TERMINATOR)
+        if terminator:  # The bounds of a scan must lie between keys.
+            position = encoded_key_end(key + terminator)
         lower = list(islice(self._view.first_rows(first, position, reverse=True, cut=True), 2))
         if not lower:
             return []

@@ -159,3 +159,13 @@ def test_split_key_is_near_the_middle(state, monkeypatch, checked_sizes, uses_di
         assert sum(checked_sizes) - checked_before < size / 4
     assert key == lowest or lowest < key < highest
     assert not uses_digests or sum(checked_sizes) < size / 10
+
+
+def test_every_row_of_a_key_gives_the_same_split_candidates(state):
+    keys = [b"\x10a", b"\x10b", b"\x10c\x00\x01", b"\x10d"]
+    store_histories(state, dict.fromkeys(keys, (10, 10)))
+    finder = split_finder.SplitKeyFinder(state, *SPAN)
+    finder._candidates = [(0, b"")]
+    for commit_ts in 1, 2:
+        found = finder._keys_around(encode_key(keys[2]) + version_suffix(commit_ts))
+        assert found == [(0, encode_key(keys[3])), (0, encode_key(keys[2]))]

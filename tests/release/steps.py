@@ -74,7 +74,7 @@ def checks(is_full: bool = False) -> list[Step]:
         Step("test", f'{CREATE_CONDA} && make test PYTHON={CONDA_PYTHON} VENV="$OUTPUT/venv"'),
         Step("test-extended", f'make test-extended PYTHON={DEBIAN_PYTHON} VENV="$OUTPUT/venv"'),
         _make("test-long"),
-        sized("test-compiled", "make test-compiled", "OPTIMIZE=0"),
+        sized("test-compiled", "make test-compiled", "OPTIMIZE=0 TESTS='--tier quick --tier extended'"),
         *(step._replace(cores=1) for step in paired),
         _make("soak"),
         sized("mutants", "python -m tests.mutants", f"--since {LAST_RELEASE}"),
@@ -86,6 +86,7 @@ def _longest_checks() -> list[Step]:
     stress = ("memory", "history", "plans", "loaders", "large")
     return [
         *(Step(f"stress-{each}", f"python -m tests.stress.{each}") for each in stress),
+        Step("stress-undo", "python -m pytest -o faulthandler_timeout=0 tests/live/test_undo.py --undo-rows 1000000"),
         Step("system-unscheduled", "python -m tests.system --no-schedule --seconds 0"),
         _make("test-restarts"),
     ]

@@ -31,7 +31,7 @@ help:
 	@echo "make fuzz           Feed damaged input to the decoders, and random requests to real nodes (3 minutes). SEED= repeats a run."
 	@echo "make chaos          Run real nodes under each kind of fault (about 7 minutes). Options: SEED=, FAULTS=, COUNT=10."
 	@echo "make chaos FAULTS=etcd  Check histories through the etcd gateways under kills. Options: SEED=, KILLS=20."
-	@echo "make mutants        Check that the simulator finds injected bugs (about 45 minutes; PART=raft for less)."
+	@echo "make mutants        Check that the simulator finds injected bugs. PART=raft runs one list."
 	@echo "make bench          Run the benchmarks for 10 minutes and write bench-report/report.html."
 	@echo "make bench-full     Run the same benchmarks and the long ones (about 90 minutes)."
 	@echo "make figures        Rewrite the tables and plots of the manual from the results of make release-figures."

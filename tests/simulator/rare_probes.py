@@ -8,53 +8,58 @@ import pytest
 from argosy.testing.runner.coverage import measure_coverage
 from argosy.testing.runner.coverage_points import PROBES
 
-TESTS = Path(__file__).parents[1]
+ROOT = Path(__file__).parents[2]
 PROBES_OF_TEST = {
-    "node/raft": (
+    "tests/node/raft": (
         "raft: pre-vote lost",
         "raft: election lost",
         "raft: leader fails check quorum",
         "raft: leader's disk stalls",
         "raft: leadership transfer times out",
     ),
-    "simulator/storage/test_disk_admission.py": (
+    "tests/simulator/storage/test_disk_admission.py": (
         "node: offered snapshot not installed",
         "node: leadership transferred on a full disk",
     ),
-    "simulator/storage/test_corruption.py::test_corrupt_replica_is_replaced_under_a_new_id": (
+    "tests/simulator/storage/test_corruption.py::test_corrupt_replica_is_replaced_under_a_new_id": (
         "node: reply sent for a removed replica",
         "node: quarantined replica removed",
     ),
-    "simulator/replication/test_merges.py::test_merge_is_resolved_after_a_crash_at_any_step": (
+    "tests/simulator/replication/test_merges.py::test_merge_is_resolved_after_a_crash_at_any_step": (
         "ranges: merge aborted (M3)",
         "ranges: merge rolled back (M3)",
         "placement: merge resolved by a later leader",
     ),
-    "simulator/replication/test_auto_split_merge.py::test_hot_range_is_split_and_merged_again_when_cold": (
+    "tests/simulator/replication/test_auto_split_merge.py::test_hot_range_is_split_and_merged_again_when_cold": (
         "placement: range split by load",
         "placement: merge of cold ranges planned",
     ),
-    "simulator/replication/test_load_balancing.py::test_scenario[skewed_load]": ("placement: range moved by load",),
-    "simulator/replication/test_uneven_nodes.py::test_new_nodes_make_room_in_a_full_cluster": (
+    "tests/simulator/replication/test_load_balancing.py::test_scenario[skewed_load]": (
+        "placement: range moved by load",
+    ),
+    "tests/simulator/replication/test_uneven_nodes.py::test_new_nodes_make_room_in_a_full_cluster": (
         "placement: nearly full node sheds a replica (SP3)",
     ),
-    "txn/golden/test_commit_protocol.py": (
+    "tests/txn/golden/test_commit_protocol.py": (
         "txn: one-phase commit finds a rollback record",
         "txn: resolution refused below the safe point (F4)",
     ),
-    "txn/requests/test_commands.py": ("txn: one-phase commit gets TimestampPushed", "txn: put gets TimestampPushed"),
-    "txn/client/commit": (
+    "tests/txn/requests/test_commands.py": (
+        "txn: one-phase commit gets TimestampPushed",
+        "txn: put gets TimestampPushed",
+    ),
+    "tests/txn/client/commit": (
         "txn: rollback comes after the commit (F3)",
         "txn: range changes during a one-phase commit (M4)",
         "txn: commit found after a range change (M4)",
         "txn: large commit overtaken (B5)",
     ),
-    "simulator/test_row_locks.py::test_the_rules_hold_with_barriers[0]": (
+    "tests/simulator/test_row_locks.py::test_the_rules_hold_with_barriers[0]": (
         "txn: commit with locks gets OnePhaseRejected (N13)",
         "txn: locks are granted in a page (N10)",
         "txn: a barrier is raised (N16)",
     ),
-    "sql/statements/test_index_backfill.py": (
+    "tests/sql/statements/test_index_backfill.py": (
         "sql: statement sees a new catalog version",
         "sql: statement writes during an index backfill",
         "sql: index backfilled in batches",
@@ -70,7 +75,7 @@ def main() -> int:
     """Run the tests. Returns 0 if they pass and reach all of their probes."""
     plugins = ["--disable-plugin-autoload", "-p", "pytest_trio.plugin", "-p", "argosy.plugin", "--assert=plain"]
     with measure_coverage(PROBES) as hits:
-        status = pytest.main([*plugins, *(f"{TESTS}/{each}" for each in PROBES_OF_TEST)])
+        status = pytest.main([*plugins, *(f"{ROOT}/{each}" for each in PROBES_OF_TEST)])
     missed = sorted(name for name in DIRECTED_PROBES if not hits[name])
     for name in missed:
         print(f"NEVER REACHED by its directed test: {name}")

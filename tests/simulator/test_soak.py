@@ -12,7 +12,7 @@ from argosy.testing.runner.simulation import Simulation
 from argosy.testing.runner.trace import enable_trace
 from argosy.testing.workloads import WORKLOADS
 from argosy.txn.coordinator.intent_resolver import IntentResolver
-from tests.simulator.rare_probes import DIRECTED_PROBES, PROBES_OF_TEST, TESTS
+from tests.simulator.rare_probes import DIRECTED_PROBES, PROBES_OF_TEST, ROOT
 from tests.simulator.runs import RunConfig
 from tests.simulator.soak import (
     FILES_EVERY,
@@ -113,7 +113,7 @@ def test_directed_tests_and_their_probes_exist():
     assert {probe.name for probe in PROBES} >= DIRECTED_PROBES
     for test in PROBES_OF_TEST:
         path, _, name = test.partition("[")[0].partition("::")
-        assert f"def {name}(" in (TESTS / path).read_text() if name else (TESTS / path).exists()
+        assert f"def {name}(" in (ROOT / path).read_text() if name else (ROOT / path).exists()
 
 
 def test_summary_lists_faults_that_were_never_injected():

@@ -1,4 +1,4 @@
-"""The compressed form of a stored row, which stands for the plain form of node/storage/state/format.py.
+"""The compressed form of a stored row, which stands for the uncompressed form of node/storage/state/format.py.
 
     ff | size of the plain row u32 | head | zstd frame | checksum of the plain row | checksum
 
@@ -53,7 +53,7 @@ def compress_rows(
 
 
 def decompress_row(key: bytes, stored: bytes) -> bytes | None:
-    """Return the plain form of an intact compressed row, and None for anything else."""
+    """Return the uncompressed form of an intact compressed row, and None for anything else."""
     key_checksum = crc32(key)
     if stored < COMPRESSED_MARK or crc32(stored, key_checksum) != COMPRESSED_RESIDUE:
         return None
@@ -74,12 +74,12 @@ def has_compressed(rows: Sequence[bytes]) -> bool:
 
 
 def plain_size(stored: bytes) -> int:
-    """Return the size of a stored row's plain form."""
+    """Return the size of a stored row's uncompressed form."""
     return len(stored) if stored < COMPRESSED_MARK else int.from_bytes(stored[1 : COMPRESSED_HEADER.size], "big")
 
 
 def plain_checksum(stored: bytes | memoryview) -> bytes | memoryview:
-    """Return the checksum of a stored row's plain form."""
+    """Return the checksum of a stored row's uncompressed form."""
     return stored[PLAIN_CHECKSUM] if stored[:1] == COMPRESSED_MARK else stored[-_CHECKSUM.size :]
 
 

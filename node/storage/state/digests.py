@@ -6,7 +6,7 @@ under its first key. The writer adjusts a digest by the rows that it adds and re
 never recomputes one from the stored rows without comparing first, so later writes cannot hide damage.
 
 Segments are independent of ranges, and each node has its own. Splitting or merging a range changes no digest.
-A compressed row counts in its plain form, because replicas differ in which rows they have compressed.
+A compressed row counts in its uncompressed form, because replicas differ in which rows they have compressed.
 """
 
 from bisect import bisect_left, bisect_right

@@ -55,7 +55,7 @@ def checksum_error(path: str | DataPath, key: bytes) -> CorruptionError:
 
 
 def expand_row(key: bytes, stored: bytes, path: str | DataPath) -> bytes:
-    """Return the plain form of a row that is not an intact plain one. Raises `CorruptionError` if it is damaged."""
+    """Decompress a row that is not an intact plain one. Raises `CorruptionError` if it is damaged."""
     plain = decompress_row(key, stored)
     if plain is None:
         raise checksum_error(path, key)
@@ -63,7 +63,7 @@ def expand_row(key: bytes, stored: bytes, path: str | DataPath) -> bytes:
 
 
 def plain_row(key: bytes, stored: bytes, path: str | DataPath) -> bytes:
-    """Return the plain form of any stored row. Only a compressed one is checked."""
+    """Return the uncompressed form of any stored row. Only a compressed one is checked."""
     return stored if stored < COMPRESSED_MARK else expand_row(key, stored, path)
 
 

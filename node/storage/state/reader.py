@@ -640,7 +640,7 @@ class StateReader(MemtableStack):
     def _expanded(
         self, items: list[tuple[bytes, bytes]], last: bytes, bytes_left: int
     ) -> Iterator[tuple[bytes, bytes]]:
-        """Yield rows in their plain form, through the first that exceeds `bytes_left` or is at or after `last`."""
+        """Yield uncompressed rows, through the first that exceeds `bytes_left` or is at or after `last`."""
         for key, stored in items:
             plain = plain_row(key, stored, self._path) if key < last else stored
             yield key, plain

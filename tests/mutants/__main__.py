@@ -17,20 +17,20 @@ from rich.table import Table
 from tests.mutants import sample, seeds
 from tests.mutants.mutant import LISTS, PACKAGES, ROOT, Mutant, listed, plant
 
-SECONDS = 900.0  # CPU time per mutant. The hardest needs more than 100 seeds.
+SEEDS_MAX = 200  # A bug that one seed in ten reaches survives this many once in a billion runs.
 COPIES = ROOT / "build/mutants"
 COLUMNS = ("mutant", "rule", "detected by", "seeds", "seconds")
 
 Result = dict[str, object]
 
 
-def run_mutant(mutant: Mutant, seconds: float, seed: int, is_control: bool = False) -> Result:
+def run_mutant(mutant: Mutant, seeds_max: int, seed: int, is_control: bool = False) -> Result:
     """Run seeds in a child process, on a copy of the source with this mutant applied. A control has no patch."""
     COPIES.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=COPIES) as directory:
         plant(None if is_control else mutant, Path(directory))
         disk = "files" if mutant.files else "simulated"
-        command = [sys.executable, "-m", "tests.mutants.sweep", f"{seconds:g}", disk, str(seed), *mutant.workloads]
+        command = [sys.executable, "-m", "tests.mutants.sweep", str(seeds_max), disk, str(seed), *mutant.workloads]
         environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": "1", "PYTHONHASHSEED": "0", "PYTHONPATH": directory}
         process = subprocess.run(command, cwd=directory, env=environment, stdout=subprocess.PIPE, text=True)
     if process.returncode and not is_control:  # The other mutants go on, and this one counts as a survivor.
@@ -41,14 +41,14 @@ def run_mutant(mutant: Mutant, seconds: float, seed: int, is_control: bool = Fal
     return result
 
 
-def run_mutants(selected: list[Mutant], seconds: float, jobs: int) -> dict[Mutant, Result]:
+def run_mutants(selected: list[Mutant], seeds_max: int, jobs: int) -> dict[Mutant, Result]:
     """Run mutants in parallel, and record the seed that finds each."""
     last_seeds = seeds.load()
     results: dict[Mutant, Result] = {}
     with Progress(console=Console(stderr=True)) as progress, ThreadPoolExecutor(jobs) as pool:
         bar = progress.add_task("mutants", total=len(selected))
         futures = {
-            pool.submit(run_mutant, each, seconds, last_seeds.get(each.name, seeds.FIRST_SEED)): each
+            pool.submit(run_mutant, each, seeds_max, last_seeds.get(each.name, seeds.FIRST_SEED)): each
             for each in selected
         }
         try:
@@ -70,7 +70,7 @@ def failed_controls(results: dict[Mutant, Result], jobs: int) -> list[Result]:
     """Run each seed that has found a mutant on the unmodified source, and return the failures."""
     distinct = {(mutant.files, row["at"]): mutant for mutant, row in results.items() if row["found"]}
     with ThreadPoolExecutor(jobs) as pool:
-        rows = pool.map(lambda each: run_mutant(each, 0.0, results[each]["seed"], is_control=True), distinct.values())
+        rows = pool.map(lambda each: run_mutant(each, 1, results[each]["seed"], is_control=True), distinct.values())
         return [row for row in track(rows, "controls", len(distinct), console=Console(stderr=True)) if row["found"]]
 
 
@@ -97,7 +97,7 @@ def main(arguments: list[str]) -> int:
         metavar="COMMIT",
         help="Run the mutants that are new since then, or whose functions have changed.",
     )
-    parser.add_argument("--seconds", type=float, default=SECONDS, help="Limit the CPU time per mutant.")
+    parser.add_argument("--seeds", type=int, default=SEEDS_MAX, help="Try at most this many seeds per mutant.")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="Run this many mutants in parallel.")
     parser.add_argument("--markdown", action="store_true", help="Print the table as Markdown.")
     options = parser.parse_args(arguments)
@@ -108,7 +108,7 @@ def main(arguments: list[str]) -> int:
         selected = [each for part in LISTS for each in listed(part) if each.name in options.only]
     for package in PACKAGES:  # Otherwise, every mutant would compile the whole source.
         compileall.compile_dir(ROOT / package, quiet=1)
-    results = run_mutants(selected, options.seconds, options.jobs)
+    results = run_mutants(selected, options.seeds, options.jobs)
     _print(table_rows(results), options.markdown)
     missed = [mutant.name for mutant, row in results.items() if not row["found"]]
     survivors = f"; survived: {', '.join(missed)}" if missed else ""

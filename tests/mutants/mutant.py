@@ -10,6 +10,8 @@ The first line gives the mutant's name, what it breaks (a rule, a section of the
 file. A fourth field names the workloads that reach the code, separated by commas, if the general ones do not. The other
 lines are whole source lines, marked as removed (`-`), added (`+`) or unchanged (two spaces). The original lines must
 occur in the file exactly once. A paragraph that starts with `#` is a comment.
+
+If random runs need about ten seeds to reach the bug, the fourth field names a directed test by its pytest id instead.
 """
 
 import os
@@ -18,9 +20,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+PYTEST_SETTINGS = ROOT / "pyproject.toml"
 LISTS = tuple(sorted(path.stem for path in Path(__file__).parent.glob("*.txt")))
 GENERAL_WORKLOADS = ("bank", "counters", "cycle", "followers", "lists", "registers", "sets")
 EXPLORE = "explore:"  # This prefix of a workload names a search of `tests/explore`, which needs no seed.
+TEST = "tests/"  # This prefix names a directed test, which needs no seed either.
 PACKAGES = ("argosy", "bench", "sql_lite_frontend", "txn", "ranges", "node", "tests")
 
 
@@ -74,6 +78,8 @@ def _parse(part: str, lines: list[str]) -> Mutant:
     before = [line[2:] for line in lines[1:] if line[:1] != "+"]
     after = [line[2:] for line in lines[1:] if line[:1] != "-"]
     workloads = tuple(each.strip() for field in rest for each in field.split(","))
+    if rest and rest[0].startswith(TEST):  # The id of a test may contain commas.
+        workloads = (rest[0],)
     return Mutant(part, name, rule, path, "\n".join((*before, "")), "\n".join((*after, "")), workloads)
 
 
@@ -81,6 +87,7 @@ def plant(mutant: Mutant | None, directory: Path) -> None:
     """Link the files that the simulator needs into `directory`, on the same file system, and apply the mutant there."""
     for package in PACKAGES:
         shutil.copytree(ROOT / package, directory / package, symlinks=True, copy_function=os.link)
+    shutil.copy(PYTEST_SETTINGS, directory)  # Otherwise, pytest would find the original and import the source there.
     if mutant is not None:
         (directory / mutant.path).unlink()  # A write through the hard link would change the source.
         (directory / mutant.path).write_text(mutant.mutated())

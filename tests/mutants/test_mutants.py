@@ -1,6 +1,10 @@
 """Tests that every mutant still applies and compiles, and tests of the mutation runner."""
 
+import itertools
 import json
+import os
+import subprocess
+import sys
 from dataclasses import replace
 from subprocess import CompletedProcess
 
@@ -9,7 +13,7 @@ import pytest
 from argosy.testing.workloads import WORKLOADS
 from tests.explore import forking, raft_bounds
 from tests.mutants import __main__, sample, seeds, sweep
-from tests.mutants.mutant import EXPLORE, LISTS, Mutant, listed, plant
+from tests.mutants.mutant import EXPLORE, LISTS, ROOT, TEST, Mutant, listed, plant
 from tests.mutants.scenarios import SCENARIOS
 
 MUTANTS = [mutant for part in LISTS for mutant in listed(part)]
@@ -22,7 +26,36 @@ def test_mutant_can_be_planted(mutant):
 
 def test_mutants_name_only_known_workloads_and_scenarios():
     searches = {EXPLORE + name for name in (*forking.SCENARIOS, *raft_bounds.SEARCHES)}
-    assert {name for mutant in MUTANTS for name in mutant.workloads} - searches <= WORKLOADS.keys() ^ SCENARIOS.keys()
+    names = {name for mutant in MUTANTS for name in mutant.workloads}
+    tests = {name for name in names if name.startswith(TEST)}
+    assert names - searches - tests <= WORKLOADS.keys() ^ SCENARIOS.keys()
+    for test_id in tests:
+        path, function = test_id.partition("[")[0].split("::")
+        assert f"def {function}(" in (ROOT / path).read_text(), test_id
+
+
+@pytest.mark.parametrize(
+    ("source", "is_found"),
+    [
+        ("def test_it(): pass", False),
+        ("def test_it(): assert False", True),
+        ("def test_it(): outdated_name", None),
+        ("def test_renamed(): assert False", None),
+    ],
+)
+def test_only_the_failure_of_a_directed_test_is_a_detection(tmp_path, source, is_found):
+    (tmp_path / "tests").mkdir()
+    (tmp_path / "tests/test_one.py").write_text(source)
+    command = [sys.executable, "-m", "tests.mutants.sweep", "9", "simulated", "1000", "tests/test_one.py::test_it"]
+    environment = {**os.environ, "PYTHONPATH": str(ROOT)}
+    process = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True)
+    assert (None if process.returncode else bool(json.loads(process.stdout)["found"])) is is_found
+
+
+def test_survivor_gets_all_its_seeds_on_a_slow_machine(monkeypatch):
+    monkeypatch.setattr(sweep, "_failure", lambda *_: "")
+    monkeypatch.setattr("time.process_time", itertools.count(step=3_600).__next__)
+    assert sweep.sweep(7, ["bank"], False)["seeds"] == 7
 
 
 def test_planting_leaves_the_source_unchanged(monkeypatch, tmp_path):
@@ -42,9 +75,9 @@ def test_unknown_mutant_name_is_rejected(monkeypatch):
 
 
 def test_attribute_error_does_not_count_as_a_detection(monkeypatch):
-    monkeypatch.setattr(sweep, "Simulation", lambda *_, **__: None)
+    monkeypatch.setattr("argosy.testing.runner.simulation.Simulation", lambda *_, **__: None)
     with pytest.raises(AttributeError):
-        sweep.sweep(60.0, ["bank"], False)
+        sweep.sweep(60, ["bank"], False)
 
 
 @pytest.fixture
@@ -56,9 +89,9 @@ def own_seeds(monkeypatch, tmp_path):
 def test_seed_that_found_a_mutant_is_tried_first(monkeypatch, own_seeds):
     def count_runs(failing):
         monkeypatch.setattr(sweep, "_failure", lambda seed, workload, _: "Violation" * ((seed, workload) == failing))
-        return __main__.run_mutants(MUTANTS[:1], seconds=60.0, jobs=1)[MUTANTS[0]]["seeds"]
+        return __main__.run_mutants(MUTANTS[:1], seeds_max=60, jobs=1)[MUTANTS[0]]["seeds"]
 
-    monkeypatch.setattr(__main__, "run_mutant", lambda _, seconds, seed: sweep.sweep(seconds, "ab", False, seed))
+    monkeypatch.setattr(__main__, "run_mutant", lambda _, count, seed: sweep.sweep(count, "ab", False, seed))
     assert count_runs((1007, "b")) == 8
     assert count_runs((1007, "b")) == 1
     assert count_runs((1002, "a")) == 4

@@ -27,6 +27,7 @@ from argosy.node.raft.messages import (
     VoteReply,
 )
 from argosy.node.replica.replica import LEADER_KNOWN_TOKEN, LEADER_READY_TOKEN, PendingRequests, Replica
+from argosy.ranges.base.config import VALUE_BYTES_MAX
 from tests.node.support.replica_harness import GROUP, INITIAL_ENTRY_ID, SUPPORT_EPOCH, ReplicaHarness, get, put
 
 REDIRECT = NotLeader(GROUP, 13, "n13")  # Replica 3 is the leader.
@@ -319,3 +320,9 @@ def test_f3_leadership_regained_within_a_step_resets_requests():
     harness.receive(2, AppendReply(4, 4))
     assert harness.calls_of("apply") == [("apply", b"+x", None)], "the entry commits, but its request stays unanswered"
     assert (1 in harness.replies, harness.replica.leader_term) == (False, 4)
+
+
+def test_command_with_the_largest_value_is_proposed():
+    harness = ReplicaHarness(voters=3).serve()
+    harness.submit_and_run(put(1, b"key" + bytes(VALUE_BYTES_MAX)))
+    assert harness.request_queues == {1: "proposed"}

@@ -49,3 +49,12 @@ def test_replayed_split_restores_a_right_side_whose_durable_state_is_uninitializ
     node = Node(other_states={7: (0, encode_replica_state(2, EMPTY_CONFIGURATION, b""))}, g7=log)
     raft = split_off(node, 7)
     assert (raft.term, raft.vote, raft.last_entry_id) == (4, 1, EntryId(2, 4))
+
+
+def test_first_record_of_a_right_side_has_the_commit_index_of_its_parent():
+    node = Node(g5=RecoveredLog((1, 0, 1), INITIAL_ENTRY_ID, [Entry(1, EntryKind.COMMAND, b"split")]))
+    node.store.replicas.by_group[GROUP].raft.commit = 2
+    split_off(node, 7)
+    hard_states = {each.group_id: each.hard_state for each in node.step().record.groups}
+    assert 7 in hard_states
+    assert hard_states.get(GROUP) == (1, 0, 2)

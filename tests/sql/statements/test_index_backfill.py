@@ -286,3 +286,19 @@ def test_concurrent_writers_and_builders_leave_a_consistent_index(table, seed, u
     table._run(run_concurrently())
     assert building(table) == [False]
     table.verify_indexes("t")
+
+
+def test_row_that_is_deleted_after_the_scan_of_its_batch_gets_no_entry(table, monkeypatch):
+    interrupt_backfill(table, "CREATE INDEX i ON t (a)")
+    writer, original = table.new_session().session, KvTransaction.scan_batch
+    deletes = ["DELETE FROM t WHERE k = 15"]
+
+    def scan_and_delete(self, *args):
+        page = yield from original(self, *args)
+        if deletes:
+            yield from writer.execute(deletes.pop(), ())
+        return page
+
+    monkeypatch.setattr(KvTransaction, "scan_batch", scan_and_delete)
+    table("CREATE INDEX i ON t (a)")
+    assert table.verify_indexes("t") == {"i": 49}

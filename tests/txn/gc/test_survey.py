@@ -7,11 +7,11 @@ import pytest
 
 from argosy.ranges.base.keys import USER_SPACE, encode_key
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.state.statistics import RangeStatistics
+from argosy.ranges.state.statistics import EMPTY_SUMMARY, RangeStatistics
 from argosy.testing.sim.summaries import check_summary, exact_summary
 from argosy.txn.gc import survey
 from argosy.txn.requests.gc import BeginSurvey, EndSurvey, RemoveGarbage
-from tests.txn.support.range_leader import make_leader
+from tests.txn.support.range_leader import TXN_1, make_leader
 
 KEYS = [USER_SPACE + b"%d" % number for number in range(5)]
 
@@ -85,3 +85,22 @@ def run_interleavings(seed):
 def test_summaries_stay_safe_and_become_exact():
     for seed in range(300):
         run_interleavings(seed)
+
+
+def test_summary_covers_an_intent_that_is_written_behind_the_survey():
+    statistics = RangeStatistics(EMPTY_SUMMARY._replace(oldest_intent=10))  # A restart leaves one intent uncounted.
+    statistics.begin_survey(1)
+    statistics.add_intents(TXN_1, start_ts=10, count=1)
+    statistics.remove_intents(start_ts=10, count=1)  # The uncounted intent is resolved before the survey reaches it.
+    statistics.end_survey(1, EMPTY_SUMMARY)
+    assert statistics.summary().oldest_intent == 10
+
+
+def test_summary_covers_a_value_whose_intent_commits_after_the_survey():
+    replicas = Replicas(seed=0)
+    mvcc, key = replicas.machines[0].mvcc, KEYS[0]
+    mvcc.put_version(encode_key(key), 1, bytes(16), b"old")
+    mvcc.put_intent(Intent(key, TXN_1, 20, 0, 20, key, (), False), b"new")
+    replicas.survey(lambda: None)
+    mvcc.resolve_intent(key, TXN_1, 20)
+    assert mvcc.statistics.summary().oldest_garbage <= 20

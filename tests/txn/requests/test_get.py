@@ -149,3 +149,23 @@ def test_new_leader_holds_back_the_record_of_a_large_transaction():
 def test_invalid_get_is_refused(keys):
     with pytest.raises(ValueError, match="a get needs"):
         GetRequest(keys).check()
+
+
+def test_timestamp_does_not_pay_for_a_get_that_has_overtaken_it():
+    leader = Leader()
+    leader.get()
+    fetch = leader.park_writer()
+    leader.time += 2 * GETS_DIVERTED_SECONDS
+    assert leader.get().reply == MISSING
+    answer(fetch)
+    assert type(admit(leader.machine, OLD_COMMIT, 0)) is Wait
+
+
+def test_put_that_arrived_between_two_gets_does_not_pay_for_the_second():
+    leader = Leader()
+    leader.get()
+    request = make_request(leader.machine, Put(TXN_1, 1, KEY, b"v"))
+    request.arrived_at = 1.5
+    leader.time = 2.0
+    leader.get()
+    assert type(leader.machine.admit(request, 3.0)) is Wait

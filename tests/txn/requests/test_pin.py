@@ -1,14 +1,18 @@
 """Pins on a range's leader (rule R5)."""
 
+from types import SimpleNamespace
+
 import pytest
 
-from argosy.node.protocol.state_machine import Proposal, Wait
+from argosy.node.protocol.state_machine import Answer, Proposal, Wait
 from argosy.ranges.base.config import PIN_TIMESTAMPS
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state.statistics import EMPTY_SUMMARY
 from argosy.sql.storage.databases import catalog_prefix
 from argosy.sql.storage.key_encoding import NEXT_ID_KEY, VERSION_KEY
+from argosy.txn.requests.check import CheckKeys
+from argosy.txn.requests.locked_commit import LockedCommit
 from argosy.txn.requests.pin import Pin, PinKey
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.write import OnePhaseCommit, Prewrite
@@ -86,3 +90,12 @@ def test_range_that_has_grown_assumes_that_its_neighbor_granted_pins(during_the_
 def test_only_a_catalog_version_can_be_pinned():
     with pytest.raises(ValueError, match="catalog version"):
         PinKey(SQL_SPACE + NEXT_ID_KEY, 0).check()
+
+
+@pytest.mark.parametrize(("pin_end", "outcome"), [(NOW_TS, Proposal), (NOW_TS - 1, Answer)])
+def test_commit_with_locks_does_not_land_beyond_its_pin(pin_end, outcome):
+    machine = make_leader()
+    machine.leader_state.write_gate = SimpleNamespace(delay=lambda *_: None, has_all_locks=lambda: True)
+    key = MANY[0][0]
+    commit = OnePhaseCommit(TXN_1, 1, 1, 1, (), (), ((key, b"v"),))
+    assert type(admit(machine, LockedCommit(commit, CheckKeys((key,), (1,), 0), TXN_1, pin_end))) is outcome

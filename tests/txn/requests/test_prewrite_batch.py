@@ -13,6 +13,7 @@ from argosy.node.replica.proposal_batch import build_entries
 from argosy.ranges.base.messages import EpochNotMatch, Intent
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN
 from argosy.txn.protocol import replies
 from argosy.txn.requests.resolve import ResolveIntents
 from argosy.txn.requests.write import Prewrite, PrewriteBatch
@@ -125,3 +126,11 @@ def test_prewrite_looks_for_its_record_only_if_the_primary_may_have_one():
         results = apply_admitted(machine, proposals)
     assert [each.reply for each in results] == [replies.PrewriteResponse((NOW_TS,)), replies.TxnAborted()]
     lookup.assert_called_once_with(OTHER_KEY, TXN_2)
+
+
+def test_large_prewrite_lands_above_a_read_of_one_of_its_keys() -> None:
+    machine = make_leader()
+    keys = [KEY + b"%04d" % number for number in range(SORTED_WRITES_MIN)]
+    machine.active_leader_state.record_read(keys[5], 2 * NOW_TS)
+    apply_admitted(machine, admitted(machine, prewrite(TXN_1, *keys)))
+    assert machine.mvcc.get_intent(keys[5]).commit_ts > 2 * NOW_TS

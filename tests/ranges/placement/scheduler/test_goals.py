@@ -83,3 +83,13 @@ def test_warning_counts_only_the_room_that_a_repair_would_use(policy, in_eu, war
     cluster = two_regions(in_eu, 1, 2, 3, policy=policy)
     cluster.fill(4, room=1)
     assert any("no room to rebuild" in each for each in room_warnings(ProjectedView(cluster.cluster_view))) == warns
+
+
+def test_empty_range_is_repaired_while_heavy_repairs_use_the_budget():
+    cluster = GoalCluster([("eu", zone) for zone in "abcd"])
+    cluster.add_ranges(20, 1, 2, 3, size=HEAVY)
+    cluster.change(3, state="leaving")
+    cluster.run_until_stable()
+    cluster.add_ranges(1, 1, 2, 3, size=0)
+    cluster.run_until_stable()
+    cluster.check_no_repair_waits()

@@ -200,3 +200,18 @@ b: SELECT count(*) FROM pg_locks => 58
 b: INSERT INTO t VALUES ({key}) => INSERT 0 1
 a: COMMIT => {outcome}""",
     )
+
+
+def test_a_statement_sees_a_change_in_a_page_that_it_locks_without_a_wait(limited):
+    run_script(
+        limited(keys=1),
+        f"""-
+a: {FILL}
+b: SELECT pg_advisory_lock(1)
+a: BEGIN; UPDATE t SET v = v + 1 WHERE pg_advisory_xact_lock(id / 30)::text = '' => waits
+c: UPDATE t SET v = 100 WHERE id = 30 => UPDATE 1
+b: SELECT pg_advisory_unlock(1)
+a: => UPDATE 60
+a: COMMIT => COMMIT
+c: SELECT v FROM t WHERE id = 30 => 101""",
+    )

@@ -123,3 +123,11 @@ def test_a_schema_change_that_has_waited_for_a_rewrite_does_not_hold_up_its_comm
     assert connections.send("a", "DELETE FROM t") == "waits"
     assert connections.send("b", "COMMIT") == "COMMIT"
     assert connections.outcome("a") == "DELETE 2"
+
+
+def test_reads_under_a_lost_table_lock_are_validated(connect, cluster):
+    both = connect()
+    both.send("a", "BEGIN; LOCK TABLE t IN SHARE MODE; SELECT sum(v) FROM t; INSERT INTO child VALUES (1, NULL)")
+    lose_all_locks(cluster)
+    assert both.send("b", "UPDATE t SET v = 0 WHERE id = 1") == "UPDATE 1"
+    assert both.send("a", "COMMIT") == "40001"

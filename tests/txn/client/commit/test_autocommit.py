@@ -13,7 +13,7 @@ from argosy.txn.protocol.replies import (
     RolledBack,
     TxnStatusResponse,
 )
-from argosy.txn.protocol.ticket import unpack_ticket
+from argosy.txn.protocol.ticket import Ticket, unpack_ticket
 from argosy.txn.requests.conditional import Add, ConditionalPut
 from argosy.txn.requests.read import CheckTxnStatus, ReadRequest
 from argosy.txn.requests.resolve import RollbackKey
@@ -80,3 +80,12 @@ def test_unknown_outcome_that_never_happened_is_retried_once_under_a_new_id(repl
     else:
         assert harness.run(database.put_if(b"k", None, 4)) == COMMIT_TS
     assert len({each.txn_id for each in harness.messages()}) == 2
+
+
+def test_ticket_keeps_the_timestamp_of_its_write_while_the_client_sees_later_ones():
+    harness, database = connect(lambda send: harness.router.observe_timestamp(COMMIT_TS))
+    with pytest.raises(OutcomeUnknown) as raised:
+        harness.run(database.add(b"k", 3))
+    sent = harness.messages(Add)[0]
+    assert sent.created_ts < COMMIT_TS
+    assert unpack_ticket(raised.value.ticket) == Ticket(harness.router.cluster, sent.txn_id, sent.key, sent.created_ts)

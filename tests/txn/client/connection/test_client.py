@@ -387,3 +387,13 @@ def test_rejected_dials_back_off_and_requests_fail_definitely_meanwhile():
     assert 5 < dials < 15
     assert len(harness.outcomes) > 290
     assert set(harness.outcomes) == {(NotLeader(4, 0),)}, "no request times out while it waits for a dial"
+
+
+def test_proxied_request_is_not_sent_again_when_the_dial_succeeds():
+    harness = ClientHarness()
+    harness.connect(1, 11)
+    harness.step(Disconnected(-1, 2), after=1.0)
+    harness.send(2, seconds=60.0)
+    assert [conn_id for conn_id, _, _ in harness.step(after=1.0).sends] == [11]
+    assert not harness.connect(2, 12).sends
+    assert not harness.outcomes

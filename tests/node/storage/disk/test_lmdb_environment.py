@@ -4,6 +4,7 @@ import os
 import subprocess
 import sys
 from pathlib import Path
+from random import Random
 
 import lmdb
 import pytest
@@ -86,13 +87,13 @@ def test_directory_opens_under_an_address_space_limit(tmp_path: Path):
 
 
 FILL = """
-import argosy, sys
+import argosy, random, sys
 from argosy.node.storage.state import writer_client
 assert callable(writer_client.map_size)
 writer_client.map_size = lambda *_: 4 << 20
 with argosy.open(sys.argv[1]) as db:
     for number in range(8):
-        db[str(number)] = bytes(1 << 20)
+        db[str(number)] = random.Random(number).randbytes(1 << 20)
 """
 
 
@@ -101,4 +102,4 @@ def test_full_map_reports_the_limit_and_loses_nothing(tmp_path: Path):
     result = run(FILL, tmp_path, limit_mib=1024)
     assert "outgrown its memory map under `ulimit -v 1048576`" in result.stderr
     with argosy.open(tmp_path) as db:
-        assert db["0"] == bytes(1 << 20)
+        assert db["0"] == Random(0).randbytes(1 << 20)

@@ -89,6 +89,7 @@ def test_node_killed_on_full_disk_keeps_acknowledged_writes(cluster):
 
 SMALL_DISK = """
 import contextlib, os, sys, time
+from random import Random
 import argosy
 
 mount_point, data = sys.argv[1], sys.argv[1] + "/data"

@@ -45,8 +45,9 @@ def test_mutants_name_only_known_workloads_and_scenarios():
 )
 def test_only_the_failure_of_a_directed_test_is_a_detection(tmp_path, source, is_found):
     (tmp_path / "tests").mkdir()
-    (tmp_path / "tests/test_one.py").write_text(source)
-    command = [sys.executable, "-m", "tests.mutants.sweep", "9", "simulated", "1000", "tests/test_one.py::test_it"]
+    path = os.path.join("tests", "test_one.py")
+    (tmp_path / path).write_text(source)
+    command = [sys.executable, "-m", "tests.mutants.sweep", "9", "simulated", "1000", f"{path}::test_it"]
     environment = {**os.environ, "PYTHONPATH": str(ROOT)}
     process = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True)
     assert (None if process.returncode else bool(json.loads(process.stdout)["found"])) is is_found

@@ -62,6 +62,9 @@ FLUSH_ROWS = 100_000  # A memtable with this many rows is flushed, unless the pr
 # copy them. Small rows share pages, which frequent commits would rewrite at the cost of all that this saves.
 EARLY_FLUSH_BYTES = 4 << 20
 EARLY_FLUSH_ROW_BYTES = 2 << 10
+# A commit leaves up to one free page for each row. Rows from this size up to the one above seldom share a page, so they
+# are flushed after EARLY_FLUSH_BYTES even while the writer is behind. The limit on the load allows 64 such memtables.
+MEDIUM_ROW_BYTES = 512
 URGENT_FLUSH_LOAD = 0.25  # A small memtable can fill before the node's next flush is due.
 FRAME_ROWS = 1024  # The number of rows collected for one frame. A memtable's first rows are sent immediately.
 FRAME_BYTES = 1 << 20  # A frame is sent once its values total this size. Unsent rows do not count towards the load.
@@ -113,6 +116,7 @@ class StateStore(StateReader):
         self._indexes: dict[int, int] = {}  # A frame is atomic, so it needs only the last of each group.
         self._replica_states: dict[int, bytes] = {}
         self._batched_rows = self._value_bytes = 0  # The rows of finished batches in `_keys`; the size of `_values`.
+        self._active_bytes = 0  # The size of the active memtable's values that are in frames.
         self._load = 0.0
         self.needs_pump = False
         # Whether the writer has rows of the active memtable. If so, its timer will request their commit.
@@ -308,11 +312,15 @@ class StateStore(StateReader):
     def _send_rows(self) -> None:
         if self._is_frame_due():
             self._push_rows_frame()
-        if self.memtable_count() == 1 and (self._commit_requested or self._is_worth_flushing()):
+        if (self._commit_requested and self.memtable_count() == 1) or self._is_worth_flushing():
             self._flush_active()
 
     def _is_worth_flushing(self) -> bool:
         rows, size = self.active_row_count(), self._writer.unacked_bytes
+        if max(EARLY_FLUSH_BYTES, rows * MEDIUM_ROW_BYTES) <= self._active_bytes < rows * EARLY_FLUSH_ROW_BYTES:
+            return True
+        if self.memtable_count() > 1:
+            return False
         if rows >= min(FLUSH_ROWS, self._commit_rows) or (rows > 0 and self._load >= URGENT_FLUSH_LOAD):
             return True
         return size >= EARLY_FLUSH_BYTES and 0 < rows * EARLY_FLUSH_ROW_BYTES <= size
@@ -345,6 +353,7 @@ class StateStore(StateReader):
             self._suffix_lengths,
         ):
             column.clear()
+        self._active_bytes += self._value_bytes
         self._batched_rows = self._value_bytes = 0
         self._writer_has_rows = True
         self._update_load()
@@ -361,6 +370,7 @@ class StateStore(StateReader):
         self._push(sequence, encode_pipe_frame((WriterCommand.COMMIT, sequence)))
         self._pending_commits.append((sequence, None))
         self.rotate()
+        self._active_bytes = 0
         self._writer_has_rows = False
 
     def _on_response(self, response: tuple[Any, ...], events: list[Any]) -> None:
@@ -395,6 +405,7 @@ class StateStore(StateReader):
         events: list[Any] = []
         self.flush()
         while self._pending_commits and not (self._failure or self.space.write_error):
+            self._end_read()  # It would keep each queued commit from reusing the pages that the one before has freed.
             events += self._poll_children(wait=True)
         if self._pending_commits:
             raise DiskError(self._failure or self.space.write_error)

@@ -110,6 +110,42 @@ def test_only_large_rows_are_flushed_early(state: StateStore, monkeypatch: pytes
     assert state.active_row_count() == (count if row_bytes == 100 else 0)
 
 
+@pytest.mark.parametrize(("row_bytes", "memtables"), [(100, 1), (1_000, 20), (4_000, 2)])
+def test_only_medium_rows_keep_small_commits_while_the_writer_is_behind(state, monkeypatch, row_bytes, memtables):
+    monkeypatch.setattr(state_module, "EARLY_FLUSH_BYTES", 7_000)
+    monkeypatch.setattr(state_module, "FRAME_ROWS", 1)
+    expected = {}
+    os.kill(state._writer.pid, signal.SIGSTOP)
+    try:
+        for index in range(1, 20):
+            rows = {b"k%04d" % (index + number): bytes([index]) * row_bytes for number in range(8_000 // row_bytes)}
+            state.put_many(list(rows), b"%02d" % index, list(rows.values()))
+            state.commit_batch(1, index, b"state")
+            state.pump()
+            expected |= {(prefix, b"%02d" % index): value for prefix, value in rows.items()}
+        assert state.memtable_count() == memtables
+        buffered = scan_all(state)
+    finally:
+        os.kill(state._writer.pid, signal.SIGCONT)
+    assert state.wait_flushed()[-1] == StateFlushed(((1, 19),))
+    assert buffered == scan_all(state) == sorted((*key, value) for key, value in expected.items())
+
+
+def test_no_read_keeps_freed_pages_while_the_store_waits_for_its_writer(state, monkeypatch):
+    apply_entry(state, 1)
+    assert scan_all(state) == expected_rows(1)
+    poll = state._writer.poll
+    open_reads = []
+
+    def record(wait):
+        open_reads.append(state._transaction is not None)
+        return poll(wait)
+
+    monkeypatch.setattr(state._writer, "poll", record)
+    state.wait_flushed()
+    assert set(open_reads) == {False}
+
+
 def test_scan_merges_few_or_many_rows_of_a_prefix(state: StateStore) -> None:
     counts = {b"%d%d" % (stored, buffered): (stored, buffered) for stored in (0, 4, 5) for buffered in (0, 1, 4, 5)}
     rows = {(prefix, b"%d" % each): b"old" for prefix, (stored, _) in counts.items() for each in range(stored)}

@@ -31,8 +31,8 @@ def tier_of_folder(path):
 
 
 def tier_of(item):
-    names = [each.name for each in item.iter_markers() if each.name in ("quick", "extended", "long")]
-    if "long" in names:
+    names = [each.name for each in item.iter_markers() if each.name in ("quick", "extended", "long", "longest")]
+    if "long" in names or "longest" in names:
         return "long"
     return names[0] if names else tier_of_folder(item.path)
 

@@ -73,7 +73,7 @@ def checks(is_full: bool = False) -> list[Step]:
         # Each tier runs once, on an interpreter of its own.
         Step("test", f'{CREATE_CONDA} && make test PYTHON={CONDA_PYTHON} VENV="$OUTPUT/venv"'),
         Step("test-extended", f'make test-extended PYTHON={DEBIAN_PYTHON} VENV="$OUTPUT/venv"'),
-        _make("test-long"),
+        sized("test-long", "make test-long", "TESTS=\"-m 'not longest'\""),
         sized("test-compiled", "make test-compiled", "OPTIMIZE=0 TESTS='--tier quick --tier extended'"),
         *(step._replace(cores=1) for step in paired),
         _make("soak"),

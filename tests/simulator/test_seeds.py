@@ -140,7 +140,7 @@ def traces(workloads, hash_seed):
     "workloads",
     [
         pytest.param(TRACED_ALWAYS, id="some"),
-        pytest.param(sorted(WORKLOADS.keys() - TRACED_ALWAYS), id="others"),
+        pytest.param(sorted(WORKLOADS.keys() - TRACED_ALWAYS), id="others", marks=pytest.mark.longest),
     ],
 )
 def test_history_does_not_depend_on_the_hash_seed(workloads):

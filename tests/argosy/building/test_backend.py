@@ -30,7 +30,7 @@ def run_with_backend(code: str, *arguments: str) -> list[str]:
     return result.stdout.split()
 
 
-@pytest.mark.long
+@pytest.mark.longest
 def test_mypyc_accepts_all_compiled_modules(tmp_path: Path) -> None:
     """The test stops before the C compiler runs, because not every machine has one."""
     pytest.importorskip("mypyc")

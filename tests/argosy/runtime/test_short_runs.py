@@ -78,7 +78,7 @@ def replace_table(db):
 
 
 @pytest.mark.sampled(every=6)
-@pytest.mark.parametrize("runs", [30, pytest.param(1_000, marks=pytest.mark.long)])
+@pytest.mark.parametrize("runs", [30, pytest.param(1_000, marks=pytest.mark.longest)])
 @pytest.mark.parametrize("killed", [False, True])
 @pytest.mark.parametrize("work", [rewrite_keys, add_expiring_keys, replace_table])
 def test_the_files_level_off(tmp_path, next_run, work, killed, runs):
@@ -552,7 +552,7 @@ print(-calls_left)
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("kills", [8, 200])
+@pytest.mark.parametrize("kills", [8, pytest.param(200, marks=pytest.mark.longest)])
 def test_a_cron_job_survives_kills(tmp_path, kills):
     def run_job(hours, calls):
         command = [sys.executable, "-c", CRON_JOB, tmp_path, str(hours), str(calls)]

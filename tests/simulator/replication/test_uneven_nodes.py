@@ -31,7 +31,7 @@ def test_writes_return_to_the_latency_of_the_healthy_nodes(seed):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.longest) for each in (1, 2, 3))])
 @pytest.mark.parametrize("scenario", ["capacity", "steady"])
 def test_long_scenario(scenario, seed):
     assert uneven_scenarios.SCENARIOS[scenario](seed)

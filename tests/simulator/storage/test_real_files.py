@@ -38,7 +38,7 @@ def test_real_files_agree_with_the_simulated_disk(seed, workload, record_totals)
     record_totals(totals)
 
 
-@pytest.mark.long
+@pytest.mark.longest
 def test_large_values_are_flushed_when_the_simulation_decides():
     totals = Simulation(1002, "blobs", 3.0, faults=(), files=True).run().totals()
     assert totals["commits"] > 0

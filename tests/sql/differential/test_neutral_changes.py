@@ -151,8 +151,17 @@ def run_history(node, seed, variant_class, expected=None, isolation=None):
     return outcomes
 
 
+def seeds(count):
+    """Return the cases of a test. All but the first are long, and all but the first quarter are among the longest."""
+    return [
+        *range(SEEDS),
+        *(pytest.param(each, marks=pytest.mark.long) for each in range(SEEDS, count // 4)),
+        *(pytest.param(each, marks=pytest.mark.longest) for each in range(count // 4, count)),
+    ]
+
+
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(LONG_SEEDS))
+@pytest.mark.parametrize("seed", seeds(LONG_SEEDS))
 def test_no_result_changes(node, seed):
     expected = run_history(node, seed, Unchanged)
     for variant_class in (IdleTriggers, ReadingTriggers, MoreIndexes, Rewrites, ShardedKeys, SingleRows, Spilling):
@@ -161,9 +170,7 @@ def test_no_result_changes(node, seed):
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("isolation", sorted(set(ISOLATION_LEVELS)))
-@pytest.mark.parametrize(
-    "seed", [pytest.param(each, marks=[pytest.mark.long] * (each >= SEEDS)) for each in range(LONG_SEEDS // 4)]
-)
+@pytest.mark.parametrize("seed", seeds(LONG_SEEDS // 4))
 def test_no_result_changes_with_tiny_limits_and_fewer_shortcuts(node, seed, isolation):
     expected = run_history(node, seed, Unchanged, isolation=isolation)
     with Variation.of_seed(f"{seed} {isolation}", tiny=1 + seed % 3).applied():
@@ -172,7 +179,7 @@ def test_no_result_changes_with_tiny_limits_and_fewer_shortcuts(node, seed, isol
 
 @pytest.mark.long
 @pytest.mark.parametrize("isolation", sorted(set(ISOLATION_LEVELS)))
-@pytest.mark.parametrize("seed", range(LONG_SEEDS // 4))
+@pytest.mark.parametrize("seed", seeds(LONG_SEEDS // 4))
 def test_no_result_changes_with_unpublished_indexes(node, seed, isolation):
     expected = run_history(node, seed, Unchanged, isolation=isolation)
     for variant_class in (BufferedIndexes, SpilledIndexes):

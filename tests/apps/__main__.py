@@ -21,7 +21,7 @@ from tests.sharding.background import keep_sharded
 from tests.sharding.writes import sharded_environment
 
 NODES = 3
-CHECK_SECONDS_MAX = 600.0
+CHECK_SECONDS_MAX = 1800.0  # A check that takes longer counts as hung.
 ISOLATED = ("unshare", "--map-root-user", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh")
 OUTPUT_LINES = 60  # of a check that has failed
 

@@ -3,7 +3,7 @@
 See docs/reference/sql/index.md for the two dialects, which share one planner and executor, and for the list of
 unsupported features.
 
-Each statement is a strictly serializable transaction, and BEGIN ... COMMIT groups several statements into one. The
+Each statement is a transaction, by default strictly serializable, and BEGIN ... COMMIT groups several into one. The
 engine performs no I/O. Statements are coroutines (node/base/coroutine.py) over a `KvDatabase` and its `KvTransaction`s,
 so the same code runs under the sync API, under trio, in a remote client and in the simulator. The entry point is
 `SqlEngine` in sql_lite_frontend/session/session.py.

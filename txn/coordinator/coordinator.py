@@ -322,19 +322,11 @@ class TxnCoordinator:
         """Refresh the reads that are outside the write set. Returns Done, or the first failure."""
         failures: list[object] = []
 
-        def send(key: bytes, message: Refresh) -> Coro[object]:
-            reply = failures[0] if failures else (yield from self._send_refresh(txn, key, message))
-            if type(reply) is RefreshResume:
-                return Resume(reply.resume_key)
-            if type(reply) is not Done and reply is not MOVED:
-                failures.append(reply)
-            return reply
-
         def refresh_keys(keys: tuple[bytes, ...]) -> Coro[object]:
-            return send(keys[0], txn.refresh(commit_ts, keys, ()))
+            return self._refresh_part(txn, failures, keys[0], txn.refresh(commit_ts, keys, ()))
 
         def refresh_span(start: bytes, end: bytes) -> Coro[object]:
-            return send(start, txn.refresh(commit_ts, (), ((start, end),)))
+            return self._refresh_part(txn, failures, start, txn.refresh(commit_ts, (), ((start, end),)))
 
         router = self._router
         reads = sorted(txn.reads.difference(txn.keys))
@@ -342,6 +334,15 @@ class TxnCoordinator:
         of_spans = for_spans(router, txn.spans, refresh_span, txn.deadline - router.now())
         key_replies, span_replies = yield from Gather((of_keys, of_spans))
         return next((reply for reply in key_replies + span_replies if type(reply) is not Done), Done())
+
+    def _refresh_part(self, txn: CommitState, failures: list[object], key: bytes, message: Refresh) -> Coro[object]:
+        """Refresh the reads of one range, unless another part has failed."""
+        reply = failures[0] if failures else (yield from self._send_refresh(txn, key, message))
+        if type(reply) is RefreshResume:
+            return Resume(reply.resume_key)
+        if type(reply) is not Done and reply is not MOVED:
+            failures.append(reply)
+        return reply
 
     def _send_refresh(self, txn: CommitState, key: bytes, message: Refresh) -> Coro[Any]:
         router = self._router

@@ -21,6 +21,7 @@ SETTLED_SECONDS = 5.0  # Longer than a range's cooldown after a split.
 DEAD_SECONDS = "4"
 KEY_BYTES = 16
 CHECKED_ROWS = 200
+FILLER_BYTES = 4 << 20  # More than a snapshot chunk, so that the rows of a chunk do not compress.
 
 
 def admin(address: str, *arguments: str) -> Any:
@@ -59,10 +60,11 @@ def wait_healthy(address: str, nodes: int, settle: bool = False) -> None:
 def make_rows(rows: int, value_bytes: int, order: str) -> Iterator[tuple[bytes, bytes]]:
     """Yield distinct rows. The same arguments give the same rows."""
     rng = Random(1)
-    filler = rng.randbytes(value_bytes)
+    filler = rng.randbytes(FILLER_BYTES + value_bytes)
     for number in range(rows):
         key = b"%016x" % (rng.getrandbits(4 * KEY_BYTES) if order == "random" else number)
-        yield key, (key + filler)[:value_bytes]
+        offset = number * value_bytes % FILLER_BYTES
+        yield key, (key + filler[offset : offset + value_bytes])[:value_bytes]
 
 
 def load(address: str, rows: int, value_bytes: int, order: str) -> dict[str, float]:

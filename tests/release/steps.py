@@ -13,6 +13,7 @@ COMPILED_BENCH = "python -m argosy.bench"
 PLAIN_BENCH = f"ARGOSY_BENCH_PLAIN=1 {COMPILED_BENCH}"
 # Tests and faults are skipped without these.
 PROGRAMS = ("chromium", "etcd", "etcdctl", "h2load", "ip", "nft", "npm", "pgbench", "promtool", "psql", "sysbench")
+CI_TIERS = "TESTS='--tier quick --tier extended'"
 CORES = 2
 RANGE_COUNTS = (100, 2_000)
 HEADLINE_BENCHMARKS = (
@@ -61,7 +62,8 @@ def checks(is_full: bool = False) -> list[Step]:
         *(Step(f"postgres-{each}", f"{DIFFERENTIAL}.{each}") for each in ("locks", "effects", "money", "catalog")),
         sized("test-system", "make test-system", "DURATION=0"),  # Every case runs once.
         sized("test-upgrade", "make test-upgrade", "ORDER=before"),
-        *map(_make, ("chaos", "test-hosts")),
+        Step("chaos", "make chaos", omission="skipping .*"),
+        _make("test-hosts"),
         Step("bench-keys", "python -m tests.compat check-bench"),
         _make("check"),
         Step("install-git", f"python -m tests.release.install {oldest} git"),
@@ -74,7 +76,8 @@ def checks(is_full: bool = False) -> list[Step]:
         Step("test", f'{CREATE_CONDA} && make test PYTHON={CONDA_PYTHON} VENV="$OUTPUT/venv"'),
         Step("test-extended", f'make test-extended PYTHON={DEBIAN_PYTHON} VENV="$OUTPUT/venv"'),
         sized("test-long", "make test-long", "TESTS=\"-m 'not longest'\""),
-        sized("test-compiled", "make test-compiled", "OPTIMIZE=0 TESTS='--tier quick --tier extended'"),
+        # Later benchmarks must not find the unoptimized build.
+        sized("test-compiled", "make test-compiled", f"OPTIMIZE=0 {CI_TIERS} && rm -r build/compiled"),
         *(step._replace(cores=1) for step in paired),
         _make("soak"),
         sized("mutants", "python -m tests.mutants", f"--since {LAST_RELEASE}"),

@@ -24,6 +24,7 @@ from tests.release.steps import CORES, DEBIAN_PYTHON, PROGRAMS, PYTHONS, Step, c
 LISTS = {"check": checks, "full": partial(checks, is_full=True), "figures": measurements}
 CHECK_PROGRAMS = (*PROGRAMS, *PYTHONS, DEBIAN_PYTHON, "micromamba")
 NEEDED_PROGRAMS = {"check": CHECK_PROGRAMS, "full": CHECK_PROGRAMS, "figures": ("etcd", "h2load", "pgbench")}
+SAVINGS_FILE = "tests/shortcuts/savings.json"
 CLEANUP_SECONDS = 60.0
 POLL_SECONDS = 0.1
 EXIT_INTERRUPTED = 130
@@ -42,8 +43,8 @@ def head() -> str:
 
 
 def uncommitted_changes() -> str:
-    """Return the changed files, except for the one that `make mutants` rewrites."""
-    return git("status", "--short", "--", ".", f":!{SEEDS_FILE}")
+    """Return the changed files, except for those that the mutants and the measurement of shortcuts rewrite."""
+    return git("status", "--short", "--", ".", f":!{SEEDS_FILE}", f":!{SAVINGS_FILE}")
 
 
 def stop(process: subprocess.Popen) -> None:

@@ -20,7 +20,7 @@ HEADLINE_BENCHMARKS = (
     "kv --write --ranges 100 --best --peer etcd --seconds 2",
     "kv --read --ranges 100 --best --peer etcd --seconds 2",
     "bank --ranges 100 --accounts 1000 --best --peer etcd --seconds 5",
-    "etcd --ranges 100 --peer etcd --seconds 2",
+    "etcd --ranges 100 --best --peer etcd --seconds 2",
     "pgbench --nodes 3 --read-committed --seconds 3",
     "tpcc --isolation read-committed --peer postgresql",
     "embedded --seconds 0.5",
@@ -96,7 +96,7 @@ def _longest_checks() -> list[Step]:
 
 
 def measurements() -> list[Step]:
-    """Return the measurements. Some are smaller than their sections of the full suite, so that all fit into an hour."""
+    """Return the measurements. Some are smaller than their sections of the full suite, to save time."""
 
     def section(name):
         command = f'{PLAIN_BENCH} suite --full --only {name} --output "$OUTPUT"'
@@ -106,16 +106,14 @@ def measurements() -> list[Step]:
         commands = [f'{bench} {each} --json >> "$OUTPUT/results.json"' for each in benchmarks]
         return Step(name, " && ".join(commands))
 
-    curve = "scaling --realistic --nodes 3,6,9 --peer etcd --members 3,7 --seconds 3 --runs 6"
+    curve = "scaling --realistic --nodes 3,6,9 --peer etcd --members 3,7 --seconds 3 --runs 8 --extra-seconds 420"
+    one_range = ("--write", "--read", "--write --connections 1")
     return [
         single("scaling", f'{curve} --workload put --workload transfer --plot "$OUTPUT/scaling.png"'),
-        section("kv"),
-        section("bank"),
+        single("headline", *HEADLINE_BENCHMARKS),
+        single("one-range", *(f"kv {each} --peer etcd --seconds 2" for each in one_range)),
+        single("serializable", "tpcc --isolation serializable --peer postgresql"),
         section("coordination"),
-        section("etcd"),
-        section("pgbench"),
-        section("tpcc"),
-        section("embedded"),
         section("sql"),
         section("failover"),
         section("takeover"),
@@ -123,7 +121,7 @@ def measurements() -> list[Step]:
         section("elasticity"),
         single("sql-bulk", "sql-bulk --rows 100000"),
         single("analytics", "tpch --scale 0.01"),
-        single("sql-scaling", "scaling --workload tpcc --nodes 3,9 --runs 3"),
+        single("sql-scaling", "scaling --workload tpcc --nodes 3,9 --runs 6 --extra-seconds 120"),
         single("planes", 'planes --nodes 3,9 --plot "$OUTPUT/planes.png"'),
         single("many-ranges", *(f"many-ranges --ranges {each}" for each in RANGE_COUNTS)),
         single("simulated", "simulated-scale --nodes 16,64,256"),
@@ -131,7 +129,10 @@ def measurements() -> list[Step]:
         single("bulk", "load --rows 300000", "repair --rows 300000", "scan --rows 300000"),
         single("large", "large --mib 2048 --value-bytes 16000 --seconds 5"),
         single("endurance", 'endurance --minutes 3 --retention-seconds 15 --output "$OUTPUT"'),
-        Step("plans", 'python -m tests.stress.plans --results "$OUTPUT/results.json"'),
-        Step("build", "make compiled"),
+        Step("shortcuts", "python -m tests.shortcuts --record"),
+        # These three take no times, so they can run side by side.
+        Step("build", "make compiled", cores=1),
+        single("cost", "cost --nodes 3 --nodes 9 --nodes 27")._replace(cores=1),
+        Step("plans", 'python -m tests.stress.plans --results "$OUTPUT/results.json"', cores=1),
         single("compiled", *HEADLINE_BENCHMARKS, bench=COMPILED_BENCH)._replace(omission="^measuring interpreted .*"),
     ]

@@ -32,6 +32,8 @@ EXIT_INTERRUPTED = 130
 UNSET_VARIABLES = ("MAKEFLAGS", "ONLY", "TESTS", "PART", "SEED", "COUNT", "DURATION", "ROWS", "FAULTS", "KILLS")
 UNSET_VARIABLES += ("FROM", "ORDER", "MINUTES", "RUNS", "SHARE")
 UNSET_VARIABLES += ("OPTIMIZE", "PYTEST_ADDOPTS", "PYTHONOPTIMIZE", "PYTHONPATH", "ARGOSY_BENCH_PLAIN")
+# Without bytecode files, every node and load process would compile the source when it starts.
+UNSET_VARIABLES += ("PYTHONDONTWRITEBYTECODE",)
 
 
 def git(*arguments: str) -> str:

@@ -27,7 +27,9 @@ def rates(release: Release, benchmark: str) -> dict[str, float]:
     """Run a benchmark on a release, and return Argosy's rate for each operation."""
     without_peer = re.sub(r"--peer \w+|--best", "", benchmark)  # The search would only add noise.
     command = release.command("-m", "argosy.bench", *without_peer.split(), "--runs", "2", "--json")
-    output = subprocess.check_output(command, env=release.environment | {INTERPRETED_ENV_VAR: "1"}, text=True)
+    # The installed release has bytecode files, so this tree must get them too.
+    environment = release.environment | {INTERPRETED_ENV_VAR: "1", "PYTHONDONTWRITEBYTECODE": ""}
+    output = subprocess.check_output(command, env=environment, text=True)
     rows = map(json.loads, output.splitlines())
     return {row_key(row): row["per_second"] for row in rows if row.get("peer") == "argosy" and "per_second" in row}
 

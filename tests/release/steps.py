@@ -106,7 +106,7 @@ def measurements() -> list[Step]:
         commands = [f'{bench} {each} --json >> "$OUTPUT/results.json"' for each in benchmarks]
         return Step(name, " && ".join(commands))
 
-    curve = "scaling --realistic --nodes 3,6,9 --peer etcd --members 3,7 --seconds 3 --runs 8 --extra-seconds 420"
+    curve = "scaling --realistic --nodes 3,6,9 --peer etcd --members 3,7 --seconds 4 --runs 8 --extra-seconds 300"
     one_range = ("--write", "--read", "--write --connections 1")
     return [
         single("scaling", f'{curve} --workload put --workload transfer --plot "$OUTPUT/scaling.png"'),

@@ -70,6 +70,11 @@ def test_interrupted_step_loses_its_earlier_result_and_is_resumed(run, monkeypat
     assert "one: passed" in run(steps).stderr
 
 
+def test_steps_write_bytecode_files(run, monkeypatch):
+    monkeypatch.setenv("PYTHONDONTWRITEBYTECODE", "1")
+    assert run([Step("one", "python -c 'import sys; sys.exit(sys.dont_write_bytecode)'")]).exit_code == 0
+
+
 def test_step_that_hangs_or_changes_the_source_does_not_pass(run):
     result = run([Step("hangs", "exec sleep 600", minutes_max=0.002), Step("edits", "touch source")])
     assert "| hangs | TIMED OUT |" in result.stdout

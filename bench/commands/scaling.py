@@ -68,7 +68,10 @@ share_option = click.option(
     "or as many with --realistic.",
 )
 @click.option(
-    "--seconds", default=2.0, type=SECONDS_TYPE, help="Make each run this long, or four times as long for tpcc."
+    "--seconds",
+    default=2.0,
+    type=SECONDS_TYPE,
+    help="Make each run this long, or four times as long for tpcc and for transfers with --realistic.",
 )
 @click.option(
     "--runs",

@@ -23,6 +23,7 @@ BUSY_FRACTION = 0.9  # A resource is the limit if at least this fraction of it i
 MACHINE_FRACTION = 0.85  # Processes that depend on each other wait for a core before all cores are busy.
 REALISTIC_RANGES = 32
 REALISTIC_INFLIGHT = 48
+SLOW_SECONDS_FACTOR = 4  # The runs of workloads whose steps take seconds on capped nodes are this much longer.
 LIMITS = {
     "cap": "the nodes use their CPU shares, as the method intends",
     "one node": "the busiest node uses its whole share, and the others wait for it",
@@ -59,6 +60,11 @@ class ScalingParams:
         if self.realistic and workload == "transfer":
             factor = 1.0  # Over this many ranges, fewer transfers would each need log entries of their own.
         return max(1, round(self.inflight * factor)) * nodes
+
+    def run_seconds(self, workload: str) -> float:
+        """Return the length of one run. It must span several steps, which tend to end in groups."""
+        is_slow = workload in ("tpcc", "tpcc-auto") or (self.realistic and workload == "transfer")
+        return self.seconds * (SLOW_SECONDS_FACTOR if is_slow else 1)
 
     def layout(self, nodes: int, prefix: str = "") -> KeyLayout:
         """Return the key layout for a cluster of `nodes` nodes. A transfer needs two ranges."""

@@ -19,7 +19,6 @@ from argosy.bench.scenarios.tpcc.database import TpccDatabase, TpccShape, argosy
 from argosy.bench.workloads import events
 from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS
 
-TPCC_SECONDS_FACTOR = 4  # A capped node completes only a few of these transactions per second.
 INSERT_CLIENTS = 32  # per node
 # The workloads of one tuple take turns, so that their rates can be compared.
 GROUPS = (("insert",), ("tpcc", "tpcc-auto"))
@@ -78,7 +77,7 @@ def _inserts(params: ScalingParams, nodes: int, progress: ProgressFn) -> Iterato
 @contextmanager
 def _tpcc_by_hand(params: ScalingParams, nodes: int, progress: ProgressFn) -> Iterator[Case]:
     with argosy_database(TpccShape(), nodes, params.seed, progress) as database:
-        trial = database.trial("read committed", TPCC_SECONDS_FACTOR * params.seconds, params.seed)
+        trial = database.trial("read committed", params.run_seconds("tpcc"), params.seed)
         yield Case(trial, lambda: _tpcc_row(database, trial, params, progress))
 
 
@@ -90,7 +89,7 @@ def _tpcc_by_cluster(params: ScalingParams, nodes: int, progress: ProgressFn) ->
         database = TpccDatabase(f"{nodes} balancing nodes", cluster.urls, cluster.processes, TpccShape(), nodes)
         database.create()
         database.fill(params.seed, progress)
-        trial = database.trial("read committed", TPCC_SECONDS_FACTOR * params.seconds, params.seed)
+        trial = database.trial("read committed", params.run_seconds("tpcc-auto"), params.seed)
         trial.spec = replace(trial.spec, workload="tpcc-auto")
         trial.settle(params.share, params.processes, params.settle, progress)
         yield Case(trial, lambda: _tpcc_row(database, trial, params, progress) | _placement(cluster))

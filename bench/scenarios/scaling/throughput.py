@@ -135,7 +135,7 @@ def _trial(params: ScalingParams, workload: str, cluster: ProcessCluster) -> Tri
     spec = LoadSpec("library", workload, cluster.address(), inflight, layout.ranges, seed=params.seed)
     label = f"scaling: {workload} on {nodes} nodes"
     if params.realistic:
-        return Trial(label, cluster.processes, spec, params.seconds)
+        return Trial(label, cluster.processes, spec, params.run_seconds(workload))
     return Trial(label, cluster.processes, spec, params.seconds, partial(_prepare, cluster))
 
 

@@ -8,7 +8,7 @@ import pytest
 from argosy.bench.commands.scaling import SQL_WORKLOAD_NAMES, WORKLOAD_NAMES
 from argosy.bench.scenarios.scaling import sql
 from argosy.bench.scenarios.scaling.elasticity import is_settled
-from argosy.bench.scenarios.scaling.measurement import LIMITS, find_limit
+from argosy.bench.scenarios.scaling.measurement import LIMITS, ScalingParams, find_limit
 from argosy.bench.scenarios.scaling.placement import RangePlace, evening_moves
 from argosy.bench.scenarios.scaling.throughput import ratio_rows
 from argosy.bench.workloads.spread import SPREAD_WORKLOADS
@@ -30,6 +30,14 @@ from tests.bench.scenarios.scaling.rows import elasticity_row, measured_row, sca
 def test_limit_is_derived_from_the_cpu_use(used, load, machine, expected):
     assert find_limit(0.1, used, load, machine) == expected
     assert expected in LIMITS
+
+
+@pytest.mark.parametrize(
+    ("workload", "realistic", "seconds"),
+    [("put", True, 2), ("transfer", False, 2), ("transfer", True, 8), ("tpcc", False, 8), ("tpcc-auto", False, 8)],
+)
+def test_slow_steps_get_longer_runs(workload, realistic, seconds):
+    assert ScalingParams(seconds=2, realistic=realistic).run_seconds(workload) == seconds
 
 
 def test_row_has_the_mean_throughput_and_the_share_used():

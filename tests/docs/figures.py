@@ -12,7 +12,7 @@ from pathlib import Path
 from statistics import median
 
 from argosy.bench.results.compare import read_results
-from argosy.bench.scenarios.scaling.summary import HALF_LOAD_HEADINGS, conclusion, half_load_line
+from argosy.bench.scenarios.scaling.summary import HALF_LOAD_HEADINGS, half_load_line
 from argosy.bench.suite.suite import RESULTS_FILE
 from tests.release.journal import REPORTS, Journal
 from tests.release.steps import measurements
@@ -23,52 +23,64 @@ PAGES = (ROOT / "README.md", ROOT / "docs/reference/benchmarks.md")
 PLOTS = ("scaling", "elasticity", "planes")
 PAUSES = ("leader_pause_seconds", "quorum_pause_seconds")
 REGION = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
-ONE, HUNDRED = {"connections": 64, "ranges": 1}, {"connections": 64, "ranges": 100}
-READ_COMMITTED, SERIALIZABLE = {"isolation": "read committed"}, {"isolation": "serializable"}
-# Each comparison is (label, section, operation, further fields that select the row).
+STEPS_WITHOUT_ROWS = ("build", "shortcuts")
+MANY_CLIENTS, BEST = {"best": None}, {"best": True}
+# These run on 100 ranges, with 64 clients and at each system's best concurrency.
+SHARDED_OPERATIONS = {
+    "put": "Puts",
+    "get": "Gets",
+    "transfer": "Transfers across ranges",
+    "etcd-put": "Puts through the etcd gateway",
+    "etcd-get": "Gets through the etcd gateway",
+}
+ETCD_OPERATIONS = {"transfer": "compare-and-put"}  # etcd's counterpart, where it has another name.
+# Each comparison is (label, step, operation, further fields that select the row).
 COMPARISONS = {
     "etcd": (
-        ("Puts on one range, 64 clients", "kv", "put", ONE),
-        ("Puts on 100 ranges, 64 clients", "kv", "put", HUNDRED),
-        ("Puts from one client", "kv", "put", {"connections": 1}),
-        ("Gets on one range, 64 clients", "kv", "get", ONE),
-        ("Gets on 100 ranges, 64 clients", "kv", "get", HUNDRED),
-        ("Transfers between two ranges, 64 clients", "bank", "transfer", {}),
-        ("Compare-and-set, 64 clients", "coordination", "compare-and-set", {}),
+        *(
+            (f"{name}, {load}", "headline", operation, fields)
+            for operation, name in SHARDED_OPERATIONS.items()
+            for load, fields in (("64 clients", MANY_CLIENTS), ("best concurrency", BEST))
+        ),
+        ("Puts on one range, 64 clients", "one-range", "put", {"connections": 64}),
+        ("Puts on one range, one client", "one-range", "put", {"connections": 1}),
+        ("Gets on one range, 64 clients", "one-range", "get", {}),
+        ("Compare-and-set on one range, 64 clients", "coordination", "compare-and-set", {}),
         ("Hand-overs of a lock, 8 clients", "coordination", "lock", {}),
         ("Events to 100 watchers", "coordination", "watch-events", {}),
         ("Puts that each wait for their event", "coordination", "watch-latency", {}),
-        ("Puts through the etcd gateway", "etcd", "etcd-put", {}),
-        ("Gets through the etcd gateway", "etcd", "etcd-get", {}),
     ),
     "PostgreSQL": (
-        ("pgbench, select-only", "pgbench", "select-only", {"read_committed": True}),
-        ("pgbench, TPC-B-like", "pgbench", "tpcb-like", {"read_committed": True}),
-        ("Derived from TPC-C, READ COMMITTED", "tpcc", "tpcc", READ_COMMITTED),
-        ("Derived from TPC-C, SERIALIZABLE", "tpcc", "tpcc", SERIALIZABLE),
+        ("pgbench, select-only", "headline", "select-only", {}),
+        ("pgbench, TPC-B-like", "headline", "tpcb-like", {}),
+        ("Derived from TPC-C, READ COMMITTED", "headline", "tpcc", {}),
+        ("Derived from TPC-C, SERIALIZABLE", "serializable", "tpcc", {}),
         ("COPY, rows loaded", "sql-bulk", "sql-bulk-copy", {}),
         ("CREATE INDEX, rows indexed", "sql-bulk", "sql-bulk-create-index", {}),
         ("`count(*)`, rows counted", "sql-bulk", "sql-bulk-count", {}),
         ("DELETE of every tenth row, rows scanned", "sql-bulk", "sql-bulk-delete", {}),
     ),
     "SQLite": (
-        ("Embedded gets", "embedded", "embedded-get", {}),
-        ("Embedded puts", "embedded", "embedded-put", {}),
+        ("Embedded gets", "headline", "embedded-get", {}),
+        ("Embedded puts", "headline", "embedded-put", {}),
         ("SELECT by primary key", "sql", "sql-select", {}),
         ("UPDATE by primary key", "sql", "sql-update", {}),
         ("Aggregates of 100,000 rows", "sql", "sql-aggregate", {}),
     ),
 }
-HEADLINES = (
-    "Puts on one range, 64 clients",
-    "Puts on 100 ranges, 64 clients",
-    "Gets on 100 ranges, 64 clients",
-    "Puts through the etcd gateway",
-    "pgbench, select-only",
+README_LINES = (
+    "Puts, 64 clients",
+    "Puts, best concurrency",
+    "Gets, 64 clients",
+    "Gets, best concurrency",
+    "Transfers across ranges, 64 clients",
+    "Transfers across ranges, best concurrency",
+    "pgbench, TPC-B-like",
     "Derived from TPC-C, READ COMMITTED",
     "Embedded gets",
     "Embedded puts",
 )
+CURVE_NAMES = {"scaling-put": "puts", "scaling-transfer": "transfers", "scaling-tpcc": "this workload"}
 # Each line is (case, label, template for the fields of the case's row).
 LARGE_CASES = (
     ("load", "Load", "{mib_per_second:.0f} MiB/s"),
@@ -86,19 +98,27 @@ LARGE_CASES = (
 
 
 def matching(rows, part, **fields):
-    """Return the rows of a section that have these values, at their top level or among their parameters."""
-    return [row for row in rows if row.get("part") == part and fields.items() <= (row | row.get("shape", {})).items()]
+    """Return the rows of a step that have these values, at their top level or among their parameters.
+
+    None stands for a field that the row must not have.
+    """
+
+    def has_fields(row):
+        values = row | row.get("shape", {})
+        return all(values.get(name) == value for name, value in fields.items())
+
+    return [row for row in rows if row.get("part") == part and has_fields(row)]
 
 
 def find(rows, part, **fields):
     found = matching(rows, part, **fields)
     if len(found) != 1:
-        raise SystemExit(f"the section {part} has {len(found)} rows with {fields}, expected one")
+        raise SystemExit(f"the step {part} has {len(found)} rows with {fields}, expected one")
     return found[0]
 
 
 def postgres_name(rows):
-    return next(row["peer"] for row in matching(rows, "pgbench") if row.get("peer", "").startswith("postgresql"))
+    return next(row["peer"] for row in matching(rows, "headline") if row.get("peer", "").startswith("postgresql"))
 
 
 def ratio_name(rows, peer):
@@ -109,6 +129,10 @@ def number(value, digits=3):
     """Round to significant digits, and write the result without an exponent."""
     rounded = float(f"{value:.{digits}g}")
     return f"{rounded:,.0f}" if rounded >= 10 ** (digits - 1) else f"{rounded:#.{digits}g}"
+
+
+def milliseconds(microseconds):
+    return f"{number(microseconds / 1000, 2)} ms"
 
 
 def spread(middle, lowest, highest, unit=""):
@@ -143,19 +167,50 @@ def compared(rows):
             selection = {"operation": operation, **fields}
             rate = find(rows, part, peer="argosy", **selection)["per_second"]
             ratios = ratios_of(rows, part, peer, **selection)
-            compiled = spread(*ratios_of(rows, "compiled", peer, **selection)) if label in HEADLINES else ""
+            has_compiled = part == "headline" and matching(rows, "compiled")
+            compiled = spread(*ratios_of(rows, "compiled", peer, **selection)) if has_compiled else ""
             yield label, peer, number(rate), spread(*ratios), verdict(*ratios), compiled
     speed = 1 / find(rows, "analytics", operation="tpch-all")["cpu_ratio"]
     yield "22 analytic queries", "SQLite", "", number(speed, 2), verdict(speed, speed, speed), ""
 
 
+def build_table(rows, headings, lines):
+    """Return a table without its last column, that of the compiled build, unless that build was measured."""
+    width = len(headings) if matching(rows, "compiled") else len(headings) - 1
+    return table(headings[:width], [line[:width] for line in lines])
+
+
 def summary(rows):
-    return table(("Workload", "Peer", "Argosy, per second", "Ratio", "Argosy is", "Ratio, compiled"), compared(rows))
+    headings = ("Workload", "Peer", "Argosy, per second", "Ratio", "Argosy is", "Ratio, compiled")
+    return build_table(rows, headings, compared(rows))
 
 
 def builds(rows):
-    lines = [(label, peer, plain, compiled) for label, peer, _, plain, _, compiled in compared(rows) if compiled]
-    return table(("Workload", "Peer", "Interpreted build", "Compiled build"), lines)
+    lines = {label: (label, peer, plain, compiled) for label, peer, _, plain, _, compiled in compared(rows)}
+    headings = ("Workload", "Peer", "Interpreted build", "Compiled build")
+    return build_table(rows, headings, [lines[each] for each in README_LINES])
+
+
+def both_systems(rows, part, operation, **fields):
+    """Return the rows of Argosy and of etcd for one load."""
+    ours = find(rows, part, peer="argosy", operation=operation, **fields)
+    theirs = find(rows, part, peer="etcd", operation=ETCD_OPERATIONS.get(operation, operation), **fields)
+    return ours, theirs
+
+
+def concurrency(rows):
+    def cells(row):
+        return (
+            row["concurrency"].replace("x", " × "),
+            milliseconds(row["p50_us"]),
+            number(row["cpu_us_per_request_all"]),
+        )
+
+    lines = []
+    for operation, name in SHARDED_OPERATIONS.items():
+        ours, theirs = both_systems(rows, "headline", operation, **BEST)
+        lines.append((name, *cells(ours), *cells(theirs)))
+    return table(("Workload", "Argosy's best", "p50", "CPU, µs", "etcd's best", "p50", "CPU, µs"), lines)
 
 
 def machine(rows):
@@ -163,7 +218,7 @@ def machine(rows):
     versions, hardware = about["versions"], about["machine"]
     postgres = postgres_name(rows).removeprefix("postgresql-")
     text = (
-        f"The figures on this page come from one run of `make release-figures`, while nothing else ran on a virtual "
+        f"The figures on this page come from `make release-figures`, while nothing else ran on a virtual "
         f"machine with {hardware['cores']} cores ({hardware['processor']}) and {hardware['memory_gib']:.0f} GiB of "
         f"memory. It measured Argosy {versions['argosy']} under Python {versions['python']}, beside etcd "
         f"{versions['etcd']}, PostgreSQL {postgres} and SQLite {versions['sqlite3']}. The figures are those of the "
@@ -174,20 +229,31 @@ def machine(rows):
 
 
 def latency(rows):
-    def cells(row):
-        return [f"{number(row[name] / 1000, 2)} ms" for name in ("p50_us", "p99_us")]
-
-    lines = [
-        (label, *cells(find(rows, part, peer="argosy", **fields)), *cells(find(rows, part, peer="etcd", **fields)))
-        for label, part, fields in (
-            ("Put on 100 ranges", "kv", {"operation": "put", **HUNDRED}),
-            ("Get on 100 ranges", "kv", {"operation": "get", **HUNDRED}),
-            ("Put from one client", "kv", {"operation": "put", "connections": 1}),
-            ("From one client's put to a watcher's event", "coordination", {"operation": "watch-latency"}),
-            ("Transfer between two ranges", "bank", {}),
-        )
-    ]
+    lines = []
+    for label, part, operation, fields in (
+        ("Put", "headline", "put", MANY_CLIENTS),
+        ("Get", "headline", "get", MANY_CLIENTS),
+        ("Transfer across ranges", "headline", "transfer", MANY_CLIENTS),
+        ("Put from one client, on one range", "one-range", "put", {"connections": 1}),
+        ("From one client's put to a watcher's event, on one range", "coordination", "watch-latency", {}),
+    ):
+        systems = both_systems(rows, part, operation, **fields)
+        lines.append((label, *(milliseconds(row[name]) for row in systems for name in ("p50_us", "p99_us"))))
     return table(("Operation", "p50", "p99", "etcd's p50", "etcd's p99"), lines)
+
+
+def speed_ups(rows, part):
+    return matching(rows, part, ratio="9/3 nodes")
+
+
+def growth(rows, part):
+    """Return a sentence with the speed-up of each workload of a step, and its confidence interval."""
+    factors = [
+        f"{row['per_second']:.2f} ± {row['per_second_margin']:.2f} for {CURVE_NAMES[row['operation']]} "
+        f"({len(row['runs']['per_second'])} rounds)"
+        for row in speed_ups(rows, part)
+    ]
+    return f"From 3 to 9 nodes, the rate grows by a factor of {' and '.join(factors)}."
 
 
 def curve_caption(rows):
@@ -199,6 +265,10 @@ def curve_caption(rows):
     return textwrap.fill(text, 120) + "\n"
 
 
+def curve_summary(rows):
+    return textwrap.fill(f"{curve_caption(rows)}{growth(rows, 'scaling')}", 120) + "\n"
+
+
 def curve(rows):
     measured = matching(rows, "scaling", peer="argosy")
     lines = []
@@ -206,13 +276,18 @@ def curve(rows):
         nodes, *half_load = half_load_line(row)
         lines.append((row["operation"].removeprefix("scaling-"), nodes, number(row["per_second"]), *half_load))
     figures = table(("Workload", "Nodes", "Per second", "At half load", *HALF_LOAD_HEADINGS[2:]), lines)
-    return "\n".join((curve_caption(rows), figures, textwrap.fill(conclusion(measured), 120) + "\n"))
+    retries, elections = (sum(row[name] for row in measured) for name in ("retries", "elections"))
+    text = (
+        f"{growth(rows, 'scaling')} The nodes counted {retries:,} retries and {elections:,} elections, and "
+        f"{sum(row['failed'] for row in measured):,} operations failed."
+    )
+    return "\n".join((curve_caption(rows), figures, textwrap.fill(text, 120) + "\n"))
 
 
 def sql_scaling(rows):
     measured = matching(rows, "sql-scaling", peer="argosy")
     lines = [(str(row["shape"]["nodes"]), number(row["per_second"])) for row in measured]
-    return "\n".join((table(("Nodes", "Per second"), lines), textwrap.fill(conclusion(measured), 120) + "\n"))
+    return "\n".join((table(("Nodes", "Per second"), lines), textwrap.fill(growth(rows, "sql-scaling"), 120) + "\n"))
 
 
 def simulated(rows):
@@ -302,6 +377,16 @@ def endurance(rows):
     return table((title.format_map(fifths[0]["shape"]), *"12345"), lines)
 
 
+def cost(rows):
+    sizes = (3, 9, 27)
+    counts = {"frames": "Frames", "socket_writes": "Socket writes", "syncs": "Syncs", "steps": "Steps"}
+    lines = []
+    for label, operation in (("Put", "put"), ("Transfer between random ranges", "transfer")):
+        by_size = [find(rows, "cost", operation=f"{operation}-{nodes}-nodes") for nodes in sizes]
+        lines.append((label, *(", ".join(number(row[name], 2) for row in by_size) for name in counts)))
+    return table(("For {}, {} and {} nodes".format(*sizes), *counts.values()), lines)
+
+
 def plans(rows):
     lines = []
     for label, analyzed in (("Before ANALYZE", False), ("After ANALYZE", True)):
@@ -316,7 +401,7 @@ TABLES = {
     each.__name__: each
     for each in (
         summary, builds, machine, latency, sql_scaling, simulated, planes, many_ranges, resilience, bulk, large,
-        endurance, plans, curve, curve_caption,
+        endurance, plans, curve, curve_summary, concurrency, cost,
     )
 }  # fmt: skip
 
@@ -334,7 +419,7 @@ def has_wrong_build(row):
 def collect(directory):
     """Return the rows of all steps. Only the first description of the machine is kept, and no timeline."""
     journal = Journal(directory)
-    names = [step.name for step in measurements() if step.name != "build"]
+    names = [step.name for step in measurements() if step.name not in STEPS_WITHOUT_ROWS]
     finished = [name for name in names if journal.has_passed(name)]
     rows = [{"part": name, **row} for name in finished for row in read_results(directory / name / RESULTS_FILE)]
     problems = [f"{row['part']}: {row['note']}" for row in rows if "note" in row]

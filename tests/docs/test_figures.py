@@ -3,6 +3,7 @@
 import pytest
 
 from argosy.bench.results.compare import read_results
+from argosy.bench.results.intervals import Interval
 from tests.docs import figures
 from tests.release.journal import PASSED, Journal, Result
 
@@ -17,6 +18,13 @@ def test_page_shows_the_recorded_results(page):
     text = page.read_text()
     assert figures.REGION.search(text)
     assert figures.filled(text, read_results(figures.RESULTS)) == text
+
+
+def test_curve_has_narrow_intervals():
+    speed_ups = figures.speed_ups(read_results(figures.RESULTS), "scaling")
+    assert speed_ups
+    for row in speed_ups:
+        assert Interval(row["per_second"], row["per_second_margin"]).is_narrow, row["operation"]
 
 
 @pytest.mark.parametrize(
@@ -34,17 +42,17 @@ def test_verdict_states_losses_and_noise(ratios, expected):
 
 def test_incomplete_run_is_refused(tmp_path):
     journal = Journal(tmp_path)
-    (journal.begin("kv") / "results.json").write_text('{"part": "kv", "note": "Failed."}')
-    journal.record("kv", Result(PASSED, commit="", seconds=1.0))
-    with pytest.raises(SystemExit, match=r"(?s)kv: Failed.*\nbulk: it was not run"):
+    (journal.begin("headline") / "results.json").write_text('{"part": "headline", "note": "Failed."}')
+    journal.record("headline", Result(PASSED, commit="", seconds=1.0))
+    with pytest.raises(SystemExit, match=r"(?s)headline: Failed.*\nbulk: it was not run"):
         figures.main(tmp_path)
 
 
 def test_outdated_compiled_build_is_refused(tmp_path):
     journal = Journal(tmp_path)
-    for name in ("kv", "compiled"):
+    for name in ("headline", "compiled"):
         (journal.begin(name) / "results.json").write_text('{"about": {"versions": {"build": "interpreted"}}}')
         journal.record(name, Result(PASSED, commit="", seconds=1.0))
     with pytest.raises(SystemExit, match="compiled: it measured the wrong build") as raised:
         figures.collect(tmp_path)
-    assert "kv:" not in str(raised.value)
+    assert "headline:" not in str(raised.value)

@@ -10,6 +10,7 @@ that may stop early uses `txn/client/reads/read_ahead.py` instead.
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, TypeVar
 
 from argosy.node.base.coroutine import Coro, Gather, Send
@@ -66,18 +67,27 @@ def for_keys(
         if not isinstance(result, EpochNotMatch):
             return [result]
 
-    def run(batch: tuple[T, ...]) -> Coro[list[R]]:
-        result = yield from process(batch)
-        if isinstance(result, EpochNotMatch):
-            return (yield from for_keys(router, batch, key, size, process, size_max))
-        return [result]
-
     width = BATCHES_IN_FLIGHT
     if len(batches) > FULL_BATCHES_IN_FLIGHT:
         width = min(width, FULL_BATCHES_IN_FLIGHT * batch_size * len(batches) // sum(map(size, items)))
     if size_max is None and items:
         width = min(width, KEYS_IN_FLIGHT * len(batches) // len(items))
+    run = partial(_run_batch, router, key, size, process, size_max)
     return (yield from _run_in_lanes(router, batches, run, width))
+
+
+def _run_batch(
+    router: Router,
+    key: Callable[[T], bytes],
+    size: Callable[[T], int],
+    process: Callable[[tuple[T, ...]], Coro[R | EpochNotMatch]],
+    size_max: int | None,
+    batch: tuple[T, ...],
+) -> Coro[list[R]]:
+    result = yield from process(batch)
+    if isinstance(result, EpochNotMatch):
+        return (yield from for_keys(router, batch, key, size, process, size_max))
+    return [result]
 
 
 def for_spans(
@@ -101,14 +111,8 @@ def for_spans(
         elif not isinstance(result, EpochNotMatch):
             return [result]
 
-    def begin(piece: Span) -> Coro[list[R | Resume | EpochNotMatch]]:
-        start, end = piece
-        descriptor = router.range_cache.find(start)
-        return [MOVED if descriptor is None or descriptor.end < end else (yield from process(start, end))]
-
-    def finish(index: int) -> Coro[list[list[R | None]]]:
-        return [(yield from for_spans(router, [rests[index]], process, timeout))]
-
+    begin = partial(_begin_piece, router, process)
+    finish = partial(_finish_piece, router, process, timeout)
     results: dict[int, list[R | None]] = {}
     rests: dict[int, Span] = {}
     for index, result in enumerate((yield from _run_in_lanes(router, pieces, begin, BATCHES_IN_FLIGHT))):
@@ -118,9 +122,23 @@ def for_spans(
             rests[index] = pieces[index]
         else:
             results[index] = [result]
-    finished = yield from _run_in_lanes(router, list(rests), finish, LONG_SPANS_IN_FLIGHT)
+    finished = yield from _run_in_lanes(router, list(rests.values()), finish, LONG_SPANS_IN_FLIGHT)
     results.update(zip(rests, finished, strict=True))
     return [result for index in range(len(pieces)) for result in results[index]]
+
+
+def _begin_piece(
+    router: Router, process: Callable[[bytes, bytes], Coro[R | Resume | EpochNotMatch]], piece: Span
+) -> Coro[list[R | Resume | EpochNotMatch]]:
+    start, end = piece
+    descriptor = router.range_cache.find(start)
+    return [MOVED if descriptor is None or descriptor.end < end else (yield from process(start, end))]
+
+
+def _finish_piece(
+    router: Router, process: Callable[[bytes, bytes], Coro[R | Resume | EpochNotMatch]], timeout: float, rest: Span
+) -> Coro[list[list[R | None]]]:
+    return [(yield from for_spans(router, [rest], process, timeout))]
 
 
 def _split_spans(router: Router, spans: Sequence[Span], timeout: float) -> Coro[list[Span]]:
@@ -151,19 +169,29 @@ def _run_in_lanes(router: Router, pieces: Sequence[T], run: Callable[[T], Coro[l
     ascending_at = router.now() + FIRST_BATCH_DELAY_SECONDS
     length = -(-len(pieces) // max(1, width))
     lanes = [list(range(first, min(first + length, len(pieces)))) for first in range(0, len(pieces), length)]
-
-    def run_lane(lane: list[int]) -> Coro[None]:
-        try:
-            while lane:
-                index = lane.pop(-1 if router.now() < ascending_at else 0)
-                results[index] = yield from run(pieces[index])
-        except Exception:
-            for each in lanes:
-                each.clear()
-            raise
-
+    run_lane = partial(_run_lane, router, pieces, run, ascending_at, lanes, results)
     yield from Gather(tuple(map(run_lane, lanes)))
     return [result for index in range(len(pieces)) for result in results[index]]
+
+
+def _run_lane(
+    router: Router,
+    pieces: Sequence[T],
+    run: Callable[[T], Coro[list[R]]],
+    ascending_at: float,
+    lanes: list[list[int]],
+    results: dict[int, list[R]],
+    lane: list[int],
+) -> Coro[None]:
+    """Run the pieces whose indexes are in `lane`, and add their results. A failure empties all lanes."""
+    try:
+        while lane:
+            index = lane.pop(-1 if router.now() < ascending_at else 0)
+            results[index] = yield from run(pieces[index])
+    except Exception:
+        for each in lanes:
+            each.clear()
+        raise
 
 
 def batch_timeout(key_count: int) -> float:

@@ -58,6 +58,20 @@ def test_no_compiled_coroutine_waits_while_it_handles_an_error() -> None:
     assert not mistakes
 
 
+def test_no_compiled_coroutine_is_defined_inside_a_function() -> None:
+    """mypyc frees its scope when it finishes, after which `close` raises AttributeError."""
+    mistakes = {
+        f"{path}:{inner.lineno}"
+        for path in run_with_backend("print(*modules)")
+        for outer in ast.walk(ast.parse((ROOT / path).read_text("utf-8")))
+        if isinstance(outer, ast.FunctionDef)
+        for inner in ast.walk(outer)
+        if isinstance(inner, ast.FunctionDef) and inner is not outer
+        if any(isinstance(node, ast.Yield | ast.YieldFrom) for node in ast.walk(inner))
+    }
+    assert not mistakes
+
+
 def test_no_interpreted_class_derives_from_a_compiled_one_that_forbids_it() -> None:
     """mypyc cannot see this mistake. The compiled build would raise TypeError when it creates an instance."""
     compiled = {path.removesuffix(".py").replace("/", ".") for path in run_with_backend("print(*modules)")}

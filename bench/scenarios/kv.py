@@ -23,6 +23,7 @@ from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, 
 
 KEYS_PER_RANGE = 10_000
 WARMUP_SECONDS = 1.0
+RANGES_PER_WARMUP = 5  # Gets fetch the pages of this many ranges in one warm-up run.
 GENERATOR_SHARE_MAX = 0.7  # A generator that shares the cores with the servers rarely gets a whole one.
 REPEATS_MAX = 3  # Of a run during which a leader moved.
 CONCURRENCIES = (
@@ -55,6 +56,11 @@ class KvParams:
     def clients(self) -> int:
         """The number of clients that each use several ranges."""
         return self.connections if self.all_ranges and self.ranges > 1 else 0
+
+    @property
+    def warmup_runs(self) -> int:
+        """The number of unmeasured runs. The kernel may have evicted the first rows while the others were loaded."""
+        return max(1, self.ranges // RANGES_PER_WARMUP) if self.operation == "get" else 1
 
     def to_json(self) -> dict[str, int]:
         """Return the parameters that must match for two rows to be comparable."""
@@ -202,8 +208,10 @@ def _alternate(loops: Mapping[str, LoopFn], params: KvParams, progress: Progress
     runs: dict[str, list[RunResult]] = {name: [] for name in loops}
     with ExitStack() as stack:
         measures = {name: stack.enter_context(loop(params)) for name, loop in loops.items()}
-        for measure in measures.values():
-            measure(WARMUP_SECONDS)
+        for number in range(1, params.warmup_runs + 1):
+            progress(f"kv: {params.operation}, warm-up {number} of {params.warmup_runs}")
+            for measure in measures.values():
+                measure(WARMUP_SECONDS)
         for number in range(1, params.runs + 1):
             for name, measure in measures.items():
                 progress(f"kv: {params.operation}, run {number} of {params.runs}: {name}")

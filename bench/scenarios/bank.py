@@ -66,7 +66,11 @@ def run(params: BankParams, baseline: str | None, progress: ProgressFn) -> list[
             rows = [summarize(ours), summary_row("argosy", "put", puts.to_json(), theirs)]
             rows.append(ratio_row(*rows) | {"ratio": "transfer/put"})
         else:
-            rows = [summarize([transfer() for _ in range(params.runs)])]
+            ours = []
+            for number in range(1, params.runs + 1):
+                progress(f"bank: run {number} of {params.runs}")
+                ours.append(transfer())
+            rows = [summarize(ours)]
         if params.best:
             shape = shape_of(params, "clients", "connections")
             rows += compare_at_best(systems, CONCURRENCIES, shape, params.runs, progress)

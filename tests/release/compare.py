@@ -1,6 +1,7 @@
 """Compares the headline rates of this tree with those of the last release, in alternating runs.
 
-Both run the benchmarks of this tree, so that a change of the method cannot pass for a change of speed.
+Both run the benchmarks of this tree, so that a change of the method cannot pass for a change of speed. Both clusters
+stay up and take turns, because the machine's speed changes within the time that a cluster needs to start.
 """
 
 import json
@@ -8,30 +9,62 @@ import re
 import shutil
 import subprocess
 import sys
-from collections import defaultdict
+from contextlib import ExitStack
 from pathlib import Path
-from statistics import median
 
 import click
 
 from argosy.bench.harness.compiled_build import INTERPRETED_ENV_VAR
 from argosy.bench.harness.release import Release, releases
+from argosy.bench.results.intervals import ratio_interval
 from argosy.bench.results.statistics import row_key
 from tests.release.steps import HEADLINE_BENCHMARKS, LAST_RELEASE
 from tests.upgrade.releases import ROOT, install
 
 RATIO_MIN = 0.9
+CURVE = "scaling --realistic --nodes 3,9 --workload put --seconds 4"
 
 
-def rates(release: Release, benchmark: str) -> dict[str, float]:
-    """Run a benchmark on a release, and return Argosy's rate for each operation."""
-    without_peer = re.sub(r"--peer \w+|--best", "", benchmark)  # The search would only add noise.
-    command = release.command("-m", "argosy.bench", *without_peer.split(), "--runs", "2", "--json")
-    # The installed release has bytecode files, so this tree must get them too.
-    environment = release.environment | {INTERPRETED_ENV_VAR: "1", "PYTHONDONTWRITEBYTECODE": ""}
-    output = subprocess.check_output(command, env=environment, text=True)
-    rows = map(json.loads, output.splitlines())
-    return {row_key(row): row["per_second"] for row in rows if row.get("peer") == "argosy" and "per_second" in row}
+class Benchmark:
+    """A benchmark's process. `rates` has the rate of each run, for the operations that have finished."""
+
+    def __init__(self, release: Release, arguments: list[str]) -> None:
+        command = release.command(str(Path(__file__).with_name("turns.py")), *arguments, "--json")
+        # The installed release has bytecode files, so this tree must get them too.
+        environment = release.environment | {INTERPRETED_ENV_VAR: "1", "PYTHONDONTWRITEBYTECODE": ""}
+        self.process = subprocess.Popen(command, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.rates: dict[str, list[float]] = {}
+
+    def wait(self) -> None:
+        """Return when the process waits for its next turn, or has ended."""
+        for line in self.process.stdout:
+            if line.isspace():
+                return
+            row = json.loads(line)
+            if row.get("peer") == "argosy" and "per_second" in row:
+                self.rates[row_key(row)] = row["runs"]["per_second"]
+        if self.process.wait():
+            raise click.ClickException("a benchmark failed; see its error above")
+
+    def take_turn(self) -> None:
+        self.process.stdin.write(b"\n")
+        self.process.stdin.flush()
+        self.wait()
+
+
+def alternate(both: tuple[Release, Release], arguments: list[str]) -> list[dict[str, list[float]]]:
+    """Run a benchmark on two releases, and return their rates. Every other round is reversed."""
+    with ExitStack() as stack:
+        benchmarks = [Benchmark(release, arguments) for release in both]
+        for each in benchmarks:
+            stack.enter_context(each.process)
+        for each in benchmarks:
+            each.wait()
+        order = list(benchmarks)
+        while order := [each for each in reversed(order) if each.process.returncode is None]:
+            for each in order:
+                each.take_turn()
+    return [each.rates for each in benchmarks]
 
 
 def replace_benchmarks(release: Release) -> None:
@@ -41,24 +74,22 @@ def replace_benchmarks(release: Release) -> None:
 
 
 @click.command()
-@click.option("--pairs", default=3, type=click.IntRange(1), help="Run each release this many times.")
+@click.option("--runs", default=10, type=click.IntRange(2), help="Give each release this many runs.")
 @click.argument("benchmarks", nargs=-1)
-def main(pairs: int, benchmarks: tuple[str, ...]) -> None:
+def main(runs: int, benchmarks: tuple[str, ...]) -> None:
     """Print the ratios of BENCHMARKS, such as "bank --seconds 2". The exit code is 1 if one has fallen by a tenth."""
     (new,) = releases(baseline=None)
     old = install(LAST_RELEASE, Path(sys.prefix) / "benchmarked-releases", extras="bench,etcd")
     replace_benchmarks(old)
     has_fallen = False
-    for benchmark in benchmarks or HEADLINE_BENCHMARKS:
-        ratios = defaultdict(list)
-        for number in range(pairs):
-            order = (new, old) if number % 2 else (old, new)
-            measured = {release.name: rates(release, benchmark) for release in order}
-            for operation, rate in measured[old.name].items():
-                ratios[operation].append(measured[new.name][operation] / rate)
-        for operation, each in ratios.items():
-            click.echo(f"{operation}: {median(each):.2f} ({min(each):.2f} to {max(each):.2f})")
-            has_fallen |= median(each) < RATIO_MIN
+    for benchmark in benchmarks or (*HEADLINE_BENCHMARKS, CURVE):
+        without_peer = re.sub(r"--peer \w+|--best", "", benchmark)  # The search would only add noise.
+        click.echo(f"Comparing {benchmark.split()[0]}.", err=True)
+        new_rates, old_rates = alternate((new, old), [*without_peer.split(), "--runs", str(runs)])
+        for operation, rates in old_rates.items():
+            interval = ratio_interval(new_rates[operation], rates)
+            click.echo(f"{operation}: {interval}")
+            has_fallen |= interval.ratio < RATIO_MIN
     sys.exit(1 if has_fallen else 0)
 
 

@@ -44,7 +44,7 @@ help:
 	@echo "make test-apps      Install Django, dbt, Kubernetes and others, and check them on three nodes. ONLY=dbt runs one."
 	@echo "make test-hosts     Check the library under gevent, uWSGI, PyInstaller, -O and the lowest dependencies. ONLY=gevent runs one."
 	@echo "make release-check  Run all long checks, or resume them, and print one table. Options: ONLY=soak, FULL=1."
-	@echo "make release-figures  Take all measurements of the manual, or resume them (about two hours)."
+	@echo "make release-figures  Take all measurements of the manual, or resume them (about 140 minutes)."
 	@echo "make lock           Update the locked versions after a change to pyproject.toml. UPGRADE=1 takes the newest."
 	@echo "make clean          Remove the virtual environment, the build output and the caches."
 
@@ -81,7 +81,7 @@ test-all: $(WITH)-test
 	$(RUN_ALL) --durations 10 $(TESTS)
 
 test-extended: $(WITH)-test
-	$(RUN_TESTS) --tier extended $(TESTS)
+	$(RUN_TESTS) --tier extended --durations 10 $(TESTS)
 
 # The commit chooses the share, so a second run of it tests the same.
 SHARE ?= $(shell git rev-parse --verify --quiet HEAD | cksum | cut -d ' ' -f 1)

@@ -13,6 +13,7 @@ from statistics import median
 
 from argosy.bench.results.compare import read_results
 from argosy.bench.scenarios.scaling.summary import HALF_LOAD_HEADINGS, half_load_line
+from argosy.bench.suite.plots.scaling import plot_throughput
 from argosy.bench.suite.suite import RESULTS_FILE
 from tests.release.journal import REPORTS, Journal
 from tests.release.steps import measurements
@@ -20,7 +21,7 @@ from tests.release.steps import measurements
 ROOT = Path(__file__).resolve().parents[2]
 RESULTS = ROOT / "docs/reference/benchmarks.jsonl"
 PAGES = (ROOT / "README.md", ROOT / "docs/reference/benchmarks.md")
-PLOTS = ("scaling", "elasticity", "planes")
+COPIED_PLOTS = ("elasticity", "planes")
 PAUSES = ("leader_pause_seconds", "quorum_pause_seconds")
 REGION = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
 STEPS_WITHOUT_ROWS = ("build", "shortcuts")
@@ -167,28 +168,21 @@ def compared(rows):
             selection = {"operation": operation, **fields}
             rate = find(rows, part, peer="argosy", **selection)["per_second"]
             ratios = ratios_of(rows, part, peer, **selection)
-            has_compiled = part == "headline" and matching(rows, "compiled")
-            compiled = spread(*ratios_of(rows, "compiled", peer, **selection)) if has_compiled else ""
+            compiled = spread(*ratios_of(rows, "compiled", peer, **selection)) if part == "headline" else ""
             yield label, peer, number(rate), spread(*ratios), verdict(*ratios), compiled
     speed = 1 / find(rows, "analytics", operation="tpch-all")["cpu_ratio"]
     yield "22 analytic queries", "SQLite", "", number(speed, 2), verdict(speed, speed, speed), ""
 
 
-def build_table(rows, headings, lines):
-    """Return a table without its last column, that of the compiled build, unless that build was measured."""
-    width = len(headings) if matching(rows, "compiled") else len(headings) - 1
-    return table(headings[:width], [line[:width] for line in lines])
-
-
 def summary(rows):
     headings = ("Workload", "Peer", "Argosy, per second", "Ratio", "Argosy is", "Ratio, compiled")
-    return build_table(rows, headings, compared(rows))
+    return table(headings, compared(rows))
 
 
 def builds(rows):
     lines = {label: (label, peer, plain, compiled) for label, peer, _, plain, _, compiled in compared(rows)}
     headings = ("Workload", "Peer", "Interpreted build", "Compiled build")
-    return build_table(rows, headings, [lines[each] for each in README_LINES])
+    return table(headings, [lines[each] for each in README_LINES])
 
 
 def both_systems(rows, part, operation, **fields):
@@ -276,10 +270,10 @@ def curve(rows):
         nodes, *half_load = half_load_line(row)
         lines.append((row["operation"].removeprefix("scaling-"), nodes, number(row["per_second"]), *half_load))
     figures = table(("Workload", "Nodes", "Per second", "At half load", *HALF_LOAD_HEADINGS[2:]), lines)
-    retries, elections = (sum(row[name] for row in measured) for name in ("retries", "elections"))
+    retries, elections, failed = (sum(row[name] for row in measured) for name in ("retries", "elections", "failed"))
     text = (
         f"{growth(rows, 'scaling')} The nodes counted {retries:,} retries and {elections:,} elections, and "
-        f"{sum(row['failed'] for row in measured):,} operations failed."
+        f"{failed:,} of the operations failed."
     )
     return "\n".join((curve_caption(rows), figures, textwrap.fill(text, 120) + "\n"))
 
@@ -439,8 +433,10 @@ def record(rows):
 
 
 def main(directory):
-    record(collect(directory))
-    for name in PLOTS:
+    rows = collect(directory)
+    record(rows)
+    plot_throughput(matching(rows, "scaling")).savefig(ROOT / "docs/images/scaling.png")
+    for name in COPIED_PLOTS:
         shutil.copyfile(directory / name / f"{name}.png", ROOT / f"docs/images/{name}.png")
 
 

@@ -220,7 +220,8 @@ def decode_manifest(content: bytes, path: object) -> Manifest:
         SetPdVoters(manifest.placement_voters).check()
         for rule in manifest.placement_rules:
             rule.check()
-        manifest.added_to(AccessRules())
+        if not is_encrypted:  # Its users are sealed, and access control without an admin is invalid.
+            manifest.added_to(AccessRules())
     except (msgspec.MsgspecError, ValueError, RecursionError) as error:
         raise damaged(path, error) from error
     if manifest.after >= manifest.timestamp or (manifest.base_id is None) != (manifest.after == 0):

@@ -22,10 +22,11 @@ def backups(tmp_path):
     return shutil.copytree(FIXTURE.with_name("backup3"), tmp_path / "backups")
 
 
-def test_a_chain_hides_its_rows_and_users_and_restores_them(tmp_path):
+@pytest.mark.parametrize("has_access_control", [False, True])
+def test_a_chain_hides_its_rows_and_users_and_restores_them(tmp_path, has_access_control):
     (tmp_path / "passphrase").write_text(PASSPHRASE + "\n")
     with argosy.open(tmp_path / "data") as db:
-        ask(db, SetAccessRules(AccessRules(1, False, (User("treasurer", 1, (ADMIN,), ""),), 1)))
+        ask(db, SetAccessRules(AccessRules(1, has_access_control, (User("treasurer", 1, (ADMIN,), ""),), 1)))
         db["secret"] = "one"
         db.backup(tmp_path / "backups", passphrase=PASSPHRASE)
         db["secret"] = "two"
@@ -37,7 +38,8 @@ def test_a_chain_hides_its_rows_and_users_and_restores_them(tmp_path):
     with argosy.open(":memory:") as db:
         db.restore(tmp_path / "backups", passphrase=PASSPHRASE)
         assert db["secret"] == b"two"
-        assert [each.name for each in ask(db, GetAccessRules()).users] == ["treasurer"]
+        rules = ask(db, GetAccessRules())
+        assert ([each.name for each in rules.users], rules.enabled) == (["treasurer"], has_access_control)
 
 
 def test_the_passphrase_must_match(backups):

@@ -63,7 +63,7 @@ FLUSH_ROWS = 100_000  # A memtable with this many rows is flushed, unless the pr
 EARLY_FLUSH_BYTES = 4 << 20
 EARLY_FLUSH_ROW_BYTES = 2 << 10
 # A commit leaves up to one free page for each row. Rows from this size up to the one above seldom share a page, so they
-# are flushed after EARLY_FLUSH_BYTES even while the writer is behind. The limit on the load allows 64 such memtables.
+# are flushed after EARLY_FLUSH_BYTES even while the writer is behind. The limit on the load bounds their number.
 MEDIUM_ROW_BYTES = 512
 URGENT_FLUSH_LOAD = 0.25  # A small memtable can fill before the node's next flush is due.
 FRAME_ROWS = 1024  # The number of rows collected for one frame. A memtable's first rows are sent immediately.

@@ -59,7 +59,7 @@ from argosy.testing.invariants.turns import TurnChecker, check_turns_freed
 from argosy.testing.invariants.watch_replies import WatchReplyChecker, check_watches_freed, random_watch_limits
 from argosy.testing.invariants.waves import check_waves
 from argosy.testing.sim.cluster import SimCluster, SimNode
-from argosy.testing.sim.network import LAN, random_link_model
+from argosy.testing.sim.network import JITTERY, LAN, random_link_model
 from argosy.testing.sim.world import CLOCK_RATE_ERROR_WILD, SimProcess, SimWorld
 from argosy.testing.sim.zones import ZoneLayout
 from argosy.testing.workloads import WORKLOADS, Workload
@@ -341,7 +341,8 @@ class Simulation:
 
     def _check_convergence(self, watch_checker: WatchReplyChecker) -> None:
         """Collect all garbage, let the cluster become idle, and check its final state and all recorded replies."""
-        if not self.settings.leases:  # Plain Raft elects anew at each long spike, and the scheduler then moves leaders.
+        # Plain Raft elects anew at each long spike, and the scheduler then moves leaders.
+        if not self.settings.leases and self.world.network.link_model is JITTERY:
             self.world.network.link_model = LAN
         if self._has_rules:
             check_rules_met(self.cluster)

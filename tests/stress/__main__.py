@@ -4,6 +4,7 @@ import signal
 import sys
 import tempfile
 import time
+from collections import Counter
 from contextlib import ExitStack
 from itertools import chain
 from pathlib import Path
@@ -26,11 +27,16 @@ FLAT_MEMORY_MAX = 150 << 20  # for a case whose memory may not grow, and for wha
 WAIT_SECONDS_MAX = 3.0  # A longer wait behind a single statement is a stall.
 
 
-def excess(case: Case, cost: Cost, small: Cost | None, rows: int) -> str | None:
-    """Return what is too large about a cost, given that of the small size."""
+def time_excess(case: Case, cost: Cost, small: Cost | None, rows: int) -> str | None:
+    """Return a description of the CPU time if it is too long, given that of the small size."""
     factor = ALLOWED_FACTOR * (1 if case.growth == "fixed" else rows / SMALL_ROWS)
     if small is not None and cost.seconds > factor * max(small.seconds, 0.01) + NOISE_SECONDS:
         return f"took {cost.seconds:.2f} s, and {small.seconds:.2f} s at {SMALL_ROWS:,} rows"
+    return None
+
+
+def other_excess(case: Case, cost: Cost) -> str | None:
+    """Return a description of the memory or of another connection's wait, if that is too large."""
     if case.growth != "holds" and cost.memory > FLAT_MEMORY_MAX:
         return f"took {cost.memory >> 20} MiB"
     return f"held up another connection for {cost.wait:.1f} s" if cost.wait > WAIT_SECONDS_MAX else None
@@ -41,6 +47,7 @@ class Run:
         self.only = only
         self.failures: list[str] = []
         self.costs: dict[tuple[int, str], Cost] = {}
+        self.slow_writes: Counter[str] = Counter()  # The number of nodes on which each took too long.
 
     def fail(self, text: str) -> None:
         self.failures.append(text)
@@ -49,7 +56,7 @@ class Run:
     def run_case(self, server: Server, case: Case, rows: int) -> None:
         expected = case.expected()
         for attempt in range(2 if case.repeats else 1):
-            if attempt:  # The node's background work may have fallen into the first try.
+            if attempt or case.name in self.slow_writes:  # Background work may have fallen into the first try.
                 server.wait_until_idle()
             try:
                 with server.measure() as cost:
@@ -58,11 +65,24 @@ class Run:
                 return self.fail(f"{case.name} at {rows:,} rows: {error!r}")
             if actual != expected:
                 return self.fail(f"{case.name} at {rows:,} rows gave {actual!r:.400}, not {expected!r:.400}")
-            if not (problem := excess(case, cost, self.costs.get((SMALL_ROWS, case.name)), rows)):
+            slowness = time_excess(case, cost, self.costs.get((SMALL_ROWS, case.name)), rows)
+            if not (problem := slowness or other_excess(case, cost)):
                 break
         self.costs[rows, case.name] = cost
         click.echo(f"{rows:9,} {case.name:40} {cost.seconds:6.2f} s {cost.memory >> 20:4} MiB {cost.wait:5.2f} s")
+        if slowness and not case.repeats:
+            self.slow_writes[case.name] += 1
+            if self.slow_writes[case.name] == 1:
+                problem = other_excess(case, cost)
         return problem and self.fail(f"{case.name} at {rows:,} rows {problem}")
+
+    def run_sizes(self, postgres: PostgresServer, rows: int) -> None:
+        """Run both sizes. A write changes its own input, so its second try needs a new node."""
+        for size in sorted({SMALL_ROWS, rows}):
+            self.run_size(postgres, size)
+        if self.slow_writes:
+            click.echo(f"Repeating the large size, because these took too long: {', '.join(self.slow_writes)}")
+            self.run_size(postgres, rows)
 
     def run_size(self, postgres: PostgresServer, rows: int) -> None:
         with ExitStack() as cleanup:
@@ -97,8 +117,7 @@ def main(rows, only):
     click.echo(f"{'Rows':>9} {'Case':40} {'CPU':>8} {'Memory':>8} {'Others waited':>7}")
     try:
         with PostgresServer({"fsync": "off", "jit": "off", "work_mem": "256MB"}) as postgres:
-            for size in sorted({SMALL_ROWS, rows}):
-                run.run_size(postgres, size)
+            run.run_sizes(postgres, rows)
     except BenchFailed as error:
         raise click.ClickException(str(error)) from None
     for (size, name), cost in sorted(run.costs.items(), key=lambda item: -item[1].wait)[:5]:

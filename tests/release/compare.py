@@ -41,7 +41,7 @@ class Benchmark:
             if line.isspace():
                 return
             row = json.loads(line)
-            if row.get("peer") == "argosy" and "per_second" in row:
+            if row.get("peer") == "argosy" and "per_second" in row.get("runs", ()):
                 self.rates[row_key(row)] = row["runs"]["per_second"]
         if self.process.wait():
             raise click.ClickException("a benchmark failed; see its error above")
@@ -60,6 +60,8 @@ def alternate(both: tuple[Release, Release], arguments: list[str]) -> list[dict[
             stack.enter_context(each.process)
         for each in benchmarks:
             each.wait()
+            if each.process.returncode is not None:
+                raise click.ClickException(f"{arguments[0]} cannot take turns, because it does not announce its runs")
         order = list(benchmarks)
         while order := [each for each in reversed(order) if each.process.returncode is None]:
             for each in order:

@@ -10,6 +10,7 @@ from tests.argosy.import_support import ROOT, run_python
 
 @pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("file_name", ["{}.py", "{}/__init__.py"])
+@pytest.mark.long
 def test_user_modules_do_not_shadow_argosy_packages(tmp_path, file_name):
     for name in ("node", "ranges", "txn", "bench", "sql_lite_frontend"):
         path = tmp_path / file_name.format(name)

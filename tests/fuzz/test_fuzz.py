@@ -19,6 +19,7 @@ FILE_CASES = {"wal-file": 20, "lmdb-histories": 2, "lmdb-bit-flips": 200, "lmdb-
 CASES_OF = FILE_CASES | {"plain-values": 5000, "messages": 3000}
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("name", TARGETS)
 def test_target_passes_with_fixed_seeds(name: str) -> None:
     cases = CASES_OF.get(name, CASES)

@@ -86,6 +86,7 @@ def test_a_backup_under_transfers_survives_a_killed_node(tmp_path):
             assert not cluster.request(GetClusterStatus()).quarantined
 
 
+@pytest.mark.long
 def test_a_node_follows_its_schedule_and_reports_it(tmp_path):
     (port,), destination = free_ports(1), tmp_path / "backups"
 

@@ -30,6 +30,7 @@ def test_ycsb_mixes_are_measured_and_verified():
         assert "per_second" in console.flatten_row(row)
 
 
+@pytest.mark.long
 def test_gets_are_loaded_and_measured_in_separate_runs(monkeypatch):
     monkeypatch.setattr(kv, "KEYS_PER_RANGE", 50)
     monkeypatch.setattr(kv, "WARMUP_SECONDS", 0.01)

@@ -45,6 +45,7 @@ def test_acknowledged_writes_survive_leader_kill(cluster):
             assert each.acknowledged <= int(db[each.key]) <= each.sent
 
 
+@pytest.mark.long
 def test_stopping_node_transfers_its_leaderships(cluster):
     slot = leader_slot(cluster)
     cluster.processes[slot - 1].terminate()

@@ -222,6 +222,7 @@ def test_machines_with_tls_are_replicated_drained_upgraded_and_removed_as_a_whol
     assert cli("get", "b", "--data", first.data).strip() == "kept"
 
 
+@pytest.mark.long
 def test_restarted_stores_and_gateways_follow_a_renamed_directory(machine, tmp_path):
     server, port = machine(), free_ports(1)[0]
     server.start(2, f"--http=127.0.0.1:{port}")

@@ -43,6 +43,7 @@ def test_mutants_name_only_known_workloads_and_scenarios():
         ("def test_renamed(): assert False", None),
     ],
 )
+@pytest.mark.long
 def test_only_the_failure_of_a_directed_test_is_a_detection(tmp_path, source, is_found):
     (tmp_path / "tests").mkdir()
     path = os.path.join("tests", "test_one.py")

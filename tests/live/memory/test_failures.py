@@ -166,19 +166,23 @@ def test_embedded_calls():
         fail_calls(db)
 
 
+@pytest.mark.long
 def test_asyncio_calls():
     asyncio.run(fail_async_calls(argosy.open(":memory:")))
 
 
+@pytest.mark.long
 def test_trio_calls():
     trio.run(fail_async_calls, argosy.open(":memory:"))
 
 
+@pytest.mark.long
 def test_native_calls(server):
     with server.no_garbage(), argosy.connect(server.addresses[0], timeout=START_SECONDS_MAX) as db, no_garbage():
         fail_calls(db)
 
 
+@pytest.mark.long
 def test_dropped_native_connection(server, monkeypatch):
     def send_half(connection, data, *flags):
         if len(data) < len(PAYLOAD) // 2:
@@ -270,6 +274,7 @@ def test_dropped_postgres_connections(server, missing_bytes):
         wait_for_closed_sessions(server)
 
 
+@pytest.mark.long
 def test_postgres_client_that_leaves_its_answer_unread(server):
     with server.no_garbage():
         with closing(server.sql()) as connection:
@@ -297,6 +302,7 @@ def test_etcd_calls(server):
         assert server.post(1, "/v3/kv/put", value)[0] == 400
 
 
+@pytest.mark.long
 def test_http_requests(server):
     with server.no_garbage():
         with closing(HTTPConnection("127.0.0.1", server.http_port)) as connection, suppress(ConnectionError):

@@ -68,6 +68,7 @@ def assert_fails(future, error_class):
     assert isinstance(future.exception(START_SECONDS_MAX), error_class)
 
 
+@pytest.mark.long
 def test_forgotten_transaction_is_found_and_ended(scene):
     def listed_blockers():
         return [each["blocked_by"] for each in json.loads(scene.cli("--json").stdout)["sessions"]]

@@ -17,6 +17,7 @@ def receive(connection, count):
     return [each.payload for each in connection.notifies(timeout=WAIT_SECONDS, stop_after=count)]
 
 
+@pytest.mark.long
 def test_idle_listener_gets_the_commits_of_concurrent_senders_on_other_nodes(defaults_cluster):
     def send(sender):
         with defaults_cluster.connect(sender % 2 + 1) as connection:

@@ -41,6 +41,7 @@ for _ in range(2):  # The first round also imports Argosy while the time is froz
 """
 
 
+@pytest.mark.long
 def test_dates_are_stored_and_computed_while_the_time_is_frozen():
     pytest.importorskip("freezegun")
     subprocess.run([sys.executable, "-c", PROGRAM], check=True, timeout=120)

@@ -162,6 +162,7 @@ def test_inherited_connection_reconnects_without_its_transaction_and_rows(tmp_pa
 
 @pytest.mark.sampled(every=2)
 @with_each_fork
+@pytest.mark.long
 def test_fork_while_another_thread_uses_the_connection(tmp_path, fork):
     code = """
     connection = create(path, shared=True, autocommit=True)
@@ -178,6 +179,7 @@ def test_fork_while_another_thread_uses_the_connection(tmp_path, fork):
 
 @pytest.mark.sampled(every=2)
 @with_each_fork
+@pytest.mark.long
 def test_private_directory_stays_with_the_parent(tmp_path, fork):
     code = """
     connection = create(path)

@@ -169,6 +169,7 @@ QUERIES = st.recursive(
 
 @pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("id_prefix", ["", LONG], ids=["short", "long"])
+@pytest.mark.long
 def test_random_text_searches_agree_with_a_scan(pg, run, lookups, example_settings, monkeypatch, id_prefix):
     monkeypatch.setattr(operator, "BATCH_ROWS", 2)
     for name in ("BATCH_ROWS", "FIRST_INTERSECTION_KEYS", "PREFIX_PAGES"):

@@ -10,6 +10,7 @@ from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.locks import FirstRow
 from argosy.sql.executor.operators import (
     ExecutionContext,
+    Operator,
     OperatorFactory,
     StoredRow,
     all_rows,
@@ -139,19 +140,19 @@ class Executable:
         self,
         params: Row,
         command: Command,
-        factory: OperatorFactory | None = None,
+        source: Operator | None = None,
         first_row: StoredRow | None = None,
     ) -> Coro[Outcome]:
         """Execute the statement to its end, as a command that has not begun yet.
 
-        `factory` replaces the rows of a write's plan.
+        `source` replaces the rows of a write's plan.
         """
         state = command.state
         with command:
             reader = state.transaction if self.reads_before_writes else command.reader
             execution = yield from self.start(reader, params, state, command)
             execution.first_row = first_row
-            source = (factory or self.factory)(execution)
+            source = source or self.factory(execution)
             if self.writer is not None:
                 outcome = yield from self.writer.execute(source, execution, command)
             else:

@@ -37,6 +37,7 @@ from argosy.sql.expression.nodes import (
     Field,
     Operation,
     Parameter,
+    calls_table_function,
     conjoin,
     split_conjuncts,
 )
@@ -488,21 +489,9 @@ def build_map(source: OperatorFactory, function: BatchFunction | None) -> Operat
 def build_values(node: plan.Values) -> OperatorFactory:
     """Return the operator factory for a Values node. Rows are compiled in batches to bound the function size."""
     compile_rows = _compile_by_column if len(node.rows) > 1 and node.fields else compile_values
-    size = 1 if any(nodes.needs_single_rows(*each) for each in node.rows) else BATCH_ROWS
+    size = 1 if any(calls_table_function(*each) for each in node.rows) else BATCH_ROWS
     lists = [compile_rows(node.rows[start : start + size]) for start in range(0, len(node.rows), size)]
-    if size == 1 or len(node.rows) == 1:
-        return lambda execution: InMemoryScan(map(call, lists, repeat(execution.params)))
-    return lambda execution: InMemoryScan(_value_batches(node, lists, execution))
-
-
-def _value_batches(
-    node: plan.Values, lists: Iterable[Callable[[Sequence[Value]], Rows]], execution: ExecutionContext
-) -> Iterator[Rows]:
-    """Yield the rows of the compiled `lists`, or single rows if they must alternate with the triggers of a write."""
-    if execution.is_observed and effects.shares_state(node.rows):
-        lists = (compile_values((row,)) for row in node.rows)
-    for compute in lists:
-        yield compute(execution.params)
+    return lambda execution: InMemoryScan(map(call, lists, repeat(execution.params)))
 
 
 def _compile_by_column(rows: Sequence[Sequence[Expression]]) -> Callable[[Sequence[Value]], Rows]:

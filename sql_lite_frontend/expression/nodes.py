@@ -12,7 +12,6 @@ from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 
 REPEATED_NODES_MAX = 1_000  # Copies of a larger operand would multiply with each level of nested NULLIF or IN.
-SETTING_WRITES = frozenset(("set_config", "set_limit"))
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -215,11 +214,10 @@ def is_volatile(expression: Expression) -> bool:
     return isinstance(expression, Operation) and (expression.volatile or any(map(is_volatile, expression.arguments)))
 
 
-def needs_single_rows(*expressions: Expression) -> bool:
-    """Return whether any of the expressions has a volatile `TableCall`, uses an advisory lock or changes a setting."""
+def calls_table_function(*expressions: Expression) -> bool:
+    """Return whether any of the expressions has a volatile `TableCall`."""
     parts = (part for each in expressions if is_volatile(each) for part in walk(each))
-    calls = (part for part in parts if isinstance(part, Operation) and part.volatile)
-    return any(type(each) is TableCall or "advisory" in each.name or each.name in SETTING_WRITES for each in calls)
+    return any(type(part) is TableCall and part.volatile for part in parts)
 
 
 def is_repeatable(value: Expression) -> bool:

@@ -75,11 +75,6 @@ def observes(part: object) -> bool:
     return any(map(_observes, plan.operations_in(part)))
 
 
-def shares_state(part: object) -> bool:
-    """Return whether a part can see what a trigger has done, or do something that a trigger sees."""
-    return any(isinstance(each, StoredCall) or _observes(each) or _writes(each) for each in plan.operations_in(part))
-
-
 def may_fail(part: object) -> bool:
     """Return whether an evaluation can raise an error, other than for a lack of time or memory."""
     return any(map(_fails, plan.operations_in(part)))

@@ -34,7 +34,7 @@ class FixedValues:
         """Note a call that changes a setting, and return a call that reads one as STABLE if the statement is steady."""
         if not isinstance(call, Operation) or not call.volatile:
             return call
-        self.is_refuted |= call.name in nodes.SETTING_WRITES
+        self.is_refuted |= call.name in ("set_config", "set_limit")
         if call.name != "current_setting" or not self.is_steady:
             return call
         self.was_used = True

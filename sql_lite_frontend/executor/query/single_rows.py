@@ -1,4 +1,4 @@
-"""The input of plan nodes that take advisory locks, change settings, or share state with stored code.
+"""The input of plan nodes that take advisory locks, or call functions that use tables.
 
 A job queue claims a row with `WHERE pg_try_advisory_lock(id) LIMIT 1`. Evaluating that for a whole batch would lock
 every job in it, so such a node gets its input one row at a time.
@@ -6,8 +6,7 @@ every job in it, so such a node gets its input one row at a time.
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.rows import Rows
-from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory
-from argosy.sql.executor.scan import PointPlan
+from argosy.sql.executor.operators import Operator, OperatorFactory
 from argosy.sql.expression import nodes
 from argosy.sql.planner import effects, plan
 
@@ -32,38 +31,19 @@ class SingleRows:
         return rows
 
 
-class ObservedRows:
-    """An operator that passes on single rows to an observed write, and otherwise whole batches.
-
-    A write chooses its triggers only after its operators have been created.
-    """
-
-    def __init__(self, source: Operator, execution: ExecutionContext) -> None:
-        self._source = source
-        self._execution = execution
-        self.exhausted = False
-
-    def next(self) -> Coro[Rows | None]:
-        """Return the next row or batch."""
-        if self._execution.is_observed and not isinstance(self._source, SingleRows):
-            self._source = SingleRows(self._source)
-        rows = yield from self._source.next()
-        self.exhausted = self._source.exhausted
-        return rows
-
-
 def input_for(
     node: plan.Filter | plan.Project | plan.ProjectSet | plan.Correlated, source: OperatorFactory
 ) -> OperatorFactory:
-    """Return `source`, or its single rows if the node must not be evaluated ahead of the use of its rows."""
+    """Return `source`, or its single rows if the node has advisory locks, a `TableCall` or a volatile subquery."""
     if isinstance(node, plan.Correlated):
         return (lambda execution: SingleRows(source(execution))) if effects.has_effect(node.query) else source
     if isinstance(node, plan.ProjectSet):
         expressions = (*node.arguments, *[each.stored for each in node.calls if each.stored])
     else:
         expressions = (node.condition,) if isinstance(node, plan.Filter) else node.expressions
-    if nodes.needs_single_rows(*expressions):
+    parts = (part for each in expressions if effects.is_volatile(each) for part in nodes.walk(each))
+    if any(
+        isinstance(each, nodes.Operation) and each.volatile and "advisory" in each.name for each in parts
+    ) or nodes.calls_table_function(*expressions):
         return lambda execution: SingleRows(source(execution))
-    if not isinstance(source, PointPlan) and effects.shares_state(expressions):
-        return lambda execution: ObservedRows(source(execution), execution)
     return source

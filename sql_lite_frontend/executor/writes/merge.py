@@ -47,7 +47,6 @@ class MergePlan:
         operation = RowOperation(command, self._changes, any(each.frees_keys for each in self._changes))
         operation.has_terms = any(each.encoder.has_terms for each in self._changes)
         yield from operation.open()
-        execution.is_observed = operation.is_observed
         changed = KeyMap(state.transaction.database.limits)
         count = 0
         while (rows := (yield from source.next())) is not None:

@@ -64,7 +64,6 @@ class WritePlan:
             return (yield from self._replace(source, generators, execution, command))
         operation = RowOperation(command, self._changes, self._frees_keys)
         yield from operation.open()
-        execution.is_observed = operation.is_observed
         seen = KeyMap(state.transaction.database.limits) if self._can_repeat else None
         memory: HeldMemory | None = None
         count = source_count = 0

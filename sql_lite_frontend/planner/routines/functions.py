@@ -13,7 +13,6 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.names import parse_name, quote_name
 from argosy.sql.base.system.qualified import SearchPath, bare_name, written_name
 from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.expression.nodes import SETTING_WRITES
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import parse_postgres_expression, parse_stored_program, postgres_source
 from argosy.sql.parser.utility.block_ast import Program
@@ -30,7 +29,6 @@ from argosy.txn.client.transaction import KvTransaction
 
 TRIGGER, VOID, ANY_RECORD = (TYPES_BY_NAME[each] for each in ("trigger", "void", "record"))
 _SEQUENCE_READS = frozenset(("currval", "lastval"))
-_ORDERED_CALLS = _SEQUENCE_READS | SETTING_WRITES
 _LIKE = re.compile(r"(.*?)(?<!\s)\s*+%\s*(type|rowtype)\s*(\[\s*\])?", re.IGNORECASE | re.DOTALL)
 
 
@@ -82,9 +80,9 @@ class Functions:
         self.bare_names = frozenset(map(bare_name, self.by_name))
 
     def needs_order(self, program: Program) -> bool:
-        """Return whether a program or its calls may use a table, read a sequence, change a setting or send a notice."""
+        """Return whether a program may use a table, read a sequence or send a notice, also through its calls."""
         called = set(map(bare_name, program.calls))
-        return program.needs_order or not called.isdisjoint(self.bare_names) or bool(called & _ORDERED_CALLS)
+        return program.needs_order or not called.isdisjoint(self.bare_names) or bool(called & _SEQUENCE_READS)
 
     def is_stable(self, function: Function) -> bool:
         """Return whether neither a function nor any that it may call is volatile or reads a sequence."""

@@ -27,13 +27,6 @@ def test_copy_runs_the_events_of_all_batches_at_its_end(either, monkeypatch):
     assert either.notices() == ["0", "1", "2", "3", "3", "3"]
 
 
-def test_default_of_a_copy_sees_the_trigger_of_the_previous_row(either):
-    either("SET app.n = '0'; CREATE TABLE t (id int PRIMARY KEY, seen text DEFAULT current_setting('app.n'))")
-    add_trigger(either, "note", "BEFORE INSERT ON t", "PERFORM set_config('app.n', NEW.id::text, false); RETURN NEW")
-    either.answers("COPY t (id) FROM STDIN", [b"1\n2\n3\n"])
-    assert either("SELECT seen FROM t ORDER BY id") == [("0",), ("1",), ("2",)]
-
-
 def test_trigger_cannot_leave_an_orphan(either):
     either(f"{FAMILY}; INSERT INTO p VALUES (1); INSERT INTO c TABLE p")
     add_trigger(either, "keep", "BEFORE DELETE ON c", "RETURN NULL")

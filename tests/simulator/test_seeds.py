@@ -116,6 +116,13 @@ def test_largest_values_commit_with_a_short_election_timeout(leases, record_tota
     run(RunConfig(711930962, "blobs", leases=leases), record_totals)
 
 
+@pytest.mark.long
+def test_expiry_is_checked_after_the_last_deletion_is_resolved(record_totals):
+    """This seed's final scan reads through the committed intent of a cleanup."""
+    seed = 1839914597
+    run(RunConfig(seed, "expiry", variation=Variation.of_seed(seed)), record_totals)
+
+
 TRACED_ALWAYS = ("crowd", "sql", "watches")
 TRACES = """
 import sys

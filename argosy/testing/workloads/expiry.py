@@ -60,14 +60,18 @@ class ExpiryWorkload(Workload):
             self.count("refused")
 
     def finish(self, database: KvDatabase) -> Coro[None]:
-        """Wait until no record and no attachment row is left."""
+        """Wait until no record, attachment row or intent is left."""
         rows = database.with_keyspace(COORDINATION_SPACE)
         deadline = self.clock() + EXPIRY_SECONDS_MAX
         while leftovers := (yield from self.retry_until_ok(rows.scan))[1]:
             if self.clock() > deadline:
                 raise Violation(f"no lease has been granted for {EXPIRY_SECONDS_MAX} s, but {leftovers[0]!r} remains")
             yield Sleep(POLL_SECONDS)
-        yield from self.retry_until_ok(database.scan)  # This resolves the last intents.
+        yield from self.retry_until_ok(database.scan)  # This decides the last intents.
+        # A scan reads through a committed intent, but the model gets its version only from the resolution.
+        deadline = self.clock() + EXPIRY_SECONDS_MAX
+        while self.clock() < deadline and self._model.has_intent(USER_SPACE, USER_SPACE + b"\xff"):
+            yield Sleep(POLL_SECONDS)
 
     def check(self) -> None:
         """Replay each key."""

@@ -341,7 +341,7 @@ class Simulation:
 
     def _check_convergence(self, watch_checker: WatchReplyChecker) -> None:
         """Collect all garbage, let the cluster become idle, and check its final state and all recorded replies."""
-        # Plain Raft elects anew at each long spike, and the scheduler then moves leaders.
+        # Without leases, each long latency spike causes an election, and the scheduler then moves leaders.
         if not self.settings.leases and self.world.network.link_model is JITTERY:
             self.world.network.link_model = LAN
         if self._has_rules:

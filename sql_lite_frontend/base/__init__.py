@@ -16,6 +16,7 @@ limits.py      size limits and tuning constants, and the checks that run before 
 native_operators.py  the ranges in which integer functions equal Python's operators
 pausing.py     pauses inside plain functions, and threads for long calls into C
 rows.py        the annotations for SQL values and rows
+session_use.py the settings and sequences that a part of a statement reads and changes
 settings.py    the settings of SET and PRAGMA
 sharding.py    the storage parameter `bucket_count`
 system/        the definitions of PostgreSQL's system tables and functions

@@ -8,6 +8,7 @@ from typing import assert_never
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.user_types import nested_types
 from argosy.sql.base.rows import Row
+from argosy.sql.base.session_use import NO_USE, SessionUse, combined, have_conflict
 from argosy.sql.base.types import Type, TypeInfo, TypesWithArrays
 from argosy.sql.executor.aggregation import build_aggregation
 from argosy.sql.executor.executable import CompiledInitPlan, Executable
@@ -22,7 +23,9 @@ from argosy.sql.executor.operators import (
 )
 from argosy.sql.executor.pushed.operators import build_merge, build_partial_scan, build_pushed_scan, build_reduced_scan
 from argosy.sql.executor.pushed.translation import push_aggregation, push_join, push_scan, push_top, sorted_scan
+from argosy.sql.executor.query.alternation import Alternation
 from argosy.sql.executor.query.distinct import HashDistinct, build_distinct_on, build_set_operation
+from argosy.sql.executor.query.filters import build_filter
 from argosy.sql.executor.query.join_fallback import build_bounded_lookups
 from argosy.sql.executor.query.lookup_join import build_lookup_join
 from argosy.sql.executor.query.ordered import build_merge_append, build_ordered_groups, build_sort
@@ -33,7 +36,6 @@ from argosy.sql.executor.query.single_rows import input_for
 from argosy.sql.executor.scan import (
     PointPlan,
     SpanEvaluator,
-    build_gate,
     build_map,
     build_scan,
     build_values,
@@ -56,7 +58,7 @@ from argosy.sql.optimizer.verification.writing_calls import verify_writing_calls
 from argosy.sql.parser import ast
 from argosy.sql.parser.statement import Planned
 from argosy.sql.parser.utility.trees import find_nodes
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.planner.binding.coercion import to_inner_result, to_result
 from argosy.sql.planner.context import PlanContext, RoutineBinder, StatementPlan, Tables
 from argosy.sql.planner.dml import DmlPlanner
@@ -115,6 +117,7 @@ def prepare(
         tables=tuple(filter(None, tables.values())),
         targets=targets,
         calls_table_function=context.calls_table_function,
+        session_use=_session_use((root, init_plans), context),
         hidden_table=context.hidden_table,
         calls_stable_reader=context.calls_stable_reader,
         measures=tuple(knowledge.measures.values()) if search.has_chosen else (),
@@ -143,6 +146,10 @@ def _optimized(
     if context.uses_session:  # Only such a statement has calls that write.
         verify_writing_calls((written.root, *context.init_plans), (root, *init_plans))
     return root, init_plans
+
+
+def _session_use(part: object, context: PlanContext) -> SessionUse:
+    return effects.session_use(part, combined(context.routine_uses)) if context.uses_session else NO_USE
 
 
 def _may_change_settings(root: plan.Root, context: PlanContext) -> bool:
@@ -178,10 +185,14 @@ def compile_plan(prepared: plan.PreparedPlan, instrument: Instrumenter = _uninst
     """Compile a plan. `instrument` can wrap the operator factory of each node."""
 
     def build(part: plan.Root) -> tuple[OperatorFactory, WritePlan | MergePlan | None]:
-        factory = build_operator(part.source if isinstance(part, plan.Write) else part, instrument)
+        alternation = Alternation(part, prepared.session_use)
+        source = part.source if isinstance(part, plan.Write) else part
+        factory = build_operator(source, lambda node, inner: instrument(node, alternation.wrap(node, inner)))
         if isinstance(part, plan.Merge):
-            return factory, MergePlan(part)
-        return factory, WritePlan(part) if isinstance(part, plan.RowWrite) else None
+            return factory, MergePlan(part, alternation.write_uses)
+        if isinstance(part, plan.RowWrite):
+            return factory, WritePlan(part, alternation.write_uses, prepared.session_use)
+        return factory, None
 
     init_plans = tuple(
         CompiledInitPlan(each.kind, each.position, deferred_errors(each), each.is_lazy, *build(each.query))
@@ -276,9 +287,11 @@ def compile_bulk_plan(prepared: plan.PreparedPlan) -> Executable:
     bulk_rows = compile_bulk_values(root.source)
     if root.conflict is None or root.conflict.update is None:
         return replace(executable, bulk_rows=bulk_rows)
+    assert executable.writer is not None and executable.writer.conflicts is not None, "the plan is that of an upsert"
     if len(root.source.rows) > 1 or not _can_batch_upsert(root.table, root.conflict.update):
         return executable
-    assert executable.writer is not None and executable.writer.conflicts is not None, "the plan is that of an upsert"
+    if prepared.session_use.used and (root.table.triggers or have_conflict(executable.writer.session_uses)):
+        return executable
     bulk_batches = executable.writer.conflicts.split_batches
     return replace(executable, bulk_batches=lambda param_rows: bulk_batches(bulk_rows(param_rows)))
 
@@ -353,7 +366,7 @@ def _build_over_source(node: plan.Unary, source: OperatorFactory, instrument: In
         case plan.ProjectSet():
             return build_project_set(node, input_for(node, source))
         case plan.Filter():
-            return build_gate(build_map(input_for(node, source), compile_map(node)), node.condition)
+            return build_filter(node, source)
         case plan.Project():
             return build_map(input_for(node, source), compile_map(node))
         case plan.GroupBy() | plan.Distinct() if node.order:

@@ -10,7 +10,6 @@ from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.locks import FirstRow
 from argosy.sql.executor.operators import (
     ExecutionContext,
-    Operator,
     OperatorFactory,
     StoredRow,
     all_rows,
@@ -130,7 +129,7 @@ class Executable:
                 result = yield from evaluate_subquery(each.kind, each.factory, execution, each.defers)
             else:
                 assert command is not None, "a write needs a command"
-                returned = (yield from each.writer.execute(each.factory(execution), execution, command)).rows
+                returned = (yield from each.writer.execute(each.factory, execution, command)).rows
                 source = InMemoryScan(iter([returned] if returned else []))
                 result = yield from collect_result("rows", source, execution)
             values[each.position] = result
@@ -140,7 +139,7 @@ class Executable:
         self,
         params: Row,
         command: Command,
-        source: Operator | None = None,
+        source: OperatorFactory | None = None,
         first_row: StoredRow | None = None,
     ) -> Coro[Outcome]:
         """Execute the statement to its end, as a command that has not begun yet.
@@ -152,12 +151,12 @@ class Executable:
             reader = state.transaction if self.reads_before_writes else command.reader
             execution = yield from self.start(reader, params, state, command)
             execution.first_row = first_row
-            source = source or self.factory(execution)
+            source = source or self.factory
             if self.writer is not None:
                 outcome = yield from self.writer.execute(source, execution, command)
             else:
                 label = "the result of a query that writes, or uses a function, a sequence or a setting"
-                outcome = Outcome(-1, (yield from all_rows(source, execution, label)))
+                outcome = Outcome(-1, (yield from all_rows(source(execution), execution, label)))
             if (command.queue.pending or command.queue.unchecked) and not command.queue.is_part:
                 command.stop_tracking()
                 yield from EventRunner(command).run()

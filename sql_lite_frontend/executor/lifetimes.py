@@ -7,6 +7,7 @@ from argosy.node.base.codec import FastStruct, field
 from argosy.sql.base.rows import Value
 from argosy.sql.base.stacks import Stack
 from argosy.sql.storage.catalog import Schema, Table
+from argosy.sql.storage.counters import Counter
 from argosy.sql.storage.transaction import SqlTransaction
 
 
@@ -39,3 +40,5 @@ class StatementState(FastStruct):
     trigger_depth: int = 0  # the number of triggers among them
     session_functions: Callable[..., Value] | None = None
     stack: Stack | None = None  # the one on which `session_functions` wait
+    # `nextval` has drawn these values ahead. Every draw in the statement uses them first, to keep their order.
+    drawn_ahead: dict[Counter, range] = field(default_factory=dict)

@@ -49,6 +49,7 @@ class ExecutionContext(FastStruct):
     `meter` counts the reads of a scan for EXPLAIN ANALYZE.
     For the left scan of a hash join, `join_tables` receives the hash table once that holds all right rows.
     `first_row` is the result of the plan's only scan, if the statement has read that before it began.
+    `alternates` is set by a write whose source must compute each row after the previous one is written (rule S5).
     """
 
     transaction: SqlTransaction
@@ -61,6 +62,7 @@ class ExecutionContext(FastStruct):
     meter: "ReadMeter | None" = None
     join_tables: list[dict[Row, Rows]] | None = None
     first_row: StoredRow | None = None
+    alternates: bool = False
 
     def read(self, request: Coro[T]) -> Coro[T]:
         """Return the result of a read that cannot be merged. It still shares its round trip with the other runs."""

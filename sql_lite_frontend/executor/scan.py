@@ -486,10 +486,10 @@ def build_map(source: OperatorFactory, function: BatchFunction | None) -> Operat
     return lambda execution: MapOperator(execution, source(execution), function)
 
 
-def build_values(node: plan.Values) -> OperatorFactory:
+def build_values(node: plan.Values, is_single: bool = False) -> OperatorFactory:
     """Return the operator factory for a Values node. Rows are compiled in batches to bound the function size."""
     compile_rows = _compile_by_column if len(node.rows) > 1 and node.fields else compile_values
-    size = 1 if any(calls_table_function(*each) for each in node.rows) else BATCH_ROWS
+    size = 1 if is_single or any(calls_table_function(*each) for each in node.rows) else BATCH_ROWS
     lists = [compile_rows(node.rows[start : start + size]) for start in range(0, len(node.rows), size)]
     return lambda execution: InMemoryScan(map(call, lists, repeat(execution.params)))
 

@@ -5,6 +5,7 @@ from typing import NamedTuple, Protocol
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.session_use import SessionUse
 from argosy.sql.executor.restart import OpenCursors, Restart
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.planner.routines.functions import Function
@@ -16,12 +17,13 @@ class Firing(NamedTuple):
     """A trigger for one event. Its functions take the old and the new values of the visible columns.
 
     `applies` evaluates WHEN, and `run` returns the row that the trigger gives. It `observes_rows` if it has code that
-    runs between two rows of the statement and `needs_order`.
+    runs between two rows of the statement and `needs_order`. `session_use` is that of the same code.
     """
 
     applies: Callable[[Row | None, Row | None], Coro[bool]]
     run: Callable[[Row | None, Row | None], Coro[Row | None]]
     observes_rows: bool
+    session_use: SessionUse
 
 
 def require_detached(state: TransactionState) -> None:

@@ -206,6 +206,10 @@ class TransactionState(codec.FastStruct, eq=False):
     def take_values(self, counter: Counter, count: int, floor: int | None = None) -> Coro[range]:
         """Draw values for this transaction, like `Counters.take`."""
         self.require_writable(counter.sequence or counter.owner)
+        drawn_ahead = self.statement.drawn_ahead
+        if drawn_ahead and floor is None and (ahead := drawn_ahead.get(counter)):
+            drawn_ahead[counter] = ahead[count:]
+            return ahead[:count]
         if counter.sequence and not (self.session.locker.is_firm and self.session.counters.asks_leader_first(counter)):
             yield from self.transaction.ensure_start_ts()  # A plan that turns out to be outdated must leave no gap.
         take = partial(self.session.counters.take, counter, count, floor)

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple, Protocol
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.session_use import SessionUse
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import (
     Expression,
@@ -90,6 +91,7 @@ class PlanContext:
     may_wait: bool = False
     takes_locks: bool = False
     calls_routines: bool = False
+    routine_uses: set[SessionUse] = field(default_factory=set)
     calls_table_function: bool = False
     calls_stable_reader: bool = False
     hidden_table: str = ""

@@ -6,6 +6,7 @@ it is declared, and a built-in one has each property unless a list here clears i
 
 from collections.abc import Iterator
 
+from argosy.sql.base.session_use import NO_USE, SessionUse, combined, use_of_call
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import (
@@ -70,9 +71,19 @@ def has_own_effect(part: object) -> bool:
     )
 
 
+def only_reads_settings(value: Expression) -> bool:
+    """Return whether an expression uses no column, and is volatile only because its statement may change a setting."""
+    return is_volatile(value) and not nodes.referenced_fields(value) and not has_own_effect(value)
+
+
 def observes(part: object) -> bool:
     """Return whether a part can show what other calls of its statement have done, so that it must not run ahead."""
     return any(map(_observes, plan.operations_in(part)))
+
+
+def session_use(part: object, hidden: SessionUse) -> SessionUse:
+    """Return the settings and sequences that a part uses. `hidden` stands for a stored function or a lazy subquery."""
+    return combined({_session_use(each, hidden) for each in plan.operations_in(part)})
 
 
 def may_fail(part: object) -> bool:
@@ -127,6 +138,17 @@ def _observes(operation: Operation) -> bool:
     if isinstance(operation.variant, Slot):
         return operation.variant.observes
     return isinstance(operation, SubqueryRun) or (operation.volatile and operation.name in _SESSION_READS)
+
+
+def _session_use(operation: Operation, hidden: SessionUse) -> SessionUse:
+    if isinstance(operation.variant, Slot) and not operation.variant.observes:
+        return NO_USE
+    if isinstance(operation, StoredCall | SubqueryRun):
+        return hidden
+    if not operation.volatile:
+        return NO_USE
+    name = operation.arguments[1] if len(operation.arguments) > 1 else None  # It follows the environment.
+    return use_of_call(operation.name, name.value if isinstance(name, Constant) else None)
 
 
 def _runs_statements(operation: Operation) -> bool:

@@ -2,15 +2,15 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from functools import partial
+from functools import cached_property, partial
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import paced
+from argosy.sql.base.session_use import combined, use_of_draw
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
-from argosy.sql.parser.utility.trees import find_nodes
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.planner.binder import Scope
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.columns import (
@@ -48,6 +48,8 @@ class InsertRows:
         self._defaults: dict[int, Expression] = {}
         self._generated: dict[int, plan.GeneratedValue] = {}
         self._given: Sequence[int] = ()
+        self._written: ValueRows = ()
+        self._single_row: tuple[Expression | plan.InitPlan, ...] = ()  # its values and their subqueries
 
     @property
     def generated(self) -> tuple[plan.GeneratedValue, ...]:
@@ -64,6 +66,7 @@ class InsertRows:
             row = self._full_row(dict(zip(self._given, query.values, strict=True)), location)
             return plan.Project(query.root, row, output_fields(row))
         written = expand_rows(statement.rows, Scope() if clause is None else clause.binder.scope, self._context)
+        self._written = written
         self._given = target_positions(statement, self._table, len(written[0]))
         if clause is None:
             clause = ClauseBinder(self._context, Scope())
@@ -75,6 +78,8 @@ class InsertRows:
             self._check_width(len(cells), location)
             pairs = zip(self._given, cells, strict=True)
             values = {position: clause.bind(cell) for position, cell in pairs if not isinstance(cell, ast.Default)}
+            if len(written) == 1:
+                self._single_row = (*values.values(), *self._context.init_plans)
             rows.append(self._full_row(values, location))
         return plan.Values(output_fields(rows[0]), tuple(rows))
 
@@ -134,19 +139,33 @@ class InsertRows:
             # A NULL can stand for the next value only where no row can be given a NULL of its own.
             unambiguous = column.not_null or position not in self._given
             fits = column.type is Type.INTEGER and (not column.declared or sequence == column.sequence)
-            if is_row_key or (sequence and unambiguous and fits and not self._reads_own_value()):
+            if is_row_key or (sequence and unambiguous and fits and not self._shares_sequence(sequence)):
                 self._generated[position] = plan.GeneratedValue(position, sequence, is_row_key)
             is_filled = position in self._generated or column.generated
             self._defaults[position] = Constant(None, column.type) if is_filled else bind_default(column, self._context)
         return self._defaults[position]
 
-    def _reads_own_value(self) -> bool:
-        """Return whether a default or a single row calls `currval`, which must see the draws of earlier columns."""
+    def _shares_sequence(self, sequence: str) -> bool:
+        """Return whether another default or a single row uses a sequence, which needs the order of the columns."""
         if self._rules.null_generates_key:
             return False
-        rows = self._statement.rows
-        in_row = len(rows) == 1 and any(each.name == "currval" for each in find_nodes(rows[0], ast.Call))
-        return in_row or any("currval" in each.default_text.lower() for each in self._columns)
+        parts = list(self._single_row)
+        sequences = []
+        for position in sorted(self._defaulted):
+            column = self._columns[position]
+            sequences.append(default_sequence(column))
+            if column.default_text and not sequences[-1]:
+                parts.append(self._default(position))
+        use = effects.session_use(tuple(parts), combined(self._context.routine_uses))
+        return sequences.count(sequence) > 1 or use.conflicts_with(use_of_draw(sequence))
+
+    @cached_property
+    def _defaulted(self) -> set[int]:
+        """The columns that have their default in some row."""
+        positions = set(range(len(self._columns))).difference(self._given)
+        for cells in paced(self._written):
+            positions.update(at for at, cell in zip(self._given, cells, strict=False) if isinstance(cell, ast.Default))
+        return positions
 
 
 def target_positions(statement: ast.Insert, table: Table, width: int) -> Sequence[int]:

@@ -13,6 +13,7 @@ from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
 from argosy.sql.base.memory import estimate_row_bytes
 from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.session_use import NO_USE, SessionUse
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter
@@ -952,6 +953,7 @@ class PreparedPlan:
     targets: tuple[Table, ...] = ()  # the table of each of its writes
     calls_table_function: bool = False  # whether it calls a volatile function that may use tables
     calls_stable_reader: bool = False  # whether it calls any other function that may do so
+    session_use: SessionUse = NO_USE  # that of all its expressions and their stored functions
     hidden_table: str = ""  # the name of a table whose rows row-level security hides
     names_user_type: bool = False  # whether a cast or a parameter has an enum type, a composite type or a domain
     measures: tuple[Measure, ...] = ()  # the estimates that depend on the values of the parameters

@@ -70,7 +70,7 @@ def insert_literals(statement: Statement | None, schema: Schema, state: Transact
     except SqlError:
         return None
     source = InMemoryScan(rows[start : start + BATCH_ROWS] for start in range(0, len(rows), BATCH_ROWS))
-    written = yield from compiled.run((), Command(state, schema, compiled.prepared), source)
+    written = yield from compiled.run((), Command(state, schema, compiled.prepared), lambda _: source)
     return Result((), written.row_count, None, None, (), written.last_row_id)
 
 

@@ -12,7 +12,7 @@ from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.generation.session_functions import with_calls
 from argosy.sql.executor.locks import lock_and_read, reading_at
-from argosy.sql.executor.operators import ExecutionContext, Operator, PacedScan, StoredRow
+from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, PacedScan, StoredRow
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.stored_code import require_detached
 from argosy.sql.executor.transaction_state import TransactionState
@@ -300,19 +300,14 @@ def execute_batches(
 
 def _statements(
     plans: dict[tuple[TypeInfo, ...], Executable], batches: Iterable[ParameterBatch], state: TransactionState
-) -> Iterator[tuple[Executable, Row, Operator | None]]:
+) -> Iterator[tuple[Executable, Row, OperatorFactory | None]]:
     """Yield the plan of each statement of an `executemany`, with either its parameters or the rows that it inserts."""
     pairs = ((plans[batch.param_types], batch) for batch in batches)
     if next(iter(plans.values())).bulk_rows is not None:
-        rows = (
-            each.bulk_rows(each.with_environment(batch.param_rows, state.environment))
-            for each, batch in pairs
-            if each.bulk_rows
-        )
         yield (
             max(plans.values(), key=lambda each: len(each.writer.generated if each.writer else ())),
             (),
-            InMemoryScan(rows),
+            lambda execution: InMemoryScan(_bulk_rows(pairs, state, execution.alternates)),
         )
         return
     for each, batch in pairs:
@@ -320,4 +315,22 @@ def _statements(
             yield from ((each, params, None) for params in batch.param_rows)
         else:
             parts = each.bulk_batches(each.with_environment(batch.param_rows, state.environment))
-            yield from ((each, (), InMemoryScan(iter((part,)))) for part in parts)
+            yield from ((each, (), partial(_scan_of, part)) for part in parts)
+
+
+def _scan_of(rows: Rows, _: ExecutionContext) -> Operator:
+    return InMemoryScan(iter((rows,)))
+
+
+def _bulk_rows(
+    pairs: Iterable[tuple[Executable, ParameterBatch]], state: TransactionState, alternates: bool
+) -> Iterator[Rows]:
+    """Yield the rows of each batch, or of each parameter row if they must alternate with the steps of the write."""
+    for compiled, batch in pairs:
+        assert compiled.bulk_rows is not None, "all plans of the statement insert in bulk"
+        param_rows = compiled.with_environment(batch.param_rows, state.environment)
+        if alternates and compiled.prepared.session_use.used:
+            for params in param_rows:
+                yield compiled.bulk_rows([params])
+        else:
+            yield compiled.bulk_rows(param_rows)

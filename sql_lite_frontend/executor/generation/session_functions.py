@@ -24,7 +24,7 @@ from argosy.sql.functions.session import SESSION_FUNCTIONS
 from argosy.sql.planner.plan import NO_PLAN, PreparedPlan
 from argosy.sql.planner.stored.defaults import object_name
 from argosy.sql.storage.catalog import Schema, Sequence
-from argosy.sql.storage.counters import sequence_counter
+from argosy.sql.storage.counters import Counter, sequence_counter
 from argosy.txn.access.privileges import SELECT, UPDATE, USAGE
 
 if TYPE_CHECKING:
@@ -37,11 +37,12 @@ _UNSTEADY = frozenset(("set_config", "currval", "lastval"))
 
 @dataclass(slots=True)
 class _Drawn:
-    """A sequence of which a statement has `used` some values, and has drawn others `ahead`."""
+    """A sequence of which a statement has `used` some values, and for which it `owns` those drawn ahead."""
 
     sequence: Sequence
+    counter: Counter
     used: int = 0
-    ahead: range = range(0)
+    owns: bool = False
 
 
 class SessionCalls:
@@ -75,19 +76,19 @@ class SessionCalls:
         finally:
             statement.session_functions, statement.stack = outer_functions, outer_stack
             for each in self._drawn.values():
-                self._put_back(each)
+                if each.owns:
+                    self._put_back(each.counter)
 
-    def _put_back(self, drawn: _Drawn) -> None:
+    def _put_back(self, counter: Counter) -> None:
         """Return the values that were drawn ahead and not used."""
-        if drawn.ahead:
-            self._state.session.counters.put_back(sequence_counter(drawn.sequence), drawn.ahead)
-            drawn.ahead = range(0)
+        if ahead := self._state.statement.drawn_ahead.pop(counter, None):
+            self._state.session.counters.put_back(counter, ahead)
 
     def _sequence(self, text: str, privileges: str) -> _Drawn:
         name = self._names.get(text) or self._names.setdefault(text, self._sequence_name(object_name(text)))
         if name not in self._drawn:
             sequence = self._stack.wait(require_sequence(name, self._schema, self._state.transaction))
-            self._drawn[name] = _Drawn(sequence)
+            self._drawn[name] = _Drawn(sequence, sequence_counter(sequence))
         if (name, privileges) not in self._permitted and is_limited(self._state):
             access = self._schema.access or self._stack.wait(limited_access(self._schema, self._state))
             assert access is not None, "the user is limited"
@@ -141,11 +142,14 @@ class SessionCalls:
     def nextval(self, name: str) -> int:
         """Return the next value of a sequence."""
         drawn = self._sequence(name, USAGE + UPDATE)
-        if not drawn.ahead:
+        drawn_ahead = self._state.statement.drawn_ahead
+        values = drawn_ahead.get(drawn.counter)
+        if not values:
             count = 1 if drawn.used < SINGLE_DRAWS else 3 * drawn.used
-            drawn.ahead = self._stack.wait(self._state.take_values(sequence_counter(drawn.sequence), count))
-        value = drawn.ahead[0]
-        drawn.ahead = drawn.ahead[1:]
+            values = self._stack.wait(self._state.take_values(drawn.counter, count))
+            drawn.owns = True
+        value = values[0]
+        drawn_ahead[drawn.counter] = values[1:]
         drawn.used += 1
         self._state.session.note_drawn(drawn.sequence.counter_id, value)
         return value
@@ -158,8 +162,8 @@ class SessionCalls:
         if not sequence.minimum <= value <= sequence.maximum:
             limits = f"{sequence.minimum} to {sequence.maximum}"
             raise SqlError("22003", f"{value} is out of range for sequence {sequence.name} ({limits})")
-        self._put_back(drawn)
-        counter = sequence_counter(sequence)
+        counter = drawn.counter
+        self._put_back(counter)
         move = partial(self._state.session.counters.set, counter, value, used)
         self._stack.wait(self._state.change_counter(counter, move))
         if used:

@@ -9,6 +9,8 @@ ordered.py      incremental sort, streaming aggregation and ordered UNION ALL
 interleaving.py runs of a correlated subquery that share their round trips
 recursion.py    WITH RECURSIVE and generate_series
 row_locks.py    FOR UPDATE and its variants
+filters.py      WHERE and HAVING
 single_rows.py  filters and projections that take advisory locks
+alternation.py  the nodes that share a setting or a sequence with later steps
 sets.py         set-returning functions and LATERAL
 """

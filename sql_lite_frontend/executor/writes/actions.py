@@ -8,6 +8,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.text import Char
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.rows import Row, Rows
+from argosy.sql.base.session_use import combined
 from argosy.sql.base.system.qualified import PUBLIC_PATH
 from argosy.sql.base.types import Typed, TypeInfo
 from argosy.sql.executor.generation.session_functions import with_calls
@@ -19,7 +20,7 @@ from argosy.sql.executor.writes.events import EventQueue, RowLog
 from argosy.sql.executor.writes.operation import RowOperation
 from argosy.sql.expression.compiler import BatchFunction, compile_projection
 from argosy.sql.expression.nodes import Constant, Expression, Field
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.columns import before_triggers, coerce_to_column, old_column_positions, plan_row_update
@@ -89,7 +90,7 @@ class _Action(NamedTuple):
         params = (state.environment(),) if self.prepared.extra_params else ()
         is_part = sum(map(len, removed.parts)) > state.transaction.database.limits.keys
         with Command(state, schema, self.prepared, queue) as command:
-            operation = RowOperation(command, (self.change,), self.change.frees_keys)
+            operation = RowOperation(command, (self.change,), self.change.frees_keys, (self.prepared.session_use,))
             yield from operation.open()
             for group in removed.groups():
                 new_values = {self.link.normalized(each[:width]): each[width:] for each in group}
@@ -164,6 +165,7 @@ def _compile(
         uses_session=context.uses_session,
         calls_routines=context.calls_routines,
         calls_table_function=context.calls_table_function,
+        session_use=effects.session_use(row, combined(context.routine_uses)),
         runs_code=context.uses_session or bool(child.triggers),
         tables=(child,),
         targets=(child,),

@@ -1,12 +1,14 @@
 """MERGE, which passes each row to the row operation as an insert, an update or a delete."""
 
+from collections.abc import Sequence
 from itertools import groupby
 from operator import itemgetter
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows
-from argosy.sql.executor.operators import ExecutionContext, Operator
+from argosy.sql.base.session_use import SessionUse, combined
+from argosy.sql.executor.operators import ExecutionContext, OperatorFactory
 from argosy.sql.executor.spill.key_map import KeyMap
 from argosy.sql.executor.writes.change import RowChange
 from argosy.sql.executor.writes.command import Command
@@ -24,29 +26,36 @@ class MergePlan:
     conflicts = None
     generated = ()
 
-    def __init__(self, root: plan.Merge) -> None:
+    def __init__(self, root: plan.Merge, source_uses: Sequence[SessionUse]) -> None:
         self._actions = [WritePlan(each) for each in root.actions]
         self._changes = [each.change for each in self._actions]
         self._changes.sort(key=lambda change: TRIGGER_ORDER.index(change.event))
+        # The actions take turns in any case, so their draws from one sequence do not conflict.
+        self.session_uses = [*source_uses, combined(use for each in self._actions for use in each.session_uses)]
         self.draws_values = any(each.draws_values for each in self._actions)
         # As in PostgreSQL, a trigger for UPDATE OF a column fires for all updates if any clause sets that column.
         assigned = [column for change in self._changes for column in change.assigned]
         for change in self._changes:
             change.assigned = assigned
 
-    def execute(self, source: Operator, execution: ExecutionContext, command: Command) -> Coro[Outcome]:
-        """Write the rows of `source` in their order. Their events are left in the command's queue."""
+    def execute(self, factory: OperatorFactory, execution: ExecutionContext, command: Command) -> Coro[Outcome]:
+        """Write the rows of a source in their order. Their events are left in the command's queue."""
         state = command.state
         if not self._actions:
+            source = factory(execution)
             while (yield from source.next()) is not None:
                 pass
             return Outcome(0, [])
         generators = []
         for action in self._actions:
             generators.append((yield from action.open_counters(command)))
-        operation = RowOperation(command, self._changes, any(each.frees_keys for each in self._changes))
+        operation = RowOperation(
+            command, self._changes, any(each.frees_keys for each in self._changes), self.session_uses
+        )
         operation.has_terms = any(each.encoder.has_terms for each in self._changes)
         yield from operation.open()
+        execution.alternates = operation.alternates
+        source = factory(execution)
         changed = KeyMap(state.transaction.database.limits)
         count = 0
         while (rows := (yield from source.next())) is not None:

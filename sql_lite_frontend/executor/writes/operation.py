@@ -9,6 +9,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.records import RowValue
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows
+from argosy.sql.base.session_use import SessionUse, combined, have_conflict
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.executor.locks import announce_write, lock_current, locks_writes
 from argosy.sql.executor.references.links import NO_LINKS, table_links
@@ -37,17 +38,23 @@ class RowOperation:
     """One write of a command to a table. `prepare` and then `store` handle each batch, between `open` and `close`.
 
     While `is_observed`, code may use tables between two rows. Each row is then a batch, and is flushed at once.
+    Each row is a batch too if the write `alternates`, because two of its steps share a setting or a sequence.
     """
 
-    def __init__(self, command: Command, changes: Sequence[RowChange], frees_keys: bool) -> None:
+    def __init__(
+        self, command: Command, changes: Sequence[RowChange], frees_keys: bool, session_uses: Sequence[SessionUse] = ()
+    ) -> None:
+        """Prepare a write. `session_uses` has those of the steps of a row other than its triggers."""
         self.command = command
         self.table = table = changes[0].table
         self.keys = RowStore(table, command.state, frees_keys)
         self.is_observed = command.prepared.calls_table_function or BATCH_ROWS_MAX == 1
+        self.alternates = len(session_uses) > 1 and have_conflict(session_uses)
         self.has_terms = changes[0].encoder.has_terms
         self.last_inserted: Row | None = None
         self._state = command.state
         self._changes = changes
+        self._session_uses = session_uses
         self._frees_keys = frees_keys
         self._needs_links = frees_keys or bool(table.foreign_keys)
         self._triggers: dict[str, Triggers] = {}
@@ -78,6 +85,8 @@ class RowOperation:
                 yield from self._open_triggers(change)
             if table.triggers or change.has_deferrable_keys or links is not NO_LINKS:
                 self._events = self._events or TableEvents(table, links, self._triggers, state)
+        if self._triggers and not self.alternates:
+            self.alternates = have_conflict((*self._session_uses, *self._trigger_uses()))
         if self.is_observed:
             yield from announce_write(
                 state, table, state.catalog.open(table), contested=(), is_early=state.is_read_committed
@@ -93,11 +102,16 @@ class RowOperation:
             self.command.queue.latest[key] = None
             yield from fire_for_statement(triggers.before_statement)
 
+    def _trigger_uses(self) -> Iterator[SessionUse]:
+        for triggers in self._triggers.values():
+            yield combined(each.session_use for each in triggers.before_row)
+            yield combined(each.session_use for each in triggers.after_row)
+
     def batches(self, rows: Rows) -> Iterable[Rows]:
         """Return the batches in which rows must be passed on. With `has_terms`, each of them needs `make_room`."""
-        if self.has_terms and not self.is_observed:
-            return split_by_terms(rows)
-        return [[row] for row in rows] if self.is_observed else [rows] if rows else []
+        if self.is_observed or self.alternates:
+            return [[row] for row in rows]
+        return split_by_terms(rows) if self.has_terms else [rows] if rows else []
 
     def prepare(self, change: RowChange, rows: Rows) -> Coro[Batch]:
         """Lock source rows, fire their BEFORE triggers and check them. Returns what the triggers have left of them."""

@@ -5,9 +5,10 @@ from collections.abc import Callable, Sequence
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.memory import HeldMemory
 from argosy.sql.base.rows import Row, Rows, Value
+from argosy.sql.base.session_use import NO_USE, SessionUse, use_of_draw
 from argosy.sql.base.types import Type
 from argosy.sql.executor.generation.keys import KeyGenerator, retire_keys
-from argosy.sql.executor.operators import ExecutionContext, Operator, all_rows
+from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, all_rows
 from argosy.sql.executor.spill.key_map import KeyMap
 from argosy.sql.executor.writes.change import RowChange
 from argosy.sql.executor.writes.command import Command
@@ -16,7 +17,7 @@ from argosy.sql.executor.writes.queue import EventRunner
 from argosy.sql.executor.writes.records import Batch, Outcome
 from argosy.sql.executor.writes.upsert import Conflicts
 from argosy.sql.expression.compiler import BatchFunction, compile_projection
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.storage.catalog import Table
 
 # Writes source rows, given the keys of the rows written so far and the parameters. Returns the input of RETURNING.
@@ -24,9 +25,15 @@ BatchWriter = Callable[[RowOperation, Rows, KeyMap | None, Sequence[Value]], Cor
 
 
 class WritePlan:
-    """The root node of a write plan, compiled once. One that `draws_values` may take them from a counter."""
+    """The root node of a write plan, compiled once. One that `draws_values` may take them from a counter.
 
-    def __init__(self, root: plan.RowWrite) -> None:
+    `session_uses` has an entry for each step of a row that uses a setting or a sequence, apart from the triggers.
+    """
+
+    def __init__(
+        self, root: plan.RowWrite, source_uses: Sequence[SessionUse] = (), hidden: SessionUse = NO_USE
+    ) -> None:
+        """Compile a write. `hidden` stands for each stored function and lazy subquery in its clauses."""
         table = self._table = root.table
         self.generated: tuple[plan.GeneratedValue, ...] = ()
         self.conflicts: Conflicts | None = None
@@ -42,6 +49,7 @@ class WritePlan:
             if root.conflict is not None:
                 self.conflicts = Conflicts(self.change, root.conflict)
                 self._changes += filter(None, [self.conflicts.update])
+        self.session_uses = [*source_uses, *_session_uses(root, hidden)]
         # A join can produce a row twice, and so can the conflicts of an upsert.
         self._can_repeat = len(self._changes) > 1 if isinstance(root, plan.Insert) else root.joined
         self._frees_keys = any(each.frees_keys for each in self._changes)
@@ -56,14 +64,16 @@ class WritePlan:
         elif self._can_repeat:
             self._write_batch = self._write_matches
 
-    def execute(self, source: Operator, execution: ExecutionContext, command: Command) -> Coro[Outcome]:
-        """Write all rows of `source`. Their events are left in the command's queue."""
+    def execute(self, factory: OperatorFactory, execution: ExecutionContext, command: Command) -> Coro[Outcome]:
+        """Write all rows of a source. Their events are left in the command's queue."""
         state = command.state
         generators = (yield from self.open_counters(command)) if self.draws_values else []
         if self._replaces:
-            return (yield from self._replace(source, generators, execution, command))
-        operation = RowOperation(command, self._changes, self._frees_keys)
+            return (yield from self._replace(factory(execution), generators, execution, command))
+        operation = RowOperation(command, self._changes, self._frees_keys, self.session_uses)
         yield from operation.open()
+        execution.alternates = operation.alternates
+        source = factory(execution)
         seen = KeyMap(state.transaction.database.limits) if self._can_repeat else None
         memory: HeldMemory | None = None
         count = source_count = 0
@@ -165,6 +175,15 @@ class WritePlan:
         command.state.statistics.note_write(self._table, count)
         row_id = None if last_inserted is None or self._row_id is None else last_inserted[self._row_id]
         return Outcome(count, returned, row_id)
+
+
+def _session_uses(root: plan.RowWrite, hidden: SessionUse) -> list[SessionUse]:
+    """Return the uses of RETURNING, of DO UPDATE and of each serial column."""
+    clauses = (root.returning, root.conflict if isinstance(root, plan.Insert) else None)
+    uses = [effects.session_use(each, hidden) for each in clauses] if hidden.used else []
+    if isinstance(root, plan.Insert):
+        uses += [use_of_draw(each.sequence) for each in root.generated if not each.is_row_key]
+    return [each for each in uses if each.used]
 
 
 def _row_id_position(table: Table) -> int | None:

@@ -8,6 +8,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from argosy.sql.base.session_use import SessionUse
+
 if TYPE_CHECKING:
     from argosy.sql.parser.statement import Statement
 
@@ -178,11 +180,19 @@ class Program:
 
     `conflict` says what a name means that is both a column and a variable: `error`, `use_variable` or `use_column`.
     `calls` has the bare names of the functions that it calls. It `needs_order` if it uses a table or sends a notice
-    itself, which shows when it runs among the rows of a statement.
+    itself, which shows when it runs among the rows of a statement. `session_use` is that of its built-in calls.
     """
 
     def __init__(
-        self, block: Block, slots: int, found: int, conflict: str, calls: frozenset[str], needs_order: bool
+        self,
+        block: Block,
+        slots: int,
+        found: int,
+        conflict: str,
+        calls: frozenset[str],
+        needs_order: bool,
+        session_use: SessionUse,
     ) -> None:
         self.block, self.slots, self.found = block, slots, found
         self.conflict, self.calls, self.needs_order = conflict, calls, needs_order
+        self.session_use = session_use

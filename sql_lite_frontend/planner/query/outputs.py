@@ -149,7 +149,10 @@ def finish_query(
     distinct = isinstance(query, ast.Select) and query.distinct
     source, outputs, order = _share_volatile_keys(source, outputs, order)
     order = list(map(sort_value, order, query.order_by))
-    if locks or (not distinct and (order or query.limit is not None) and any(map(nodes.is_volatile, outputs))):
+    # As in PostgreSQL, outputs that only read settings precede a sort.
+    is_volatile = any(map(nodes.is_volatile, outputs))
+    is_late = is_volatile and (effects.has_own_effect(tuple(outputs)) if order else query.limit is not None)
+    if locks or (is_late and not distinct):
         return _project_last(source, outputs, names, order, query, clause, distinct_keys, locks)
     node, fields, keys, unknowns = _project(
         source, outputs, names, order, query.order_by, distinct, rules_of(query.dialect)

@@ -207,6 +207,7 @@ class CallBinder:
         function = function if row is None else replace(function, result=row)
         context.calls_routines = True
         context.fixed.is_refuted |= not self._functions.is_stable(function)
+        context.routine_uses.add(self._functions.session_use(function))
         if self._functions.needs_order(function.program):
             context.calls_table_function |= function.routine.volatility == "volatile"
             context.calls_stable_reader |= function.routine.volatility != "volatile"

@@ -10,6 +10,7 @@ from argosy.sql.base.datatypes.pg_types import TYPES_BY_NAME, pg_type_of, type_o
 from argosy.sql.base.datatypes.user_types import record_type
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.session_use import READS_SETTINGS, UNKNOWN_USE, SessionUse
 from argosy.sql.base.system.names import parse_name, quote_name
 from argosy.sql.base.system.qualified import SearchPath, bare_name, written_name
 from argosy.sql.base.types import Type, TypeInfo
@@ -83,6 +84,12 @@ class Functions:
         """Return whether a program may use a table, read a sequence or send a notice, also through its calls."""
         called = set(map(bare_name, program.calls))
         return program.needs_order or not called.isdisjoint(self.bare_names) or bool(called & _SEQUENCE_READS)
+
+    def session_use(self, function: Function) -> SessionUse:
+        """Return the settings and sequences that a call may use."""
+        if not self.needs_order(function.program):
+            return function.program.session_use
+        return READS_SETTINGS if self.is_stable(function) else UNKNOWN_USE
 
     def is_stable(self, function: Function) -> bool:
         """Return whether neither a function nor any that it may call is volatile or reads a sequence."""

@@ -13,6 +13,7 @@ from argosy.sql.base.datatypes.pg_types import named_type
 from argosy.sql.base.datatypes.user_types import Composite
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.session_use import UNKNOWN_USE, SessionUse, combined
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.qualified import bare_name, schema_of
 from argosy.sql.base.types import TypeInfo
@@ -47,6 +48,7 @@ class _Prepared(NamedTuple):
     values: list[Value]
     types: list[TypeInfo]
     observes_rows: bool
+    session_use: SessionUse
 
 
 def _prepare_trigger(
@@ -63,9 +65,10 @@ def _prepare_trigger(
     about = event, trigger.name, timing, level, FIRST_OBJECT_OID + row_type.id, name, name, schema_of(row_type.name)
     values = [*about, len(trigger.arguments), arguments]
     types = [row_type.info, row_type.info, *_TRIGGER_TYPES]
-    between_rows = (function.program, condition) if trigger.is_before else (condition,)
-    observes_rows = any(map(functions.needs_order, filter(None, between_rows)))
-    return _Prepared(function, condition, values, types, observes_rows)
+    between_rows = list(filter(None, (function.program, condition) if trigger.is_before else (condition,)))
+    observes_rows = any(map(functions.needs_order, between_rows))
+    session_use = UNKNOWN_USE if observes_rows else combined(each.session_use for each in between_rows)
+    return _Prepared(function, condition, values, types, observes_rows, session_use)
 
 
 def _deeper(work: Coro[Value], state: TransactionState, place: object) -> Coro[Value]:
@@ -173,7 +176,8 @@ class Runner:
         run.types[: len(prepared.types)], run.result_type = prepared.types, prepared.types[0]
         if test is not None:
             test.types[:2], test.result_type = prepared.types[:2], named_type("bool").info
-        return Firing(partial(self._test, test), partial(self._fire, prepared, run), prepared.observes_rows)
+        fire = partial(self._fire, prepared, run)
+        return Firing(partial(self._test, test), fire, prepared.observes_rows, prepared.session_use)
 
     def _test(self, test: "Interpreter | None", old: Row | None, new: Row | None) -> Coro[bool]:
         if test is None:

@@ -6,6 +6,7 @@ from functools import lru_cache
 
 from argosy.sql.base.cache import TextBudget
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.session_use import combined
 from argosy.sql.base.system.conditions import CONDITIONS
 from argosy.sql.parser.pg_query.nodes import unsupported
 from argosy.sql.parser.pg_query.routines import steps
@@ -39,7 +40,8 @@ def parse_program(language: str, text: str, name: str, parameters: Sequence[str]
     except SqlError as error:
         error.offset = None
         raise
-    return Program(block, reader.slots, found, conflict, frozenset(reader.calls), reader.needs_order)
+    calls = frozenset(reader.calls)
+    return Program(block, reader.slots, found, conflict, calls, reader.needs_order, combined(reader.session_uses))
 
 
 _TEXTS: TextBudget = TextBudget(parse_program.cache_clear)

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.session_use import SessionUse, use_of_call
 from argosy.sql.base.system.names import parse_name
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query import script
@@ -31,8 +32,15 @@ def find(tokens: Tokens, *words: str) -> int:
     return len(tokens)
 
 
+def _session_use(call: ast.Call) -> SessionUse:
+    first = call.arguments[0] if call.arguments else None
+    if isinstance(first, ast.Cast):
+        first = first.argument
+    return use_of_call(call.name, first.value if isinstance(first, ast.Constant) else None)
+
+
 class Reader:
-    """The tokens of a body. `calls` and `needs_order` describe the SQL so far, as those of a `Program` do."""
+    """The tokens of a body. `calls`, `needs_order` and `session_uses` describe the SQL so far, as in a `Program`."""
 
     def __init__(self, text: str) -> None:
         if len(text) > BODY_CHARS_MAX:
@@ -41,6 +49,7 @@ class Reader:
         self.names: Names = {}
         self.slots, self.constants = 0, set[int]()
         self.calls, self.needs_order = set[str](), False
+        self.session_uses: set[SessionUse] = set()
 
     def peek(self, ahead: int = 0) -> str:
         """Return a word without reading it, or the empty string at the end."""
@@ -146,7 +155,9 @@ class Reader:
             raise self.unexpected()
         statement = statements[0].statement
         if not isinstance(statement, Refused):
-            self.calls.update(each.name for each in find_nodes(statement, ast.Call))
+            calls = find_nodes(statement, ast.Call)
+            self.calls.update(each.name for each in calls)
+            self.session_uses.update(map(_session_use, calls))
         self.needs_order |= not isinstance(statement, ast.Query) or bool(find_nodes(statement, ast.TableName))
         return Sql(text, statement, self.names)
 

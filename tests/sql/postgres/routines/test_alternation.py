@@ -1,0 +1,56 @@
+"""Steps that share a setting or a sequence, in COPY and in small batches. alternation.txt has the other cases."""
+
+from pathlib import Path
+
+import pytest
+
+from argosy.bench.results.environment import IS_COMPILED
+from argosy.sql.executor.writes.operation import RowOperation
+from tests.sql.postgres.routines.test_write_path import add_trigger
+
+SECTIONS = Path(__file__).with_name("alternation.txt").read_text().split("\n== ")[1:]
+TABLE = """
+SET app.n = '0';
+CREATE SEQUENCE other;
+CREATE TABLE t (id int PRIMARY KEY, seen text DEFAULT current_setting('app.n'), number serial)
+"""
+NOTE = "PERFORM set_config('app.n', NEW.id::text, false); RETURN NEW"
+
+
+@pytest.mark.parametrize("batch_size", [2], indirect=True)
+@pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
+def test_size_of_a_batch_changes_no_answer(pg, batch_size, section):
+    pg.check_script(section)
+
+
+def test_default_of_a_copy_sees_the_trigger_of_the_previous_row(either):
+    either(TABLE)
+    add_trigger(either, "note", "BEFORE INSERT ON t", NOTE)
+    either.answers("COPY t (id) FROM STDIN", [b"1\n2\n3\n"])
+    assert either("SELECT seen FROM t ORDER BY id") == [("0",), ("1",), ("2",)]
+
+
+@pytest.mark.skipif(IS_COMPILED, reason="compiled methods cannot be replaced")
+@pytest.mark.parametrize(
+    ("body", "sizes"),
+    [
+        ("NEW.seen := current_setting('app.n') || nextval('other'); RETURN NEW", [3]),
+        ("PERFORM set_config('app.other', 'on', true); RETURN NEW", [3]),
+        ("PERFORM set_config('app.' || 'other', 'on', true); RETURN NEW", [1, 1, 1]),
+        ("PERFORM nextval('t_number_seq'); RETURN NEW", [1, 1, 1]),
+        (NOTE, [1, 1, 1]),
+    ],
+)
+def test_only_steps_that_may_share_a_name_lose_their_batch(pg, monkeypatch, body, sizes):
+    pg(TABLE)
+    add_trigger(pg, "note", "BEFORE INSERT ON t", body)
+    prepared_sizes = []
+    prepare = RowOperation.prepare
+
+    def record_size(operation, change, rows):
+        prepared_sizes.append(len(rows))
+        return prepare(operation, change, rows)
+
+    monkeypatch.setattr(RowOperation, "prepare", record_size)
+    pg("INSERT INTO t (id) VALUES (1), (2), (3) RETURNING current_setting('app.n')")
+    assert prepared_sizes == sizes

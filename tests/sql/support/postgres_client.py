@@ -159,3 +159,9 @@ class PostgresClient:
         messages = [each.message for each in self.session.notices]
         self.session.notices.clear()
         return messages
+
+
+def add_trigger(pg, name, when, body):
+    """Create a row trigger and its function, which share a name."""
+    pg(f"CREATE FUNCTION {name}() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN {body}; END $$")
+    pg(f"CREATE TRIGGER {name} {when} FOR EACH ROW EXECUTE FUNCTION {name}()")

@@ -6,7 +6,7 @@ import pytest
 
 from argosy.bench.results.environment import IS_COMPILED
 from argosy.sql.executor.writes.operation import RowOperation
-from tests.sql.postgres.routines.test_write_path import add_trigger
+from tests.sql.support.postgres_client import add_trigger
 
 SECTIONS = Path(__file__).with_name("alternation.txt").read_text().split("\n== ")[1:]
 TABLE = """

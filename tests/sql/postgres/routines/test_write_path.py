@@ -2,12 +2,9 @@
 
 import pytest
 
+from tests.sql.support.postgres_client import add_trigger
+
 FAMILY = "CREATE TABLE p (id int PRIMARY KEY); CREATE TABLE c (p int REFERENCES p ON UPDATE CASCADE ON DELETE CASCADE)"
-
-
-def add_trigger(pg, name, when, body):
-    pg(f"CREATE FUNCTION {name}() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN {body}; END $$")
-    pg(f"CREATE TRIGGER {name} {when} FOR EACH ROW EXECUTE FUNCTION {name}()")
 
 
 def test_notices_of_a_cascade_arrive_once_each(either):

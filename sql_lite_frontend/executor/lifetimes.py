@@ -40,5 +40,6 @@ class StatementState(FastStruct):
     trigger_depth: int = 0  # the number of triggers among them
     session_functions: Callable[..., Value] | None = None
     stack: Stack | None = None  # the one on which `session_functions` wait
-    # `nextval` has drawn these values ahead. Every draw in the statement uses them first, to keep their order.
+    # These values were drawn ahead. Every draw in the statement uses them first, to keep their order.
     drawn_ahead: dict[Counter, range] = field(default_factory=dict)
+    altered_sequences: frozenset[str] = frozenset()  # the names of those that a running statement must read again

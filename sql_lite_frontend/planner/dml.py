@@ -104,7 +104,7 @@ class DmlPlanner:
         scope.hidden = set(excluded_fields)
         clause = ClauseBinder(self._context, scope, is_output=True)
         assigned = bind_assignments(scan, on_conflict.assignments, clause, self._context, self._dialect)
-        condition = None if on_conflict.where is None else clause.bind_condition(on_conflict.where)
+        condition = None if on_conflict.where is None else clause.bind_condition(on_conflict.where, is_per_row=True)
         clause.reject_correlated("ON CONFLICT", on_conflict.location)
         change, row = plan_row_update(table, scan.fields, assigned)
         fields = (*scan.fields, *excluded_fields)

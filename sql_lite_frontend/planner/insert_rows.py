@@ -6,7 +6,7 @@ from functools import cached_property, partial
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import paced
-from argosy.sql.base.session_use import combined, use_of_draw
+from argosy.sql.base.session_use import SEQUENCE, combined
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
@@ -54,7 +54,7 @@ class InsertRows:
     @property
     def generated(self) -> tuple[plan.GeneratedValue, ...]:
         """The columns in which the planned rows can have a NULL that stands for a generated value."""
-        return tuple(self._generated.values())
+        return tuple(self._generated[position] for position in sorted(self._generated))
 
     def build(self, clause: ClauseBinder | None = None) -> plan.Values | plan.Project:
         """Return the plan that produces the rows. With a `clause`, their values can use its columns."""
@@ -136,36 +136,40 @@ class InsertRows:
         if position not in self._defaults:
             column = self._columns[position]
             sequence, is_row_key = default_sequence(column), position == self._table.generated_key
-            # A NULL can stand for the next value only where no row can be given a NULL of its own.
-            unambiguous = column.not_null or position not in self._given
-            fits = column.type is Type.INTEGER and (not column.declared or sequence == column.sequence)
-            if is_row_key or (sequence and unambiguous and fits and not self._shares_sequence(sequence)):
+            if is_row_key or (sequence and self._can_fill(position) and not self._needs_column_order):
                 self._generated[position] = plan.GeneratedValue(position, sequence, is_row_key)
             is_filled = position in self._generated or column.generated
             self._defaults[position] = Constant(None, column.type) if is_filled else bind_default(column, self._context)
         return self._defaults[position]
 
-    def _shares_sequence(self, sequence: str) -> bool:
-        """Return whether another default or a single row uses a sequence, which needs the order of the columns."""
-        if self._rules.null_generates_key:
-            return False
-        parts = list(self._single_row)
-        sequences = []
-        for position in sorted(self._defaulted):
-            column = self._columns[position]
-            sequences.append(default_sequence(column))
-            if column.default_text and not sequences[-1]:
-                parts.append(self._default(position))
-        use = effects.session_use(tuple(parts), combined(self._context.routine_uses))
-        return sequences.count(sequence) > 1 or use.conflicts_with(use_of_draw(sequence))
+    def _can_fill(self, position: int) -> bool:
+        """Return whether the executor can put the next value of its sequence into a column as it is."""
+        column = self._columns[position]
+        # A NULL can stand for the next value only where no row can be given a NULL of its own.
+        unambiguous = column.not_null or position not in self._given
+        fits = column.type is Type.INTEGER and (not column.declared or default_sequence(column) == column.sequence)
+        return unambiguous and fits
 
     @cached_property
-    def _defaulted(self) -> set[int]:
-        """The columns that have their default in some row."""
-        positions = set(range(len(self._columns))).difference(self._given)
+    def _needs_column_order(self) -> bool:
+        """Whether another default or a single row uses a sequence, and so could tell that serial numbers come last."""
+        if self._rules.null_generates_key:
+            return False
+        defaulted = set(range(len(self._columns))).difference(self._given)
         for cells in paced(self._written):
-            positions.update(at for at, cell in zip(self._given, cells, strict=False) if isinstance(cell, ast.Default))
-        return positions
+            defaulted.update(at for at, cell in zip(self._given, cells, strict=False) if isinstance(cell, ast.Default))
+        parts = list(self._single_row)
+        sequences = set[str]()
+        for position in sorted(defaulted):
+            column = self._columns[position]
+            if sequence := default_sequence(column):
+                if sequence in sequences or not self._can_fill(position):
+                    return True
+                sequences.add(sequence)
+            elif column.default_text:
+                parts.append(self._default(position))
+        use = effects.session_use(tuple(parts), combined(self._context.routine_uses))
+        return any(each.kind == SEQUENCE for each in use.used)
 
 
 def target_positions(statement: ast.Insert, table: Table, width: int) -> Sequence[int]:

@@ -72,9 +72,9 @@ class MergePlanner:
 
     def _branch(self, clause: ast.MergeClause, binder: ClauseBinder) -> tuple[Expression, Expression]:
         """Return the condition of a WHEN clause and its result, and record its action."""
-        condition = (
-            Constant(True, Type.BOOLEAN) if clause.condition is None else binder.bind_condition(clause.condition)
-        )
+        condition: Expression = Constant(True, Type.BOOLEAN)
+        if clause.condition is not None:
+            condition = binder.bind_condition(clause.condition, is_per_row=True)
         if effects.has_effect(condition):  # As in WHERE, and unlike in CASE, a NULL spares the later conjuncts.
             tests = (Operation("is_true", (each,), Type.BOOLEAN, False) for each in split_conjuncts(condition))
             condition = Operation("and", tuple(tests), Type.BOOLEAN, False)

@@ -71,12 +71,15 @@ class ClauseBinder:
         self._row_subqueries: dict[int, tuple[Expression, tuple[Field, ...]]] = {}  # by the identity of their query
         self._conjuncts: set[int] = set()  # the identities of the conditions, and of the operands of their ANDs
 
-    def bind_condition(self, node: ast.Expression) -> Expression:
-        """Bind the condition of a clause. Its conjuncts are no branches, because the optimizer chooses their order."""
+    def bind_condition(self, node: ast.Expression, is_per_row: bool = False) -> Expression:
+        """Bind the condition of a clause. Its conjuncts are no branches, because the optimizer chooses their order.
+
+        A condition `is_per_row` if it runs between the triggers of a write, and so must see their settings.
+        """
         self._conjuncts.add(id(node))
         self._is_in_condition = True
         condition = self.binder.bind_condition(node)
-        if self._context.calls_routines:
+        if self._context.calls_routines and (self._context.fixed.is_steady or not is_per_row):
             condition = conjoin(*map(self._evaluated_once, split_conjuncts(condition))) or condition
         self._is_in_condition = False
         return condition

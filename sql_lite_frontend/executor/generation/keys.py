@@ -30,6 +30,12 @@ def require_sequence(name: str, schema: Schema, transaction: KvTransaction) -> C
     return sequence
 
 
+def current_sequence(name: str, schema: Schema, state: TransactionState) -> Coro[Sequence]:
+    """Return a sequence as `require_sequence` does, but with the changes of the code that the statement has run."""
+    is_altered = name in state.statement.altered_sequences
+    return require_sequence(name, Schema(caching=False) if is_altered else schema, state.transaction)
+
+
 def last_key(table: Table, transaction: SqlTransaction) -> Coro[int]:
     """Return the highest integer key of a table, or 0. It is not added to the read set, so inserts do not conflict."""
     buckets = table.row_buckets
@@ -55,12 +61,14 @@ def retire_keys(table: Table, schema: Schema, state: TransactionState) -> Coro[N
 
 
 class KeyGenerator:
-    """The generator for one column during one statement."""
+    """The generator for one column during one statement. One that `draws_ahead` spares single rows their requests."""
 
     def __init__(self, table: Table, generated: GeneratedValue, schema: Schema, state: TransactionState) -> None:
         self._table = table
         self._generated = generated
         self.is_row_key = generated.is_row_key
+        self.draws_ahead = False
+        self._used = 0
         self._schema = schema
         self._state = state
         self._highest_given = 0
@@ -93,10 +101,13 @@ class KeyGenerator:
     def _next_values(self, count: int) -> Coro[list[int]]:
         """Draw from the column's sequence, whatever the table holds."""
         session = self._state.session
-        sequence = yield from require_sequence(self._generated.sequence, self._schema, self._state.transaction)
+        sequence = yield from current_sequence(self._generated.sequence, self._schema, self._state)
         if self._schema.access is not None:
             check_default(self._table.columns[self._generated.position], sequence, self._schema.access)
         values: list[int] = []
+        if self.draws_ahead:
+            values.append((yield from self._state.next_value(sequence_counter(sequence), self._used)))
+            self._used += 1
         while len(values) < count:
             values += yield from self._state.take_values(sequence_counter(sequence), count - len(values))
         session.note_drawn(sequence.counter_id, values[-1])

@@ -14,7 +14,7 @@ from argosy.sql.base.lexical import quote_unless_plain
 from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
 from argosy.sql.base.system.qualified import PUBLIC_PATH, qualified_name
-from argosy.sql.executor.generation.keys import require_sequence
+from argosy.sql.executor.generation.keys import current_sequence
 from argosy.sql.executor.privileges import is_limited, limited_access
 from argosy.sql.executor.session_state import LAST_COUNTER
 from argosy.sql.executor.subquery import LazySubquery
@@ -31,18 +31,16 @@ if TYPE_CHECKING:
     from argosy.sql.executor.system.context import StatementContext
 
 T = TypeVar("T")
-SINGLE_DRAWS = 4  # A statement draws this many values of a sequence one by one, before it draws ahead.
 _UNSTEADY = frozenset(("set_config", "currval", "lastval"))
 
 
 @dataclass(slots=True)
 class _Drawn:
-    """A sequence of which a statement has `used` some values, and for which it `owns` those drawn ahead."""
+    """A sequence of which a statement has `used` some values."""
 
     sequence: Sequence
     counter: Counter
     used: int = 0
-    owns: bool = False
 
 
 class SessionCalls:
@@ -68,6 +66,7 @@ class SessionCalls:
         if self._prepared.calls_routines:
             state.scope.commits = True
         statement = state.statement
+        outer_counters = set(statement.drawn_ahead)
         outer_functions, outer_stack = statement.session_functions, statement.stack
         statement.session_functions = self._call
         statement.stack = self._stack if self._prepared.may_wait else outer_stack
@@ -75,20 +74,15 @@ class SessionCalls:
             return (yield from body if statement.stack is outer_stack else self._stack.run(body))
         finally:
             statement.session_functions, statement.stack = outer_functions, outer_stack
-            for each in self._drawn.values():
-                if each.owns:
-                    self._put_back(each.counter)
-
-    def _put_back(self, counter: Counter) -> None:
-        """Return the values that were drawn ahead and not used."""
-        if ahead := self._state.statement.drawn_ahead.pop(counter, None):
-            self._state.session.counters.put_back(counter, ahead)
+            for counter in statement.drawn_ahead.keys() - outer_counters:
+                state.put_back(counter)
 
     def _sequence(self, text: str, privileges: str) -> _Drawn:
         name = self._names.get(text) or self._names.setdefault(text, self._sequence_name(object_name(text)))
-        if name not in self._drawn:
-            sequence = self._stack.wait(require_sequence(name, self._schema, self._state.transaction))
-            self._drawn[name] = _Drawn(sequence, sequence_counter(sequence))
+        drawn = self._drawn.get(name)
+        if drawn is None or (self._prepared.runs_code and name in self._state.statement.altered_sequences):
+            sequence = self._stack.wait(current_sequence(name, self._schema, self._state))
+            self._drawn[name] = _Drawn(sequence, sequence_counter(sequence), 0 if drawn is None else drawn.used)
         if (name, privileges) not in self._permitted and is_limited(self._state):
             access = self._schema.access or self._stack.wait(limited_access(self._schema, self._state))
             assert access is not None, "the user is limited"
@@ -142,14 +136,7 @@ class SessionCalls:
     def nextval(self, name: str) -> int:
         """Return the next value of a sequence."""
         drawn = self._sequence(name, USAGE + UPDATE)
-        drawn_ahead = self._state.statement.drawn_ahead
-        values = drawn_ahead.get(drawn.counter)
-        if not values:
-            count = 1 if drawn.used < SINGLE_DRAWS else 3 * drawn.used
-            values = self._stack.wait(self._state.take_values(drawn.counter, count))
-            drawn.owns = True
-        value = values[0]
-        drawn_ahead[drawn.counter] = values[1:]
+        value = self._stack.wait(self._state.next_value(drawn.counter, drawn.used))
         drawn.used += 1
         self._state.session.note_drawn(drawn.sequence.counter_id, value)
         return value
@@ -163,7 +150,7 @@ class SessionCalls:
             limits = f"{sequence.minimum} to {sequence.maximum}"
             raise SqlError("22003", f"{value} is out of range for sequence {sequence.name} ({limits})")
         counter = drawn.counter
-        self._put_back(counter)
+        self._state.put_back(counter)
         move = partial(self._state.session.counters.set, counter, value, used)
         self._stack.wait(self._state.change_counter(counter, move))
         if used:

@@ -72,7 +72,7 @@ class WritePlan:
             return (yield from self._replace(factory(execution), generators, execution, command))
         operation = RowOperation(command, self._changes, self._frees_keys, self.session_uses)
         yield from operation.open()
-        execution.alternates = operation.alternates
+        operation.begin_source(execution, generators)
         source = factory(execution)
         seen = KeyMap(state.transaction.database.limits) if self._can_repeat else None
         memory: HeldMemory | None = None

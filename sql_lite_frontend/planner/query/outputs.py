@@ -149,10 +149,7 @@ def finish_query(
     distinct = isinstance(query, ast.Select) and query.distinct
     source, outputs, order = _share_volatile_keys(source, outputs, order)
     order = list(map(sort_value, order, query.order_by))
-    # As in PostgreSQL, outputs that only read settings precede a sort.
-    is_volatile = any(map(nodes.is_volatile, outputs))
-    is_late = is_volatile and (effects.has_own_effect(tuple(outputs)) if order else query.limit is not None)
-    if locks or (is_late and not distinct):
+    if locks or (not distinct and _is_projected_last(tuple(outputs), bool(order), query.limit is not None)):
         return _project_last(source, outputs, names, order, query, clause, distinct_keys, locks)
     node, fields, keys, unknowns = _project(
         source, outputs, names, order, query.order_by, distinct, rules_of(query.dialect)
@@ -168,6 +165,18 @@ def finish_query(
     if has_hidden:
         node = plan.Project(node, fields, tuple(output_field(each, each.name) for each in fields))
     return QueryPlan(node, tuple(names), unknowns)
+
+
+def _is_projected_last(outputs: tuple[Expression, ...], is_sorted: bool, has_limit: bool) -> bool:
+    """Return whether volatile outputs must follow the sort and the limit.
+
+    As in PostgreSQL, those that only read settings precede a sort, unless the limit can spare a call or an error.
+    """
+    if not (is_sorted or has_limit) or not any(map(nodes.is_volatile, outputs)):
+        return False
+    if not is_sorted or effects.has_own_effect(outputs):
+        return True
+    return has_limit and (effects.runs_code(outputs) or effects.may_fail_for_some_rows(outputs))
 
 
 def _share_volatile_keys(

@@ -207,10 +207,11 @@ class CallBinder:
         function = function if row is None else replace(function, result=row)
         context.calls_routines = True
         context.fixed.is_refuted |= not self._functions.is_stable(function)
-        context.routine_uses.add(self._functions.session_use(function))
+        is_volatile = function.routine.volatility == "volatile"
+        context.routine_uses.add(self._functions.session_use(function.program, is_volatile))
         if self._functions.needs_order(function.program):
-            context.calls_table_function |= function.routine.volatility == "volatile"
-            context.calls_stable_reader |= function.routine.volatility != "volatile"
+            context.calls_table_function |= is_volatile
+            context.calls_stable_reader |= not is_volatile
         return function, self._operation(function, _arguments(function, positions, args, binder, site), site)
 
     def _operation(self, function: Function, arguments: list[Expression], site: Site) -> Operation:

@@ -1,8 +1,10 @@
 """The stored functions of a catalog version, with the present definitions of their types."""
 
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import chain
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.enums import enum_of
@@ -10,7 +12,7 @@ from argosy.sql.base.datatypes.pg_types import TYPES_BY_NAME, pg_type_of, type_o
 from argosy.sql.base.datatypes.user_types import record_type
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.session_use import READS_SETTINGS, UNKNOWN_USE, SessionUse
+from argosy.sql.base.session_use import READS_SETTINGS, UNKNOWN_USE, SessionUse, combined
 from argosy.sql.base.system.names import parse_name, quote_name
 from argosy.sql.base.system.qualified import SearchPath, bare_name, written_name
 from argosy.sql.base.types import Type, TypeInfo
@@ -85,31 +87,46 @@ class Functions:
         called = set(map(bare_name, program.calls))
         return program.needs_order or not called.isdisjoint(self.bare_names) or bool(called & _SEQUENCE_READS)
 
-    def session_use(self, function: Function) -> SessionUse:
-        """Return the settings and sequences that a call may use."""
-        if not self.needs_order(function.program):
-            return function.program.session_use
-        return READS_SETTINGS if self.is_stable(function) else UNKNOWN_USE
+    def session_use(self, program: Program, is_volatile: bool) -> SessionUse:
+        """Return the settings and sequences that a program may use, also through its calls."""
+        try:
+            callees = [(each.program, each.routine.volatility == "volatile") for each in self._callees(program)]
+        except SqlError:  # Only a call reports an invalid body.
+            return UNKNOWN_USE
+        uses = []
+        for body, may_write in [(program, is_volatile), *callees]:
+            uses.append(body.session_use)
+            if body.needs_order:  # Views, defaults, triggers and EXECUTE can hide further calls.
+                uses.append(UNKNOWN_USE if may_write else READS_SETTINGS)
+        return combined(uses)
 
     def is_stable(self, function: Function) -> bool:
         """Return whether neither a function nor any that it may call is volatile or reads a sequence."""
+        if function.routine.volatility == "volatile":
+            return False
         builtins = rules_of(Dialect.POSTGRES).functions
-        pending = [function]
+        try:
+            for each in chain([function], self._callees(function.program)):
+                called = set(map(bare_name, each.program.calls))
+                if each.routine.volatility == "volatile" or called & _SEQUENCE_READS:
+                    return False
+                if any(map(builtins.is_volatile, called)):
+                    return False
+        except SqlError:  # Only a call reports an invalid body.
+            return False
+        return True
+
+    def _callees(self, program: Program) -> Iterator[Function]:
+        """Yield the functions that a program may call at any depth. Raises SqlError for an invalid body."""
+        pending = [program]
         seen: set[str] = set()
         while pending:
-            caller = pending.pop()
-            if caller.routine.volatility == "volatile":
-                return False
-            try:
-                called = set(map(bare_name, caller.program.calls)) - seen
-            except SqlError:  # Only a call reports an invalid body.
-                return False
-            if called & _SEQUENCE_READS or any(map(builtins.is_volatile, called)):
-                return False
+            called = self.bare_names.intersection(map(bare_name, pending.pop().calls)) - seen
             seen |= called
-            if not called.isdisjoint(self.bare_names):
-                pending += [each for each in self.by_id.values() if bare_name(each.routine.name) in called]
-        return True
+            for each in self.by_id.values() if called else ():
+                if bare_name(each.routine.name) in called:
+                    yield each
+                    pending.append(each.program)
 
 
 def load_functions(schema: Schema, transaction: KvTransaction) -> Coro[Functions]:

@@ -13,7 +13,7 @@ from argosy.sql.base.datatypes.pg_types import named_type
 from argosy.sql.base.datatypes.user_types import Composite
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Value
-from argosy.sql.base.session_use import UNKNOWN_USE, SessionUse, combined
+from argosy.sql.base.session_use import SessionUse, combined
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.qualified import bare_name, schema_of
 from argosy.sql.base.types import TypeInfo
@@ -67,7 +67,7 @@ def _prepare_trigger(
     types = [row_type.info, row_type.info, *_TRIGGER_TYPES]
     between_rows = list(filter(None, (function.program, condition) if trigger.is_before else (condition,)))
     observes_rows = any(map(functions.needs_order, between_rows))
-    session_use = UNKNOWN_USE if observes_rows else combined(each.session_use for each in between_rows)
+    session_use = combined(functions.session_use(each, is_volatile=True) for each in between_rows)
     return _Prepared(function, condition, values, types, observes_rows, session_use)
 
 

@@ -33,6 +33,7 @@ from argosy.sql.storage.catalog_writes import (
     put_sequence,
     put_table,
 )
+from argosy.sql.storage.counters import sequence_counter
 from argosy.sql.storage.key_encoding import new_counter_id, sequence_counter_key, sequence_key
 from argosy.sql.storage.mirror.sections import TABLES
 from argosy.sql.storage.namespaces import RELATIONS
@@ -121,6 +122,9 @@ def change_sequence(name: str, changes: ast.SequenceOptions, state: TransactionS
     """Apply options to a sequence. `(("restart", None),)` takes it back to its start."""
     options, old = dict(changes), (yield from require_sequence(name, Schema(caching=False), state.transaction))
     sequence = _with_options(old, options)
+    if state.statement.depth:  # The statement that has called this code may go on drawing.
+        state.statement.altered_sequences |= {name}
+        state.put_back(sequence_counter(old))
     if "restart" in options:
         _drop_counter(old, state)
         state.transaction.delete(sequence_counter_key(old.counter_id))  # No draw may overlap the commit (rule N12).

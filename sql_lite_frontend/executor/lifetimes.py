@@ -42,4 +42,4 @@ class StatementState(FastStruct):
     stack: Stack | None = None  # the one on which `session_functions` wait
     # These values were drawn ahead. Every draw in the statement uses them first, to keep their order.
     drawn_ahead: dict[Counter, range] = field(default_factory=dict)
-    altered_sequences: frozenset[str] = frozenset()  # the names of those that a running statement must read again
+    sequence_changes: int = 0  # After each, the statements that are running must read their sequences again.

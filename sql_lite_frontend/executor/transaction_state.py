@@ -36,7 +36,6 @@ from argosy.txn.client.locks.locker import PATIENCE_SECONDS
 from argosy.txn.protocol.errors import Aborted
 
 T = TypeVar("T")
-SINGLE_DRAWS = 4  # A statement draws this many values of a sequence one by one, before it draws ahead.
 _READ_COMMITTED = ("read committed", "read uncommitted")
 
 
@@ -217,14 +216,6 @@ class TransactionState(codec.FastStruct, eq=False):
         values = yield from self.change_counter(counter, take) if counter.sequence else take(None)
         self._reserved_ts = self.session.counters.reserved_ts
         return values
-
-    def next_value(self, counter: Counter, used: int) -> Coro[int]:
-        """Draw one value after `used` others, and later ones ahead. The statement's `SessionCalls` puts those back."""
-        values = self.statement.drawn_ahead.get(counter)
-        if not values:
-            values = yield from self.take_values(counter, 1 if used < SINGLE_DRAWS else 3 * used)
-        self.statement.drawn_ahead[counter] = values[1:]
-        return values[0]
 
     def put_back(self, counter: Counter) -> None:
         """Return the values that were drawn ahead and not used."""

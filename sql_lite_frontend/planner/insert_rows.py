@@ -6,7 +6,7 @@ from functools import cached_property, partial
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import paced
-from argosy.sql.base.session_use import SEQUENCE, combined
+from argosy.sql.base.session_use import SEQUENCE, SessionUse, combined, have_conflict, use_of_draw
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
@@ -70,7 +70,8 @@ class InsertRows:
         self._given = target_positions(statement, self._table, len(written[0]))
         if clause is None:
             clause = ClauseBinder(self._context, Scope())
-            if self._rules.converts_values_by_column and len(written) >= UNIFORM_ROWS_MIN:
+            is_long = len(written) >= UNIFORM_ROWS_MIN
+            if self._rules.converts_values_by_column and (is_long or (len(written) > 1 and self._needs_column_order)):
                 return self._by_column(written, clause)
         rows = []
         for cells in paced(written):
@@ -84,7 +85,7 @@ class InsertRows:
         return plan.Values(output_fields(rows[0]), tuple(rows))
 
     def _by_column(self, rows: ValueRows, clause: ClauseBinder) -> plan.Project:
-        """Plan a long VALUES list, with one conversion for each uniform column."""
+        """Plan a VALUES list with one conversion for each uniform column. A row's values precede its defaults."""
         for width in dict.fromkeys(map(len, rows)):
             self._check_width(width, self._statement.table.location)
         columns, fields, values = [], [], {}
@@ -152,24 +153,26 @@ class InsertRows:
 
     @cached_property
     def _needs_column_order(self) -> bool:
-        """Whether another default or a single row uses a sequence, and so could tell that serial numbers come last."""
+        """Whether another default, or the values of a single row, could tell that the serial numbers come last."""
         if self._rules.null_generates_key:
             return False
         defaulted = set(range(len(self._columns))).difference(self._given)
         for cells in paced(self._written):
             defaulted.update(at for at, cell in zip(self._given, cells, strict=False) if isinstance(cell, ast.Default))
         parts = list(self._single_row)
-        sequences = set[str]()
+        serial_uses, other_uses = list[SessionUse](), list[SessionUse]()
         for position in sorted(defaulted):
             column = self._columns[position]
             if sequence := default_sequence(column):
-                if sequence in sequences or not self._can_fill(position):
-                    return True
-                sequences.add(sequence)
+                uses = serial_uses if self._can_fill(position) else other_uses
+                uses.append(use_of_draw(sequence))
             elif column.default_text:
                 parts.append(self._default(position))
-        use = effects.session_use(tuple(parts), combined(self._context.routine_uses))
-        return any(each.kind == SEQUENCE for each in use.used)
+        other_uses.append(effects.session_use(tuple(parts), combined(self._context.routine_uses)))
+        others = combined(other_uses)
+        if len(self._written) == 1 and any(each.kind == SEQUENCE for each in others.used):  # `lastval` shows the order.
+            return True
+        return have_conflict((others, *serial_uses))
 
 
 def target_positions(statement: ast.Insert, table: Table, width: int) -> Sequence[int]:

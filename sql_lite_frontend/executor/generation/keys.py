@@ -30,10 +30,11 @@ def require_sequence(name: str, schema: Schema, transaction: KvTransaction) -> C
     return sequence
 
 
-def current_sequence(name: str, schema: Schema, state: TransactionState) -> Coro[Sequence]:
-    """Return a sequence as `require_sequence` does, but with the changes of the code that the statement has run."""
-    is_altered = name in state.statement.altered_sequences
-    return require_sequence(name, Schema(caching=False) if is_altered else schema, state.transaction)
+def altered_sequence(name: str, state: TransactionState, sequence_changes: int) -> Coro[Sequence | None]:
+    """Read a sequence again if code has altered any since a statement counted `sequence_changes`. Else return None."""
+    if state.statement.sequence_changes == sequence_changes:
+        return None
+    return (yield from Schema(caching=False).sequence(state.transaction, name))
 
 
 def last_key(table: Table, transaction: SqlTransaction) -> Coro[int]:
@@ -61,14 +62,13 @@ def retire_keys(table: Table, schema: Schema, state: TransactionState) -> Coro[N
 
 
 class KeyGenerator:
-    """The generator for one column during one statement. One that `draws_ahead` spares single rows their requests."""
+    """The generator for one column during one statement."""
 
     def __init__(self, table: Table, generated: GeneratedValue, schema: Schema, state: TransactionState) -> None:
         self._table = table
         self._generated = generated
         self.is_row_key = generated.is_row_key
-        self.draws_ahead = False
-        self._used = 0
+        self._sequence_changes = state.statement.sequence_changes
         self._schema = schema
         self._state = state
         self._highest_given = 0
@@ -90,24 +90,32 @@ class KeyGenerator:
             cells = [next(values) if each is None else each for each in cells]
         return [(*row[:position], cell, *row[position + 1 :]) for row, cell in zip(rows, cells, strict=True)]
 
+    def draw_ahead(self, rows: Rows) -> Coro[None]:
+        """Draw at once the values of rows that will be filled one by one. The statement puts back any that remain."""
+        if count := list(map(itemgetter(self._generated.position), rows)).count(None):
+            counter = yield from self._counter()
+            drawn_ahead = self._state.statement.drawn_ahead
+            if not drawn_ahead.get(counter):
+                drawn_ahead[counter] = yield from self._state.take_values(counter, count)
+
     def _counter(self) -> Coro[Counter]:
         if not self._generated.sequence:
             return row_counter(self._table, self._state.transaction.start_ts)
-        sequence = yield from require_sequence(self._generated.sequence, self._schema, self._state.transaction)
+        return sequence_counter((yield from self._sequence()))
+
+    def _sequence(self) -> Coro[Sequence]:
+        name = self._generated.sequence
+        altered = yield from altered_sequence(name, self._state, self._sequence_changes)
+        sequence = altered or (yield from require_sequence(name, self._schema, self._state.transaction))
         if self._schema.access is not None:
             check_default(self._table.columns[self._generated.position], sequence, self._schema.access)
-        return sequence_counter(sequence)
+        return sequence
 
     def _next_values(self, count: int) -> Coro[list[int]]:
         """Draw from the column's sequence, whatever the table holds."""
         session = self._state.session
-        sequence = yield from current_sequence(self._generated.sequence, self._schema, self._state)
-        if self._schema.access is not None:
-            check_default(self._table.columns[self._generated.position], sequence, self._schema.access)
+        sequence = yield from self._sequence()
         values: list[int] = []
-        if self.draws_ahead:
-            values.append((yield from self._state.next_value(sequence_counter(sequence), self._used)))
-            self._used += 1
         while len(values) < count:
             values += yield from self._state.take_values(sequence_counter(sequence), count - len(values))
         session.note_drawn(sequence.counter_id, values[-1])

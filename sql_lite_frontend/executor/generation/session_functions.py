@@ -14,7 +14,7 @@ from argosy.sql.base.lexical import quote_unless_plain
 from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
 from argosy.sql.base.system.qualified import PUBLIC_PATH, qualified_name
-from argosy.sql.executor.generation.keys import current_sequence
+from argosy.sql.executor.generation.keys import altered_sequence, require_sequence
 from argosy.sql.executor.privileges import is_limited, limited_access
 from argosy.sql.executor.session_state import LAST_COUNTER
 from argosy.sql.executor.subquery import LazySubquery
@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from argosy.sql.executor.system.context import StatementContext
 
 T = TypeVar("T")
+SINGLE_DRAWS = 4  # A statement draws this many values of a sequence one by one, before it draws ahead.
 _UNSTEADY = frozenset(("set_config", "currval", "lastval"))
 
 
@@ -55,6 +56,7 @@ class SessionCalls:
         self._state = state
         self._stack = state.statement.stack or state.workspace.new_stack()
         self._path = PUBLIC_PATH
+        self._sequence_changes = state.statement.sequence_changes
         self._names: dict[str, str] = {}  # the stored names of the sequences, by the texts that name them
         self._drawn: dict[str, _Drawn] = {}
         self._permitted: set[tuple[str, str]] = set()  # the sequences and privileges that were checked
@@ -79,10 +81,11 @@ class SessionCalls:
 
     def _sequence(self, text: str, privileges: str) -> _Drawn:
         name = self._names.get(text) or self._names.setdefault(text, self._sequence_name(object_name(text)))
-        drawn = self._drawn.get(name)
-        if drawn is None or (self._prepared.runs_code and name in self._state.statement.altered_sequences):
-            sequence = self._stack.wait(current_sequence(name, self._schema, self._state))
-            self._drawn[name] = _Drawn(sequence, sequence_counter(sequence), 0 if drawn is None else drawn.used)
+        if self._sequence_changes != self._state.statement.sequence_changes:
+            self._follow_change(name)
+        if name not in self._drawn:
+            sequence = self._stack.wait(require_sequence(name, self._schema, self._state.transaction))
+            self._drawn[name] = _Drawn(sequence, sequence_counter(sequence))
         if (name, privileges) not in self._permitted and is_limited(self._state):
             access = self._schema.access or self._stack.wait(limited_access(self._schema, self._state))
             assert access is not None, "the user is limited"
@@ -92,6 +95,13 @@ class SessionCalls:
                 access.require(access.record("sequence", self._drawn[name].sequence), privileges)
         self._permitted.add((name, privileges))
         return self._drawn[name]
+
+    def _follow_change(self, name: str) -> None:
+        """Take the present definition of a sequence. One that has lost its name keeps the earlier definition."""
+        sequence = self._stack.wait(altered_sequence(name, self._state, self._sequence_changes))
+        drawn = self._drawn.get(name)
+        if sequence is not None and (drawn is None or drawn.sequence != sequence):
+            self._drawn[name] = _Drawn(sequence, sequence_counter(sequence))
 
     def _sequence_name(self, written: str) -> str:
         """Return the stored name of the first such sequence along the search path, or else one that none has."""
@@ -136,7 +146,13 @@ class SessionCalls:
     def nextval(self, name: str) -> int:
         """Return the next value of a sequence."""
         drawn = self._sequence(name, USAGE + UPDATE)
-        value = self._stack.wait(self._state.next_value(drawn.counter, drawn.used))
+        drawn_ahead = self._state.statement.drawn_ahead
+        values = drawn_ahead.get(drawn.counter)
+        if not values:
+            count = 1 if drawn.used < SINGLE_DRAWS else 3 * drawn.used
+            values = self._stack.wait(self._state.take_values(drawn.counter, count))
+        value = values[0]
+        drawn_ahead[drawn.counter] = values[1:]
         drawn.used += 1
         self._state.session.note_drawn(drawn.sequence.counter_id, value)
         return value

@@ -1,7 +1,7 @@
 """MERGE, which passes each row to the row operation as an insert, an update or a delete."""
 
 from collections.abc import Sequence
-from itertools import chain, groupby
+from itertools import groupby
 from operator import itemgetter
 
 from argosy.node.base.coroutine import Coro
@@ -54,7 +54,7 @@ class MergePlan:
         )
         operation.has_terms = any(each.encoder.has_terms for each in self._changes)
         yield from operation.open()
-        operation.begin_source(execution, chain.from_iterable(generators))
+        execution.alternates = operation.alternates
         source = factory(execution)
         changed = KeyMap(state.transaction.database.limits)
         count = 0

@@ -11,9 +11,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.session_use import SessionUse, combined, have_conflict
 from argosy.sql.base.system.qualified import bare_name
-from argosy.sql.executor.generation.keys import KeyGenerator
 from argosy.sql.executor.locks import announce_write, lock_current, locks_writes
-from argosy.sql.executor.operators import ExecutionContext
 from argosy.sql.executor.references.links import NO_LINKS, table_links
 from argosy.sql.executor.writes.change import RowChange
 from argosy.sql.executor.writes.command import Command
@@ -108,12 +106,6 @@ class RowOperation:
         for triggers in self._triggers.values():
             yield combined(each.session_use for each in triggers.before_row)
             yield combined(each.session_use for each in triggers.after_row)
-
-    def begin_source(self, execution: ExecutionContext, generators: Iterable[KeyGenerator]) -> None:
-        """Tell the steps that compute the rows whether they alternate. It must follow `open`."""
-        execution.alternates = self.alternates
-        for each in generators:
-            each.draws_ahead = self.alternates and not self.is_observed and self.command.prepared.uses_session
 
     def batches(self, rows: Rows) -> Iterable[Rows]:
         """Return the batches in which rows must be passed on. With `has_terms`, each of them needs `make_room`."""

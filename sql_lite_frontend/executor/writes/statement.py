@@ -72,8 +72,9 @@ class WritePlan:
             return (yield from self._replace(factory(execution), generators, execution, command))
         operation = RowOperation(command, self._changes, self._frees_keys, self.session_uses)
         yield from operation.open()
-        operation.begin_source(execution, generators)
+        execution.alternates = operation.alternates
         source = factory(execution)
+        draws_ahead = operation.alternates and not operation.is_observed and command.prepared.uses_session
         seen = KeyMap(state.transaction.database.limits) if self._can_repeat else None
         memory: HeldMemory | None = None
         count = source_count = 0
@@ -86,6 +87,8 @@ class WritePlan:
             for generator in generators:
                 if generator.is_row_key:  # It must avoid the keys that later rows bring.
                     rows = yield from generator.fill(rows, operation.keys)
+                elif draws_ahead and len(rows) > 1:
+                    yield from generator.draw_ahead(rows)
             for batch in [rows] if len(rows) == 1 else operation.batches(rows):
                 if operation.has_terms:
                     yield from operation.keys.make_room()

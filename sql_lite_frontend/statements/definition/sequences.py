@@ -122,9 +122,8 @@ def change_sequence(name: str, changes: ast.SequenceOptions, state: TransactionS
     """Apply options to a sequence. `(("restart", None),)` takes it back to its start."""
     options, old = dict(changes), (yield from require_sequence(name, Schema(caching=False), state.transaction))
     sequence = _with_options(old, options)
-    if state.statement.depth:  # The statement that has called this code may go on drawing.
-        state.statement.altered_sequences |= {name}
-        state.put_back(sequence_counter(old))
+    state.put_back(sequence_counter(old))  # A statement that has called this code may go on drawing.
+    state.statement.sequence_changes += 1
     if "restart" in options:
         _drop_counter(old, state)
         state.transaction.delete(sequence_counter_key(old.counter_id))  # No draw may overlap the commit (rule N12).

@@ -6,7 +6,7 @@ from functools import cached_property, partial
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import paced
-from argosy.sql.base.session_use import SEQUENCE, SessionUse, combined, have_conflict, use_of_draw
+from argosy.sql.base.session_use import SEQUENCE, combined
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
@@ -160,19 +160,17 @@ class InsertRows:
         for cells in paced(self._written):
             defaulted.update(at for at, cell in zip(self._given, cells, strict=False) if isinstance(cell, ast.Default))
         parts = list(self._single_row)
-        serial_uses, other_uses = list[SessionUse](), list[SessionUse]()
+        sequences = set[str]()
         for position in sorted(defaulted):
             column = self._columns[position]
             if sequence := default_sequence(column):
-                uses = serial_uses if self._can_fill(position) else other_uses
-                uses.append(use_of_draw(sequence))
+                if sequence in sequences or (sequences and not self._can_fill(position)):
+                    return True
+                sequences.add(sequence)
             elif column.default_text:
                 parts.append(self._default(position))
-        other_uses.append(effects.session_use(tuple(parts), combined(self._context.routine_uses)))
-        others = combined(other_uses)
-        if len(self._written) == 1 and any(each.kind == SEQUENCE for each in others.used):  # `lastval` shows the order.
-            return True
-        return have_conflict((others, *serial_uses))
+        use = effects.session_use(tuple(parts), combined(self._context.routine_uses))
+        return bool(sequences) and any(each.kind == SEQUENCE for each in use.used)
 
 
 def target_positions(statement: ast.Insert, table: Table, width: int) -> Sequence[int]:

@@ -178,10 +178,11 @@ class SessionState:
         """Raise 57P01 if `temporary_schema` may be lost under a catalog version, or in a past snapshot."""
         yield from ()
 
-    def note_drawn(self, counter_id: int, value: int) -> None:
-        """Let `currval` and `lastval` report a value."""
+    def note_drawn(self, counter_id: int, value: int, sets_lastval: bool = True) -> None:
+        """Let `currval`, and unless told otherwise `lastval`, report a value."""
         self.undo.put(Effect.DRAWN_VALUES, self.drawn, counter_id, value)
-        self.undo.put(Effect.DRAWN_VALUES, self.drawn, LAST_COUNTER, counter_id)
+        if sets_lastval:
+            self.undo.put(Effect.DRAWN_VALUES, self.drawn, LAST_COUNTER, counter_id)
 
     def assign(self, name: str, value: str, local: bool, state: "TransactionState | None") -> None:
         """Give a setting a checked value for the session or, if `local`, for the rest of the transaction."""

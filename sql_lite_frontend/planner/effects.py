@@ -76,6 +76,13 @@ def only_reads_settings(value: Expression) -> bool:
     return is_volatile(value) and not nodes.referenced_fields(value) and not has_own_effect(value)
 
 
+def always_draws(value: Expression) -> bool:
+    """Return whether each evaluation is known to call `nextval`, because neither a branch nor a NULL can skip it."""
+    if not isinstance(value, Operation) or value.function is None or value.nullable:
+        return False
+    return value.name == "nextval" or any(map(always_draws, value.arguments))
+
+
 def observes(part: object) -> bool:
     """Return whether a part can show what other calls of its statement have done, so that it must not run ahead."""
     return any(map(_observes, plan.operations_in(part)))

@@ -3,10 +3,11 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property, partial
+from typing import NamedTuple
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import paced
-from argosy.sql.base.session_use import SEQUENCE, combined
+from argosy.sql.base.session_use import SEQUENCE, combined, have_conflict, use_of_draw
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
@@ -26,6 +27,17 @@ from argosy.sql.planner.stored.defaults import bind_default, default_sequence
 from argosy.sql.planner.subquery import ClauseBinder
 from argosy.sql.planner.uniform_values import UNIFORM_ROWS_MIN, uniform_column
 from argosy.sql.storage.catalog import Table
+
+
+class _DrawOrder(NamedTuple):
+    """The place of the serial numbers among the other draws of a row.
+
+    The executor fills them in last, unless they must be drawn `in_column_order`. `last_other` is the last of the other
+    columns that draws in every row. `lastval` must not report the serial columns before it.
+    """
+
+    in_column_order: bool = False
+    last_other: int = -1
 
 
 class InsertRows:
@@ -49,7 +61,7 @@ class InsertRows:
         self._generated: dict[int, plan.GeneratedValue] = {}
         self._given: Sequence[int] = ()
         self._written: ValueRows = ()
-        self._single_row: tuple[Expression | plan.InitPlan, ...] = ()  # its values and their subqueries
+        self._single_row: Mapping[int, Expression] = {}
 
     @property
     def generated(self) -> tuple[plan.GeneratedValue, ...]:
@@ -70,8 +82,9 @@ class InsertRows:
         self._given = target_positions(statement, self._table, len(written[0]))
         if clause is None:
             clause = ClauseBinder(self._context, Scope())
-            is_long = len(written) >= UNIFORM_ROWS_MIN
-            if self._rules.converts_values_by_column and (is_long or (len(written) > 1 and self._needs_column_order)):
+            if self._rules.converts_values_by_column and (
+                len(written) >= UNIFORM_ROWS_MIN or (len(written) > 1 and self._draw_order != _DrawOrder())
+            ):
                 return self._by_column(written, clause)
         rows = []
         for cells in paced(written):
@@ -80,7 +93,7 @@ class InsertRows:
             pairs = zip(self._given, cells, strict=True)
             values = {position: clause.bind(cell) for position, cell in pairs if not isinstance(cell, ast.Default)}
             if len(written) == 1:
-                self._single_row = (*values.values(), *self._context.init_plans)
+                self._single_row = values
             rows.append(self._full_row(values, location))
         return plan.Values(output_fields(rows[0]), tuple(rows))
 
@@ -137,8 +150,11 @@ class InsertRows:
         if position not in self._defaults:
             column = self._columns[position]
             sequence, is_row_key = default_sequence(column), position == self._table.generated_key
-            if is_row_key or (sequence and self._can_fill(position) and not self._needs_column_order):
+            if is_row_key:
                 self._generated[position] = plan.GeneratedValue(position, sequence, is_row_key)
+            elif sequence and self._can_fill(position) and not self._draw_order.in_column_order:
+                sets_lastval = position > self._draw_order.last_other
+                self._generated[position] = plan.GeneratedValue(position, sequence, is_row_key, sets_lastval)
             is_filled = position in self._generated or column.generated
             self._defaults[position] = Constant(None, column.type) if is_filled else bind_default(column, self._context)
         return self._defaults[position]
@@ -152,25 +168,32 @@ class InsertRows:
         return unambiguous and fits
 
     @cached_property
-    def _needs_column_order(self) -> bool:
-        """Whether another default, or the values of a single row, could tell that the serial numbers come last."""
+    def _draw_order(self) -> _DrawOrder:
+        """The order that the other defaults, and the values of a single row, require of the serial columns."""
         if self._rules.null_generates_key:
-            return False
+            return _DrawOrder()
         defaulted = set(range(len(self._columns))).difference(self._given)
         for cells in paced(self._written):
             defaulted.update(at for at, cell in zip(self._given, cells, strict=False) if isinstance(cell, ast.Default))
-        parts = list(self._single_row)
-        sequences = set[str]()
+        values = dict(self._single_row)
+        serial_uses = []
         for position in sorted(defaulted):
             column = self._columns[position]
-            if sequence := default_sequence(column):
-                if sequence in sequences or (sequences and not self._can_fill(position)):
-                    return True
-                sequences.add(sequence)
-            elif column.default_text:
-                parts.append(self._default(position))
-        use = effects.session_use(tuple(parts), combined(self._context.routine_uses))
-        return bool(sequences) and any(each.kind == SEQUENCE for each in use.used)
+            sequence = default_sequence(column)
+            if sequence and self._can_fill(position):
+                serial_uses.append(use_of_draw(sequence))
+            elif sequence or column.default_text:
+                values[position] = self._default(position)
+        if not serial_uses:
+            return _DrawOrder()
+        hidden = combined(self._context.routine_uses)
+        in_every_row = (at for at in values if len(self._written) == 1 or at not in self._given)
+        draws = {at for at in in_every_row if effects.always_draws(values[at])}
+        subqueries = self._context.init_plans if self._single_row else ()
+        uncertain = effects.session_use((*subqueries, *(values[at] for at in values.keys() - draws)), hidden)
+        others = combined((uncertain, effects.session_use(tuple(values[at] for at in draws), hidden)))
+        may_draw = any(each.kind == SEQUENCE for each in uncertain.changed)
+        return _DrawOrder(may_draw or have_conflict((others, *serial_uses)), max(draws, default=-1))
 
 
 def target_positions(statement: ast.Insert, table: Table, width: int) -> Sequence[int]:

@@ -718,12 +718,14 @@ class Returning:
 class GeneratedValue:
     """A column in which the NULLs of an INSERT's source stand for values from `sequence`, or from the table's counter.
 
-    If `is_row_key` is true, the values also avoid the keys that were given explicitly.
+    If `is_row_key` is true, the values also avoid the keys that were given explicitly. `sets_lastval` is false if
+    a later column draws too.
     """
 
     position: int
     sequence: str
     is_row_key: bool
+    sets_lastval: bool = True
 
 
 @dataclass(frozen=True, slots=True)

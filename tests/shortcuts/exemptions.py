@@ -21,7 +21,7 @@ EXEMPTIONS = {
         ranges.placement.scheduler.topology:Topology._variants
         sql.base.settings:Settings.path_inputs sql.executor.pushed.operators:PushedPlan.__init__
         sql.executor.query.join_fallback:build_bounded_lookups sql.planner.routines.functions:Function.program
-        sql.executor.query.alternation:Alternation.wrap sql.planner.insert_rows:InsertRows._needs_column_order
+        sql.executor.query.alternation:Alternation.wrap sql.planner.insert_rows:InsertRows._draw_order
         sql.pushdown.columns:ColumnExpression._function sql.pushdown.columns:Source.read
         sql.storage.privileges:Access.roles sql.storage.privileges:Access.user
         sql.storage.row_decoder:compile_decoder sql.system.catalog:CatalogObjects._groups

@@ -118,7 +118,7 @@ class KeyGenerator:
         values: list[int] = []
         while len(values) < count:
             values += yield from self._state.take_values(sequence_counter(sequence), count - len(values))
-        session.note_drawn(sequence.counter_id, values[-1])
+        session.note_drawn(sequence.counter_id, values[-1], self._generated.sets_lastval)
         return values
 
     def _hidden_keys(self, count: int, written: Container[bytes]) -> Coro[list[int]]:

@@ -54,3 +54,13 @@ def test_only_steps_that_may_share_a_name_lose_their_batch(pg, monkeypatch, body
     monkeypatch.setattr(RowOperation, "prepare", record_size)
     pg("INSERT INTO t (id) VALUES (1), (2), (3) RETURNING current_setting('app.n')")
     assert prepared_sizes == sizes
+
+
+@pytest.mark.parametrize("default", ["nextval('other')", "'INV' || nextval('other')"])
+def test_serial_column_beside_another_sequence_is_still_filled_in_bulk(pg, default):
+    pg(f"CREATE SEQUENCE other; CREATE TABLE t (id serial, code text DEFAULT {default}, v bigint)")
+    pg("INSERT INTO t (v) SELECT generate_series(1, 6)")
+    assert pg("SELECT lastval() = currval('other'), max(id) FROM t") == [(True, 6)]
+    plan = "\n".join(line for (line,) in pg("EXPLAIN INSERT INTO t (v) SELECT generate_series(1, 6)"))
+    assert "'public.other'" in plan
+    assert "t_id_seq" not in plan

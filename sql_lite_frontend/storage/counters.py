@@ -123,6 +123,12 @@ class _Block:
     position: Position
     values: range
 
+    def values_with(self, counter: Counter, taken: range | None) -> range:
+        """Return the unused values, preceded by the `taken` ones if no other value lies between them."""
+        if self.counter == counter and taken and taken[-1] + taken.step == self.values.start:
+            return range(taken.start, self.values.stop, taken.step)
+        return self.values
+
     def unreserved(self, position: Position) -> Position:
         """Return the counter's `position` without the unused values, if no other reservation has followed."""
         if not self.values or position != self.position:
@@ -283,13 +289,11 @@ class Counters:
     def put_back(self, counter: Counter, values: range) -> None:
         """Return values that were taken and not used, if they still precede those of the block."""
         block = self._blocks.get(counter.key)
-        if block is None or block.counter != counter or not values:
-            return
-        if values[-1] + values.step == block.values.start:
-            block.values = range(values.start, block.values.stop, values.step)
+        if block is not None:
+            block.values = block.values_with(counter, values)
 
-    def position(self, counter: Counter, schema_ts: int = 0) -> Coro[Position]:
-        """Return the counter's position, not counting this engine's unused values.
+    def position(self, counter: Counter, schema_ts: int = 0, drawn_ahead: range | None = None) -> Coro[Position]:
+        """Return the counter's position, not counting this engine's unused values or those of the caller's statement.
 
         A counter that is missing may have been deleted, so it is read again at `schema_ts`, the caller's snapshot.
         """
@@ -297,7 +301,9 @@ class Counters:
         if schema_ts and position == counter.decode(None):
             position = counter.decode((yield from read_position(self._database, counter.key, schema_ts)))
         block = self._blocks.get(counter.key)
-        return position if block is None else block.unreserved(position)
+        if block is None:
+            return position
+        return _Block(block.counter, block.position, block.values_with(counter, drawn_ahead)).unreserved(position)
 
     def set(self, counter: Counter, value: int, used: bool, guard: Guard | None = None) -> Coro[None]:
         """Move the counter, and invalidate the blocks of all engines. A rollback does not undo this.

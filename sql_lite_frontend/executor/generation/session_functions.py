@@ -81,27 +81,30 @@ class SessionCalls:
 
     def _sequence(self, text: str, privileges: str) -> _Drawn:
         name = self._names.get(text) or self._names.setdefault(text, self._sequence_name(object_name(text)))
-        if self._sequence_changes != self._state.statement.sequence_changes:
-            self._follow_change(name)
+        has_changes = self._sequence_changes != self._state.statement.sequence_changes
         if name not in self._drawn:
-            sequence = self._stack.wait(require_sequence(name, self._schema, self._state.transaction))
+            altered = self._read_again(name) if has_changes else None
+            sequence = altered or self._stack.wait(require_sequence(name, self._schema, self._state.transaction))
             self._drawn[name] = _Drawn(sequence, sequence_counter(sequence))
-        if (name, privileges) not in self._permitted and is_limited(self._state):
+        if has_changes:
+            self._follow_change(name)
+        if privileges and (name, privileges) not in self._permitted and is_limited(self._state):
             access = self._schema.access or self._stack.wait(limited_access(self._schema, self._state))
             assert access is not None, "the user is limited"
-            columns = (each for table in self._prepared.targets for each in table.columns if each.sequence == name)
-            is_identity = any(each.identity not in ("", "serial") for each in columns)
-            if not (is_identity and privileges == USAGE + UPDATE):  # The default of such a column needs no privilege.
-                access.require(access.record("sequence", self._drawn[name].sequence), privileges)
+            access.require(access.record("sequence", self._drawn[name].sequence), privileges)
         self._permitted.add((name, privileges))
         return self._drawn[name]
 
     def _follow_change(self, name: str) -> None:
-        """Take the present definition of a sequence. One that has lost its name keeps the earlier definition."""
-        sequence = self._stack.wait(altered_sequence(name, self._state, self._sequence_changes))
-        drawn = self._drawn.get(name)
-        if sequence is not None and (drawn is None or drawn.sequence != sequence):
+        """Take the present definition of the sequence that the statement knows as `name`."""
+        known = self._drawn[name].sequence
+        present_name = self._state.statement.sequence_names.get(known.id, name)
+        sequence = self._read_again(present_name)
+        if sequence is not None and sequence != known and (present_name == name or sequence.id == known.id):
             self._drawn[name] = _Drawn(sequence, sequence_counter(sequence))
+
+    def _read_again(self, name: str) -> Sequence | None:
+        return self._stack.wait(altered_sequence(name, self._state, self._sequence_changes))
 
     def _sequence_name(self, written: str) -> str:
         """Return the stored name of the first such sequence along the search path, or else one that none has."""
@@ -143,9 +146,9 @@ class SessionCalls:
 
     # -- The functions -----------------------------------------------------------------------------------------------
 
-    def nextval(self, name: str) -> int:
-        """Return the next value of a sequence."""
-        drawn = self._sequence(name, USAGE + UPDATE)
+    def nextval(self, name: str, privileges: str = USAGE + UPDATE) -> int:
+        """Return the next value of a sequence. The user needs one of the `privileges`, if there are any."""
+        drawn = self._sequence(name, privileges)
         drawn_ahead = self._state.statement.drawn_ahead
         values = drawn_ahead.get(drawn.counter)
         if not values:
@@ -231,6 +234,7 @@ _FUNCTIONS: dict[str, Callable[..., Value]] = {
     "searched_schemas": lambda calls: calls.system.searched_oids(),
     "system": lambda calls: calls.system,
     "system_function": lambda calls, *call: calls.system.call(*call),
+    "next_identity": partial(SessionCalls.nextval, privileges=""),
     "pg_notify": SessionCalls.pg_notify,
     **{name: getattr(SessionCalls, name) for name in SESSION_FUNCTIONS},
 }

@@ -254,7 +254,8 @@ class StatementContext(SystemContext):
             position = counter.decode((yield from self._state.transaction.get(counter.key)))
         else:
             yield from self._state.transaction.ensure_start_ts()
-            position = yield from self._state.session.counters.position(counter, self._state.transaction.start_ts)
+            counters, drawn_ahead = self._state.session.counters, self._state.statement.drawn_ahead.get(counter)
+            position = yield from counters.position(counter, self._state.transaction.start_ts, drawn_ahead)
         # Releases up to 0.6.0 give unused values back by marking the first of them as the next one. Only in epoch 0 is
         # that certainly not the work of `setval`.
         previous = position.value - counter.increment

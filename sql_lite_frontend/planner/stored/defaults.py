@@ -2,6 +2,8 @@
 
 import re
 from collections.abc import Callable, Iterable
+from dataclasses import replace
+from functools import partial
 
 from argosy.sql.base import unicode
 from argosy.sql.base.datatypes.user_types import Domain, TypeDescriptor
@@ -11,12 +13,13 @@ from argosy.sql.base.rows import Rows
 from argosy.sql.base.system.qualified import written_name
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.expression.compiler import compile_projection
-from argosy.sql.expression.nodes import Expression, referenced_fields
+from argosy.sql.expression.nodes import Expression, Operation, referenced_fields
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import stored_dialect
 from argosy.sql.parser.utility.trees import rewrite
 from argosy.sql.planner.binder import Binder, Scope
 from argosy.sql.planner.binding.rules import rules_of
+from argosy.sql.planner.binding.session import call_session
 from argosy.sql.planner.columns import column_default, enforce_not_null
 from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.plan import table_fields
@@ -87,10 +90,21 @@ def relations_in_defaults(table: Table) -> list[str]:
 
 def bind_default(column: Column, context: PlanContext) -> Expression:
     """Return the value of a column that a row leaves out. It raises 23502 if that is a forbidden NULL."""
+    if column.identity not in ("", "serial"):
+        return _bind_identity(column, ClauseBinder(context, Scope()).binder)
     text = nextval_text(column.sequence) if column.identity else column.default_text
     if not text:
         return enforce_not_null(column, column_default(column))
     return bind_stored(column, text, ClauseBinder(context, Scope()).binder)
+
+
+def _bind_identity(column: Column, binder: Binder) -> Expression:
+    """Bind the draw of an identity column. Unlike a written call of `nextval`, it needs no privilege."""
+    text = nextval_text(column.sequence)
+    call = binder.bind(rewrite(parse_stored_expression(text), pin_literal))
+    assert isinstance(call, Operation) and call.name == "nextval", "no stored function replaces a built-in one"
+    draw = replace(call, function=partial(call_session, "next_identity"), variant="identity")
+    return rules_of(stored_dialect(text)).to_default(column, draw, binder.site("DEFAULT", -1))
 
 
 def bind_stored(column: Column, text: str, binder: Binder) -> Expression:

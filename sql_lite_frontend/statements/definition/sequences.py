@@ -14,6 +14,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.qualified import bare_name, schema_of, sibling_name
 from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.undo import Effect
 from argosy.sql.parser import ast
 from argosy.sql.planner.columns import column_position
 from argosy.sql.planner.stored.defaults import (
@@ -138,6 +139,7 @@ def change_sequence(name: str, changes: ast.SequenceOptions, state: TransactionS
         yield from follow_rename(name, options["name"], state.transaction, rng)
         state.transaction.delete(sequence_key(name))
         sequence = replace(sequence, name=options["name"])
+        state.undo.put(Effect.WRITES, state.statement.sequence_names, sequence.id, sequence.name)
     put_sequence(sequence, state.transaction, rng)
 
 

@@ -43,4 +43,5 @@ class StatementState(FastStruct):
     # These values were drawn ahead. Every draw in the statement uses them first, to keep their order.
     drawn_ahead: dict[Counter, range] = field(default_factory=dict)
     sequence_changes: int = 0  # After each, the statements that are running must read their sequences again.
-    sequence_names: dict[int, str] = field(default_factory=dict)  # the new names of those that code has renamed, by id
+    sequence_renames: list[tuple[str, str]] = field(default_factory=list)  # the old and new names, oldest first
+    setval_calls: int = 0  # After each, they must read the positions of sequences again.

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 GENERATIONS_MAX = 8  # Transactions that set the same values share their generations of the settings.
 AT_COMMIT: Final = "="  # the prefix in `Modes.settings` of a value that outlasts the commit. No name starts with it.
-LAST_COUNTER: Final = "last counter"
+LAST_SEQUENCE: Final = "last sequence"
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,7 +105,7 @@ class SessionState:
 
     `settings` is the generation that is in effect now. `counters` is shared with the engine's other sessions.
     `locker` is firm if the session has PostgreSQL's isolation levels, and waits for locks without a limit of its own.
-    `drawn` holds the result of `currval` by counter id, and the id for `lastval` under LAST_COUNTER.
+    `drawn` holds the result of `currval` by sequence id, and the id for `lastval` under LAST_SEQUENCE.
     `modes` and `savepoint` belong to the open transaction.
 
     `described_schema` is the cached schema from which the next statement was described, until a snapshot confirms it.
@@ -178,11 +178,11 @@ class SessionState:
         """Raise 57P01 if `temporary_schema` may be lost under a catalog version, or in a past snapshot."""
         yield from ()
 
-    def note_drawn(self, counter_id: int, value: int, sets_lastval: bool = True) -> None:
+    def note_drawn(self, sequence_id: int, value: int, sets_lastval: bool = True) -> None:
         """Let `currval`, and unless told otherwise `lastval`, report a value."""
-        self.undo.put(Effect.DRAWN_VALUES, self.drawn, counter_id, value)
+        self.undo.put(Effect.DRAWN_VALUES, self.drawn, sequence_id, value)
         if sets_lastval:
-            self.undo.put(Effect.DRAWN_VALUES, self.drawn, LAST_COUNTER, counter_id)
+            self.undo.put(Effect.DRAWN_VALUES, self.drawn, LAST_SEQUENCE, sequence_id)
 
     def assign(self, name: str, value: str, local: bool, state: "TransactionState | None") -> None:
         """Give a setting a checked value for the session or, if `local`, for the rest of the transaction."""

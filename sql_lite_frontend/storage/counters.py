@@ -47,7 +47,7 @@ class Counter:
     """
 
     key: bytes
-    label: str
+    label: str = field(compare=False)
     first: int = 1
     increment: int = 1
     minimum: int = 1

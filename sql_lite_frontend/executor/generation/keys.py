@@ -30,13 +30,6 @@ def require_sequence(name: str, schema: Schema, transaction: KvTransaction) -> C
     return sequence
 
 
-def altered_sequence(name: str, state: TransactionState, sequence_changes: int) -> Coro[Sequence | None]:
-    """Read a sequence again if code has altered any since a statement counted `sequence_changes`. Else return None."""
-    if state.statement.sequence_changes == sequence_changes:
-        return None
-    return (yield from Schema(caching=False).sequence(state.transaction, name))
-
-
 def last_key(table: Table, transaction: SqlTransaction) -> Coro[int]:
     """Return the highest integer key of a table, or 0. It is not added to the read set, so inserts do not conflict."""
     buckets = table.row_buckets
@@ -69,6 +62,7 @@ class KeyGenerator:
         self._generated = generated
         self.is_row_key = generated.is_row_key
         self._sequence_changes = state.statement.sequence_changes
+        self._altered: Sequence | None = None  # the sequence after those changes, if the statement's code made any
         self._schema = schema
         self._state = state
         self._highest_given = 0
@@ -105,8 +99,10 @@ class KeyGenerator:
 
     def _sequence(self) -> Coro[Sequence]:
         name = self._generated.sequence
-        altered = yield from altered_sequence(name, self._state, self._sequence_changes)
-        sequence = altered or (yield from require_sequence(name, self._schema, self._state.transaction))
+        if self._sequence_changes != self._state.statement.sequence_changes:
+            self._sequence_changes = self._state.statement.sequence_changes
+            self._altered = yield from Schema(caching=False).sequence(self._state.transaction, name)
+        sequence = self._altered or (yield from require_sequence(name, self._schema, self._state.transaction))
         if self._schema.access is not None:
             check_default(self._table.columns[self._generated.position], sequence, self._schema.access)
         return sequence
@@ -118,7 +114,7 @@ class KeyGenerator:
         values: list[int] = []
         while len(values) < count:
             values += yield from self._state.take_values(sequence_counter(sequence), count - len(values))
-        session.note_drawn(sequence.counter_id, values[-1], self._generated.sets_lastval)
+        session.note_drawn(sequence.id, values[-1], self._generated.sets_lastval)
         return values
 
     def _hidden_keys(self, count: int, written: Container[bytes]) -> Coro[list[int]]:

@@ -14,15 +14,15 @@ from argosy.sql.base.lexical import quote_unless_plain
 from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
 from argosy.sql.base.system.qualified import PUBLIC_PATH, qualified_name
-from argosy.sql.executor.generation.keys import altered_sequence, require_sequence
+from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.privileges import is_limited, limited_access
-from argosy.sql.executor.session_state import LAST_COUNTER
+from argosy.sql.executor.session_state import LAST_SEQUENCE
 from argosy.sql.executor.subquery import LazySubquery
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.undo import Effect
 from argosy.sql.functions.session import SESSION_FUNCTIONS
 from argosy.sql.planner.plan import NO_PLAN, PreparedPlan
-from argosy.sql.planner.stored.defaults import object_name
+from argosy.sql.planner.stored.defaults import name_in_public, object_name
 from argosy.sql.storage.catalog import Schema, Sequence
 from argosy.sql.storage.counters import Counter, sequence_counter
 from argosy.txn.access.privileges import SELECT, UPDATE, USAGE
@@ -37,10 +37,11 @@ _UNSTEADY = frozenset(("set_config", "currval", "lastval"))
 
 @dataclass(slots=True)
 class _Drawn:
-    """A sequence of which a statement has `used` some values."""
+    """A sequence of which a statement has `used` some values, as it was after a number of `sequence_changes`."""
 
     sequence: Sequence
     counter: Counter
+    sequence_changes: int
     used: int = 0
 
 
@@ -57,6 +58,7 @@ class SessionCalls:
         self._stack = state.statement.stack or state.workspace.new_stack()
         self._path = PUBLIC_PATH
         self._sequence_changes = state.statement.sequence_changes
+        self._earlier_renames = len(state.statement.sequence_renames)
         self._names: dict[str, str] = {}  # the stored names of the sequences, by the texts that name them
         self._drawn: dict[str, _Drawn] = {}
         self._permitted: set[tuple[str, str]] = set()  # the sequences and privileges that were checked
@@ -81,34 +83,37 @@ class SessionCalls:
 
     def _sequence(self, text: str, privileges: str) -> _Drawn:
         name = self._names.get(text) or self._names.setdefault(text, self._sequence_name(object_name(text)))
-        has_changes = self._sequence_changes != self._state.statement.sequence_changes
-        if name not in self._drawn:
-            altered = self._read_again(name) if has_changes else None
-            sequence = altered or self._stack.wait(require_sequence(name, self._schema, self._state.transaction))
-            self._drawn[name] = _Drawn(sequence, sequence_counter(sequence))
-        if has_changes:
-            self._follow_change(name)
+        changes = self._state.statement.sequence_changes
+        drawn = self._drawn.get(name)
+        if drawn is None or drawn.sequence_changes != changes:
+            sequence = None if changes == self._sequence_changes else self._stack.wait(self._present_sequence(name))
+            if sequence is None and drawn is not None:  # One that was dropped keeps its definition.
+                sequence = drawn.sequence
+            sequence = sequence or self._stack.wait(require_sequence(name, self._schema, self._state.transaction))
+            drawn = self._drawn[name] = _Drawn(sequence, sequence_counter(sequence), changes)
         if privileges and (name, privileges) not in self._permitted and is_limited(self._state):
             access = self._schema.access or self._stack.wait(limited_access(self._schema, self._state))
             assert access is not None, "the user is limited"
-            access.require(access.record("sequence", self._drawn[name].sequence), privileges)
+            access.require(access.record("sequence", drawn.sequence), privileges)
         self._permitted.add((name, privileges))
-        return self._drawn[name]
+        return drawn
 
-    def _follow_change(self, name: str) -> None:
-        """Take the present definition of the sequence that the statement knows as `name`."""
-        known = self._drawn[name].sequence
-        present_name = self._state.statement.sequence_names.get(known.id, name)
-        sequence = self._read_again(present_name)
-        if sequence is not None and sequence != known and (present_name == name or sequence.id == known.id):
-            self._drawn[name] = _Drawn(sequence, sequence_counter(sequence))
-
-    def _read_again(self, name: str) -> Sequence | None:
-        return self._stack.wait(altered_sequence(name, self._state, self._sequence_changes))
+    def _present_sequence(self, name: str) -> Coro[Sequence | None]:
+        """Read the sequence that was called `name` when the statement began. Raises 55006."""
+        schema, transaction = Schema(caching=False), self._state.transaction
+        present_name = name
+        for old_name, new_name in self._state.statement.sequence_renames[self._earlier_renames :]:
+            if old_name == present_name:
+                present_name = new_name
+        # In PostgreSQL, a literal would mean the renamed sequence, and a computed name the other one.
+        if present_name != name and (yield from schema.sequence(transaction, name)) is not None:
+            message = f"sequence {name} was replaced while a running statement uses its name"
+            raise SqlError("55006", message, hint="rename the sequences in a statement of their own")
+        return (yield from schema.sequence(transaction, present_name))
 
     def _sequence_name(self, written: str) -> str:
         """Return the stored name of the first such sequence along the search path, or else one that none has."""
-        names = self._path.candidates(written)
+        names = [*self._path.candidates(written), *filter(None, [name_in_public(written)])]
         for name in names if len(names) > 1 else ():
             if self._stack.wait(self._schema.sequence(self._state.transaction, name)) is not None:
                 return name
@@ -157,7 +162,7 @@ class SessionCalls:
         value = values[0]
         drawn_ahead[drawn.counter] = values[1:]
         drawn.used += 1
-        self._state.session.note_drawn(drawn.sequence.counter_id, value)
+        self._state.session.note_drawn(drawn.sequence.id, value)
         return value
 
     def setval(self, name: str, value: int, used: bool = True) -> int:
@@ -172,14 +177,15 @@ class SessionCalls:
         self._state.put_back(counter)
         move = partial(self._state.session.counters.set, counter, value, used)
         self._stack.wait(self._state.change_counter(counter, move))
+        self._state.statement.setval_calls += 1
         if used:
-            self._state.undo.put(Effect.DRAWN_VALUES, self._state.session.drawn, sequence.counter_id, value)
+            self._state.undo.put(Effect.DRAWN_VALUES, self._state.session.drawn, sequence.id, value)
         return value
 
     def currval(self, name: str) -> int:
         """Return the value that this session last got from a sequence."""
         sequence = self._sequence(name, USAGE + SELECT).sequence
-        value = self._state.session.drawn.get(sequence.counter_id)
+        value = self._state.session.drawn.get(sequence.id)
         if value is None:
             raise SqlError("55000", f"this connection has not yet called nextval for sequence {sequence.name}")
         return value
@@ -187,9 +193,9 @@ class SessionCalls:
     def lastval(self) -> int:
         """Return the result of `currval` for the sequence from which this session drew last."""
         drawn = self._state.session.drawn
-        if LAST_COUNTER not in drawn:
+        if LAST_SEQUENCE not in drawn:
             raise SqlError("55000", "this connection has not yet called nextval")
-        return drawn[drawn[LAST_COUNTER]]
+        return drawn[drawn[LAST_SEQUENCE]]
 
     def last_insert_rowid(self) -> int:
         """Return the integer key of the row that this session inserted last, or 0."""
@@ -197,7 +203,8 @@ class SessionCalls:
 
     def pg_get_serial_sequence(self, table_name: str, column_name: str) -> str | None:
         """Return the name of the sequence that a column owns, in the form that `nextval` takes."""
-        name = PUBLIC_PATH.candidates(object_name(table_name))[0]
+        written = object_name(table_name)
+        name = name_in_public(written) or PUBLIC_PATH.candidates(written)[0]
         table = self._stack.wait(self._schema.table(self._state.transaction, name))
         if table is None:
             raise SqlError("42P01", f"table {name[:80]} does not exist")

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Hashable
 from contextlib import suppress
 from functools import partial
-from typing import TypeVar, cast
+from typing import NamedTuple, TypeVar, cast
 from zlib import crc32
 
 from argosy.node.base.coroutine import Coro
@@ -48,6 +48,14 @@ T = TypeVar("T")
 D = TypeVar("D", bound=Descriptor)
 
 
+class _KnownPosition(NamedTuple):
+    """The position of a sequence, which a statement reads again only after its own calls have moved it."""
+
+    position: Position
+    last_drawn: int | None
+    setval_calls: int
+
+
 class StatementContext(SystemContext):
     """The context of one statement, which waits on its `stack`."""
 
@@ -59,6 +67,7 @@ class StatementContext(SystemContext):
         self._catalog = schema.system_catalog
         self._statistics: dict[int, TableStatistics | None] = {}
         self._results: dict[Hashable, object] = {}
+        self._positions: dict[int, _KnownPosition] = {}
 
     def _once(self, read: Callable[..., Coro[T]], *arguments: Hashable) -> T:
         """Return the result of a read, which stays the same for the rest of the statement."""
@@ -109,7 +118,13 @@ class StatementContext(SystemContext):
     def position(self, sequence: Relation) -> Position:
         """Return the position of a sequence. The caller checks the privileges."""
         self._state.session.unsteady_calls += 1
-        return self._once(self._read_position, sequence)
+        last_drawn = self._state.session.drawn.get(sequence.source.id)
+        setval_calls = self._state.statement.setval_calls
+        known = self._positions.get(sequence.oid)
+        if known is None or (known.last_drawn, known.setval_calls) != (last_drawn, setval_calls):
+            known = _KnownPosition(self.wait(self._read_position(sequence)), last_drawn, setval_calls)
+            self._positions[sequence.oid] = known
+        return known.position
 
     def created_databases(self) -> dict[str, int]:
         """Return the ids of the databases other than the default one, by name."""

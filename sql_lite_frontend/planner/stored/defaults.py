@@ -10,7 +10,7 @@ from argosy.sql.base.datatypes.user_types import Domain, TypeDescriptor
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_text, quote_unless_plain
 from argosy.sql.base.rows import Rows
-from argosy.sql.base.system.qualified import written_name
+from argosy.sql.base.system.qualified import bare_name, schema_of, written_name
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.expression.compiler import compile_projection
 from argosy.sql.expression.nodes import Expression, Operation, referenced_fields
@@ -38,8 +38,15 @@ def object_name(text: str) -> str:
     match = _QUALIFIED_NAME.fullmatch(text)
     if match is None:
         raise SqlError("42P01", f"{text[:80]!r} is not the name of a table or sequence")
-    schema = _unquote(match[1] or "")
-    return written_name(PUBLIC if schema == "main" else schema, _unquote(match[2]))
+    return written_name(_unquote(match[1] or ""), _unquote(match[2]))
+
+
+def name_in_public(name: str) -> str:
+    """Return the stored name that `main.name` has in Argosy's dialect, or an empty string for any other name.
+
+    PostgreSQL's dialect can create a schema called `main`, so a sequence in that one comes first.
+    """
+    return bare_name(name) if schema_of(name) == "main" else ""
 
 
 def _unquote(name: str) -> str:

@@ -30,7 +30,7 @@ from argosy.sql.planner.context import PlanContext, RoutineBinder
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.routines.calls import load_binder
 from argosy.sql.planner.select import plan_query
-from argosy.sql.planner.stored.defaults import nextval_sequence, nextval_text
+from argosy.sql.planner.stored.defaults import name_in_public, nextval_sequence, nextval_text
 from argosy.sql.planner.stored.enums import resolve_default
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
 from argosy.sql.planner.stored.moments import with_date_order, with_offsets
@@ -94,6 +94,8 @@ def with_default(
 ) -> Coro[Column]:
     """Return the column with a default, given as an AST and as text. A constant one is stored as its value."""
     if sequence := nextval_sequence(default):
+        if name_in_public(sequence) and not (yield from Schema(caching=False).sequence(state.transaction, sequence)):
+            sequence = name_in_public(sequence)
         yield from require_sequence(sequence, Schema(caching=False), state.transaction)
         text = nextval_text(sequence)
         default = parse_stored_expression(text)

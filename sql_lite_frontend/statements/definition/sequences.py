@@ -139,7 +139,7 @@ def change_sequence(name: str, changes: ast.SequenceOptions, state: TransactionS
         yield from follow_rename(name, options["name"], state.transaction, rng)
         state.transaction.delete(sequence_key(name))
         sequence = replace(sequence, name=options["name"])
-        state.undo.put(Effect.WRITES, state.statement.sequence_names, sequence.id, sequence.name)
+        state.undo.append(Effect.WRITES, state.statement.sequence_renames, (name, sequence.name))
     put_sequence(sequence, state.transaction, rng)
 
 

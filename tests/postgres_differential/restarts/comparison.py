@@ -5,7 +5,7 @@ from collections import Counter
 from contextlib import nullcontext
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.executor.session_state import LAST_COUNTER
+from argosy.sql.executor.session_state import LAST_SEQUENCE
 from tests.postgres_differential.histories import generator as histories
 from tests.postgres_differential.histories.subjects import Argosy, Node, format_rows
 from tests.postgres_differential.restarts import sessions
@@ -24,8 +24,8 @@ def session_state(subject: Argosy) -> dict:
         "settings": {name: state.settings.value(name) for name in state.settings.session},
         "modes": state.modes,
         "savepoints": [each.name for each in state.savepoints()],
-        "currval": sorted(value for key, value in state.drawn.items() if key != LAST_COUNTER),
-        "lastval": state.drawn.get(state.drawn.get(LAST_COUNTER)),
+        "currval": sorted(value for key, value in state.drawn.items() if key != LAST_SEQUENCE),
+        "lastval": state.drawn.get(state.drawn.get(LAST_SEQUENCE)),
         "advisory locks": {key: (*each.counts, each.for_transaction) for key, each in state.locks.holds.items()},
         "has locks": bool(locks and locks.wanted),
         "channels": sorted(state.listener.channels),

@@ -114,3 +114,11 @@ def test_pragma_applies_to_its_connection_and_begins_no_transaction(connect):
 def test_token_limit_leaves_room_for_a_row_per_parameter():
     assert PARAMETERS_MAX == 65_535
     assert len(["(", "?", ")", ","]) * PARAMETERS_MAX + 2 * COLUMNS_MAX < TOKENS_MAX
+
+
+def test_main_is_another_name_of_the_default_schema_in_the_name_of_a_sequence(run):
+    run("CREATE SEQUENCE s")
+    run("CREATE TABLE t (id SERIAL, number INT DEFAULT nextval('main.s'))")
+    run("ALTER SEQUENCE s RENAME TO renamed")
+    assert run("INSERT INTO t (id) VALUES (7) RETURNING number") == [(1,)]
+    assert run("SELECT nextval('main.renamed'), pg_get_serial_sequence('main.t', 'id')") == [(2, "public.t_id_seq")]

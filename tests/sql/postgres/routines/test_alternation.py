@@ -6,6 +6,7 @@ import pytest
 
 from argosy.bench.results.environment import IS_COMPILED
 from argosy.sql.executor.writes.operation import RowOperation
+from argosy.sql.storage.catalog import Schema
 from tests.sql.support.postgres_client import add_trigger
 
 SECTIONS = Path(__file__).with_name("alternation.txt").read_text().split("\n== ")[1:]
@@ -64,3 +65,35 @@ def test_serial_column_beside_another_sequence_is_still_filled_in_bulk(pg, defau
     plan = "\n".join(line for (line,) in pg("EXPLAIN INSERT INTO t (v) SELECT generate_series(1, 6)"))
     assert "'public.other'" in plan
     assert "t_id_seq" not in plan
+
+
+SWAP = """
+CREATE SEQUENCE s;
+CREATE SEQUENCE other START 500;
+CREATE FUNCTION swap(is_due bool) RETURNS int LANGUAGE plpgsql AS
+$$BEGIN IF is_due THEN ALTER SEQUENCE s RENAME TO old; ALTER SEQUENCE other RENAME TO s; END IF; RETURN 0; END$$
+"""
+
+
+@pytest.mark.parametrize("row", [1, 2])
+def test_name_that_passes_to_another_sequence_during_a_statement_is_refused(pg, row):
+    pg(SWAP)
+    assert pg.error(f"SELECT swap(g = {row}), nextval('s') FROM generate_series(1, 3) g").state == "55006"
+    assert pg("SELECT swap(true)") == [(0,)]
+    assert pg("SELECT nextval('s')") == [(500,)]
+
+
+@pytest.mark.skipif(IS_COMPILED, reason="compiled methods cannot be replaced")
+def test_statement_reads_a_sequence_again_only_once_for_each_change(pg, monkeypatch):
+    pg(SWAP)
+    pg("CREATE FUNCTION alter_other() RETURNS int LANGUAGE sql AS 'ALTER SEQUENCE other CACHE 2; SELECT 0'")
+    names = []
+    read = Schema.sequence
+
+    def record_name(schema, transaction, name):
+        names.append(name)
+        return read(schema, transaction, name)
+
+    monkeypatch.setattr(Schema, "sequence", record_name)
+    pg("SELECT nextval('s'), CASE WHEN g = 1 THEN alter_other() END FROM generate_series(1, 100) g")
+    assert 2 <= names.count("s") <= 4

@@ -60,7 +60,6 @@ def checks(is_full: bool = False) -> list[Step]:
         sized("postgres-statements", DIFFERENTIAL, "--count 4"),
         sized("postgres-histories", f"{DIFFERENTIAL}.histories", "--count 50"),
         *(Step(f"postgres-{each}", f"{DIFFERENTIAL}.{each}") for each in ("locks", "effects", "money", "catalog")),
-        sized("test-system", "make test-system", "DURATION=0"),  # Every case runs once.
         sized("test-upgrade", "make test-upgrade", "ORDER=before"),
         Step("chaos", "make chaos", omission="skipping .*"),
         _make("test-hosts"),
@@ -79,6 +78,7 @@ def checks(is_full: bool = False) -> list[Step]:
         # Later benchmarks must not find the unoptimized build.
         sized("test-compiled", "make test-compiled", f"OPTIMIZE=0 {CI_TIERS} && rm -r build/compiled"),
         *(step._replace(cores=1) for step in paired),
+        sized("test-system", "make test-system", "DURATION=0"),  # Every case runs once.
         _make("soak"),
         sized("mutants", "python -m tests.mutants", f"--since {LAST_RELEASE}"),
         *(_longest_checks() if is_full else []),

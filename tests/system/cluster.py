@@ -16,6 +16,7 @@ RETENTION_SECONDS = 2
 LEVELS = ("READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")
 RETRIED_STATES = ("40001", "40P01", "72000")
 WAIT_SECONDS_MAX = 300
+OVERLOADED_DETAIL = "the leader of the range is overloaded"
 
 
 class SystemCluster(ProductionCluster):
@@ -49,6 +50,20 @@ class SystemCluster(ProductionCluster):
         for log in self.logs.glob("*.log"):
             errors = re.findall(r'^.*(?:"level": "error"|Traceback).*', log.read_text(), re.MULTILINE)
             assert not errors, f"{log.name}: {errors[0]}"
+
+
+def outlast_overload(body):
+    """Repeat a statement outside a transaction while the nodes shed it, as they do on a slow machine.
+
+    Any other 40001 fails the run, because the gateway must retry the conflicts of such a statement itself.
+    """
+    deadline = time.monotonic() + WAIT_SECONDS_MAX
+    while True:
+        try:
+            return body()
+        except psycopg.errors.SerializationFailure as error:
+            if error.diag.message_detail != OVERLOADED_DETAIL or time.monotonic() > deadline:
+                raise
 
 
 def commit(sql, level, body):

@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from tests.system.cluster import LEVELS, commit
+from tests.system.cluster import LEVELS, commit, outlast_overload
 
 COLUMNS_MAX = 6
 ROWS_MAX = 200
@@ -47,7 +47,7 @@ class Ledger:
         first_ids = self.ids.acknowledged
         first_columns = self.columns.acknowledged
         if rng.random() < 0.4:
-            header, *rows = _copy(sql)
+            header, *rows = outlast_overload(partial(_copy, sql))
         else:
             header, *rows = commit(sql, rng.choice(LEVELS), partial(rng.choice((_copy, _fetch)), sql))
         _, *columns = header

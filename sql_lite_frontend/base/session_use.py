@@ -14,7 +14,11 @@ SEQUENCE: Final = "sequence"
 NOTIFICATION: Final = "notification"
 ANY_NAME: Final = ""
 
-_READERS: Final = {"current_setting": SETTING, "currval": SEQUENCE, "lastval": SEQUENCE}
+# These functions and this view show the position of a sequence, which no snapshot covers.
+POSITION_READS: Final = frozenset(("pg_sequence_last_value", "pg_get_sequence_data", "pg_sequences"))
+SEQUENCE_READS: Final = POSITION_READS | {"currval", "lastval"}
+
+_READERS: Final = {"current_setting": SETTING, **dict.fromkeys(SEQUENCE_READS, SEQUENCE)}
 _WRITERS: Final = {
     "set_config": SETTING,
     "set_limit": SETTING,
@@ -45,6 +49,7 @@ class SessionUse(NamedTuple):
 _ALL_ITEMS: Final = frozenset(map(Item, (SETTING, SEQUENCE, NOTIFICATION)))
 NO_USE: Final = SessionUse()
 READS_SETTINGS: Final = SessionUse(used=frozenset([Item(SETTING)]))
+READS_SEQUENCES: Final = SessionUse(used=frozenset([Item(SEQUENCE)]))
 UNKNOWN_USE: Final = SessionUse(used=_ALL_ITEMS, changed=_ALL_ITEMS)
 
 

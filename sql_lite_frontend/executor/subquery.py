@@ -250,7 +250,8 @@ def _estimate_result_bytes(key: Row, result: Value) -> int:
 def build_apply(node: plan.Apply, source: OperatorFactory, query: OperatorFactory) -> OperatorFactory:
     """Return the operator factory for an Apply node."""
     keys = compile_projection(node.arguments, node.source.fields)
-    cache_key = None if node.arguments and effects.has_effect(node.query) else value_identity
+    can_differ = effects.has_effect(node.query) or (node.is_lazy and effects.reads_positions(node.query))
+    cache_key = None if node.arguments and can_differ else value_identity
     width = simultaneous_runs(node.query)
     defers = deferred_errors(node)
     guard = None if node.guard is None else compile_projection((node.guard,), node.source.fields)

@@ -6,7 +6,7 @@ it is declared, and a built-in one has each property unless a list here clears i
 
 from collections.abc import Iterator
 
-from argosy.sql.base.session_use import NO_USE, SessionUse, combined, use_of_call
+from argosy.sql.base.session_use import NO_USE, POSITION_READS, READS_SEQUENCES, SessionUse, combined, use_of_call
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import (
@@ -40,6 +40,7 @@ _TOTAL = frozenset((
 _TOTAL_IN_FIRST = frozenset(("%", "like", "ilike", "~", "~*", "!~", "!~*", "substr", "text_substr", "split_part"))
 _WIDE_DOMAIN = frozenset(("+", "-", "*", "->"))
 _WRITERS = plan.Write | plan.Lock | plan.LazyWorkTable | WritingSubqueryRun
+_NAMED_READS = Operation | plan.SetCall | plan.SystemScan
 
 
 def is_volatile(part: object) -> bool:
@@ -85,12 +86,20 @@ def always_draws(value: Expression) -> bool:
 
 def observes(part: object) -> bool:
     """Return whether a part can show what other calls of its statement have done, so that it must not run ahead."""
-    return any(map(_observes, plan.operations_in(part)))
+    return any(map(_observes, plan.operations_in(part))) or reads_positions(part)
+
+
+def reads_positions(part: object) -> bool:
+    """Return whether a part reads the position of a sequence, which its statement may move."""
+    return any(isinstance(each, _NAMED_READS) and each.name in POSITION_READS for each in plan.contents(part))
 
 
 def session_use(part: object, hidden: SessionUse) -> SessionUse:
     """Return the settings and sequences that a part uses. `hidden` stands for a stored function or a lazy subquery."""
-    return combined({_session_use(each, hidden) for each in plan.operations_in(part)})
+    uses = {_session_use(each, hidden) for each in plan.operations_in(part)}
+    if reads_positions(part):
+        uses.add(READS_SEQUENCES)
+    return combined(uses)
 
 
 def may_fail(part: object) -> bool:
@@ -130,7 +139,7 @@ def repeats_statements(part: object) -> bool:
 
 def awaits_fixed_values(node: plan.Apply) -> bool:
     """Return whether a subquery is lazy only for its fixed values, so that a run which computes none may go ahead."""
-    if not node.is_lazy or has_effect(node.query) or repeats_statements(node.query):
+    if not node.is_lazy or has_effect(node.query) or repeats_statements(node.query) or reads_positions(node.query):
         return False
     return runs_statements(node.query) or observes(node.query)
 

@@ -15,6 +15,7 @@ from argosy.sql.base.rows import Value
 from argosy.sql.base.stacks import Stack
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.system.qualified import SearchPath
+from argosy.sql.base.system.relations import SystemRelation
 from argosy.sql.executor.generation.keys import last_key
 from argosy.sql.executor.privileges import access_under, read_records, rules_of
 from argosy.sql.executor.system.lock_listing import list_locks
@@ -33,6 +34,7 @@ from argosy.sql.system.catalog import CatalogObjects, Sections
 from argosy.sql.system.context import CatalogCache, ShownLock, Size, SystemContext
 from argosy.sql.system.functions.library import FUNCTIONS
 from argosy.sql.system.objects import Relation
+from argosy.sql.system.rows.registry import Lifetime
 from argosy.sql.system.terms import Descriptor, system_terms
 from argosy.txn.access.privileges import DATABASE, MONITOR, SELECT, USAGE, Record, decode_record
 from argosy.txn.activity.client import describe_silence, find_gateways
@@ -68,6 +70,7 @@ class StatementContext(SystemContext):
         self._statistics: dict[int, TableStatistics | None] = {}
         self._results: dict[Hashable, object] = {}
         self._positions: dict[int, _KnownPosition] = {}
+        self._moves: tuple[int, ...] = ()  # This differs after the statement has moved a sequence.
 
     def _once(self, read: Callable[..., Coro[T]], *arguments: Hashable) -> T:
         """Return the result of a read, which stays the same for the rest of the statement."""
@@ -125,6 +128,13 @@ class StatementContext(SystemContext):
             known = _KnownPosition(self.wait(self._read_position(sequence)), last_drawn, setval_calls)
             self._positions[sequence.oid] = known
         return known.position
+
+    def forget_outdated_rows(self, relation: SystemRelation) -> None:
+        """Drop the cached rows of a view that shows positions, if the statement has moved a sequence since."""
+        moves = self._state.statement.setval_calls, *self._state.session.drawn.values()
+        if moves != self._moves:
+            self._moves = moves
+            self.statement_tables.pop((relation.oid, Lifetime.STATEMENT), None)
 
     def created_databases(self) -> dict[str, int]:
         """Return the ids of the databases other than the default one, by name."""

@@ -8,6 +8,7 @@ from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS, KEYS_MAX
 from argosy.sql.base.rows import Rows, Value
+from argosy.sql.base.session_use import POSITION_READS
 from argosy.sql.base.system.relations import system_relations
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, PacedScan
 from argosy.sql.executor.recovery import Recovery, avoidable_errors
@@ -22,6 +23,7 @@ def build_system_scan(node: plan.SystemScan, build: Callable[[plan.Node], Operat
     """Return the operator factory for a SystemScan node. `build` compiles the queries of its key sources."""
     from argosy.sql.system.rows.tables import ROW_SOURCES, find_rows  # Most programs never need these modules.
 
+    relation = system_relations()[node.schema, node.name]
     environment = compile_scalar(node.environment)
     values = [compile_scalar(each) for each in node.values]
     keys = tuple(each.position for each in node.keys)
@@ -35,6 +37,8 @@ def build_system_scan(node: plan.SystemScan, build: Callable[[plan.Node], Operat
         if node.name not in ROW_SOURCES:
             return
         system = environment(execution.params).session("system")
+        if node.name in POSITION_READS:
+            system.forget_outdated_rows(relation)
         among: dict[str, set[Value]] = {}
         for column, factory in sources:
             # The query itself reports an invalid value or name, if a row reaches the expression.
@@ -43,7 +47,7 @@ def build_system_scan(node: plan.SystemScan, build: Callable[[plan.Node], Operat
                 if (found := system.wait(_collect(source))) is not None:
                     among[column] = found & among.get(column, found)
         equal = tuple(value(execution.params) for value in values)
-        rows = find_rows(system_relations()[node.schema, node.name], system, keys, equal, among, counts_rows)
+        rows = find_rows(relation, system, keys, equal, among, counts_rows)
         if has_xmin:
             xmin = system.xmin()
             rows = [(*row, xmin) for row in rows]

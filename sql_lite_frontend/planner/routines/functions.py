@@ -12,7 +12,7 @@ from argosy.sql.base.datatypes.pg_types import TYPES_BY_NAME, pg_type_of, type_o
 from argosy.sql.base.datatypes.user_types import record_type
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.session_use import READS_SETTINGS, UNKNOWN_USE, SessionUse, combined
+from argosy.sql.base.session_use import READS_SETTINGS, SEQUENCE_READS, UNKNOWN_USE, SessionUse, combined
 from argosy.sql.base.system.names import parse_name, quote_name
 from argosy.sql.base.system.qualified import SearchPath, bare_name, written_name
 from argosy.sql.base.types import Type, TypeInfo
@@ -31,7 +31,6 @@ from argosy.sql.storage.routines import Routine, Trigger
 from argosy.txn.client.transaction import KvTransaction
 
 TRIGGER, VOID, ANY_RECORD = (TYPES_BY_NAME[each] for each in ("trigger", "void", "record"))
-_SEQUENCE_READS = frozenset(("currval", "lastval"))
 _LIKE = re.compile(r"(.*?)(?<!\s)\s*+%\s*(type|rowtype)\s*(\[\s*\])?", re.IGNORECASE | re.DOTALL)
 
 
@@ -85,7 +84,7 @@ class Functions:
     def needs_order(self, program: Program) -> bool:
         """Return whether a program may use a table, read a sequence or send a notice, also through its calls."""
         called = set(map(bare_name, program.calls))
-        return program.needs_order or not called.isdisjoint(self.bare_names) or bool(called & _SEQUENCE_READS)
+        return program.needs_order or not called.isdisjoint(self.bare_names) or bool(called & SEQUENCE_READS)
 
     def session_use(self, program: Program, is_volatile: bool) -> SessionUse:
         """Return the settings and sequences that a program may use, also through its calls."""
@@ -108,7 +107,7 @@ class Functions:
         try:
             for each in chain([function], self._callees(function.program)):
                 called = set(map(bare_name, each.program.calls))
-                if each.routine.volatility == "volatile" or called & _SEQUENCE_READS:
+                if each.routine.volatility == "volatile" or called & SEQUENCE_READS:
                     return False
                 if any(map(builtins.is_volatile, called)):
                     return False

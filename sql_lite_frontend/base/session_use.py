@@ -49,7 +49,6 @@ class SessionUse(NamedTuple):
 _ALL_ITEMS: Final = frozenset(map(Item, (SETTING, SEQUENCE, NOTIFICATION)))
 NO_USE: Final = SessionUse()
 READS_SETTINGS: Final = SessionUse(used=frozenset([Item(SETTING)]))
-READS_SEQUENCES: Final = SessionUse(used=frozenset([Item(SEQUENCE)]))
 UNKNOWN_USE: Final = SessionUse(used=_ALL_ITEMS, changed=_ALL_ITEMS)
 
 

@@ -8,7 +8,7 @@ from typing import assert_never
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.user_types import nested_types
 from argosy.sql.base.rows import Row
-from argosy.sql.base.session_use import NO_USE, SessionUse, combined, have_conflict
+from argosy.sql.base.session_use import NO_USE, SessionUse, combined, have_conflict, use_of_draw
 from argosy.sql.base.types import Type, TypeInfo, TypesWithArrays
 from argosy.sql.executor.aggregation import build_aggregation
 from argosy.sql.executor.executable import CompiledInitPlan, Executable
@@ -66,6 +66,7 @@ from argosy.sql.planner.fixed_values import FixedValues
 from argosy.sql.planner.merge import MergePlanner
 from argosy.sql.planner.query.outputs import with_result_types
 from argosy.sql.planner.select import plan_query
+from argosy.sql.planner.stored.defaults import used_sequences
 from argosy.sql.planner.with_writes import plan_with_writes
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.statistics.model import TableStatistics
@@ -127,10 +128,11 @@ def prepare(
 def _bind(
     statement: Planned, new_context: Callable[[FixedValues], PlanContext], for_client: bool
 ) -> tuple[StatementPlan, PlanContext]:
-    """Plan a statement on the assumption that it changes no setting, and again if that was wrong."""
+    """Plan a statement on the assumption that it is steady, and again if that was wrong."""
     context = new_context(FixedValues(is_steady=True))
     written = _plan_statement(statement, context, for_client)
-    if context.fixed.was_used and _may_change_settings(written.root, context):
+    is_unsteady = context.fixed.was_used and _may_change_settings(written.root, context)
+    if is_unsteady or (context.uses_session and _reads_own_draws(written.root, context)):
         context = new_context(FixedValues(is_steady=False))
         written = _plan_statement(statement, context, for_client)
     return written, context
@@ -155,6 +157,18 @@ def _session_use(part: object, context: PlanContext) -> SessionUse:
 def _may_change_settings(root: plan.Root, context: PlanContext) -> bool:
     triggers = (each for table in _written_tables(root, context.init_plans) for each in table.triggers)
     return context.fixed.is_refuted or any(each.is_before for each in triggers)
+
+
+def _reads_own_draws(root: plan.Root, context: PlanContext) -> bool:
+    """Return whether a statement reads the position of a sequence that it may move."""
+    parts = root, *context.init_plans
+    reads = combined(effects.position_uses(parts))
+    if not reads.used:
+        return False
+    tables = _written_tables(root, context.init_plans)
+    serials = (use_of_draw(name) for table in tables for name in used_sequences(table))
+    moves = combined((_session_use(parts, context), *serials))
+    return reads.conflicts_with(moves) or _may_change_settings(root, context)
 
 
 def _written_tables(root: plan.Root, init_plans: Sequence[plan.InitPlan]) -> tuple[Table, ...]:

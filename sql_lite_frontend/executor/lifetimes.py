@@ -44,4 +44,4 @@ class StatementState(FastStruct):
     drawn_ahead: dict[Counter, range] = field(default_factory=dict)
     sequence_changes: int = 0  # After each, the statements that are running must read their sequences again.
     sequence_renames: list[tuple[str, str]] = field(default_factory=list)  # the old and new names, oldest first
-    setval_calls: int = 0  # After each, they must read the positions of sequences again.
+    setval_calls: dict[int, int] = field(default_factory=dict)  # by sequence id; each outdates a known position

@@ -147,6 +147,10 @@ class PlanContext:
         """Return whether a query that was just planned may change or lock something."""
         return (self.uses_session or self.takes_locks) and effects.may_write(query)
 
+    def reads_moving_position(self, part: object) -> bool:
+        """Return whether a part reads the position of a sequence, in a statement that may move it."""
+        return self.uses_session and not self.fixed.is_steady and effects.reads_positions(part)
+
     def environment(self, session: bool = False, waits: bool = True) -> Parameter:
         """Return the internal parameter that holds the `Environment`, with its `session` if that is asked for."""
         self.uses_session |= session

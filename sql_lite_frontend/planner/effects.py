@@ -6,7 +6,7 @@ it is declared, and a built-in one has each property unless a list here clears i
 
 from collections.abc import Iterator
 
-from argosy.sql.base.session_use import NO_USE, POSITION_READS, READS_SEQUENCES, SessionUse, combined, use_of_call
+from argosy.sql.base.session_use import NO_USE, POSITION_READS, SessionUse, combined, use_of_call
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import (
@@ -40,7 +40,7 @@ _TOTAL = frozenset((
 _TOTAL_IN_FIRST = frozenset(("%", "like", "ilike", "~", "~*", "!~", "!~*", "substr", "text_substr", "split_part"))
 _WIDE_DOMAIN = frozenset(("+", "-", "*", "->"))
 _WRITERS = plan.Write | plan.Lock | plan.LazyWorkTable | WritingSubqueryRun
-_NAMED_READS = Operation | plan.SetCall | plan.SystemScan
+_NamedRead = Operation | plan.SetCall | plan.SystemScan
 
 
 def is_volatile(part: object) -> bool:
@@ -86,20 +86,25 @@ def always_draws(value: Expression) -> bool:
 
 def observes(part: object) -> bool:
     """Return whether a part can show what other calls of its statement have done, so that it must not run ahead."""
-    return any(map(_observes, plan.operations_in(part))) or reads_positions(part)
+    return any(map(_observes, plan.operations_in(part)))
 
 
 def reads_positions(part: object) -> bool:
     """Return whether a part reads the position of a sequence, which its statement may move."""
-    return any(isinstance(each, _NAMED_READS) and each.name in POSITION_READS for each in plan.contents(part))
+    return any(position_uses(part))
+
+
+def position_uses(part: object) -> Iterator[SessionUse]:
+    """Yield the use of each read of the position of a sequence."""
+    for each in plan.contents(part):
+        if isinstance(each, _NamedRead) and each.name in POSITION_READS and not _ignores_position(each):
+            yield use_of_call(each.name, _sequence_name(each))
 
 
 def session_use(part: object, hidden: SessionUse) -> SessionUse:
     """Return the settings and sequences that a part uses. `hidden` stands for a stored function or a lazy subquery."""
     uses = {_session_use(each, hidden) for each in plan.operations_in(part)}
-    if reads_positions(part):
-        uses.add(READS_SEQUENCES)
-    return combined(uses)
+    return combined((*uses, *position_uses(part)))
 
 
 def may_fail(part: object) -> bool:
@@ -165,6 +170,21 @@ def _session_use(operation: Operation, hidden: SessionUse) -> SessionUse:
         return NO_USE
     name = operation.arguments[1] if len(operation.arguments) > 1 else None  # It follows the environment.
     return use_of_call(operation.name, name.value if isinstance(name, Constant) else None)
+
+
+def _ignores_position(read: _NamedRead) -> bool:
+    return isinstance(read, plan.SystemScan) and all(each.name != "last_value" for each in (*read.fields, *read.keys))
+
+
+def _sequence_name(read: _NamedRead) -> str | None:
+    """Return the name of the only sequence whose position is read, if that is a constant."""
+    if isinstance(read, plan.SystemScan):
+        names = (value for key, value in zip(read.keys, read.values, strict=True) if key.name == "sequencename")
+        name = next(names, None)
+    else:
+        oid = read.arguments[-1]
+        name = oid.arguments[-1] if isinstance(oid, Operation) and oid.name == "regclass" else None
+    return name.value if isinstance(name, Constant) and isinstance(name.value, str) else None
 
 
 def _runs_statements(operation: Operation) -> bool:

@@ -19,8 +19,9 @@ class NotReached(Exception):
 class FixedValues:
     """The slots of one statement. Equal operations share a slot.
 
-    A statement `is_steady` if it cannot change a setting while it evaluates its rows. That is known only after binding.
-    The binder therefore assumes it, and the statement is bound again if the assumption `was_used` and `is_refuted`.
+    A statement `is_steady` if it changes no setting, and moves no sequence whose position it reads, while it evaluates
+    its rows. That is known only after binding. The binder therefore assumes it, and the statement is bound again if the
+    assumption `was_used` and `is_refuted`.
     """
 
     def __init__(self, is_steady: bool = False) -> None:

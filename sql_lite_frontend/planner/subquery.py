@@ -292,7 +292,7 @@ class ClauseBinder:
         """Return whether a run of a subquery could be both needless and harmful, or could come too early."""
         context = self._context
         if not context.may_write(root):
-            if context.uses_session and effects.observes(root):
+            if (context.uses_session and effects.observes(root)) or context.reads_moving_position(root):
                 return context.is_in_choice or not self._is_in_condition
             if not context.calls_routines:
                 return False

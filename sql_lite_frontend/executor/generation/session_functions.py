@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SEPARATOR, SqlError
-from argosy.sql.base.lexical import quote_unless_plain
+from argosy.sql.base.lexical import quote_identifier, quote_unless_plain
 from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
 from argosy.sql.base.system.qualified import PUBLIC_PATH, qualified_name
@@ -111,6 +111,12 @@ class SessionCalls:
             raise SqlError("55006", message, hint="rename the sequences in a statement of their own")
         return (yield from schema.sequence(transaction, present_name))
 
+    def _as_altered(self, sequence: Sequence) -> Sequence:
+        """Return a sequence with the changes that the statement's code has made to it."""
+        if self._state.statement.sequence_changes == self._sequence_changes:
+            return sequence
+        return self._sequence(quote_identifier(qualified_name(sequence.name)), privileges="").sequence
+
     def _sequence_name(self, written: str) -> str:
         """Return the stored name of the first such sequence along the search path, or else one that none has."""
         names = [*self._path.candidates(written), *filter(None, [name_in_public(written)])]
@@ -124,7 +130,7 @@ class SessionCalls:
         """The context of PostgreSQL's system tables and functions."""
         from argosy.sql.executor.system.context import StatementContext
 
-        return StatementContext(self._schema, self._state, self._stack, self._path)
+        return StatementContext(self._schema, self._state, self._stack, self._path, self._as_altered)
 
     def _call(self, name: str, *arguments: Value) -> Value:
         state, stack, calls = self._state, self._stack, self._state.session.calls
@@ -177,7 +183,8 @@ class SessionCalls:
         self._state.put_back(counter)
         move = partial(self._state.session.counters.set, counter, value, used)
         self._stack.wait(self._state.change_counter(counter, move))
-        self._state.statement.setval_calls += 1
+        calls = self._state.statement.setval_calls
+        calls[sequence.id] = calls.get(sequence.id, 0) + 1
         if used:
             self._state.undo.put(Effect.DRAWN_VALUES, self._state.session.drawn, sequence.id, value)
         return value

@@ -20,8 +20,8 @@ from argosy.sql.executor.generation.keys import last_key
 from argosy.sql.executor.privileges import access_under, read_records, rules_of
 from argosy.sql.executor.system.lock_listing import list_locks
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.storage.catalog import Schema
-from argosy.sql.storage.counters import sequence_counter
+from argosy.sql.storage.catalog import Schema, Sequence
+from argosy.sql.storage.counters import Counter, sequence_counter
 from argosy.sql.storage.databases import created_databases, databases_with_c_ctype
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.login_settings import read_database_settings
@@ -54,17 +54,24 @@ class _KnownPosition(NamedTuple):
     """The position of a sequence, which a statement reads again only after its own calls have moved it."""
 
     position: Position
-    last_drawn: int | None
-    setval_calls: int
+    moves: Hashable
 
 
 class StatementContext(SystemContext):
     """The context of one statement, which waits on its `stack`."""
 
-    def __init__(self, schema: Schema, state: TransactionState, stack: Stack, path: SearchPath) -> None:
+    def __init__(
+        self,
+        schema: Schema,
+        state: TransactionState,
+        stack: Stack,
+        path: SearchPath,
+        as_altered: Callable[[Sequence], Sequence],
+    ) -> None:
         super().__init__(state.session.backend or Backend(), path)
         self._schema = schema
         self._state = state
+        self._as_altered = as_altered
         self.wait = stack.wait
         self._catalog = schema.system_catalog
         self._statistics: dict[int, TableStatistics | None] = {}
@@ -121,17 +128,20 @@ class StatementContext(SystemContext):
     def position(self, sequence: Relation) -> Position:
         """Return the position of a sequence. The caller checks the privileges."""
         self._state.session.unsteady_calls += 1
-        last_drawn = self._state.session.drawn.get(sequence.source.id)
-        setval_calls = self._state.statement.setval_calls
+        source = self._as_altered(sequence.source)
+        statement = self._state.statement
+        last_drawn = self._state.session.drawn.get(source.id)
+        moves = last_drawn, statement.setval_calls.get(source.id, 0), statement.sequence_changes
         known = self._positions.get(sequence.oid)
-        if known is None or (known.last_drawn, known.setval_calls) != (last_drawn, setval_calls):
-            known = _KnownPosition(self.wait(self._read_position(sequence)), last_drawn, setval_calls)
-            self._positions[sequence.oid] = known
+        if known is None or known.moves != moves:
+            position = self.wait(self._read_position(sequence, sequence_counter(source)))
+            known = self._positions[sequence.oid] = _KnownPosition(position, moves)
         return known.position
 
     def forget_outdated_rows(self, relation: SystemRelation) -> None:
         """Drop the cached rows of a view that shows positions, if the statement has moved a sequence since."""
-        moves = self._state.statement.setval_calls, *self._state.session.drawn.values()
+        statement = self._state.statement
+        moves = statement.sequence_changes, sum(statement.setval_calls.values()), *self._state.session.drawn.values()
         if moves != self._moves:
             self._moves = moves
             self.statement_tables.pop((relation.oid, Lifetime.STATEMENT), None)
@@ -273,8 +283,7 @@ class StatementContext(SystemContext):
         rows = count if page.resume_key is None else max(count, estimated_rows)
         return Size(rows, sum(len(key) + len(value) for key, value in page.rows) * rows // max(count, 1))
 
-    def _read_position(self, sequence: Relation) -> Coro[Position]:
-        counter = sequence_counter(sequence.source)
+    def _read_position(self, sequence: Relation, counter: Counter) -> Coro[Position]:
         if self._state.transaction.state.read_only:  # The sequence of a past snapshot may be gone by now.
             position = counter.decode((yield from self._state.transaction.get(counter.key)))
         else:

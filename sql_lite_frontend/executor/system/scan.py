@@ -8,14 +8,13 @@ from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS, KEYS_MAX
 from argosy.sql.base.rows import Rows, Value
-from argosy.sql.base.session_use import POSITION_READS
 from argosy.sql.base.system.relations import system_relations
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, PacedScan
 from argosy.sql.executor.recovery import Recovery, avoidable_errors
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import ImplicitField
 from argosy.sql.expression.value_lists import InSet
-from argosy.sql.planner import plan
+from argosy.sql.planner import effects, plan
 from argosy.sql.storage.index_entries import tuple_getter
 
 
@@ -29,6 +28,7 @@ def build_system_scan(node: plan.SystemScan, build: Callable[[plan.Node], Operat
     keys = tuple(each.position for each in node.keys)
     sources = [(each.column, build(each.query)) for each in node.key_sources]
     avoids = avoidable_errors(node.key_sources)
+    shows_positions = node.name == "pg_sequences" and effects.reads_positions(node)
     counts_rows = node.name == "pg_class" and any(each.name == "reltuples" for each in (*node.fields, *node.keys))
     has_xmin = any(isinstance(each, ImplicitField) and each.name == "xmin" for each in node.fields)
     project = tuple_getter(tuple(each.position for each in node.fields)) if node.fields else lambda _: ()
@@ -37,7 +37,7 @@ def build_system_scan(node: plan.SystemScan, build: Callable[[plan.Node], Operat
         if node.name not in ROW_SOURCES:
             return
         system = environment(execution.params).session("system")
-        if node.name in POSITION_READS:
+        if shows_positions:
             system.forget_outdated_rows(relation)
         among: dict[str, set[Value]] = {}
         for column, factory in sources:

@@ -25,7 +25,8 @@ def plan_with_query(
     used = OuterScope(context, Scope())
     earlier_count = len(context.init_plans)
     query = context.plan_query(context, item.query, outer_scope and FurtherScope(used, outer_scope))
-    if not effects.has_own_effect((query.root, *context.init_plans[earlier_count:])):
+    parts = query.root, *context.init_plans[earlier_count:]
+    if not (effects.has_own_effect(parts) or context.reads_moving_position(parts)):
         return _fenced(query) if definition.materialized else query
     iteration = context.iteration_read_by(query.root)
     if iteration is not None and definition.uses <= 1:
@@ -45,6 +46,7 @@ def plan_with_query(
         return _read_shared(owner.shared.setdefault(definition, own), query.columns)
     is_lazy = (context.is_in_branch or context.uses_session) and context.may_write(query.root)
     is_lazy |= context.uses_session and effects.observes(query.root)
+    is_lazy |= context.reads_moving_position(query.root)
     context.init_plans.append(plan.InitPlan(item.alias, "rows", query.root, position, is_lazy))
     context.shared_queries[definition] = context.init_plans[-1], query.columns
     return _read_shared(context.init_plans[-1], query.columns)

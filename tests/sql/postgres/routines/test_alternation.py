@@ -31,7 +31,22 @@ def test_default_of_a_copy_sees_the_trigger_of_the_previous_row(either):
     assert either("SELECT seen FROM t ORDER BY id") == [("0",), ("1",), ("2",)]
 
 
-@pytest.mark.skipif(IS_COMPILED, reason="compiled methods cannot be replaced")
+@pytest.fixture
+def prepared_sizes(monkeypatch):
+    """Return the list that collects the size of each batch of a write."""
+    if IS_COMPILED:
+        pytest.skip("compiled methods cannot be replaced")
+    sizes = []
+    prepare = RowOperation.prepare
+
+    def record_size(operation, change, rows):
+        sizes.append(len(rows))
+        return prepare(operation, change, rows)
+
+    monkeypatch.setattr(RowOperation, "prepare", record_size)
+    return sizes
+
+
 @pytest.mark.parametrize(
     ("body", "sizes"),
     [
@@ -42,18 +57,25 @@ def test_default_of_a_copy_sees_the_trigger_of_the_previous_row(either):
         (NOTE, [1, 1, 1]),
     ],
 )
-def test_only_steps_that_may_share_a_name_lose_their_batch(pg, monkeypatch, body, sizes):
+def test_only_steps_that_may_share_a_name_lose_their_batch(pg, prepared_sizes, body, sizes):
     pg(TABLE)
     add_trigger(pg, "note", "BEFORE INSERT ON t", body)
-    prepared_sizes = []
-    prepare = RowOperation.prepare
-
-    def record_size(operation, change, rows):
-        prepared_sizes.append(len(rows))
-        return prepare(operation, change, rows)
-
-    monkeypatch.setattr(RowOperation, "prepare", record_size)
     pg("INSERT INTO t (id) VALUES (1), (2), (3) RETURNING current_setting('app.n')")
+    assert prepared_sizes == sizes
+
+
+@pytest.mark.parametrize(("sequence", "sizes"), [("other", [3]), ("t_number_seq", [1, 1, 1])])
+@pytest.mark.parametrize(
+    "read",
+    [
+        "(SELECT last_value FROM {})",
+        "pg_sequence_last_value('{}')",
+        "(SELECT last_value FROM pg_sequences WHERE sequencename = '{}')",
+    ],
+)
+def test_read_of_another_sequence_keeps_the_batch(pg, prepared_sizes, read, sequence, sizes):
+    pg(TABLE)
+    pg(f"INSERT INTO t (id) VALUES (1), (2), (3) RETURNING {read.format(sequence)}")
     assert prepared_sizes == sizes
 
 

@@ -23,6 +23,7 @@ from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
 from argosy.txn.access.authority import NodeAuthority
 from argosy.txn.access.follower import RulesFollower
 from argosy.txn.access.grants_follower import GrantsFollower
+from argosy.txn.access.timestamps import IssuedTimestamps
 from argosy.txn.activity.relay import GatewayRelay
 from argosy.txn.client.locks.requests import unlock
 from argosy.txn.contention.endpoint import LockEndpoint
@@ -54,6 +55,7 @@ class NodeServices:
             router, parts.resolver, store.settings.memory_scale, store.hooks.versions, self._ender
         )
         self._rules = RulesFollower(router)
+        self._issued = IssuedTimestamps(router, lambda: parts.outage.read_ts)
         self._led_catalog: ClusterCatalog | None = None
         self._placement_follower: RuleFollower | None = None
         self._locks = LockEndpoint(lambda: store, router.range_cache.nodes)
@@ -133,6 +135,5 @@ class NodeServices:
         """Start following the access rules."""
         store = self._store
         store.start_task(self._rules.run())
-        return NodeAuthority(
-            self._rules, GrantsFollower(self._router, self._rules, store.start_task), store.access.audit
-        )
+        grants = GrantsFollower(self._router, self._rules, store.start_task)
+        return NodeAuthority(self._rules, grants, self._issued, store.access.audit)

@@ -14,6 +14,8 @@ from argosy.node.protocol.versions import PRIVILEGES_VERSION
 
 # The result of a check that newer grants could change.
 UNDECIDED: Final = Busy("this node is reading the newest grants")
+# The result of a check that a fresh timestamp could change.
+UNCONFIRMED: Final = Busy("this node is confirming the timestamp of the request")
 
 
 class Sender(NamedTuple):
@@ -58,8 +60,15 @@ class Authority(Protocol):
         """Wait briefly for all grants that were committed before this call, and return whether they have arrived."""
         ...
 
-    def caller(self, sender: Sender, is_refreshed: bool = False) -> Caller | None:
-        """Return the checks for a sender, or None if there are none. Unless `is_refreshed`, they may be UNDECIDED."""
+    def refresh_timestamp(self) -> Coro[bool]:
+        """Wait briefly for a fresh timestamp, and return whether it has arrived."""
+        ...
+
+    def caller(self, sender: Sender, is_refreshed: bool = False, has_timestamp: bool = False) -> Caller | None:
+        """Return the checks for a sender, or None if there are none.
+
+        Unless `is_refreshed`, they may be UNDECIDED. Unless `has_timestamp`, they may be UNCONFIRMED.
+        """
         ...
 
     def audit_schema_change(self, user: str, message: Message, caller: Caller | None) -> Caller | None:

@@ -17,7 +17,7 @@ from argosy.node.base.codec import Message
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import Malformed
 from argosy.node.base.permissions import DIRECTORY_OWNER, NODE_CERTIFICATE
-from argosy.node.protocol.access import UNDECIDED, ActAs, ActInSql, Authority, Sender
+from argosy.node.protocol.access import UNCONFIRMED, UNDECIDED, ActAs, ActInSql, Authority, Sender
 from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.messages import Busy, NotLeader, Refused
 from argosy.node.protocol.state_machine import Caller, Request
@@ -39,13 +39,17 @@ class AccessControl:
         self._store = store
         self._create_authority = create_authority
         self._authority: Authority | None = None
+        # The requests that wait for their turn while an earlier timestamp is confirmed, by connection and sender.
+        self._held: dict[tuple[int, Sender], list[Request]] = {}
         self.user_by_connection: dict[int, Sender] = {}
         self.peer_by_connection: dict[int, str] = {}  # the `Connected.peer` of each client
         self.on_client_requests: Callable[[list[Request]], None] | None = None  # set while there are conflicts
         self.audit = AuditLog(store.start_task)
 
-    def authorize(self, sender: Sender, requests: list[Request], is_refreshed: bool = False) -> list[Request]:
-        """Return the requests that may be dispatched now. The others are answered, or wait for the current roles."""
+    def authorize(
+        self, sender: Sender, requests: list[Request], is_refreshed: bool = False, has_timestamp: bool = False
+    ) -> list[Request]:
+        """Return the requests that may be dispatched now. The others are answered, or wait for what the node lacks."""
         needs_no_role = sender.user in (NODE_CERTIFICATE, DIRECTORY_OWNER)
         authority = None if needs_no_role else self._authority or self.load_authority()
         caller = None
@@ -54,13 +58,17 @@ class AccessControl:
                 self._store.start_task(self._authorize_later(authority, sender, requests, needs_grants=False))
                 return []
             try:
-                caller = authority.caller(sender, is_refreshed)
+                caller = authority.caller(sender, is_refreshed, has_timestamp)
             except Exception as error:
                 for request in requests:
                     self._store.reply(request, self._store.failure_reply(request, error))
                 return []
         permitted = []
         for position, request in enumerate(requests):
+            held = self._held.get((request.conn_id, sender)) if self._held else None
+            if held is not None and request.message.kind == "service":  # The polls of watches must stay in order.
+                held.append(request)
+                continue
             try:
                 refusal = self._check(request, sender, authority, caller)
             except Exception as error:
@@ -69,6 +77,12 @@ class AccessControl:
                 permitted.append(request)
             elif refusal is UNDECIDED and authority is not None:  # The later requests must not overtake this one.
                 self._store.start_task(self._authorize_later(authority, sender, requests[position:], needs_grants=True))
+                break
+            elif refusal is UNCONFIRMED and held is not None:
+                held.append(request)
+            elif refusal is UNCONFIRMED and authority is not None:
+                self._held[request.conn_id, sender] = []
+                self._store.start_task(self._confirm_later(authority, sender, requests[position:], is_refreshed))
                 break
             else:
                 self._store.reply(request, refusal)
@@ -108,6 +122,21 @@ class AccessControl:
         self.audit.refused(sender.user, f"this node cannot get the current {missing}")
         for request in requests:
             store.reply(request, NotLeader(request.group_id, 0))
+
+    def _confirm_later(
+        self, authority: Authority, sender: Sender, requests: list[Request], is_refreshed: bool
+    ) -> Coro[None]:
+        """Wait for a timestamp that is newer than the requests. Without one, the client must send them again."""
+        store = self._store
+        has_timestamp = yield from authority.refresh_timestamp()
+        held = self._held.pop((requests[0].conn_id, sender))
+        if has_timestamp:
+            store.handle_requests(self.authorize(sender, requests, is_refreshed, has_timestamp=True))
+        else:
+            for request in requests:
+                store.reply(request, NotLeader(request.group_id, 0))
+        if held:
+            store.handle_requests(self.authorize(sender, held))
 
     def _check(
         self, request: Request, sender: Sender, authority: Authority | None, caller: Caller | None

@@ -1,7 +1,8 @@
 """The fuzzer of requests. It sends random ones to real nodes that follow the checklist for production.
 
 The sender is an application, or an admin for the requests that only inspect. An admin may stop a node on purpose, and
-nodes trust each other, so their other requests are left out. Any reply is right, but the monitor must find no problem.
+nodes trust each other, so their other requests are left out. Any reply is right, but the monitor must find no problem,
+and a snapshot must still see a new write.
 """
 
 from collections import Counter
@@ -99,9 +100,17 @@ def _case(seed: int, now: int) -> tuple[str, codec.Dispatchable]:
             return (ADMIN if cls.permission == "inspect" else APPLICATION), request
 
 
+def _write_clock(db: argosy.Database) -> int:
+    """Return the timestamp of a write, which no earlier request may have pushed into the future."""
+    written_ts = db.put("clock", "")
+    with db.snapshot() as snapshot:
+        assert snapshot.get_versioned("clock")[1] == written_ts, "a snapshot misses an acknowledged write"
+    return written_ts
+
+
 def _send_batch(cluster: ProductionCluster, databases: dict[str, argosy.Database], seeds: Sequence[int]) -> list:
     """Send each case to the placement driver and to the only range, on every node. Returns the replies."""
-    now = databases[APPLICATION].put("clock", "")
+    now = _write_clock(databases[APPLICATION])
     descriptor = cluster.ranges()[0].descriptor
     groups = ((PD_GROUP_ID, 0), (descriptor.group_id, descriptor.range_version))
 

@@ -7,7 +7,7 @@ from typing import Any, Final
 from argosy.node.base.codec import Message
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.permissions import KeyAccess
-from argosy.node.protocol.access import UNDECIDED, Sender
+from argosy.node.protocol.access import UNCONFIRMED, UNDECIDED, Sender
 from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.messages import Busy, NotLeader
 from argosy.node.protocol.state_machine import Caller
@@ -22,6 +22,7 @@ from argosy.txn.access.privileges import MONITOR, roles_of
 from argosy.txn.access.rights import Rights
 from argosy.txn.access.schema_audit import SchemaChangeCaller, catalog_changes
 from argosy.txn.access.sql_spans import SqlSpans
+from argosy.txn.access.timestamps import IssuedTimestamps, highest_timestamp
 from argosy.txn.activity.messages import ListSessions, ListStatements, MemberList
 from argosy.txn.contention.lock_messages import ListLocks, LockKeys
 from argosy.txn.contention.modes import PREFIX_EXCLUSIVE, PREFIX_SHARE_UPDATE_EXCLUSIVE
@@ -46,11 +47,14 @@ _FILTERED_REPLIES: Final = frozenset(
 class NodeAuthority:
     """The `Authority` of a node (node/protocol/access.py). Its owner runs `follower`."""
 
-    def __init__(self, follower: RulesFollower, grants: GrantsFollower, audit: AuditLog) -> None:
+    def __init__(
+        self, follower: RulesFollower, grants: GrantsFollower, issued: IssuedTimestamps, audit: AuditLog
+    ) -> None:
         self.follower = follower
         self.audit = audit
         self._rules = follower.rules
         self.grants = grants
+        self.issued = issued
         self._spans = SqlSpans()
         self._rights: dict[Sender, Rights] = {}  # those of recent senders, under `_rules` and `_spans`
 
@@ -66,10 +70,15 @@ class NodeAuthority:
         """Wait briefly for all grants that were committed before this call, and return whether they have arrived."""
         return self.grants.refresh(WAIT_SECONDS)
 
-    def caller(self, sender: Sender, is_refreshed: bool = False) -> "UserCaller | None":
+    def refresh_timestamp(self) -> Coro[bool]:
+        """Wait briefly for a fresh timestamp, and return whether it has arrived."""
+        return self.issued.refresh(WAIT_SECONDS)
+
+    def caller(self, sender: Sender, is_refreshed: bool = False, has_timestamp: bool = False) -> "UserCaller | None":
         """Return the checks for a sender's requests, or None if access control is off and its key is not revoked."""
         rules = self.follower.rules
-        return UserCaller(self, sender, is_refreshed) if rules.enabled or sender.key_id in rules.revoked_keys else None
+        is_checked = rules.enabled or sender.key_id in rules.revoked_keys
+        return UserCaller(self, sender, is_refreshed, has_timestamp) if is_checked else None
 
     def rights(self, sender: Sender) -> Rights | None:
         """Return a sender's present rights, or None if it may not connect."""
@@ -119,14 +128,24 @@ class NodeAuthority:
 class UserCaller:
     """The `Caller` for a user. It always applies the newest rules, because a watch's request waits for seconds."""
 
-    def __init__(self, authority: NodeAuthority, sender: Sender, is_refreshed: bool) -> None:
+    def __init__(self, authority: NodeAuthority, sender: Sender, is_refreshed: bool, has_timestamp: bool) -> None:
         self._authority = authority
         self._sender = sender
         self.user = sender.user
         self._is_refreshed = is_refreshed
+        self._has_timestamp = has_timestamp
 
     def check(self, message: Any) -> Denied | Busy | None:
-        """Return the refusal of a request, UNDECIDED, or None if the user may send it."""
+        """Return the refusal of a request, UNDECIDED, UNCONFIRMED, or None if the user may send it."""
+        refusal = self._check_rights(message)
+        if refusal is not None or not self._sender.key_id:  # A gateway checks the timestamps of its users itself.
+            return refusal
+        timestamp = highest_timestamp(message)
+        if self._authority.issued.covers(timestamp):
+            return None
+        return self._deny(f"use the future timestamp {timestamp}") if self._has_timestamp else UNCONFIRMED
+
+    def _check_rights(self, message: Any) -> Denied | Busy | None:
         rights, permission = self._authority.rights(self._sender), message.permission
         if rights is None:
             return self._deny_unknown()

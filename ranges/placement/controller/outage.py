@@ -29,7 +29,7 @@ ADDRESS_SOURCES = 3  # the nodes that are asked after each unanswered heartbeat
 class OutageService:
     """The handler of the queries for routes, a read timestamp and the status. `store` returns the node's store.
 
-    `_read_ts` is 0, or covers every write that was acknowledged before `_covers_until` on this node's clock. It also
+    `read_ts` is 0, or covers every write that was acknowledged before `_covers_until` on this node's clock. It also
     pays for the gets that the `owing_leaders` have served until then (rule R8).
     """
 
@@ -38,7 +38,7 @@ class OutageService:
         self._router = router
         self._max_staleness = max_staleness
         self._last_asked = 0
-        self._read_ts = 0
+        self.read_ts = 0
         self._covers_until = 0.0
         self.owing_leaders: dict[int, RangeLeaderState] = {}
 
@@ -51,7 +51,7 @@ class OutageService:
         sent_at = self._router.now()
         reply = yield from self._router.call_pd(heartbeat, timeout)
         if type(reply) is NodeHeartbeatResponse:
-            self._read_ts = reply.read_ts
+            self.read_ts = reply.read_ts
             self._covers_until = sent_at
             if reply.read_ts:  # An earlier release sends none.
                 pay_owing_leaders(self.owing_leaders, reply.read_ts, sent_at)
@@ -86,9 +86,9 @@ class OutageService:
 
     def _timestamp(self, _: Request) -> Coro[KnownTimestamp | Refused]:
         yield from ()
-        if not self._read_ts:
+        if not self.read_ts:
             return Refused("this node has not reached the placement driver since its start")
-        return KnownTimestamp(self._read_ts, self._age(), self._max_staleness)
+        return KnownTimestamp(self.read_ts, self._age(), self._max_staleness)
 
     def _report(self, _: Request) -> Coro[NodeReport]:
         yield from ()
@@ -98,7 +98,7 @@ class OutageService:
             node=store.identity.node,
             addresses=self._router.range_cache.addresses(),
             pd_members=self._router.range_cache.pd_nodes,
-            pd_silent_seconds=self._age() if self._read_ts else None,
+            pd_silent_seconds=self._age() if self.read_ts else None,
             ranges=tuple(leaders),
             served_ranges=tuple(group_id for group_id, node in leaders.items() if node == store.identity.node),
             write_stall_reason=store.write_stall_reason(),

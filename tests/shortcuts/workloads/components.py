@@ -95,7 +95,7 @@ def rights(lab):
 
 def access_checks(lab):
     rules = AccessRules(users=(User("app", 1, (Grant("write", "prefix", b"app/"),)),))
-    authority = NodeAuthority(SimpleNamespace(rules=rules), SimpleNamespace(databases={}), audit=None)
+    authority = NodeAuthority(SimpleNamespace(rules=rules), SimpleNamespace(databases={}), issued=None, audit=None)
     return lambda: [authority.rights(Sender("app")).writable.has_key(USER_SPACE + b"app/1") for _ in range(50)]
 
 

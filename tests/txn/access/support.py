@@ -1,6 +1,10 @@
 """Helpers that set up users on a simulated cluster, and run the public API as one of them."""
 
+from functools import partial
+
 from argosy.api.sync import Database
+from argosy.node.protocol.access import Sender
+from argosy.node.raftstore import access
 from argosy.ranges.placement.protocol.access import AccessRules, Grant, User
 from argosy.txn.access.acting import act_as
 from argosy.txn.access.editing import change_rules
@@ -37,6 +41,11 @@ class _UserRunner:
 
     def __getattr__(self, name):
         return getattr(self._runner, name)
+
+
+def as_certificates(monkeypatch):
+    """Let the nodes take each request of `act_as` for that of a client certificate, which the simulator lacks."""
+    monkeypatch.setattr(access, "Sender", partial(Sender, key_id="simulated"))
 
 
 def database_of(cluster, user):

@@ -23,7 +23,7 @@ from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
 from argosy.txn.access.authority import NodeAuthority
 from argosy.txn.access.follower import RulesFollower
 from argosy.txn.access.grants_follower import GrantsFollower
-from argosy.txn.access.timestamps import IssuedTimestamps
+from argosy.txn.access.timestamps import GetIssuedTimestamp, IssuedTimestamps
 from argosy.txn.activity.relay import GatewayRelay
 from argosy.txn.client.locks.requests import unlock
 from argosy.txn.contention.endpoint import LockEndpoint
@@ -83,6 +83,7 @@ class NodeServices:
             **self._locks.services(),
             **HoldService(router, parts.retention, parts.wall_clock).services(),
             **parts.outage.services(),
+            GetIssuedTimestamp: self._issued.serve,
             **MonitoringEndpoint(lambda: store, sources).services(),
             **GatewayRelay(lambda: store, router.range_cache).services(),
             EndTxn: self._ender.serve,

@@ -300,5 +300,5 @@ def _local_timestamps(store: Store, router: Router, count: int) -> int | None:
     router.min_start_ts = catalog.gc_bounds.min_start_ts  # A relay passes it on with these timestamps (rule GC4).
     timestamp = catalog.allocate_timestamps(count, store.now)
     if timestamp is not None:
-        router.observe_timestamp(timestamp)
+        router.observe_batch(timestamp, count)
     return timestamp

@@ -506,6 +506,10 @@ class Tag:
     TIMING: Final = 1_110
     TIMED_REQUEST: Final = 1_111
 
+    # txn/access/timestamps.py
+    GET_ISSUED_TIMESTAMP: Final = 1_120
+    ISSUED_TIMESTAMP: Final = 1_121
+
     # txn/requests/pin.py
     PIN_KEY: Final = 588
     PIN: Final = 589

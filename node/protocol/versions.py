@@ -45,6 +45,7 @@ LOST_RANGES_VERSION: Final = 16  # the one in which a lost range can be given up
 SYNC_TIMES_VERSION: Final = 16  # the one whose heartbeats report a sync time both with and without its bytes
 PROBES_VERSION: Final = 16  # the one whose ranges answer probes
 TRACES_VERSION: Final = 16  # the one whose nodes report the time of a traced request
+ISSUED_TIMESTAMPS_VERSION: Final = 16  # the one whose nodes confirm timestamps for each other
 SEQUENCE_DATA_VERSION: Final = 16  # the one that has `pg_get_sequence_data`
 NESTED_SUMS_VERSION: Final = 16  # the one whose SQL does not add signs to the depth of parentheses
 COMPRESSION_VERSION: Final = 16  # the one whose nodes compress large rows and snapshots

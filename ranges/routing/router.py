@@ -23,6 +23,7 @@ from argosy.node.protocol.versions import Unsupported
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import MIN_KEY
 from argosy.ranges.base.messages import EpochNotMatch, RangeNotReady
+from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.placement.protocol.config import RELAY_BYPASS_SECONDS, RELAY_TIMEOUT_SECONDS, RELAYED_TIMESTAMPS_MAX
 from argosy.ranges.placement.protocol.messages import (
     GetRoutes,
@@ -129,6 +130,7 @@ class Router:
         "background",
         "cluster",
         "is_reachable",
+        "last_fetched_ts",
         "latest_ts",
         "local_node",
         "min_start_ts",
@@ -152,6 +154,7 @@ class Router:
         self.raises_internal_errors = True
         self.background: Background | None = None
         self.latest_ts = 0
+        self.last_fetched_ts = 0  # the highest one in any batch from the oracle; `latest_ts` sees only the first
         self._latest_ts_at = -inf  # when `latest_ts` last rose
         self._unresponsive_until: dict[int, float] = {}  # node -> time until which it is tried last
         self.nearest_node: Callable[[Sequence[int]], int] = _no_nearest
@@ -167,6 +170,11 @@ class Router:
         if timestamp > self.latest_ts:
             self.latest_ts = timestamp
             self._latest_ts_at = self.now()
+
+    def observe_batch(self, first_ts: int, count: int) -> None:
+        """Record `count` timestamps from the oracle."""
+        self.observe_timestamp(first_ts)
+        self.last_fetched_ts = max(self.last_fetched_ts, first_ts + (count - 1) * TIMESTAMP_STEP)
 
     @property
     def is_timestamp_stale(self) -> bool:
@@ -517,7 +525,7 @@ class Router:
         if reply.min_start_ts > self.min_start_ts:
             self.min_start_ts = reply.min_start_ts
         first: int = reply.first
-        self.observe_timestamp(first)
+        self.observe_batch(first, count)
         return first
 
     def _should_use_relay(self, count: int, timeout: float) -> bool:

@@ -5,10 +5,14 @@ users in the future too, where no snapshot sees them. A node therefore checks th
 """
 
 from collections.abc import Callable
-from typing import Final
+from typing import ClassVar, Final
 
 from argosy.node.base.codec import Message
-from argosy.node.base.coroutine import Coro
+from argosy.node.base.coroutine import Coro, Gather
+from argosy.node.protocol.requests import ServiceRequest
+from argosy.node.protocol.state_machine import Request
+from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.versions import ISSUED_TIMESTAMPS_VERSION
 from argosy.ranges.base.timestamp import LOGICAL_MAX
 from argosy.ranges.placement.protocol.outage import GetKnownTimestamp, KnownTimestamp
 from argosy.ranges.routing.router import Router
@@ -17,6 +21,19 @@ from argosy.txn.watch.messages import PollWatches
 # These fields can enter a timestamp cache or a version. The other timestamps of a request are only compared.
 TIMESTAMP_FIELDS: Final = frozenset(("read_ts", "start_ts", "min_commit_ts", "commit_ts"))
 WRAPPED_FIELDS: Final = frozenset(("query", "commit", "dependencies"))
+
+
+class GetIssuedTimestamp(ServiceRequest, Message, frozen=True, tag=Tag.GET_ISSUED_TIMESTAMP):
+    """A node's query for what another one has seen of the oracle. The reply is `IssuedTimestamp`."""
+
+    since: ClassVar[int] = ISSUED_TIMESTAMPS_VERSION
+
+
+class IssuedTimestamp(Message, frozen=True, tag=Tag.ISSUED_TIMESTAMP):
+    """A timestamp below all that the oracle will issue."""
+
+    timestamp: int
+    since: ClassVar[int] = ISSUED_TIMESTAMPS_VERSION
 
 
 def highest_timestamp(request: object) -> int:
@@ -44,21 +61,32 @@ class IssuedTimestamps:
 
     def covers(self, timestamp: int) -> bool:
         """Return whether every timestamp that the oracle issues from now on is known to be higher."""
-        return timestamp <= max(self._router.latest_ts, self._heartbeat_ts(), self._peer_ts) | LOGICAL_MAX
+        return timestamp <= self._newest() | LOGICAL_MAX
 
     def refresh(self, timeout: float) -> Coro[bool]:
         """Cover all timestamps that were issued before this call, and return whether the oracle has answered.
 
-        If it has not, cover those of the other nodes' heartbeats, which stale reads use during an outage (rule PD2).
+        If it has not, cover those that the other nodes have seen, so that reads and watches continue in an outage.
         """
         fresh_ts = yield from self._router.get_timestamps(1, timeout)
         if fresh_ts is None:
-            yield from self._router.ask_nodes(GetKnownTimestamp(), self._adopt, timeout)
+            queries = GetIssuedTimestamp(), GetKnownTimestamp()  # Only the second works below cluster version 16.
+            yield Gather(tuple(self._router.ask_nodes(query, self._adopt, timeout) for query in queries))
             return False
         assert self.covers(fresh_ts), "the router must observe the timestamps that it fetches"
         return True
 
+    def serve(self, _: Request) -> Coro[IssuedTimestamp]:
+        """Answer `GetIssuedTimestamp`."""
+        yield from ()
+        return IssuedTimestamp(self._newest())
+
+    def _newest(self) -> int:
+        return max(self._router.latest_ts, self._router.last_fetched_ts, self._heartbeat_ts(), self._peer_ts)
+
     def _adopt(self, reply: object) -> bool:
-        if isinstance(reply, KnownTimestamp):
+        if isinstance(reply, IssuedTimestamp):
+            self._peer_ts = max(self._peer_ts, reply.timestamp)
+        elif isinstance(reply, KnownTimestamp):
             self._peer_ts = max(self._peer_ts, reply.read_ts)
         return False  # Any other node may know a newer one.

@@ -97,6 +97,7 @@ CLIENT_REQUESTS = {
     *("ExportVersions", "GetTimeline", "SetRestoreMarker"),
 }
 NODE_REQUESTS = {
+    "GetIssuedTimestamp",
     "SetRuleSpans",
     *("CheckpointLeases", "ResumeLeases", "StoreDeadlines", "TakeOverLocks"),
     *(

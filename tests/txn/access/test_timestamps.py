@@ -7,12 +7,13 @@ from msgspec import inspect
 
 from argosy.node.base.coroutine import Gather, Send
 from argosy.node.base.errors import RequestRejected
+from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.placement.protocol.outage import GetKnownTimestamp
 from argosy.txn.access import editing
 from argosy.txn.access.acting import act_as
-from argosy.txn.access.timestamps import TIMESTAMP_FIELDS, WRAPPED_FIELDS
+from argosy.txn.access.timestamps import TIMESTAMP_FIELDS, WRAPPED_FIELDS, IssuedTimestamps
 from argosy.txn.protocol.commit_request import CommitRequest
 from argosy.txn.requests.follower_read import FollowerQuery
 from argosy.txn.requests.read import ReadRequest, Refresh, ScanRequest
@@ -84,10 +85,24 @@ def test_issued_timestamps_pass_on_every_node(cluster, monkeypatch):
             assert [change.value for change in next(watch).changes] == [b"x" * count] * len(keys)
 
 
-@pytest.mark.parametrize("seed", range(2))
-def test_stale_snapshot_survives_an_outage_with_the_timestamp_of_any_node(monkeypatch, seed):
+def refuse_as_below_version_16(*_):
+    yield from ()
+    return Refused("the cluster version is too low")
+
+
+def known_to_heartbeat(outage, node):
+    def ask():
+        return (yield Send(node.node, 0, 0, GetKnownTimestamp(), 1.0)).read_ts
+
+    return outage.execute(ask())
+
+
+@pytest.mark.parametrize("source", ["heartbeat", "batch"])
+def test_timestamp_of_any_running_node_is_usable_in_an_outage(monkeypatch, source):
     as_certificates(monkeypatch)
-    outage = OutageCluster(seed)
+    if source == "heartbeat":
+        monkeypatch.setattr(IssuedTimestamps, "serve", refuse_as_below_version_16)
+    outage = OutageCluster(0)
     for node in outage.cluster.nodes:
         node.store.access.load_authority()
     for edit in (partial(editing.set_max_age, 600), lambda _: RULES):
@@ -95,17 +110,25 @@ def test_stale_snapshot_survives_an_outage_with_the_timestamp_of_any_node(monkey
     for _ in range(100):  # The heartbeats of the nodes get different timestamps.
         outage.execute(outage.database.router.get_timestamps())
         outage.world.run(0.02)
+    fetched = []
+    if source == "batch":
+        bystander = next(node for node in outage.others if node not in outage.voters(1))
+        router = bystander.store.access.load_authority().issued._router
+        bystander.store.start_task(router.get_timestamps(5), lambda first_ts, _: fetched.append(first_ts))
+        assert outage.world.run(1, lambda: bool(fetched))
     outage.stop_driver()
     outage.world.run(5)
 
-    def read_at_node(node, database):
-        known = yield Send(node.node, 0, 0, GetKnownTimestamp(), 1.0)
-        request = ReadRequest((USER_SPACE + KEYS[0],), known.read_ts)
-        result = yield from act_as("reader", database.router.call(request.keys[0], request, 10.0))
-        return result.reply.values
+    def read_at(read_ts, database):
+        request = ReadRequest((USER_SPACE + KEYS[0],), read_ts)
+        return (yield from act_as("reader", database.router.call(request.keys[0], request, 10.0))).reply
 
-    for node in outage.others:
-        assert outage.attempt(partial(read_at_node, node), node) == (b"old",)
+    newest_ts = max(known_to_heartbeat(outage, node) for node in outage.others)
+    if fetched:
+        assert fetched[0] > newest_ts, "a heartbeat has overtaken the batch"
+        newest_ts = fetched[0] + 4 * TIMESTAMP_STEP
+    assert outage.attempt(partial(read_at, newest_ts)).values == (b"old",)
+    assert outage.attempt(partial(read_at, newest_ts + TIMESTAMP_STEP)) is None
 
 
 def test_poll_does_not_overtake_one_that_waits_for_its_timestamp(cluster, monkeypatch):

@@ -1,6 +1,6 @@
 """The timestamps that a request names, and a node's knowledge of those that the oracle has issued.
 
-A range's leader believes the timestamps of a request. After a read in the future, it would commit the writes of other
+A range's leader trusts the timestamps of a request. After a read in the future, it would commit the writes of other
 users in the future too, where no snapshot sees them. A node therefore checks the timestamps of client certificates.
 """
 
@@ -24,13 +24,13 @@ WRAPPED_FIELDS: Final = frozenset(("query", "commit", "dependencies"))
 
 
 class GetIssuedTimestamp(ServiceRequest, Message, frozen=True, tag=Tag.GET_ISSUED_TIMESTAMP):
-    """A node's query for what another one has seen of the oracle. The reply is `IssuedTimestamp`."""
+    """A node's query for the newest timestamp that another node has seen. The reply is `IssuedTimestamp`."""
 
     since: ClassVar[int] = ISSUED_TIMESTAMPS_VERSION
 
 
 class IssuedTimestamp(Message, frozen=True, tag=Tag.ISSUED_TIMESTAMP):
-    """A timestamp below all that the oracle will issue."""
+    """A timestamp that is lower than every one that the oracle issues later."""
 
     timestamp: int
     since: ClassVar[int] = ISSUED_TIMESTAMPS_VERSION
@@ -52,7 +52,10 @@ def highest_timestamp(request: object) -> int:
 
 
 class IssuedTimestamps:
-    """What a node has seen of the oracle. `heartbeat_ts` returns the read timestamp of its last heartbeat."""
+    """A tracker of the newest timestamp that the oracle is known to have issued.
+
+    `heartbeat_ts` returns the read timestamp of the node's last heartbeat.
+    """
 
     def __init__(self, router: Router, heartbeat_ts: Callable[[], int]) -> None:
         self._router = router

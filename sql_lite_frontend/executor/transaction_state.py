@@ -52,6 +52,7 @@ class PendingWork:
     dropped_storage: tuple[bytes, ...] = ()  # the prefixes of tables and indexes
     backfill: Any = None
     checked_tables: tuple[Table, ...] = ()  # A check before the commit would conflict with a change of their schema.
+    advances_checks: bool = False  # A write has compared an index, and a check is to record the result.
     role_edits: tuple[Callable[[AccessRules], AccessRules], ...] = ()  # The placement driver stores them afterwards.
     audited: tuple[str, ...] = ()  # the statements for the audit log
     new_storage: frozenset[int] = frozenset()

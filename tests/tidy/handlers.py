@@ -23,7 +23,7 @@ EXEMPT = {
         executor/statistics/cache:_try_refresh executor/statistics/cache:_try_confirm
         executor/statistics/cache:_try_store session/loading:reclaim session/planning:_build_plan
         session/routines/dependencies:_broken executor/validity/schedule:needs_check executor/validity/schedule:advance
-        executor/validity/schedule:finish executor/validity/schedule:_step
+        executor/validity/schedule:finish executor/validity/schedule:_step executor/validity/schedule:compare_page
     """,
     "It raises the error later, or undoes the whole statement.": """
         executor/query/interleaving:_until_read

@@ -12,8 +12,8 @@ from argosy.node.protocol.versions import EXACT_RECORDS_VERSION
 from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.session_state import SessionState
 from argosy.sql.executor.statistics.cache import PATIENCE_SECONDS, RETRY_SECONDS
-from argosy.sql.executor.validity.comparison import IndexVerification, RowComparison
-from argosy.sql.executor.validity.steps import Step, forget_differing_rows, next_step, unchecked_indexes
+from argosy.sql.executor.validity.comparison import IndexVerification, Progress, RowComparison
+from argosy.sql.executor.validity.steps import Step, claimed_step, forget_differing_rows, next_step, unchecked_indexes
 from argosy.sql.storage.descriptors import Table
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
@@ -82,6 +82,20 @@ class CheckSchedule:
             self._due_at = self._now() + pause
             self._steps = LATER_STEPS if self.pending else FIRST_STEPS
         return any(each.changes_catalog for each in steps)
+
+    def advance_now(self, session: SessionState) -> Coro[None]:
+        """Run a round of steps without waiting for the end of the pause, unless another session is running one."""
+        if self._due_at < inf:
+            self._due_at = -inf
+            yield from self.advance(session)
+
+    def compare_page(self, table: Table, prefix: bytes) -> Coro[Progress | None]:
+        """Advance the check of the index at `prefix` for a write. Returns None if the write must compare it alone."""
+        database = copy(self._database)
+        database.timeout = min(database.timeout, PATIENCE_SECONDS)
+        with suppress(*OPERATION_ERRORS):
+            return (yield from database.run(partial(claimed_step, table.name, prefix)))
+        return None
 
     def finish(self, table: Table, warn: Warn) -> Coro[None]:
         """Check a table to the end, including the indexes that a process with other data has recorded."""

@@ -36,11 +36,28 @@ def next_step(name: str, takes_over: bool, transaction: KvTransaction) -> Coro[S
     if table is None or (yield from transaction.get(VERSION_KEY)) is None:
         return Step(is_last=True)
     indexes = unchecked_indexes(table, takes_over)
-    claimed = [with_record(each, host_data(table, each), Validity.UNCHECKED) for each in indexes]
+    claimed = [_claimed(table, each) for each in indexes]
     if claimed != indexes:
         _record(table, [each for each in claimed if each not in indexes], transaction)
         return Step(changes_catalog=True)
     return (yield from _index_step(table, indexes[0], transaction) if indexes else _row_step(table, transaction))
+
+
+def claimed_step(name: str, prefix: bytes, transaction: KvTransaction) -> Coro[Progress | None]:
+    """Compare one page of the index at `prefix`, and leave the catalog as it is. `next_step` records the result.
+
+    Returns None unless the index has been claimed with this process's data, because only then does a page stay right.
+    """
+    if (table := (yield from Schema().table(transaction, name))) is None:
+        return None
+    for index in table.indexes:
+        if table.index_prefix(index) == prefix and index == _claimed(table, index):
+            return (yield from _advance(table, index.id, index.host_data, EntryComparison(table, index), transaction))
+    return None
+
+
+def _claimed(table: Table, index: Index) -> Index:
+    return with_record(index, host_data(table, index), Validity.UNCHECKED)
 
 
 def _record(table: Table, indexes: list[Index], transaction: KvTransaction) -> None:

@@ -2,7 +2,7 @@
 
 Other Unicode or time zone data may have computed the entries (sql_lite_frontend/planner/stored/host_data.py). The
 comparison reads committed data outside the read set. Each page stands alone, so the next write resumes after a
-cancelled one.
+cancelled one. If a check has claimed the index, the pages are those of the check, whose progress outlasts the engine.
 """
 
 from argosy.node.base.coroutine import Coro
@@ -50,6 +50,9 @@ def require_matching_entries(table: Table, index: Index, state: TransactionState
         verification = IndexVerification(prefix, index.host_data, progress)
         state.checks.verifications[table.id, index.id] = verification
     if verification.progress.next_key is not None:
+        state.schedule(advances_checks=True)
+        yield from _finish_check(table, verification, state)
+    if verification.progress.next_key is not None:
         yield from transaction.ensure_start_ts()
         snapshot = transaction.database.read_at(transaction.start_ts, part_of=transaction)
         # The transaction may have changed the table. An index that it has built itself needs no comparison.
@@ -59,6 +62,16 @@ def require_matching_entries(table: Table, index: Index, state: TransactionState
                     yield from _finish(EntryComparison(committed, each), snapshot, verification, state)
     if verification.progress.differing:
         raise needs_reindex(index, "its entries differ from those that this process computes")
+
+
+def _finish_check(table: Table, verification: IndexVerification, state: TransactionState) -> Coro[None]:
+    """Take the stored progress of an index's check to its end, or as far as it can be advanced."""
+    while verification.progress.next_key is not None:
+        if (progress := (yield from state.checks.compare_page(table, verification.prefix))) is None:
+            return
+        if verification.progress.next_key is not None:  # Otherwise another session has finished.
+            verification.progress = progress
+        yield from state.workspace.pace(LOOKUP_KEYS, state.transaction)
 
 
 def _finish(

@@ -85,3 +85,5 @@ def after_commit(state: TransactionState, engine: EngineResources, cancellation:
         )
     for table in pending.checked_tables:
         yield from engine.checks.finish(table, session.warn)
+    if pending.advances_checks:
+        yield from engine.checks.advance_now(session)

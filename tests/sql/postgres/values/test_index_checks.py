@@ -131,6 +131,47 @@ def test_short_runs_share_a_check_and_repeat_no_page(pg, state, monkeypatch):
     assert state() == "ready"
 
 
+@pytest.fixture
+def compared_pages(pg, monkeypatch):
+    """The starts of the pages that are compared of a unique index, which has more of them than a round has steps."""
+    starts, compare = [], comparison.EntryComparison.compare_page
+    monkeypatch.setattr(comparison.EntryComparison, "compare_page", lambda *at: starts.append(at[2]) or compare(*at))
+    monkeypatch.setattr(comparison, "LOOKUP_KEYS", 60)
+    monkeypatch.setattr(schedule, "FIRST_STEPS", 3)
+    with earlier_release(pg):
+        pg("CREATE UNIQUE INDEX i ON t ((n * n))")
+    return starts
+
+
+def test_write_that_compares_a_unique_index_makes_it_ready(pg, state, compared_pages):
+    pg("INSERT INTO t VALUES (201, 201)")
+    assert len(set(compared_pages)) == len(compared_pages) == 8
+    assert state() == "ready"
+
+
+def test_comparison_of_a_failed_write_counts_for_the_next_run(pg, state, compared_pages):
+    assert pg.error("INSERT INTO t VALUES (201, -1)").state == "23505"
+    restart(pg)
+    pg("INSERT INTO t VALUES (201, 201)")
+    assert len(compared_pages) == 8
+    assert state() == "ready"
+
+
+def test_runs_that_write_late_in_their_transaction_complete_the_check(pg, state, compared_pages):
+    for key in (201, 202):
+        restart(pg)
+        pg("BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT FROM pg_am")
+        pg(f"INSERT INTO t VALUES ({key}, {key}); ALTER TABLE t ADD note{key} text; COMMIT")
+    assert state() == "ready"
+
+
+@pytest.mark.parametrize("change", ["REINDEX INDEX i", "ANALYZE t", "TRUNCATE t", "DROP TABLE t"])
+def test_comparison_does_not_conflict_with_its_own_transaction(pg, compared_pages, change):
+    pg("BEGIN ISOLATION LEVEL SERIALIZABLE")
+    pg(f"INSERT INTO t VALUES (201, 201); {change}; COMMIT")
+    assert len(compared_pages) == 8
+
+
 def test_check_leaves_a_statement_most_of_its_timeout(pg, state, monkeypatch):
     pages, compare = [], comparison.EntryComparison.compare_page
     monkeypatch.setattr(comparison.EntryComparison, "compare_page", lambda *at: pages.append(at) or compare(*at))

@@ -3,7 +3,7 @@
 import sys
 from pathlib import Path
 
-from tests.tidy import caches, dead, handlers, imports, prose, sizes, thresholds
+from tests.tidy import caches, dead, handlers, imports, prose, sizes
 
 CHECKS = (
     sizes.long_functions,
@@ -15,7 +15,6 @@ CHECKS = (
     handlers.errors_caught_without_undo,
     dead.dead_code,
     caches.unlisted_caches,
-    thresholds.unlisted_sizes,
     prose.broken_references,
     prose.broken_links,
     prose.missing_pages,

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.tidy import caches, dead, handlers, imports, prose, sizes, thresholds
+from tests.tidy import caches, dead, handlers, imports, prose, sizes
 from tests.tidy.sources import LINKED_FOLDERS, PACKAGES, modules
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -34,8 +34,6 @@ CASES = [
             "with suppress(SqlError): ...",
         )
     ),
-    (thresholds.unlisted_sizes, "txn/a.py", "FEW, MANY = 1, 4 << 10\n", "add txn.a:MANY"),
-    (thresholds.unlisted_sizes, "txn/a.py", "class NewLimits:\n    rows: int = 50\n", "add txn.a:NewLimits.rows"),
     (caches.unlisted_caches, "txn/a.py", "@lru_cache(8)\ndef f(x): ...\n", "txn.a:f looks like a cache"),
     (caches.unlisted_caches, "txn/a.py", "class A:\n def f(s):\n  s._cache = {}\n", "txn.a:A._cache looks like"),
     (

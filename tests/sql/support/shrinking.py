@@ -41,7 +41,6 @@ def tiny_values(size: int) -> dict[str, int]:
     return {
         f"{module}:{name}": group["tiny"]["per_row"] * size + group["tiny"]["extra"]
         for group in GROUPS.values()
-        if "tiny" in group
         for module, names in group["constants"].items()
         for name in names.split()
     }

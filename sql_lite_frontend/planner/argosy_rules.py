@@ -11,6 +11,7 @@ from argosy.sql.parser import ast
 from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.binding import argosy_operations, clock, json_forms, session
 from argosy.sql.planner.binding.coercion import cast, coerce_operands, explicit_cast, is_sqlite_time, unify_types
+from argosy.sql.planner.binding.formulas import join_operands
 from argosy.sql.planner.binding.registry import Registry
 from argosy.sql.planner.binding.rules import DialectRules, Pair
 from argosy.sql.planner.binding.site import Site
@@ -34,9 +35,9 @@ class ArgosyRules(DialectRules):
 
     def bind_call(self, node: ast.Call, binder: Binder) -> Expression:
         bind = binder.bind_condition if node.name in ("and", "or", "not") else binder.bind
-        return argosy_operations.bind_call(
-            node.name, tuple(map(bind, node.arguments)), node.location, binder.environment
-        )
+        arguments = tuple(map(bind, node.arguments))
+        bound = argosy_operations.bind_call(node.name, arguments, node.location, binder.environment)
+        return join_operands(node, bound) if binder.has_formulas else bound
 
     def bind_cast(self, node: ast.Cast, binder: Binder) -> Expression:
         value = binder.bind(node.argument)

@@ -169,6 +169,7 @@ class Binder:
         self._hook = hook
         self._shared: dict[int, Expression] = {}  # the operands of `_bind_sharing`, by the identity of their node
         self.environment = environment
+        self.has_formulas = True  # Without them each operator rounds its result, as the entries of an older index do.
         self.around_choice: Callable[[ast.Call], AbstractContextManager[object]] = nullcontext  # for CHOICES
         self.after_call: Callable[[Expression], Expression] = lambda call: call
 

@@ -5,7 +5,7 @@ did. A condition depends only on its own row, so a valid row stays valid, and an
 on columns that it changes, and those of PostgreSQL's dialect that are NOT VALID. A NULL result is not a violation.
 """
 
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Sequence
 from dataclasses import replace
 from datetime import UTC, tzinfo
 
@@ -15,7 +15,7 @@ from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import compile_filter
-from argosy.sql.expression.nodes import Expression, Field, Operation
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import stored_dialect
 from argosy.sql.planner import plan
@@ -23,6 +23,7 @@ from argosy.sql.planner.binder import Binder, Scope, no_hook
 from argosy.sql.planner.domains import within_domains
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.expressions import parse_stored_expression
+from argosy.sql.planner.stored.kept_results import unless_unchanged
 from argosy.sql.planner.stored.moments import with_offsets
 from argosy.sql.storage.catalog import Check, Table
 from argosy.sql.storage.index_entries import format_key, tuple_getter
@@ -80,12 +81,19 @@ def refuse_all_rows(table: Table) -> plan.CheckConstraints:
     return plan.CheckConstraints(fields, ((Check("", ""), condition),))
 
 
-def compile_checks(table: Table, constraints: plan.CheckConstraints | None) -> Callable[[Rows], None]:
-    """Return a function that raises 23514 if any of the complete rows passed to it violates a constraint."""
+def compile_checks(
+    table: Table, constraints: plan.CheckConstraints | None, old_fields: Sequence[Field] = ()
+) -> Callable[[Rows], None]:
+    """Return a function that raises 23514 if any of the complete rows passed to it violates a constraint.
+
+    With `old_fields`, each row ends with its old values.
+    """
     if constraints is None:
         return lambda rows: None
+    inputs, passes = (*constraints.fields, *old_fields), Constant(True, Type.BOOLEAN)
     filters = [
-        (each, compile_filter(_is_false(condition), constraints.fields)) for each, condition in constraints.conditions
+        (each, compile_filter(is_false(unless_unchanged(condition, passes, old_fields)), inputs))
+        for each, condition in constraints.conditions
     ]
     key_values = tuple_getter(table.primary_key)
 
@@ -97,7 +105,7 @@ def compile_checks(table: Table, constraints: plan.CheckConstraints | None) -> C
     return check_rows
 
 
-def _is_false(condition: Expression) -> Expression:
+def is_false(condition: Expression) -> Expression:
     """Return the expression `condition IS FALSE`."""
     return Operation("is_false", (condition,), Type.BOOLEAN, False)
 

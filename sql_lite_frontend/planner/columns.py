@@ -17,6 +17,7 @@ from argosy.sql.planner.binding.coercion import assignment_cast, fit_declared
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.check_constraints import plan_checks
+from argosy.sql.planner.stored.kept_results import may_have_formulas
 from argosy.sql.storage.catalog import Column, Index, Table
 from argosy.sql.storage.row_decoder import decode_constant, encode_constant
 from argosy.sql.storage.wide_numerics import zero_restorer, zero_trimmer
@@ -31,7 +32,8 @@ def plan_row_update(
     # The old values of a foreign key show whether it changes, and so whether its parent has to be read.
     keys = (table.positions_of(each.column_ids) for each in table.foreign_keys)
     referencing = (position for each in keys if not changed.isdisjoint(each) for position in each)
-    old_positions = tuple(dict.fromkeys((*old_column_positions(table, indexes), *referencing)))
+    compared = range(len(fields)) if may_have_formulas(table) else ()
+    old_positions = tuple(dict.fromkeys((*old_column_positions(table, indexes), *referencing, *compared)))
     row = (*(fields[each] for each in old_positions), *(assigned.get(i, field) for i, field in enumerate(fields)))
     checks = plan_checks(table, changed)
     return plan.Update(table, plan.NO_ROWS, old_positions, indexes, checks, set_positions=tuple(assigned)), row

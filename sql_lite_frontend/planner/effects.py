@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from argosy.sql.base.session_use import NO_USE, POSITION_READS, SessionUse, combined, use_of_call
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
+from argosy.sql.expression.formulas import Formula
 from argosy.sql.expression.nodes import (
     Constant,
     Expression,
@@ -207,6 +208,8 @@ def _fails_for_some_rows(operation: Operation) -> bool:
 
 
 def _has_narrow_domain(operation: Operation) -> bool:
+    if isinstance(operation, Formula):
+        return bool(nodes.referenced_fields(*operation.divisors()))
     if operation.name == "/":
         return bool(nodes.referenced_fields(operation.arguments[1]))
     is_predicate_or_text = operation.type in (Type.BOOLEAN, Type.TEXT) and not operation.name.startswith("to_")

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES
 from argosy.sql.base.limits import COLUMNS_MAX
 from argosy.sql.base.types import NUMBER_TYPES, Type
+from argosy.sql.expression.formulas import NAME_PREFIX, Formula
 from argosy.sql.expression.nodes import Expression, Field, Operation, Parameter, referenced_fields
 from argosy.sql.pushdown.operations import LIKE_FUNCTIONS, MEMBER, build_operation
 from argosy.sql.pushdown.program import (
@@ -16,6 +17,7 @@ from argosy.sql.pushdown.program import (
     COUNT_ROWS,
     DECIMAL_PROGRAM_VERSION,
     DEPTH_MAX,
+    FORMULA_PROGRAM_VERSION,
     LIST_VALUES_MAX,
     NODES_MAX,
     NULLABLE_COLUMN,
@@ -92,6 +94,8 @@ def check_program(program: Program) -> CheckedProgram:
 def version_of(program: Program) -> int:
     """Return the version that a program needs. One that only reads and compares decimals suits every release."""
     names = {each.name for each in program.nodes if each.type in DECIMAL_TYPES}
+    if any(each.startswith(NAME_PREFIX) for each in names):
+        return FORMULA_PROGRAM_VERSION
     if "sum" not in (program.aggregates or ()):
         names -= {COLUMN, NULLABLE_COLUMN, ARGUMENT}
     return DECIMAL_PROGRAM_VERSION if names else PROGRAM_VERSION
@@ -207,7 +211,9 @@ class _ExpressionBuilder:
             _require(len(slots) == len(operands) - 1, "a LIKE pattern is not an argument")
             self.patterns += slots
             self.text_passes += LIKE_PASSES
-        if operation.function is not None:
+        if isinstance(operation, Formula):  # An operator on ratios takes several calls.
+            self.row_cost += 2 * COSTLY_CALL_COST * len(operands)
+        elif operation.function is not None:
             is_cheap = _CHEAP_TYPES.issuperset(each.type for each in (operation, *operands))
             self.row_cost += CALL_COST if is_cheap else COSTLY_CALL_COST
         self._stack.append((operation, depth))

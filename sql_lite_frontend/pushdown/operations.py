@@ -13,6 +13,7 @@ from argosy.sql.base.rows import Value
 from argosy.sql.base.types import NUMBER_TYPES, TEMPORAL_TYPES, Type
 from argosy.sql.base.values import ilike, like
 from argosy.sql.expression.compiler import COMPARISON_OPS
+from argosy.sql.expression.formulas import NAME_PREFIX, build_formula
 from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.functions import exact
 from argosy.sql.functions.arithmetic import ARITHMETIC
@@ -31,6 +32,9 @@ def build_operation(name: str, operands: tuple[Expression, ...], result: Type) -
     any_nullable = any(each.nullable for each in operands)
     if name in ("case", "coalesce"):
         return _choice(name, operands, result)
+    if name.startswith(NAME_PREFIX):
+        formula = build_formula(name.removeprefix(NAME_PREFIX), operands)
+        return formula if formula is not None and formula.type is result else None
     if result is Type.BOOLEAN and _is_predicate(name, types):
         never_null = name in ("is_null", "is_true", "is_false", "distinct_from")
         return Operation(name, operands, result, any_nullable and not never_null)

@@ -15,6 +15,7 @@ from argosy.sql.storage.row_encoding import OlderRows
 # A node declines other versions. Add one when the meaning of an existing operation changes.
 PROGRAM_VERSION: Final = 1
 DECIMAL_PROGRAM_VERSION: Final = 3  # Versions 1 and 2 round each decimal result to 38 digits.
+FORMULA_PROGRAM_VERSION: Final = 4  # Earlier versions round after each operator.
 NODES_MAX: Final = 512  # divided by half the number of row layouts, if the table has more than two
 DEPTH_MAX: Final = 32
 LIST_VALUES_MAX: Final = 1_000  # of one IN list

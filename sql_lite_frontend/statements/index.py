@@ -180,7 +180,7 @@ def _can_resume(table: Table, existing: Index, wanted: Index) -> bool:
     """Return whether `existing` is an unfinished build of `wanted`, with the data of this host."""
     if has_other_data(table, existing):
         return False
-    existing = with_record(existing, ())
+    existing = replace(with_record(existing, ()), has_formulas=False)
     expressions = tuple(replace(each, declared=None) for each in existing.expressions)
     existing = replace(
         existing.with_terms(()), expressions=expressions, normalized=(), reversed_nulls=wanted.reversed_nulls

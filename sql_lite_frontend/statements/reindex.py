@@ -9,6 +9,7 @@ from argosy.sql.base.lexical import find_spelling
 from argosy.sql.base.system.qualified import TEMPORARY, is_temporary, schema_of, sibling_name
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.changes import Reindex
+from argosy.sql.planner.stored.indexes import lacks_formulas
 from argosy.sql.statements.alter.rebuild import rebuild_index
 from argosy.sql.statements.alter.rewrite import rewrite_table
 from argosy.sql.statements.namespaces.creation import schema_exists
@@ -57,7 +58,8 @@ def reindex(context: SchemaContext, statement: Reindex) -> Coro[None]:
 def _rebuild(context: SchemaContext, table: Table, indexes: Sequence[Index]) -> Coro[None]:
     if any(each.is_primary for each in indexes):  # Its entries are the rows.
         table = yield from rewrite_table(context, table, table)
-        indexes = [each for each in indexes if is_unbuilt(table, each)]  # The rewrite has built all others.
+        # The rewrite has built all others.
+        indexes = [each for each in indexes if is_unbuilt(table, each) or lacks_formulas(table, each)]
     for old in indexes:
         if old.is_inert and (yield from with_key_form(context, table, old)).is_inert:
             if is_unbuilt(table, old):

@@ -21,6 +21,7 @@ from argosy.node.protocol.versions import (
     NORMALIZED_KEYS_VERSION,
     PLANS_VERSION,
     POSTGRES_VERSION,
+    ROUNDED_ONCE_VERSION,
     ROUTINES_VERSION,
     SHARDED_KEYS_VERSION,
     TABLE_FEATURES_VERSION,
@@ -141,6 +142,8 @@ class Index:
     - `has_trigrams` repeats that `term_classes` has `gin_trgm_ops`, so that a release without it refuses the table.
     - `host_data` names the Unicode and time zone data that the entries were computed with, if that is known.
     - `has_long_decimals` makes a release that rounds to 38 digits refuse the table. It would write other entries.
+    - `has_formulas` means that the entries come from arithmetic that is rounded once. Without it, each operator rounds
+      its result. A release that knows no formulas refuses the table.
     """
 
     id: int
@@ -168,6 +171,7 @@ class Index:
     has_trigrams: bool = field(default=False, metadata={"since": TRIGRAMS_VERSION})
     host_data: tuple[str, ...] = field(default=(), metadata={"since": HOSTS_VERSION})
     has_long_decimals: bool = field(default=False, metadata={"since": EXACT_DECIMALS_VERSION})
+    has_formulas: bool = field(default=False, metadata={"since": ROUNDED_ONCE_VERSION})
 
     @property
     def is_key(self) -> bool:

@@ -22,6 +22,7 @@ from tests.compat import (
     dataset16,
     dataset18,
     dataset20,
+    dataset21,
 )
 from tests.compat.cluster import NODES, Cluster
 
@@ -83,6 +84,7 @@ def _embedded_session(folder: Path, killed: bool) -> None:
     time.time = lambda: correct_time() + ahead_seconds
     with argosy.open(folder) as db:
         dataset20.write(db)
+        dataset21.write(db)
         dataset8.write(db)
         ahead_seconds = 0  # From format 17, the later idle periods store this step of the clock.
         dataset7.write(db)
@@ -110,6 +112,7 @@ def _write_cluster(folder: Path, killed: bool) -> None:
         cluster.wait_until_replicated()
         with argosy.connect(cluster.address) as db:
             dataset20.write(db)
+            dataset21.write(db)
             dataset8.write(db)
             dataset7.write(db)
             dataset9.write(db)

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from itertools import takewhile
 from math import prod
 
-from argosy.node.protocol.versions import EXACT_DECIMALS_VERSION, FIRST_VERSION, PLANES_VERSION
+from argosy.node.protocol.versions import EXACT_DECIMALS_VERSION, FIRST_VERSION, PLANES_VERSION, ROUNDED_ONCE_VERSION
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.fractions import Numeric
 from argosy.sql.base.datatypes.builtin.uuid import Uuid
@@ -22,6 +22,7 @@ from argosy.sql.pushdown.program import (
     ARGUMENT,
     COLUMN,
     COUNT_ROWS,
+    FORMULA_PROGRAM_VERSION,
     LIST_VALUES_MAX,
     NULLABLE_COLUMN,
     PATTERN_CHARS_MAX,
@@ -233,7 +234,7 @@ def _is_pushable(expression: Expression) -> bool:
         return False
     # The node must choose the very function that the client would call.
     allowed = None if expression.volatile else build_operation(program_name(expression), operands, expression.type)
-    return allowed is not None and allowed.function is expression.function and all(map(_is_pushable, operands))
+    return allowed is not None and allowed.function == expression.function and all(map(_is_pushable, operands))
 
 
 def _as_list(array: Array | None) -> Row:
@@ -295,7 +296,7 @@ def _translate(
         return None
     since = PLANES_VERSION if order or any(each.name == TRUNCATION for each in writer.nodes) else FIRST_VERSION
     if program.version != PROGRAM_VERSION:
-        since = EXACT_DECIMALS_VERSION
+        since = ROUNDED_ONCE_VERSION if program.version == FORMULA_PROGRAM_VERSION else EXACT_DECIMALS_VERSION
     body, fields = encode_program(program), tuple(each for each in outputs if isinstance(each, Field))
     if len(body) > PROGRAM_BYTES_MAX:
         return None

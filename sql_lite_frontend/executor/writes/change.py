@@ -1,16 +1,19 @@
 """The compiled form of a change to rows: generated columns, checks and the encoder."""
 
+from collections.abc import Callable
 from operator import itemgetter
 
 from argosy.sql.base.datatypes.builtin.records import RowValue
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.executor.writes.encoder import RowEncoder
+from argosy.sql.expression.nodes import Field
 from argosy.sql.planner import plan
 from argosy.sql.planner.check_constraints import compile_checks
 from argosy.sql.planner.columns import changed_positions, null_violation
 from argosy.sql.planner.stored.defaults import compile_generated_columns, with_dependent_columns
 from argosy.sql.planner.stored.host_data import is_outdated
+from argosy.sql.planner.stored.kept_results import may_have_formulas
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.index_entries import tuple_getter
 
@@ -45,17 +48,27 @@ class RowChange:
         outdated = [each for each in change.indexes if not each.building and is_outdated(table, each)]
         self.has_outdated_index = bool(outdated)
         self.outdated_keys = [each for each in outdated if each.declared_unique]
-        if not isinstance(change, plan.Delete):
-            self._generate = compile_generated_columns(table)
-            self._check = compile_checks(table, change.checks)
-            self._has_checks = change.checks is not None
         start = len(self.old_positions)
-        self._new_row = itemgetter(slice(start, start + len(table.columns)))
+        self._new_row: Callable[[Row], Row] = itemgetter(slice(start, start + len(table.columns)))
+        self._compares_old = self.event == "UPDATE" and may_have_formulas(table)
+        if not isinstance(change, plan.Delete):
+            self._compile_rules(change)
         # The plan checks NOT NULL, unless a trigger can still replace the NULL or the row is to be skipped.
         checks_nulls = self._skips_invalid or table.has_row_trigger(self.event, only_before=True)
         self._required = [
             at for at, each in enumerate(table.columns) if checks_nulls and each.not_null and not each.generated
         ]
+
+    def _compile_rules(self, change: plan.Insert | plan.Update | plan.OnConflictUpdate) -> None:
+        """Compile the generated columns and the checks. With `_compares_old`, they see the old values after the new."""
+        table, old_fields, assigned = self.table, tuple[Field, ...](), tuple[int, ...]()
+        if self._compares_old and not isinstance(change, plan.Insert):
+            old_fields, assigned = plan.table_fields(table), change.set_positions
+            start, positions = len(self.old_positions), range(len(table.columns))
+            self._new_row = tuple_getter([*(start + at for at in positions), *map(self.old_positions.index, positions)])
+        self._generate = compile_generated_columns(table, old_fields, assigned)
+        self._check = compile_checks(table, change.checks, old_fields)
+        self._has_checks = change.checks is not None
 
     def checked_rows(self, source_rows: Rows) -> Rows:
         """Return the new rows with their generated columns. Raises 23502 or 23514, unless it skips such rows."""
@@ -67,12 +80,11 @@ class RowChange:
                 raise null_violation(self.table.columns[at])
         if self._generate is not None:
             rows = self._generate(rows)
-        if not self._has_checks:
-            return rows
-        if self._skips_invalid:
-            return list(filter(self._is_valid, rows))
-        self._check(rows)
-        return rows
+        if self._has_checks and self._skips_invalid:
+            rows = list(filter(self._is_valid, rows))
+        elif self._has_checks:
+            self._check(rows)
+        return [row[: len(self.table.columns)] for row in rows] if self._compares_old else rows
 
     def _is_valid(self, row: Row) -> bool:
         try:

@@ -11,6 +11,7 @@ relation_names.py     the names of stored regclass values
 whole_rows.py         the row of a table as a JSON object
 clock.py              the clock, random values and SQLite's date functions
 chains.py             long chains of operators
+formulas.py           the joining of written arithmetic into formulas
 site.py               the context of a call or a conversion
 session.py            functions that use a sequence or the session
 """

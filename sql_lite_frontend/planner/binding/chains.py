@@ -8,9 +8,11 @@ from typing import NamedTuple, cast
 
 from argosy.sql.base.pausing import paced
 from argosy.sql.base.rows import Value
+from argosy.sql.expression.formulas import Formula
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, referenced_fields
 from argosy.sql.parser import ast
 from argosy.sql.parser.query.budget import expression_too_deep
+from argosy.sql.planner.binding.formulas import can_join
 
 _WITH_EXACT = "placeholder with a decimal form"
 
@@ -32,18 +34,30 @@ def bind_chain(
         if isinstance(value, Constant):
             value = bind(call, value)
             continue
-        so_far = Field("", value.type, value.nullable, declared=value.declared)
-        lefts: dict[Field, Expression] = {so_far: value}
-        left: Expression = so_far
+        lefts: dict[Field, Expression] = {}
+        left = _with_placeholder(value, lefts)
         if isinstance(value, Operation) and value.exact is not None:
-            exact = Field("", value.exact.type, value.exact.nullable)
-            lefts[exact] = value.exact
-            left = Operation(_WITH_EXACT, (so_far,), value.type, value.nullable, exact=exact)
+            exact = _with_placeholder(value.exact, lefts)
+            left = Operation(_WITH_EXACT, (left,), value.type, value.nullable, exact=exact)
         last = bind(call, left)
         value = _joined(last, lefts)
         if isinstance(last, Operation) and isinstance(value, Operation) and last.exact is not None:
             value = replace(value, exact=_joined(last.exact, lefts))
     return value
+
+
+def _with_placeholder(value: Expression, lefts: dict[Field, Expression]) -> Expression:
+    """Return a placeholder for a value, and add it to `lefts`. A formula that can go on has it as its first leaf."""
+    if isinstance(value, Operation) and can_join(value):
+        first, *others = value.arguments
+        return replace(value, arguments=(_placeholder(first, lefts), *others))
+    return _placeholder(value, lefts)
+
+
+def _placeholder(value: Expression, lefts: dict[Field, Expression]) -> Field:
+    so_far = Field("", value.type, value.nullable, declared=value.declared)
+    lefts[so_far] = value
+    return so_far
 
 
 def with_computed_start(value: Expression, fields: Mapping[Expression, Expression]) -> Expression | None:
@@ -95,7 +109,14 @@ def _chain(steps: list[_Step], operands: list[Expression], result: Expression) -
 
 
 def _joined(value: Expression, lefts: Mapping[Field, Expression]) -> Expression:
-    """Append `value` to the chain whose placeholder it uses, if there is one."""
+    """Append `value` to the chain whose placeholder it uses, if there is one. A formula stays outside of the chain."""
+    if isinstance(value, Operation) and can_join(value):
+        first, *others = value.arguments
+        return replace(value, arguments=(_appended(first, lefts), *others))
+    return _appended(value, lefts)
+
+
+def _appended(value: Expression, lefts: Mapping[Field, Expression]) -> Expression:
     for so_far, left in lefts.items():
         if so_far in referenced_fields(value):
             steps, operands = _parts(left)
@@ -109,7 +130,7 @@ def _add_steps(value: Expression, so_far: Field, steps: list[_Step], operands: l
     if not isinstance(value, Operation) or value.name == _WITH_EXACT:
         return
     position, *further = [offset for offset, each in enumerate(value.arguments) if so_far in referenced_fields(each)]
-    if further or type(value) is not Operation or value.function is None or value.volatile:
+    if further or type(value) not in (Operation, Formula) or value.function is None or value.volatile:
         raise expression_too_deep(-1)
     _add_steps(value.arguments[position], so_far, steps, operands)
     operands += _other_arguments(value, position)

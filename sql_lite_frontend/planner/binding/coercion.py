@@ -23,6 +23,7 @@ from argosy.sql.functions.accumulators import with_sort_keys
 from argosy.sql.functions.date_time import to_sqlite_text, truncate_to_date
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.chains import with_computed_start
+from argosy.sql.planner.binding.formulas import with_computed_parts
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site, UntypedParameter
 
@@ -182,7 +183,7 @@ def replace_with_fields(expression: Expression, fields: Mapping[Expression, Fiel
     def computed(part: Expression) -> Expression | None:
         if (field := replacements.get(part)) is not None:
             return field
-        shortened = with_computed_start(part, replacements)
+        shortened = with_computed_start(part, replacements) or with_computed_parts(part, replacements)
         return shortened and nodes.substitute(shortened, computed)
 
     return nodes.substitute(expression, computed)

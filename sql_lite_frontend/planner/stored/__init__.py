@@ -2,6 +2,7 @@
 
 expressions.py  parsing and binding of expressions over one row of a table
 defaults.py     column defaults and generated columns
+kept_results.py  the stored results that stand while their inputs do not change
 moments.py      the offsets of timestamptz literals
 indexes.py      the entries of partial and expression indexes
 long_decimals.py  the expressions whose results can have over 38 digits

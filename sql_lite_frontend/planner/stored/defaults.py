@@ -1,7 +1,7 @@
 """Binding of column defaults and generated columns, and the sequence names that defaults contain."""
 
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -13,7 +13,7 @@ from argosy.sql.base.rows import Rows
 from argosy.sql.base.system.qualified import bare_name, schema_of, written_name
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.expression.compiler import compile_projection
-from argosy.sql.expression.nodes import Expression, Operation, referenced_fields
+from argosy.sql.expression.nodes import Expression, Field, Operation, referenced_fields
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import stored_dialect
 from argosy.sql.parser.utility.trees import rewrite
@@ -25,6 +25,7 @@ from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.enums import resolve_default
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
+from argosy.sql.planner.stored.kept_results import unless_unchanged
 from argosy.sql.planner.stored.views import parse_view_query, pin_literal, relation_literals
 from argosy.sql.planner.subquery import ClauseBinder
 from argosy.sql.storage.catalog import Column, Table, View
@@ -132,15 +133,23 @@ def with_dependent_columns(table: Table, assigned: Iterable[int]) -> set[int]:
     return positions
 
 
-def compile_generated_columns(table: Table) -> Callable[[Rows], Rows] | None:
-    """Return a function that computes the generated columns of complete rows, or None if the table has none."""
+def compile_generated_columns(
+    table: Table, old_fields: Sequence[Field] = (), assigned: Container[int] = ()
+) -> Callable[[Rows], Rows] | None:
+    """Return a function that computes the generated columns of complete rows, or None if the table has none.
+
+    With `old_fields`, each row ends with its old values. A column that is not `assigned` can then keep its result.
+    """
     if not any(each.generated for each in table.columns):
         return None
     fields, steps = table_fields(table, table.name), []
+    inputs = (*fields, *old_fields)
     for position, column in enumerate(table.columns):
         if column.generated:
             value = bind_stored(column, column.generated, row_binder(fields))
-            steps.append(compile_projection((*fields[:position], value, *fields[position + 1 :]), fields))
+            if old_fields and position not in assigned:
+                value = unless_unchanged(value, old_fields[position], old_fields)
+            steps.append(compile_projection((*inputs[:position], value, *inputs[position + 1 :]), inputs))
 
     def compute(rows: Rows) -> Rows:
         for step in steps:

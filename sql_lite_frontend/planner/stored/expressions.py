@@ -24,8 +24,15 @@ def parse_stored_expression(text: str) -> ast.Expression:
     return select.outputs[0].expression
 
 
-def row_binder(fields: Sequence[Field]) -> Binder:
+def allows_formula(text: str) -> bool:
+    """Return False if a stored text certainly has no formula. This needs no parser."""
+    return "/" in text and postgres_source(text) is None
+
+
+def row_binder(fields: Sequence[Field], has_formulas: bool = True) -> Binder:
     """Return a binder for immutable expressions over the fields of one table."""
     scope = Scope()
     scope.add_table(fields[0].table, fields)
-    return Binder(scope, (), {}, no_hook)
+    binder = Binder(scope, (), {}, no_hook)
+    binder.has_formulas = has_formulas
+    return binder

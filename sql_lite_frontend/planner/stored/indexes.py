@@ -4,17 +4,19 @@ The text never qualifies a column, so it can be bound to the fields of a table u
 """
 
 from collections.abc import Callable, Hashable, Iterable, Sequence
+from dataclasses import replace
 from functools import partial
 
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows
 from argosy.sql.expression.compiler import compile_filter, compile_projection
+from argosy.sql.expression.formulas import has_formula
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, split_conjuncts
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.coercion import to_client_type
 from argosy.sql.planner.plan import table_fields
-from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
+from argosy.sql.planner.stored.expressions import allows_formula, parse_stored_expression, row_binder
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Index, Table
 from argosy.sql.storage.index_entries import tuple_getter
 from argosy.sql.storage.padding import lengths_of, padded_positions, without_lengths
@@ -23,13 +25,24 @@ from argosy.sql.storage.terms import value_terms
 
 def bind_index_expressions(index: Index, fields: Sequence[Field]) -> tuple[Expression, ...]:
     """Return the expressions of an index over the fields of its table."""
-    binder = row_binder(fields)
+    binder = row_binder(fields, index.has_formulas)
     return tuple(to_client_type(binder.bind(parse_stored_expression(each.text))) for each in index.expressions)
 
 
 def bind_index_predicate(index: Index, fields: Sequence[Field]) -> Expression | None:
     """Return the condition of a partial index over the fields of its table, or None for any other index."""
-    return row_binder(fields).bind_condition(parse_stored_expression(index.predicate)) if index.predicate else None
+    if not index.predicate:
+        return None
+    return row_binder(fields, index.has_formulas).bind_condition(parse_stored_expression(index.predicate))
+
+
+def lacks_formulas(table: Table, index: Index) -> bool:
+    """Return whether an index rounds after each operator where a query has a formula, and so cannot serve it."""
+    texts = index.predicate, *(each.text for each in index.expressions)
+    if index.has_formulas or not any(map(allows_formula, texts)):
+        return False
+    fields, exact = table_fields(table), replace(index, has_formulas=True)
+    return has_formula(*bind_index_expressions(exact, fields), *split_conjuncts(bind_index_predicate(exact, fields)))
 
 
 def key_expressions(index: Index, fields: Sequence[Field]) -> tuple[Expression, ...]:
@@ -46,16 +59,17 @@ def inferred_indexes(table: Table, target: Sequence[ast.Expression], where: ast.
     A partial index qualifies only if `where` includes all terms of its predicate.
     """
     fields = table_fields(table, table.name)
-    binder = row_binder(fields)
+    binder = row_binder(fields, has_formulas=False)  # A target names an index, whichever arithmetic that has.
     wanted = set(_outlines(to_client_type(binder.bind(each)) for each in target))
     terms = set(_outlines(split_conjuncts(None if where is None else binder.bind_condition(where))))
     return tuple(
         each
         for each in table.unique_indexes
+        for plain in [replace(each, has_formulas=False)]
         if each.is_key
         and not each.building
-        and set(_outlines(key_expressions(each, fields)[: len(each.columns)])) == wanted
-        and terms.issuperset(_outlines(split_conjuncts(bind_index_predicate(each, fields))))
+        and set(_outlines(key_expressions(plain, fields)[: len(each.columns)])) == wanted
+        and terms.issuperset(_outlines(split_conjuncts(bind_index_predicate(plain, fields))))
     )
 
 

@@ -3,9 +3,10 @@
 The copy is planned like an INSERT ... SELECT. It runs beneath the row operation, and so has no events (rule S10).
 """
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from dataclasses import replace
 from functools import partial
+from itertools import filterfalse
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.system.qualified import bare_name
@@ -18,13 +19,18 @@ from argosy.sql.executor.references.uniqueness import check_written
 from argosy.sql.executor.writes.change import RowChange
 from argosy.sql.executor.writes.command import Command
 from argosy.sql.executor.writes.store import RowStore
+from argosy.sql.expression.formulas import has_formula
+from argosy.sql.expression.nodes import Expression, referenced_fields
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.trees import find_nodes
-from argosy.sql.planner.plan import Insert
+from argosy.sql.planner.plan import Insert, table_fields
 from argosy.sql.planner.routines.calls import load_binder
+from argosy.sql.planner.stored.defaults import bind_stored
+from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
+from argosy.sql.planner.stored.kept_results import may_have_formulas
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.storage import discard_storage, with_new_storage
-from argosy.sql.storage.catalog import Table
+from argosy.sql.storage.catalog import Check, Table
 from argosy.sql.storage.index_entries import split_by_terms
 from argosy.sql.storage.key_encoding import table_prefix
 from argosy.sql.storage.login_settings import require_room
@@ -48,16 +54,17 @@ def rewrite_table(
     new = yield from with_new_storage(context, new)
     new = replace(new, columns=tuple(replace(each, missing=b"") for each in new.columns))
     old_ids = {each.id for each in old.columns}
-    copied = [each.name for each in new.visible_columns if each.id in old_ids and not each.generated]
+    target = _with_kept_results(old, new, values or ())
+    copied = [each.name for each in target.visible_columns if each.id in old_ids and not each.generated]
     outputs = tuple(ast.SelectItem((values or {}).get(name, ast.Column("", name)), name) for name in copied)
     query = ast.Select(outputs, ast.TableName(old.name, bare_name(old.name)))
     targets = tuple(ast.Column("", name) for name in copied)
     insert = ast.Insert(TARGET, targets, (), query, overriding="system", dialect=context.dialect)
     # Foreign keys are validated afterwards if the change can affect them, and a NULL must not become a generated key.
     target = replace(
-        new,
-        columns=tuple(replace(each, manual_key=each.name in copied) for each in new.columns),
-        checks=tuple(each for each in new.checks if each.validated),
+        target,
+        columns=tuple(replace(each, manual_key=each.name in copied) for each in target.columns),
+        checks=tuple(each for each in target.checks if each.validated),
         triggers=(),  # The plan would leave NOT NULL to the row operation.
     )
     routines = None
@@ -70,6 +77,32 @@ def rewrite_table(
     context.state.schedule(conversions={**context.state.pending.conversions, **converted})
     discard_storage(context, table_prefix(old.storage_id))
     return context.save(old, new)
+
+
+def _with_kept_results(old: Table, new: Table, converted: Container[str]) -> Table:
+    """Return `new` without the old formulas whose inputs the copy leaves as they are, so that their results stand."""
+    if not may_have_formulas(old):
+        return new
+    binder = row_binder(table_fields(new, new.name))
+    old_texts = {each.id: each.generated for each in old.columns}
+    changed = {each.name for each in new.columns if each.name in converted or old_texts.get(each.id) != each.generated}
+
+    def has_changed_input(value: Expression) -> bool:
+        return any(each.name in changed for each in referenced_fields(value))
+
+    def is_kept(check: Check) -> bool:
+        condition = binder.bind_condition(parse_stored_expression(check.text))
+        return check in old.checks and has_formula(condition) and not has_changed_input(condition)
+
+    columns = list(new.columns)
+    for position, column in enumerate(new.columns):
+        if column.generated and column.name not in changed:
+            value = bind_stored(column, column.generated, binder)
+            if has_changed_input(value):
+                changed.add(column.name)
+            elif has_formula(value):
+                columns[position] = replace(column, generated="")
+    return replace(new, columns=tuple(columns), checks=tuple(filterfalse(is_kept, new.checks)))
 
 
 def _can_grow(old: Table, new: Table) -> bool:

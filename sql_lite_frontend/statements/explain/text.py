@@ -15,6 +15,7 @@ from argosy.sql.executor.scan import SpanEvaluator
 from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.planner import plan
 from argosy.sql.planner.stored.host_data import Validity, has_doubtful_order, is_outdated, validity_of
+from argosy.sql.planner.stored.indexes import lacks_formulas
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.long_keys import stored_key
 from argosy.sql.storage.terms import is_unbuilt
@@ -267,6 +268,8 @@ def _format_scan(scan: plan.Scan) -> str:
         if is_outdated(scan.table, each) or (not scan.span.equal and has_doubtful_order(scan.table, each)):
             command = "ANALYZE" if validity_of(scan.table, each) is Validity.UNCHECKED else "REINDEX"
             parts.append(f"(index {each.name} is outdated: run {command})")
+        elif lacks_formulas(scan.table, each):
+            parts.append(f"(index {each.name} rounds after each operator: run REINDEX)")
     return " ".join(parts)
 
 

@@ -6,13 +6,19 @@ The choice is made whenever an index is empty and about to be filled, and holds 
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import EXACT_RECORDS_VERSION, FINALIZE_ADVICE, HOSTS_VERSION, NORMALIZED_KEYS_VERSION
+from argosy.node.protocol.versions import (
+    EXACT_RECORDS_VERSION,
+    FINALIZE_ADVICE,
+    HOSTS_VERSION,
+    NORMALIZED_KEYS_VERSION,
+    ROUNDED_ONCE_VERSION,
+)
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.datatypes.user_types import composite_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.host_data import host_data, with_record
-from argosy.sql.planner.stored.indexes import bind_index_expressions
+from argosy.sql.planner.stored.indexes import bind_index_expressions, lacks_formulas
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.requirements import require_storable
 from argosy.sql.storage.descriptors import Index, Table
@@ -22,6 +28,13 @@ from argosy.txn.client.cluster_version import has_cluster_version
 
 def with_key_form(context: SchemaContext, table: Table, index: Index) -> Coro[Index]:
     """Return an index without entries, with the form of its future keys. One that was normalized stays so."""
+    database = context.transaction.database
+    if lacks_formulas(table, index) and (yield from has_cluster_version(database, ROUNDED_ONCE_VERSION, 0.0)):
+        index = replace(index, has_formulas=True)
+    return (yield from _with_form_and_record(context, table, index))
+
+
+def _with_form_and_record(context: SchemaContext, table: Table, index: Index) -> Coro[Index]:
     index = yield from _with_terms_or_normalized(context, table, index)
     versions = host_data(table, index)
     if versions and not (yield from has_cluster_version(context.transaction.database, HOSTS_VERSION, 0.0)):
@@ -73,7 +86,8 @@ def with_key_forms(context: SchemaContext, table: Table) -> Coro[Table]:
     indexes = []
     for each in table.indexes:
         # Older clients may refuse a table with a built GIN key, so TRUNCATE or a rewrite must not build one unasked.
-        formed = each if each.is_inert else (yield from with_key_form(context, table, each))
+        # An index also keeps its arithmetic, under which its rows are known to be unique.
+        formed = each if each.is_inert else (yield from _with_form_and_record(context, table, each))
         if not each.host_data:  # They would refuse this field too.
             formed = with_record(formed, ())
         pairs = zip(each.term_classes, formed.term_classes, strict=False)

@@ -13,6 +13,7 @@ from argosy.sql.integrity.check import check_databases
 from argosy.sql.shell.describe import _index_state
 from argosy.sql.statements.schema import key_forms
 from argosy.sql.storage.catalog import all_tables
+from tests.sql.support.stepwise import stepwise_arithmetic
 
 LONG = "1." + "1" * 25  # Its square has 51 digits.
 LISTED = "SELECT indexrelid::regclass::text FROM pg_index WHERE indcheckxmin"
@@ -239,3 +240,14 @@ def test_index_that_shows_the_zeros_of_a_wide_column_is_checked(pg, state, at_ve
     restart(pg)
     assert pg(f"SELECT id FROM t WHERE w::text = '{10**10:.30f}' AND scale(w) = 30") == [(1,)]
     assert state() == expected
+
+
+@pytest.mark.parametrize(("change", "due"), [("NEW.price := OLD.price", "1.29"), ("NEW.price := 2.79", "1.40")])
+def test_generated_formula_follows_the_inputs_that_a_trigger_leaves(pg, run, change, due):
+    with stepwise_arithmetic(run.engine):
+        run("CREATE TABLE t (id INTEGER PRIMARY KEY, price NUMERIC, due NUMERIC(10, 2) AS (price / 12 * 6))")
+        run("INSERT INTO t (id, price) VALUES (1, 2.59)")
+    pg(f"CREATE OR REPLACE FUNCTION fix() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN {change}; RETURN NEW; END'")
+    pg("CREATE TRIGGER fix BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION fix()")
+    assert pg("UPDATE t SET price = 100 RETURNING due") == [(Decimal(due),)]
+    pg("DROP FUNCTION fix CASCADE")

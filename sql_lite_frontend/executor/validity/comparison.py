@@ -41,7 +41,8 @@ class IndexVerification:
     progress: Progress
 
 
-def _unless_failing(compute: Callable[[], Rows]) -> Rows | None:
+def unless_failing(compute: Callable[[], Rows]) -> Rows | None:
+    """Return the rows that a function computes, or None if it fails for one of them."""
     try:
         return compute()
     except SqlError as error:
@@ -71,7 +72,7 @@ class EntryComparison:
         return Progress(page.resume_key or (prefix if reads_rows else None))
 
     def _expected_entries(self, rows: KeyValues) -> KeyValues | None:
-        entries = _unless_failing(lambda: self._entries_of(self._decode(rows, ())))
+        entries = unless_failing(lambda: self._entries_of(self._decode(rows, ())))
         return None if entries is None else [(self._encoder.key(each), self._encoder.value(each)) for each in entries]
 
     def _have_entries(self, snapshot: KvTransaction, rows: KeyValues) -> Coro[bool]:
@@ -117,4 +118,4 @@ class RowComparison:
 
     def _differs(self, name: str, rows: Rows) -> bool:
         select = compile_filter(self._violations[name], self._fields)
-        return _unless_failing(lambda: select(rows, ())) != []
+        return unless_failing(lambda: select(rows, ())) != []

@@ -44,7 +44,7 @@ def dump_tables(context: TransferContext, argument: str) -> None:
         counters = context.session.session_state.counters
         enums = context.run(translate_errors(all_enums(transaction)))
         enums = [each for each in enums if not is_temporary(each.name)]
-        outlining = outline_dump(names or catalog.names, catalog, enums, counters, transaction.start_ts)
+        outlining = outline_dump(names or catalog.names, catalog, enums, counters, transaction)
         outline = context.run(translate_errors(outlining))
         outline.first[:0] = _schema_statements(
             context.run(translate_errors(all_namespaces(transaction))), outline, not names

@@ -1,6 +1,6 @@
 """The statements that a dump runs before and after it inserts the rows.
 
-Foreign keys, and checks that were never validated, are added after the rows. The order of the tables and of their rows
+Foreign keys, and checks that some rows may violate, are added after the rows. The order of the tables and of their rows
 then does not matter, even if the references form a cycle.
 """
 
@@ -15,6 +15,7 @@ from argosy.sql.base.datatypes.user_types import Composite
 from argosy.sql.base.lexical import quote_unless_plain
 from argosy.sql.planner.stored.defaults import default_sequence
 from argosy.sql.shell.console.errors import ShellError
+from argosy.sql.shell.dump.recomputed import with_loaded_results
 from argosy.sql.shell.dump.statements import loadable_table, require_loadable
 from argosy.sql.statements.reflection import definitions
 from argosy.sql.statements.reflection.objects import Catalog
@@ -24,6 +25,7 @@ from argosy.sql.storage.catalog import Check, ForeignKey, Table, View
 from argosy.sql.storage.counters import Counters, sequence_counter
 from argosy.sql.storage.descriptors import Column
 from argosy.sql.storage.descriptors import Sequence as SequenceDescriptor
+from argosy.txn.client.transaction import KvTransaction
 
 
 class Outline(NamedTuple):
@@ -36,7 +38,7 @@ class Outline(NamedTuple):
 
 
 def outline_dump(
-    names: Sequence[str], catalog: Catalog, enums: Sequence[EnumType], counters: Counters, schema_ts: int
+    names: Sequence[str], catalog: Catalog, enums: Sequence[EnumType], counters: Counters, transaction: KvTransaction
 ) -> Coro[Outline]:
     """Plan the dump of the named objects and of the sequences and types that they use. Raises `ShellError`."""
     outline = Outline([], [], [], [])
@@ -61,7 +63,10 @@ def outline_dump(
         tables,
         key=lambda table: any(default_sequence(each) in implicit.keys() - {each.sequence} for each in table.columns),
     ):
-        _add_table(outline, table, catalog, names)
+        loaded, warnings = yield from with_loaded_results(table, transaction)
+        outline.warnings.extend(warnings)
+        _add_table(outline, loaded, catalog, names)
+    schema_ts = transaction.start_ts
     for sequence in sequences:
         outline.last.extend((yield from _set_position(sequence, implicit.get(sequence.name), counters, schema_ts)))
     for view in catalog.in_dependency_order(names):

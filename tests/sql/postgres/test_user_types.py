@@ -68,7 +68,7 @@ def test_the_shell_refuses_to_dump_a_table_with_such_a_column(pg, kind):
     pg(f"{TYPED_TABLE} CREATE TABLE u (x {kind})")
     catalog = pg.wait(pg.engine.database.run(read_catalog))
     with pytest.raises(ShellError, match="u has a column of a composite type or a domain"):
-        pg.wait(outline_dump(["u"], catalog, [], pg.engine.counters, 0))
+        pg.wait(outline_dump(["u"], catalog, [], pg.engine.counters, pg.engine.database.begin()))
 
 
 def test_a_table_can_have_the_name_of_an_enum_type_as_in_release_0_2(pg):

@@ -129,7 +129,7 @@ def test_an_earlier_release_and_the_shell_dump_refuse_a_table_with_triggers(pg):
     version, fields = decode_plain(encode_table(catalog.tables["t"]))
     assert version != TUPLE_FORMAT and "triggers" in dict(fields)  # Every release refuses a field that it lacks.
     with pytest.raises(ShellError, match="t has triggers"):
-        pg.wait(outline_dump(["t"], catalog, [], pg.engine.counters, 0))
+        pg.wait(outline_dump(["t"], catalog, [], pg.engine.counters, pg.engine.database.begin()))
 
 
 @pytest.mark.parametrize("kind", [ThreadStack, GreenletStack])

@@ -1,6 +1,7 @@
 """Tests that a dump loads back to the same descriptors and rows."""
 
 import io
+import re
 from contextlib import suppress
 from dataclasses import replace
 from datetime import date, datetime
@@ -14,6 +15,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.limits import COLUMNS_MAX, INDEXES_MAX
 from argosy.sql.shell.script import run_script
+from tests.sql.support.stepwise import stepwise_arithmetic
 
 ODD_TEXTS = [
     *("'", '"', "\\", "\\x41", "\\101", "\r", "\r\n", "\n", "\0", "\x1b[2J", "\u2028", "\ufeff", "é", " ", ";", "\\g"),
@@ -208,3 +210,20 @@ def test_text_in_a_check_never_runs_as_a_command(shell, condition):
     assert "t_v_check is dumped without its comments" in shell.screen.err.getvalue()
     ((table, rows),) = contents(shell)
     assert table.checks[0].text == f"( {condition[condition.index('v <>') :]})" and rows == ["('a',)"]
+
+
+def test_rows_that_an_earlier_release_has_rounded_load_with_warnings(shell):
+    with stepwise_arithmetic(shell.session.engine):
+        write(
+            shell,
+            "CREATE TABLE t (price NUMERIC, total NUMERIC, due NUMERIC AS (round(price / 12 * 6, 2)),"
+            " CONSTRAINT direct CHECK (total = round(price / 12 * 6, 2)), CONSTRAINT indirect CHECK (total = due),"
+            " CONSTRAINT holds CHECK (price / 3 * 3 > 0))",
+        )
+        write(shell, "CREATE UNIQUE INDEX i ON t ((price / 3 * 3))")
+        write(shell, "INSERT INTO t (price, total) VALUES (2.59, 1.29), (3, 1.50)")
+    dump = dump_and_load(shell)
+    assert re.findall(r'ADD CONSTRAINT "(\w+)".* NOT VALID', dump) == ["direct", "indirect"]
+    assert shell.rows("SELECT total, due FROM t WHERE price < 3") == [(Decimal("1.29"), Decimal("1.30"))]
+    warnings = shell.screen.err.getvalue()
+    assert "generated column due in 1 of the rows" in warnings and "REINDEX INDEX i" in warnings

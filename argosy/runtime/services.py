@@ -31,8 +31,15 @@ from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.ending import EndTxn, TxnEnder
 from argosy.txn.gc.hold_service import HoldService
 from argosy.txn.placement.follower import STALE_RULES, RuleFollower
-from argosy.txn.placement.kept_splits import keep_split, review_splits
-from argosy.txn.placement.messages import ExportRules, GetStoragePlacement, KeepSplit, StoragePlacement
+from argosy.txn.placement.kept_splits import keep_split, list_splits, review_splits, split_unpublished
+from argosy.txn.placement.messages import (
+    ExportRules,
+    GetKeptSplits,
+    GetStoragePlacement,
+    KeepSplit,
+    SplitUnpublished,
+    StoragePlacement,
+)
 from argosy.txn.placement.service import answer
 from argosy.txn.size_limits.monitor import enforce_sizes, monitor_sizes
 from argosy.txn.watch.endpoint import WatchEndpoint
@@ -92,7 +99,8 @@ class NodeServices:
             CreateRange: partial(create_range, store, router),
             GetKnownRules: self._rules.serve,
             RelayTimestamps: TimestampRelay(lambda: store, router).serve,
-            **dict.fromkeys((ExportRules, GetStoragePlacement, KeepSplit), self._serve_placement),
+            **dict.fromkeys((ExportRules, GetStoragePlacement), self._serve_placement),
+            **dict.fromkeys((KeepSplit, GetKeptSplits, SplitUnpublished), self._serve_placement),
         }
 
     def _serve_placement(self, request: Request) -> Coro[Message]:
@@ -104,6 +112,10 @@ class NodeServices:
             return NotLeader(PD_GROUP_ID, self._router.range_cache.leaders.get(PD_GROUP_ID, 0))
         if isinstance(request.message, KeepSplit):
             return (yield from keep_split(self._router, context.catalog, request.message.key))
+        if isinstance(request.message, GetKeptSplits):
+            return (yield from list_splits(self._router, context.catalog, request.message.prefix))
+        if isinstance(request.message, SplitUnpublished):
+            return (yield from split_unpublished(self._router, context.catalog, request.message.key))
         if not is_current:
             return Refused(STALE_RULES, retryable=True)
         unreadable = () if self._placement_follower is None else self._placement_follower.unreadable

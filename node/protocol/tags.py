@@ -501,6 +501,9 @@ class Tag:
 
     # txn/placement/messages.py
     KEEP_SPLIT: Final = 1_100
+    GET_KEPT_SPLITS: Final = 1_101
+    KEPT_SPLITS: Final = 1_102
+    SPLIT_UNPUBLISHED: Final = 1_103
 
     # node/protocol/timing.py
     TIMING: Final = 1_110

@@ -41,6 +41,7 @@ WINDOWS_VERSION: Final = 15  # the one whose leaders hand out the values of sequ
 DIVIDED_COMMANDS_VERSION: Final = 16  # the one whose nodes divide a command that would copy too many bytes
 CLAIMS_VERSION: Final = 16  # the one that has the claims of table locks, and the probes of SKIP LOCKED
 KEPT_SPLITS_VERSION: Final = 16  # the one in which a split waits for its load
+CARRIED_SPLITS_VERSION: Final = 17  # the one in which such a split follows its table into new storage
 LOST_RANGES_VERSION: Final = 16  # the one in which a lost range can be given up
 SYNC_TIMES_VERSION: Final = 16  # the one whose heartbeats report a sync time both with and without its bytes
 PROBES_VERSION: Final = 16  # the one whose ranges answer probes

@@ -5,24 +5,33 @@ Each is a row of the system key space, so it outlasts the placement driver's lea
 """
 
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro, Sleep
-from argosy.node.base.errors import ArgosyError
+from argosy.node.base.errors import ArgosyError, Malformed
+from argosy.node.base.spans import after_prefix
 from argosy.node.protocol.messages import Done, Refused
-from argosy.ranges.base.keys import SQL_SPACE, SYSTEM_SPACE
+from argosy.ranges.base.keys import SQL_SPACE, SYSTEM_SPACE, is_valid_key
 from argosy.ranges.base.sql_layout import encode_ids
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
+from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.placement.protocol.config import MERGE_IDLE_SECONDS
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.gc.dropped_tables import LEASE_PREFIX
+from argosy.txn.placement.messages import KeptSplits
+from argosy.txn.protocol.drop_markers import PREFIX_END, is_storage
 from argosy.txn.protocol.key_notation import leading_ids
 from argosy.txn.sql_catalog.owners import read_owners
 
 SPLITS_START: Final = b"splits/"
 SPLITS_END: Final = b"splits0"
 KEPT_SECONDS_MAX: Final = 30 * 86_400.0  # The load may never come.
+# New storage gets no splits beyond this number. A loop of TRUNCATE would otherwise add ranges faster than they merge.
+KEPT_SPLITS_MAX: Final = 4_096
 REVIEW_SECONDS: Final = MERGE_IDLE_SECONDS / 10
 TIMEOUT_SECONDS: Final = 3.0
 
@@ -41,6 +50,53 @@ def keep_split(router: Router, catalog: ClusterCatalog, key: bytes) -> Coro[Done
     catalog.cluster_view.set_kept(group_id, True)
     catalog.cluster_view.unspread[group_id] = []
     return Done()
+
+
+def list_splits(router: Router, catalog: ClusterCatalog, prefix: bytes) -> Coro[KeptSplits | Refused]:
+    """Answer `GetKeptSplits`. The rows are read only if a range starts in that storage."""
+    start = SQL_SPACE + prefix
+    bounds = {
+        _row_key(each.group_id): each.start.removeprefix(SQL_SPACE)
+        for each in catalog.range_index.overlapping(start, after_prefix(start))
+        if each.start.startswith(start)
+    }
+    if not bounds:
+        return KeptSplits(())
+    try:
+        rows = yield from KvDatabase(router, SYSTEM_SPACE, TIMEOUT_SECONDS).scan(SPLITS_START, SPLITS_END)
+    except ArgosyError as error:
+        return Refused(f"the list of splits cannot be read: {error}", retryable=True)
+    return KeptSplits(tuple(sorted(bounds[key] for key, _ in rows if key in bounds)))
+
+
+def split_unpublished(router: Router, catalog: ClusterCatalog, key: bytes) -> Coro[Done | Refused]:
+    """Answer `SplitUnpublished`."""
+    if len(catalog.cluster_view.kept) >= KEPT_SPLITS_MAX:
+        return Refused(f"the cluster already keeps {KEPT_SPLITS_MAX:,} splits")
+    range_key = SQL_SPACE + key
+    try:
+        leased = yield from KvDatabase(router, SQL_SPACE, TIMEOUT_SECONDS).run(_leased_prefixes)
+    except ArgosyError as error:
+        return Refused(f"the leases of new storage cannot be read: {error}", retryable=True)
+    if not (key.startswith(leased) and is_valid_key(range_key)):
+        return Refused("the key is too long, or does not lie in storage that is being loaded")
+    reply = yield from router.call_pd(AdminSplit(range_key), TIMEOUT_SECONDS)
+    if isinstance(reply, Done):
+        reply = yield from keep_split(router, catalog, range_key)
+    if isinstance(reply, Done):
+        return reply
+    return Refused(reply.reason if isinstance(reply, Refused) else "the split was not confirmed", retryable=True)
+
+
+def _leased_prefixes(snapshot: KvTransaction) -> Coro[tuple[bytes, ...]]:
+    """Return the prefixes of all unpublished tables and indexes."""
+    prefixes = []
+    for _, lease in (yield from snapshot.scan(LEASE_PREFIX, LEASE_PREFIX + PREFIX_END)):
+        with suppress(Malformed):
+            match decode_plain(lease):
+                case [_, bytes(prefix), *_] if is_storage(prefix):
+                    prefixes.append(prefix)
+    return tuple(prefixes)
 
 
 def review_splits(router: Router, catalog: ClusterCatalog, term: int) -> Coro[None]:
@@ -91,10 +147,15 @@ def _delete_dropped(database: KvDatabase, catalog: ClusterCatalog) -> Coro[None]
         if (entry := catalog.range_index.get(group_id)) and (ids := leading_ids(entry.descriptor.start))
     }
     if prefixes:
-        owners = yield from database.with_keyspace(SQL_SPACE).run(read_owners)
-        for group_id, prefix in prefixes.items():
-            if owners.is_unowned(prefix):
-                yield from database.delete(_row_key(group_id))
+        for group_id in (yield from database.with_keyspace(SQL_SPACE).run(partial(_find_dropped, prefixes))):
+            yield from database.delete(_row_key(group_id))
+
+
+def _find_dropped(prefixes: dict[int, bytes], snapshot: KvTransaction) -> Coro[list[int]]:
+    """Return the groups whose storage has neither an owner nor a lease. One commit turns a lease into an owner."""
+    owners = yield from read_owners(snapshot)
+    leased = yield from _leased_prefixes(snapshot)
+    return [each for each, prefix in prefixes.items() if owners.is_unowned(prefix) and not prefix.startswith(leased)]
 
 
 def _row_key(group_id: int) -> bytes:

@@ -3,9 +3,10 @@
 from typing import ClassVar
 
 from argosy.node.base.codec import Message, UInt
-from argosy.node.base.permissions import Permission
+from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import KEPT_SPLITS_VERSION, RULES_VERSION
+from argosy.node.protocol.versions import CARRIED_SPLITS_VERSION, KEPT_SPLITS_VERSION, RULES_VERSION
+from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.placement.protocol.requests import PdService
 from argosy.ranges.placement.protocol.rules import PlacementRule
 
@@ -59,3 +60,36 @@ class KeepSplit(PdService, Message, frozen=True, tag=Tag.KEEP_SPLIT):
     key: bytes
     since: ClassVar[int] = KEPT_SPLITS_VERSION
     permission: ClassVar[Permission] = "admin"
+
+
+class GetKeptSplits(PdService, Message, frozen=True, tag=Tag.GET_KEPT_SPLITS):
+    """A request for the kept splits in the storage with `prefix`. The reply is `KeptSplits` or `Refused`.
+
+    Routes show the same bounds to every user.
+    """
+
+    prefix: bytes
+    since: ClassVar[int] = CARRIED_SPLITS_VERSION
+    permission: ClassVar[Permission] = "user"
+
+
+class KeptSplits(Message, frozen=True, tag=Tag.KEPT_SPLITS):
+    """Keys of the SQL key space, in ascending order."""
+
+    keys: tuple[bytes, ...]
+    since: ClassVar[int] = CARRIED_SPLITS_VERSION
+
+
+class SplitUnpublished(PdService, Message, frozen=True, tag=Tag.SPLIT_UNPUBLISHED):
+    """A request for a kept split at a key of the SQL key space. The reply is `Done` or `Refused`.
+
+    The key must lie in storage that has a lease, so a user who is no admin cannot split published data.
+    """
+
+    key: bytes
+    since: ClassVar[int] = CARRIED_SPLITS_VERSION
+    permission: ClassVar[Permission] = "keys"
+
+    def key_access(self) -> KeyAccess:
+        """Return a write of the key, because only those who may load the storage may split it."""
+        return KeyAccess(writes=((SQL_SPACE + self.key, None),))

@@ -13,7 +13,9 @@ from argosy.sql.storage.catalog import Index, Table
 def rebuild_index(context: SchemaContext, table: Table, index: Index) -> Coro[Table]:
     """Build `index` from the rows, in the place of the secondary index that has its name and id."""
     indexes = tuple(index if (each.name, each.id) == (index.name, index.id) else each for each in table.indexes)
-    return context.save(table, (yield from with_rebuilt_indexes(context, replace(table, indexes=indexes), index.id)))
+    # An index that shared its id with another has already been rebuilt together with that one.
+    old = next((each for each in table.indexes if (each.name, each.id) == (index.name, index.id)), index)
+    return context.save(table, (yield from with_rebuilt_indexes(context, replace(table, indexes=indexes), old)))
 
 
 def set_bucket_count(context: SchemaContext, table: Table, index: Index, count: int) -> Coro[None]:

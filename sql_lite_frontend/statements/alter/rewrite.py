@@ -51,7 +51,7 @@ def rewrite_table(
     if values or _can_grow(old, new):
         yield from require_room(context.transaction.database)
     context.will_read_all(old)
-    new = yield from with_new_storage(context, new)
+    new = yield from with_new_storage(context, old, new)
     new = replace(new, columns=tuple(replace(each, missing=b"") for each in new.columns))
     old_ids = {each.id for each in old.columns}
     target = _with_kept_results(old, new, values or ())

@@ -109,7 +109,7 @@ def drop_index(context: SchemaContext, table: Table, index: Index, cascade: bool
     yield from drop_references(context, references, cascade, f"drop index {index.name}", location)
     table = yield from context.current(table)
     remaining = replace(table, indexes=tuple(each for each in table.indexes if each.name != index.name))
-    return context.save(table, (yield from with_rebuilt_indexes(context, remaining, index.id)))
+    return context.save(table, (yield from with_rebuilt_indexes(context, remaining, index)))
 
 
 def references_through(context: SchemaContext, table: Table, index: Index, cascade: bool) -> Coro[list[Reference]]:

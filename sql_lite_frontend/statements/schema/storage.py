@@ -20,19 +20,22 @@ from argosy.sql.storage.key_encoding import dropped_key, index_prefix, prefix_en
 from argosy.sql.storage.transaction import get_values
 from argosy.sql.storage.unpublished.leases import allow_on_full_disk
 from argosy.sql.storage.unpublished.placement import is_pinned
+from argosy.sql.storage.unpublished.splits import carried_splits
 from argosy.sql.storage.versions import require_long_entries
 
 # Added to an allocated id, this gives an index id that counting within a table never reaches.
 UNPUBLISHED_INDEX_IDS = 1 << 23
 
 
-def with_new_storage(context: SchemaContext, table: Table) -> Coro[Table]:
-    """Return the table with empty, unpublished storage. The caller discards the old storage."""
+def with_new_storage(context: SchemaContext, old: Table, table: Table) -> Coro[Table]:
+    """Return `table` with empty, unpublished storage that has the splits of `old`. The caller discards the old one."""
     storage_id = yield from allocate_id(context.transaction)
     yield from context.loading.add_table(table_prefix(storage_id), table)
     context.state.schedule(new_storage=context.state.pending.new_storage | {storage_id})
     indexes = tuple(replace(each, building=False) for each in table.indexes)
-    return (yield from with_key_forms(context, replace(table, storage_id=storage_id, past_layouts=(), indexes=indexes)))
+    table = yield from with_key_forms(context, replace(table, storage_id=storage_id, past_layouts=(), indexes=indexes))
+    yield from context.loading.carry_table_splits(old, table)
+    return table
 
 
 def discard_storage(context: SchemaContext, prefix: bytes) -> None:
@@ -45,7 +48,7 @@ def empty_table(context: SchemaContext, table: Table) -> Coro[Table]:
     """Remove all rows of a table by replacing its storage."""
     if any(each.autoincrement for each in table.columns):
         yield from retire_keys(table, context.schema, context.state)
-    emptied = yield from with_new_storage(context, table)
+    emptied = yield from with_new_storage(context, table, table)
     discard_storage(context, table_prefix(table.storage_id))
     allow_on_full_disk(context.transaction)
     return context.save(table, emptied)
@@ -73,35 +76,42 @@ def _allocate_index_id(context: SchemaContext, table: Table) -> Coro[int]:
             return index_id
 
 
-def with_rebuilt_indexes(context: SchemaContext, table: Table, index_id: int) -> Coro[Table]:
-    """Discard the entries under an id, and build each index of `table` that has it under a new one. Raises 23505.
+def with_rebuilt_indexes(context: SchemaContext, table: Table, old: Index) -> Coro[Table]:
+    """Discard the entries of `old`, and build each index of `table` that has its id under a new one. Raises 23505.
 
     Two indexes have the same id only in a table that release 0.4.0 has restored, and this separates them.
     """
     for position, index in enumerate(table.indexes):
-        if index.id == index_id:
-            table = yield from add_built_index(context, table, replace(index, id=table.next_index_id, building=False))
+        if index.id == old.id:
+            successor = replace(index, id=table.next_index_id, building=False)
+            table = yield from add_built_index(context, table, successor, old if index.name == old.name else None)
             *indexes, rebuilt = table.indexes
             indexes[position] = rebuilt
             table = replace(table, indexes=tuple(indexes))
-    yield from _reserve_up_to(context, index_id)  # Backups keep the entries for longer than the marker lasts.
-    discard_storage(context, index_prefix(table.storage_id, index_id))
+    yield from _reserve_up_to(context, old.id)  # Backups keep the entries for longer than the marker lasts.
+    discard_storage(context, table.index_prefix(old))
     return table
 
 
-def add_built_index(context: SchemaContext, table: Table, index: Index) -> Coro[Table]:
-    """Return the table with a new index, whose entries are written within the transaction. Raises 23505."""
+def add_built_index(context: SchemaContext, table: Table, index: Index, old: Index | None = None) -> Coro[Table]:
+    """Return the table with a new index, whose entries are written within the transaction. Raises 23505.
+
+    The index gets the kept splits of the `old` one that it replaces.
+    """
     transaction, next_index_id = context.transaction, index.id + 1
+    splits = () if old is None else (yield from context.loading.splits_in(table.index_prefix(old)))
     if not context.loading.is_unpublished(table.prefix):
         limit = context.loading.limits.inline_index_rows + 1
         page = yield from transaction.scan_batch(table.prefix, prefix_end(table.prefix), limit)
         if (page.rows or page.resume_key) and (yield from is_pinned(transaction, table)):
             context.loading.must_spill = True
-        if page.resume_key is not None or context.loading.must_spill:
+        if page.resume_key is not None or splits or context.loading.must_spill:
             index = replace(index, id=(yield from _allocate_index_id(context, table)))
             context.loading.add_storage(table.index_prefix(index))
     assert all(each.id != index.id for each in table.indexes), "a new index must have storage of its own"
     index = yield from with_key_form(context, table, index)
+    if old is not None:
+        context.loading.add_splits(carried_splits(splits, table, old, table, index, context.state.session.warn))
     encoder, entry_values = entry_encoder(table, index), compile_entries(table, index, index.source_columns)
     has_long_entry = long_entry_test(table, index, index.source_columns)
 

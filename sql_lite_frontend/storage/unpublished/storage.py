@@ -8,11 +8,12 @@ from typing import NamedTuple
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.sql.storage.descriptors import Table
-from argosy.sql.storage.key_encoding import ordered_prefix_of
+from argosy.sql.storage.key_encoding import ordered_prefix_of, table_prefix
 from argosy.sql.storage.unpublished.buffer import Changes, LoadBuffer
 from argosy.sql.storage.unpublished.leases import REVOKED_MESSAGE, end_leases, holds_leases, take_leases
 from argosy.sql.storage.unpublished.placement import find_placement, wait_until_placed
 from argosy.sql.storage.unpublished.spilling import revert, write_in_batches
+from argosy.sql.storage.unpublished.splits import carried_splits, find_splits, make_splits
 from argosy.txn.client.locks.barriers import raise_barrier
 from argosy.txn.client.savepoint import Savepoint, UndoLog
 from argosy.txn.client.transaction import KvTransaction, ScanPage
@@ -52,6 +53,7 @@ class UnpublishedStorage:
     5. `scanned_tables` holds the prefixes of the published tables whose rows the present statement has read in full.
        With `locks_tables`, it locks each of them first. `changed_tables` holds the descriptors that it has replaced.
     6. A savepoint has no entry in `_marks` if it precedes all storage. A read with a savepoint hides the later writes.
+    7. `_splits` holds the keys at which the storage is to be split. `lease` splits it before it gets any row.
     """
 
     def __init__(
@@ -71,6 +73,8 @@ class UnpublishedStorage:
         self._prefixes: tuple[bytes, ...] = ()
         self._leased: list[bytes] = []
         self._tables: dict[bytes, Table] = {}
+        self._splits: set[bytes] = set()
+        self._made_splits: set[bytes] = set()
         self._buffer = LoadBuffer(None)
         self._highest: dict[bytes, bytes] = {}
         self._marks: list[_Mark] = []
@@ -92,6 +96,28 @@ class UnpublishedStorage:
         self.add_storage(prefix)
         self._tables[prefix] = table
         self.must_spill = self.must_spill or (yield from find_placement(self._inner, table, prefix)).is_pinned
+
+    def splits_in(self, prefix: bytes) -> Coro[Collection[bytes]]:
+        """Return the kept splits of a table or an index. Those of unpublished storage may be still to be made."""
+        if self.is_unpublished(prefix):
+            return [each for each in self._splits if each.startswith(prefix)]
+        return (yield from find_splits(self._inner, prefix, self._warn))
+
+    def carry_table_splits(self, old: Table, new: Table) -> Coro[None]:
+        """Give the unpublished storage of `new` the kept splits that `old` and its indexes have."""
+        keys = yield from self.splits_in(table_prefix(old.storage_id))
+        if table_prefix(old.storage_id) in keys:
+            self.add_splits([table_prefix(new.storage_id)])
+        old_indexes = {each.id: each for each in (old.primary_index, *old.indexes)}
+        for index in (new.primary_index, *new.indexes):
+            if index.id in old_indexes:
+                self.add_splits(carried_splits(keys, old, old_indexes[index.id], new, index, self._warn))
+
+    def add_splits(self, keys: Collection[bytes]) -> None:
+        """Have unpublished storage split at these keys. That needs a lease, even if the storage gets no rows."""
+        assert all(map(self.is_unpublished, keys)), "only an admin may split published storage"
+        self._splits.update(keys)
+        self.must_spill = self.must_spill or bool(keys)
 
     def add_storage(self, prefix: bytes) -> None:
         """Treat the keys with `prefix` as unpublished. No other transaction may ever use that prefix."""
@@ -228,13 +254,17 @@ class UnpublishedStorage:
         self._buffer, self._diverged, self._broken = LoadBuffer(snapshot), False, False
 
     def lease(self, has_rows: bool = True) -> Coro[None]:
-        """Take the leases that are missing, and wait until placement rules have moved that storage."""
+        """Take the leases that are missing, wait until placement rules have moved that storage, and split it."""
         if new := [each for each in self._prefixes if each not in self._leased]:
             self._leased += new
             tables = {each: self._tables[each] for each in new if each in self._tables}
             table_ids = {prefix: table.id for prefix, table in tables.items()}
             yield from self.database.run(partial(take_leases, new, table_ids))
             yield from wait_until_placed(self._inner, tables, self._warn, has_rows)
+        # An index can be rebuilt within storage that already has its lease.
+        if splits := [each for each in self._splits - self._made_splits if self.is_unpublished(each)]:
+            self._made_splits.update(splits)
+            yield from make_splits(self._inner, splits, self._warn)
 
     def _snapshot(self) -> Coro[KvTransaction]:
         """Return a snapshot with all spilled rows. Raises Aborted if some may have been reclaimed."""

@@ -13,12 +13,17 @@ import argosy.dbapi
 from argosy.bench.harness.cluster import wait_for
 from argosy.node.base.codec import encode_plain
 from argosy.node.base.coroutine import Sleep
+from argosy.node.protocol.messages import Done
 from argosy.ranges.placement.protocol.access import Grant
+from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.sql.executor import privileges as checks
-from argosy.sql.storage.key_encoding import NOTIFICATIONS_PREFIX
+from argosy.sql.storage.key_encoding import NOTIFICATIONS_PREFIX, encode_value
+from argosy.sql.storage.key_owners import all_owners
 from argosy.sql.watch.lookup import sql_database
 from argosy.txn.access import editing
+from argosy.txn.client.admin import ask_pd
 from argosy.txn.client.dropped_spans import push_writers
+from argosy.txn.placement.messages import KeepSplit
 from argosy.txn.recipes.names import BACKUP_LOCK
 from tests.argosy.runtime.remote_support import address_of
 from tests.live.gateway_support import cli
@@ -419,3 +424,21 @@ def test_cascade_finishes_after_its_commit_has_ended_the_right_to_a_table(served
     assert pushed
     with client(served, "guest") as db:
         assert is_denied(lambda: db.runner.run(push_writers(db._core, pushed)))
+
+
+def test_splits_and_grants_follow_the_statements_of_a_role_that_is_no_admin(served):
+    ranges = "SELECT count(*) FROM pg_argosy_ranges WHERE tablename = 'presplit'"
+    with served.connect(dbname="argosy") as root:
+        root.execute("CREATE TABLE presplit (id int PRIMARY KEY, n int UNIQUE); ALTER TABLE presplit OWNER TO owner")
+        root.execute("GRANT SELECT, TRUNCATE ON presplit TO writer")
+        for each in served.db.runner.run(all_owners(served.db._core)):
+            if each.table.name == "presplit":
+                key = each.prefix + encode_value(5)
+                served.db.runner.run(ask_pd(served.db._core, AdminSplit(key), Done))
+                served.db.runner.run(ask_pd(served.db._core, KeepSplit(key), Done))
+        for user, statement in (("writer", "TRUNCATE"), ("owner", "REINDEX TABLE"), ("writer", "TRUNCATE")):
+            refresh_grants(served)
+            with served.connect(user, dbname="argosy") as connection:
+                connection.execute(f"{statement} presplit")
+                assert connection.execute(ranges).fetchone() == (4,), statement
+        root.execute("DROP TABLE presplit")

@@ -87,7 +87,7 @@ CLIENT_REQUESTS = {
     *("DrawValues", "ReadCounter", "LeasedEtcdWrite"),
     *("LockAndRead", "ClaimPrefix", "ProbeLocks", "LockedCommit", "PinKey", "ListLockWaits"),
     *("ListMembers", "ListSessions", "SignalSession", "SignalOwnSession"),
-    *("GetStoragePlacement", "ExportRules", "KeepSplit"),
+    *("GetStoragePlacement", "ExportRules", "KeepSplit", "GetKeptSplits", "SplitUnpublished"),
     *("GetLossPlan", "AdminGiveUp"),
     *("GetHoldTerms", "RenewHold", "ReleaseHold", "ListHolds"),
     *("ListStatements", "ResetStatements", "GetGatewayMetrics"),

@@ -29,10 +29,10 @@ from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.controller.admin import to_operator
 from argosy.ranges.placement.controller.consistency_check import check_group
 from argosy.ranges.placement.controller.decommission import Decommissioner
-from argosy.ranges.placement.controller.history import History
+from argosy.ranges.placement.controller.history import History, HistoryEntry
 from argosy.ranges.placement.controller.leader_context import LeaderContext
 from argosy.ranges.placement.controller.lost_ranges import handle_loss, request_creation
-from argosy.ranges.placement.controller.merge import resolve_merge, run_merge
+from argosy.ranges.placement.controller.merge import merge_obstacle, resolve_merge, run_merge
 from argosy.ranges.placement.controller.pacing import poll_pauses, wait_for_next_round
 from argosy.ranges.placement.controller.repeats import RepeatedRequests
 from argosy.ranges.placement.controller.rules import report_rules
@@ -183,7 +183,10 @@ class OperatorController:
         return (yield from self._repeats.execute(context, message, action, keep_seconds))
 
     def _execute_and_reply(self, context: LeaderContext, operator: Operator) -> Coro[Done | Refused | NotLeader]:
-        if (yield from self.execute(context, operator)):
+        entry = yield from self._attempt(context, operator, Reason.REQUEST.text, Reason.REQUEST)
+        if entry.obstacle:
+            return Refused(entry.obstacle)
+        if entry.is_done:
             return Done()
         if isinstance(operator, MoveLeader) and operator.group_id == PD_GROUP_ID and not context.is_current:
             return NotLeader(PD_GROUP_ID, operator.node)  # Only the new leader can confirm its own election.
@@ -195,18 +198,25 @@ class OperatorController:
         self, context: LeaderContext, operator: Operator, reason: Reason = Reason.REQUEST, text: str = ""
     ) -> Coro[bool]:
         """Execute one operator, and return whether it is known to have succeeded."""
+        return (yield from self._attempt(context, operator, text or reason.text, reason)).is_done
+
+    def _attempt(self, context: LeaderContext, operator: Operator, text: str, reason: Reason) -> Coro[HistoryEntry]:
+        """Execute one operator, and return its finished entry in the history."""
         before = context.placement(operator.group_id) or Placement(())
-        entry = self.history.begin(operator, before, text or reason.text, context.catalog.now)
+        entry = self.history.begin(operator, before, text, context.catalog.now)
         targets = _target_placements(context, operator)
         if set((targets[operator.group_id] or before).voters).difference(before.voters):
             context.catalog.cluster_view.copies[operator.group_id] = reason
-        done = yield from self._run_exclusively(context, operator, targets, self._dispatch(context, operator))
+        entry.is_done = yield from self._run_exclusively(
+            context, operator, targets, self._dispatch(context, operator, entry)
+        )
         # The placement driver's own transfer ends the term in which it could be confirmed.
         has_handed_over = (
             isinstance(operator, MoveLeader) and operator.group_id == PD_GROUP_ID and not context.is_current
         )
-        entry.outcome = "done" if done or has_handed_over else "unconfirmed"
-        return done
+        failure = f"refused: {entry.obstacle}" if entry.obstacle else "unconfirmed"
+        entry.outcome = "done" if entry.is_done or has_handed_over else failure
+        return entry
 
     def _resolve_merge(self, context: LeaderContext, merge: PendingMerge) -> Coro[bool]:
         """Resolve a merge that was left pending, blocking other operators on both ranges meanwhile."""
@@ -242,7 +252,7 @@ class OperatorController:
                 )
         return done
 
-    def _dispatch(self, context: LeaderContext, operator: Operator) -> Coro[bool]:
+    def _dispatch(self, context: LeaderContext, operator: Operator, entry: HistoryEntry) -> Coro[bool]:
         match operator:
             case ChangeReplicas(group_id, voters):
                 return (yield from self._change_replicas(context, group_id, voters))
@@ -257,7 +267,8 @@ class OperatorController:
             case SplitByLoad(group_id, parts):
                 return (yield from self._split_by_load(context, group_id, parts))
             case MergeRanges(group_id, left):
-                return (yield from self._merge(context, group_id, left))
+                entry.obstacle = yield from merge_obstacle(context, group_id, left)
+                return not entry.obstacle and (yield from self._merge(context, group_id, left))
 
     # -- replicas --------------------------------------------------------------------------------------------------
 

@@ -185,11 +185,21 @@ class LocalReplicas:
             self._store.replicas.remove(group_id, replica_id)
 
     def stop_removed(self) -> None:
-        """Stop the node because it was permanently removed from the cluster."""
+        """Stop the node because it was permanently removed from the cluster.
+
+        The node cannot tell whether the ranges that it still holds were rebuilt elsewhere, or were given up.
+        """
         self._store.removed_from_cluster = True
+        if self._store.replicas.by_group.keys() - {PD_GROUP_ID}:
+            advice = (
+                ", but still holds replicas. If they were given up with `argosy recover give-up`, its data directory "
+                "may have the only copy of their data, so keep it until that data is restored. Otherwise the "
+                "directory is no longer needed. To rejoin"
+            )
+        else:
+            advice = ", and its replicas have moved to other nodes. You can delete its data directory; to rejoin"
         self._store.stop_reason = (
-            f"node {self._store.identity.node} was permanently removed from its cluster, and its replicas "
-            "have moved to other nodes. You can delete its data directory; to rejoin, start with an empty "
+            f"node {self._store.identity.node} was permanently removed from its cluster{advice}, start with an empty "
             "data directory and --join"
         )
 

@@ -12,13 +12,15 @@ from argosy.ranges.placement.scheduler.placement_index import Placement
 
 @dataclass(slots=True)
 class HistoryEntry:
-    """An operator that has begun. The controller sets its `outcome`."""
+    """An operator that has begun. The controller sets its `outcome`, and any `obstacle` that has refused it."""
 
     started_at: float
     group_id: int
     change: str
     reason: str
     outcome: str = "running"
+    is_done: bool = False
+    obstacle: str = ""
 
 
 class History:

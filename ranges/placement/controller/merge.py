@@ -11,7 +11,7 @@ The commands are in `ranges/state/merge.py`. See "Merges" in `docs/internals/pla
 from typing import Any
 
 from argosy.node.base.coroutine import Coro, Send, Sleep
-from argosy.node.protocol.messages import Done, DurableStateResponse, GetDurableState
+from argosy.node.protocol.messages import Done, DurableStateResponse, GetDurableState, Refused
 from argosy.node.protocol.versions import LOST_RANGES_VERSION
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.messages import EpochNotMatch
@@ -48,7 +48,7 @@ def run_merge(context: LeaderContext, group_id: int, left: int) -> Coro[bool]:
         entry = range_index.get(each)
         if entry is None or not (yield from _all_replicas_durable(context, entry.descriptor, 0, 1)):
             return False
-        if not (yield from _has_history(context, entry.descriptor)):
+        if type((yield from _check_history(context, entry.descriptor))) is not Done:
             return False
     begin_reply = yield from context.call_pd(BeginMerge(left, group_id))
     if type(begin_reply) is not BeginMergeResponse:
@@ -60,12 +60,23 @@ def run_merge(context: LeaderContext, group_id: int, left: int) -> Coro[bool]:
     return (yield from resolve_merge(context, pending))
 
 
-def _has_history(context: LeaderContext, descriptor: RangeDescriptor) -> Coro[bool]:
-    """Return False if the range replaces a lost one, and its safe point is above the cluster's (rule LR5)."""
+def merge_obstacle(context: LeaderContext, group_id: int, left: int) -> Coro[str]:
+    """Return the reason why two ranges cannot merge before garbage collection has advanced, or an empty string."""
+    for each in (left, group_id):
+        entry = context.catalog.range_index.get(each)
+        if entry is not None and type((yield from _check_history(context, entry.descriptor))) is Refused:
+            return (
+                f"range {each} was given up or recovered, and cannot merge until garbage collection has passed the "
+                "start of its history; that takes the retention period, unless `argosy status` names a hold"
+            )
+    return ""
+
+
+def _check_history(context: LeaderContext, descriptor: RangeDescriptor) -> Coro[object]:
+    """Return `Refused` if the range replaces a lost one, and its safe point is above the cluster's (rule LR5)."""
     if descriptor.range_version < RANGE_VERSION_GAP or context.catalog.versions.version < LOST_RANGES_VERSION:
-        return True
-    query = CheckHistory(context.catalog.gc_bounds.safe_point)
-    return type((yield from _call_leader(context, descriptor.group_id, query))) is Done
+        return Done()
+    return (yield from _call_leader(context, descriptor.group_id, CheckHistory(context.catalog.gc_bounds.safe_point)))
 
 
 def _prepare_and_commit(context: LeaderContext, merge: PendingMerge) -> Coro[Any]:

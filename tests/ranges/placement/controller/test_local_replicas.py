@@ -151,3 +151,13 @@ def test_superseded_node_stops_without_being_marked_removed() -> None:
     assert store.stop_reason.startswith("node 1 is already running at copy:1")
     assert store.superseded_by == "copy:1"
     assert not store.removed_from_cluster
+
+
+def test_removed_node_advises_deleting_its_directory_only_if_it_holds_no_range() -> None:
+    store = FakeStore()
+    local = LocalReplicas(store, lambda addresses, routes: None, {})  # type: ignore[arg-type]
+    local.stop_removed()
+    assert "You can delete its data directory" in store.stop_reason
+    store.replicas.by_group[3] = FakeReplica(range_machine())
+    local.stop_removed()
+    assert "only copy" in store.stop_reason and "delete" not in store.stop_reason

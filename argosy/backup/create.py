@@ -26,10 +26,11 @@ from argosy.backup.storage.base import StrPath, Unreachable
 from argosy.node.base.clock import wall_time
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import ArgosyError
+from argosy.ranges.base.keys import SYSTEM_SPACE
 from argosy.ranges.placement.protocol.access import GetAccessRules
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.gc.holds import HOLD_SECONDS_MAX
+from argosy.txn.gc.holds import HOLD_SECONDS_MAX, HOLDS_START, WORK_PREFIX
 from argosy.txn.protocol.errors import BadInput, HistoryCollected, Unavailable
 
 FULL_ADVICE = "start a new chain with --full (full=True in Python)"
@@ -106,6 +107,16 @@ def _add(database: KvDatabase, repository: Repository, staging: Staging, options
     if previous is not None:
         yield GcHold(database, previous.id).release()  # It may have been taken with `keep_history`.
     return manifest
+
+
+def release_foreign_holds(database: KvDatabase, repository: Repository) -> Job[None]:
+    """End the holds of the backups that have another cluster id, as after a recovery. Nothing can extend those."""
+    rows = yield database.with_keyspace(SYSTEM_SPACE).scan(HOLDS_START, WORK_PREFIX)
+    held = {key.removeprefix(HOLDS_START) for key, _ in rows}
+    manifests: list[Manifest] = (yield lambda: list(repository.intact_manifests())) if held else []
+    for each in manifests:
+        if each.id.encode() in held and each.cluster_id != database.router.cluster.hex():
+            yield GcHold(database, each.id).release()
 
 
 def _find_previous(repository: Repository, cluster_id: str, full: bool) -> tuple[int, Manifest | None]:

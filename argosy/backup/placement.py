@@ -11,7 +11,8 @@ from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.terminal import escape_control_chars
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.versions import RULES_VERSION
-from argosy.ranges.placement.protocol.config import NODE_HEARTBEAT_SECONDS, RULE_SPANS_MAX
+from argosy.ranges.placement.protocol.admin import ListNodes, ListNodesResponse
+from argosy.ranges.placement.protocol.config import NODE_HEARTBEAT_SECONDS, RULE_SPANS_MAX, SUSPECT_SECONDS
 from argosy.ranges.placement.protocol.rules import (
     GetPlacementPlan,
     ListPlacementRules,
@@ -19,6 +20,7 @@ from argosy.ranges.placement.protocol.rules import (
     PlacementRulesResponse,
     RuleReport,
     SetPlacementRule,
+    format_labels,
 )
 from argosy.txn.client.admin import ask_pd
 from argosy.txn.client.cluster_version import has_cluster_version
@@ -77,7 +79,7 @@ def _refusal(rule: PlacementRule, problem: object) -> BackupError:
     return BackupError(escape_control_chars(text))
 
 
-def install_rules(database: KvDatabase, rules: Collection[PlacementRule], progress: Progress | None) -> Job[None]:
+def install_rules(database: KvDatabase, rules: Collection[PlacementRule], progress: Progress) -> Job[None]:
     """Set rules, and wait until their ranges are in place. Raises `BackupError`."""
     for rule in sorted(rules, key=lambda each: each.priority):
         try:
@@ -85,13 +87,13 @@ def install_rules(database: KvDatabase, rules: Collection[PlacementRule], progre
         except BadInput as error:
             raise _refusal(rule, error) from error
     if rules:
-        if progress is not None:
-            progress("placing ranges", 0, 0)
+        progress("placing ranges", 0, 0)
         timeout = INSTALL_SECONDS + SPAN_SECONDS * sum(len(each.spans) for each in rules)
-        yield from _wait(database, {each.subject for each in rules}, None, timeout)
+        # The amounts of a restore's progress are bytes, so they cannot count ranges.
+        yield from _wait(database, {each.subject for each in rules}, lambda stage, *_: progress(stage, 0, 0), timeout)
 
 
-def place_copy(database: KvDatabase, rules: Collection[PlacementRule]) -> Job[tuple[str, ...]]:
+def place_copy(database: KvDatabase, rules: Collection[PlacementRule], progress: Progress) -> Job[tuple[str, ...]]:
     """Install those rules of a copy whose data has none yet, and return a note for each."""
     try:
         existing = {each.subject for each in (yield fetch_rules(database))} if rules else set()
@@ -99,7 +101,7 @@ def place_copy(database: KvDatabase, rules: Collection[PlacementRule]) -> Job[tu
         return ("the placement rules of the source were left out, because only an admin can set them",)
     added = [each for each in rules if each.subject not in existing]
     yield check_rules(database, added)
-    yield from install_rules(database, added, None)
+    yield from install_rules(database, added, progress)
     return tuple(f"{each.name} has the placement rule of its source" for each in added)
 
 
@@ -135,8 +137,9 @@ def _wait(database: KvDatabase, subjects: set[bytes], progress: Progress | None,
         reports = [each for each in listing.reports if each.rule.subject in subjects]
         if (unmet := next((each for each in reports if not each.is_met), None)) is None:
             return
+        obstacle = unmet.problem or unmet.warning or (yield _silent_nodes(database, unmet.rule))
         if database.router.now() >= end:
-            reason = unmet.problem or unmet.warning or "`argosy status` shows what delays its ranges"
+            reason = obstacle or "`argosy status` shows what delays its ranges"
             raise Unavailable(f"the placement rule of {unmet.rule.name} is not met after {timeout:g} s: {reason}")
         blocked = next((each for each in reports if each.problem), None)
         deadline = inf if blocked is None else min(deadline, database.router.now() + database.timeout)
@@ -144,12 +147,28 @@ def _wait(database: KvDatabase, subjects: set[bytes], progress: Progress | None,
             raise Unavailable(f"the placement rule of {blocked.rule.name} cannot be met: {blocked.problem}")
         if progress is not None:
             total = sum(each.ranges for each in reports)
-            progress(
-                next((each.warning for each in reports if each.warning), "placing"),
-                total - sum(each.unmet_ranges for each in reports),
-                total,
-            )
+            stage = f"the placement rule of {unmet.rule.name} waits: {obstacle}" if obstacle else "placing"
+            stage = next((each.warning for each in reports if each.warning), escape_control_chars(stage))
+            progress(stage, total - sum(each.unmet_ranges for each in reports), total)
         yield _pause()
+
+
+def _silent_nodes(database: KvDatabase, rule: PlacementRule) -> Coro[str]:
+    """Return a phrase for the nodes with a rule's labels that do not respond, if there are any."""
+    listing = yield from ask_pd(database, ListNodes(), ListNodesResponse)
+    silent = [
+        str(each.node)
+        for each in listing.nodes
+        if each.state == "up"
+        and each.silent_milliseconds >= 1000 * SUSPECT_SECONDS
+        and set(rule.required).issubset(each.labels)
+    ]
+    if not silent:
+        return ""
+    labelled = f" with {format_labels(rule.required)}" if rule.required else ""
+    if len(silent) == 1:
+        return f"node {silent[0]}{labelled} does not respond; start it"
+    return f"nodes {', '.join(silent)}{labelled} do not respond; start them"
 
 
 def _pause() -> Coro[None]:

@@ -42,6 +42,16 @@ def select_target(repository: Repository, at: object, backup: object) -> Restore
     return RestoreTarget(chain, timestamp or chain[-1].timestamp, precision, newest_ts)
 
 
+def last_backup_before(repository: Repository, before: int | datetime) -> int:
+    """Return the number of the newest backup that is older than a timestamp or a time. Raises `BackupError`."""
+    repository.require_numbers()
+    for each in repository.intact_manifests():
+        is_older = each.timestamp < before if isinstance(before, int) else each.time < _seconds_of(before)
+        if is_older:
+            return each.number
+    raise BackupError(f"no intact backup in {repository.name} is older than {before}; `argosy backup list` shows them")
+
+
 def _find_timestamp(repository: Repository, timestamp: int) -> int:
     for each in repository.intact_manifests():
         if timestamp == each.timestamp or 0 < each.after < timestamp < each.timestamp:
@@ -49,12 +59,16 @@ def _find_timestamp(repository: Repository, timestamp: int) -> int:
     raise _not_covered(repository, f"timestamp {timestamp}")
 
 
+def _seconds_of(time: datetime) -> float:
+    try:
+        return time.timestamp()
+    except (ValueError, OverflowError):
+        return -1.0
+
+
 def _find_time(repository: Repository, at: datetime) -> tuple[int, int, float]:
     """Return the backup, timestamp and precision for a time. A time without a zone is local."""
-    try:
-        time = at.timestamp()
-    except (ValueError, OverflowError):
-        time = -1.0
+    time = _seconds_of(at)
     later: Manifest | None = None
     found = None
     markers: list[Period] = []

@@ -14,7 +14,7 @@ import click
 
 from argosy.cli.support import notation, output
 from argosy.cli.support.admin_client import AdminSession
-from argosy.cli.support.options import cluster_options
+from argosy.cli.support.options import WholeTimeSpan, cluster_options
 from argosy.node.base.permissions import USER_NAME_RULE, is_user_name
 from argosy.node.drivers.blocking import BlockingDriver
 from argosy.ranges.placement.protocol.access import KEY_ID, VALID_SECONDS, VALID_SECONDS_MAX, AccessRules, Grant, User
@@ -148,7 +148,7 @@ def disable(session: AdminSession) -> None:
 
 
 @auth_command.command("max-age", short_help="Set how long nodes serve by unconfirmed rules.")
-@click.argument("seconds", type=click.IntRange(int(VALID_SECONDS), int(VALID_SECONDS_MAX)))
+@click.argument("seconds", type=WholeTimeSpan(int(VALID_SECONDS), int(VALID_SECONDS_MAX)))
 @cluster_options
 def max_age_command(session: AdminSession, seconds: int) -> None:
     """Let nodes serve clients for SECONDS without the placement driver. The default is 10.

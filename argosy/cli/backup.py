@@ -1,11 +1,11 @@
 """The commands `argosy backup`, `argosy restore` and `argosy compact`."""
 
 import os
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 import click
 from click.core import ParameterSource
@@ -15,21 +15,25 @@ from argosy.api.backup_methods import TIMESTAMP_GAP
 from argosy.backup.copies.job import CopyInfo, time_ago
 from argosy.backup.encryption import read_passphrase
 from argosy.backup.manifest import BackupError, BackupInfo, format_time
-from argosy.cli.support import notation, output
+from argosy.backup.repository import Repository
+from argosy.backup.selection import last_backup_before
+from argosy.cli.support import output
 from argosy.cli.support.options import (
     COUNT_TYPE,
     ID_TYPE,
     OPEN_DATA_HELP,
-    StrictFloatRange,
-    duration,
+    TimeSpan,
+    WholeTimeSpan,
     json_option,
     read_only_option,
     target_options,
 )
 from argosy.cli.support.progress import stage_progress
+from argosy.cli.support.selection import Selection, selection_options
 from argosy.cli.support.target import Target
 from argosy.node.base.clock import wall_time
 from argosy.node.base.terminal import escape_control_chars, format_size
+from argosy.ranges.base.keys import USER_SPACE
 from argosy.runtime.attach import is_running
 from argosy.txn.client.reads.past import PointInTime
 from argosy.txn.gc.holds import HOLD_SECONDS_MAX
@@ -99,14 +103,13 @@ def backup_command() -> None:
 @click.option(
     "--keep-history",
     default=0,
-    metavar="SECONDS",
-    type=click.IntRange(0, HOLD_SECONDS_MAX),
+    type=WholeTimeSpan(0, HOLD_SECONDS_MAX),
     help="Keep what the next incremental backup needs for this long, even beyond the retention period.",
 )
 @click.option("--no-throttle", is_flag=True, help="Read at full speed even while other clients are busy.")
 @click.option(
     "--retain",
-    type=duration,
+    type=TimeSpan(),
     help="Afterwards, remove the chains that are needed only to restore a time longer ago than this, such as 7d.",
 )
 @passphrase_option
@@ -225,11 +228,19 @@ def _parse_time(context: click.Context, option: click.Parameter, text: str | Non
 @click.option(
     "--list", "lists", is_flag=True, help="List recent drops, truncations and rewrites, and how to restore each."
 )
-@click.option("--table", metavar="NAME", help="Restore only this SQL table.")
-@click.option("--database", metavar="NAME", help="Restore only this SQL database, or find --table in it.")
-@click.option("--prefix", metavar="KEY", help="Restore only the keys with this prefix.")
-@click.option("--to", metavar="NAME", help="Give the table, database or prefix this name, which must be unused.")
+@selection_options(
+    index="an index is restored with its table, so select the --table",
+    etcd_prefix="the revisions of etcd keys cannot be copied, so restore the whole backup into a new directory",
+)
+@click.option("--to", metavar="NAME", help="Give the selected data this name or prefix, which must be unused.")
 @click.option("--backup", metavar="NUMBER", type=ID_TYPE, help="Restore this backup instead of the newest one.")
+@click.option(
+    "--backup-before",
+    "before",
+    metavar="TIME",
+    callback=_parse_time,
+    help="Restore the last backup that was taken before this time, which is written as for --time.",
+)
 @click.option(
     "--time",
     "at",
@@ -249,33 +260,66 @@ def _parse_time(context: click.Context, option: click.Parameter, text: str | Non
 @passphrase_option
 @json_option
 @target_options("Create this data directory, or restore into the empty node that is running on it.")
-def restore_command(target: Target, source: str | None, lists: bool, as_json: bool, **options: Any) -> None:
+def restore_command(
+    target: Target,
+    source: str | None,
+    lists: bool,
+    selection: Selection,
+    to: str | None,
+    before: PointInTime | None,
+    as_json: bool,
+    **options: Any,
+) -> None:
     """Restore a backup from SOURCE into an empty cluster or a new data directory.
 
     The backup is verified before anything is written, and a target that holds data is refused. After an interruption,
     run the same command again.
 
-    With --to, restore one table, database or key prefix into a cluster that is in use. Without SOURCE, it comes from
-    the cluster's own history. An interruption leaves nothing visible.
+    With --to, restore one table, database, mapping or key prefix into a cluster that is in use. Without SOURCE, it
+    comes from the cluster's own history. An interruption leaves nothing visible.
 
     \b
       argosy restore --list
       argosy restore --table orders --to orders_before --time '10 minutes ago'
       argosy restore /backups/main --database shop --to shop_before
     """
+    choices = [each for each in (options["at"], options["backup"], before) if each is not None]
     if lists:
-        _list_removals(target, source, options, as_json)
+        if choices or source is not None or to is not None or selection.range_prefix():
+            raise click.UsageError("--list shows the cluster's own history, and selects only by --database and --table")
+        from argosy.cli.support.removals import print_removals
+
+        print_removals(target, selection.database, selection.table, as_json)
         return
-    if options["at"] is not None and options["backup"] is not None:
-        raise click.UsageError("--time and --backup cannot be combined; each selects what to restore")
-    names = _CopyNames(*(options.pop(each) for each in _CopyNames._fields))
-    if any(each is not None for each in names):
+    if len(choices) > 1:
+        raise click.UsageError("--backup-before, --time and --backup cannot be combined; each selects what to restore")
+    if before is not None:
+        options["backup"] = _last_backup_before(source, before)
+    if to is not None or selection != Selection():
         passphrase = None if source is None else options["passphrase"]  # The environment may name one.
-        choices = options["at"], options["backup"], passphrase, options["ignore_placement"]
-        _print_copy(_restore_copy(target, names, source, *choices), as_json)
-        return
+        origin = source, options["at"], options["backup"], passphrase, options["ignore_placement"]
+        info = _restore_copy(target, selection, to, *origin)
+        _print_copy(info, as_json)
+        if not info.rows:
+            click.echo(_describe_empty_copy(info, is_sql=not selection.range_prefix()), err=True)
+    elif source is None:
+        raise click.UsageError(
+            "give the SOURCE of the backups, or restore a --table, --database, --mapping or --prefix"
+        )
+    else:
+        _restore_all(target, source, as_json, options)
+
+
+def _last_backup_before(source: str | None, before: PointInTime) -> int:
     if source is None:
-        raise click.UsageError("give the SOURCE of the backups, or restore a --table, --database or --prefix")
+        raise click.UsageError("--backup-before needs the SOURCE of the backups")
+    with _one_line_errors():
+        return last_backup_before(
+            Repository(source), time_ago(before, wall_time()) if isinstance(before, timedelta) else before
+        )
+
+
+def _restore_all(target: Target, source: str, as_json: bool, options: dict[str, Any]) -> None:
     if isinstance(options["at"], timedelta):
         options["at"] = time_ago(options["at"], wall_time())
     with _one_line_errors(), stage_progress(format_size) as progress:
@@ -295,50 +339,35 @@ def restore_command(target: Target, source: str | None, lists: bool, as_json: bo
         print(f"that is the data of {format_time(options['at'])}, or of at most {info.precision:.1f} s earlier")
 
 
-def _list_removals(target: Target, source: str | None, options: Mapping[str, str | None], as_json: bool) -> None:
-    from argosy.cli.support.removals import print_removals
-
-    if source is not None or any(options[each] is not None for each in ("prefix", "to", "backup", "at")):
-        raise click.UsageError("--list shows the cluster's own history, and selects only by --database and --table")
-    print_removals(target, options["database"], options["table"], as_json)
-
-
-class _CopyNames(NamedTuple):
-    table: str | None
-    database: str | None
-    prefix: str | None
-    to: str | None
-
-
 def _restore_copy(
     target: Target,
-    names: _CopyNames,
+    selection: Selection,
+    to: str | None,
     source: str | None,
     at: PointInTime | None,
     backup: int | None,
     passphrase: bytes | None,
     ignore_placement: bool,
 ) -> CopyInfo:
-    if names.to is None or (names.prefix is None) == (names.table is None and names.database is None):
-        raise click.UsageError(
-            "name either a --table or --database, or else a --prefix, and give its new name with --to"
-        )
+    if to is None or selection == Selection():
+        raise click.UsageError("name a --table, --database, --mapping or --prefix, and give its new name with --to")
     for option in ("timestamp_gap", "keep_settings"):
         if click.get_current_context().get_parameter_source(option) is ParameterSource.COMMANDLINE:
             raise click.UsageError(f"--{option.replace('_', '-')} applies only to a full restore, not with --to")
     if source is None and at is None:
         raise click.UsageError("give --time to restore from the cluster's history, or the SOURCE of the backups")
-    try:
-        prefix = None if names.prefix is None else notation.parse(names.prefix)
-        to = names.to if prefix is None else notation.parse(names.to)
-    except ValueError:
-        raise click.UsageError("a prefix must be UTF-8 text, or hexadecimal after 0x") from None
+    prefix = None
+    new_name: str | bytes = to
+    if selection.range_prefix():
+        copy = Selection(prefix=to) if selection.mapping is None else Selection(mapping=to)
+        prefix = selection.range_prefix().removeprefix(USER_SPACE)
+        new_name = copy.range_prefix().removeprefix(USER_SPACE)
     with _one_line_errors(), target.open_database(collect=False) as db, stage_progress(format_size) as progress:
         return db.restore_copy(
-            table=names.table,
-            database=names.database,
+            table=selection.table,
+            database=selection.database,
             prefix=prefix,
-            to=to,
+            to=new_name,
             at=at,
             source=source,
             backup=backup,
@@ -352,13 +381,28 @@ def _print_copy(info: CopyInfo, as_json: bool) -> None:
     time = None if info.time is None else format_time(info.time)
     if as_json:
         result = {"backup": info.backup, "timestamp": info.timestamp, "rows": info.rows}
-        output.print_json({**result, "time": time, "notes": info.notes})
+        output.print_json({**result, "time": time, "notes": info.notes, "backup_with_data": info.backup_with_data})
         return
     origin = "the history" if info.backup is None else f"backup {info.backup}"
     moment = f"timestamp {info.timestamp}" if time is None else f"{time} (timestamp {info.timestamp})"
     print(f"restored {output.format_count(info.rows, 'row')} from {origin}, as of {moment}")
     for note in info.notes:
         print(escape_control_chars(note))
+
+
+def _describe_empty_copy(info: CopyInfo, is_sql: bool) -> str:
+    """Return the warning for a restore whose selection has no data."""
+    again = "drop the empty copy, and run the command again" if is_sql else "run the command again"
+    if info.backup is None:
+        problem = "the selection had no data at that time"
+        advice = f"Check the name, or {again} with an earlier --time or with the SOURCE of the backups."
+    else:
+        problem = f"the selection has no data in backup {info.backup}"
+        advice = "Its data was not found in the other backups either, so check the name."
+    if (number := info.backup_with_data) is not None:
+        advice = f"Backup {number} has its data. To restore that, {again} with `--backup {number}`"
+        advice += " in place of any --time or --backup-before."
+    return f"WARNING: NOTHING WAS RESTORED, because {problem}.\n{advice}"
 
 
 def _has_running_node(root: Path) -> bool:
@@ -371,7 +415,7 @@ def _has_running_node(root: Path) -> bool:
 @click.option(
     "--retention-seconds",
     default=RETENTION_SECONDS,
-    type=StrictFloatRange(0),
+    type=TimeSpan(0),
     show_default=True,
     help="On a single node, remove overwritten and deleted values that are older than this. 0 removes all.",
 )

@@ -8,6 +8,7 @@ from typing import Any
 import click
 
 from argosy.cli.support.cert_expiry import expiry_warnings
+from argosy.cli.support.options import WholeTimeSpan
 from argosy.cli.support.output import console, make_table, print_json
 from argosy.node.base.errors import NodeError
 from argosy.node.base.permissions import USER_NAME_RULE, is_user_name
@@ -20,7 +21,7 @@ days_option = click.option(
     "--days",
     default=DEFAULT_VALIDITY_DAYS,
     show_default=True,
-    type=click.IntRange(1, 36_500),
+    type=WholeTimeSpan(1, 36_500, unit="d"),
     help="Make the certificate valid for this many days.",
 )
 authority_option = click.option(

@@ -6,7 +6,7 @@ from threading import Event
 
 import click
 
-from argosy.cli.support.options import StrictFloatRange
+from argosy.cli.support.options import TimeSpan
 from argosy.node.base.clock import Clock
 from argosy.node.base.errors import DirectoryError
 from argosy.node.base.terminal import escape_control_chars
@@ -25,9 +25,7 @@ POLL_SECONDS = 0.05
     type=click.Path(file_okay=False, path_type=Path),
     help="Ask the node that is running on this data directory.",
 )
-@click.option(
-    "--timeout", default=60.0, show_default=True, type=StrictFloatRange(min=0.0), help="Wait for this many seconds."
-)
+@click.option("--timeout", default=60.0, show_default=True, type=TimeSpan(min=0.0), help="Wait for this long.")
 def init_command(data: Path, timeout: float) -> None:
     """Create the cluster for nodes that were all started with --join.
 

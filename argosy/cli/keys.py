@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from argosy.api.mapping.rows import MARKER
+from argosy.api.mapping.rows import MARKER, RowFormat
 from argosy.api.sync import Database, Row, Transaction
 from argosy.cli.support import notation, output
 from argosy.cli.support.mappings import CODECS, list_mappings
@@ -20,7 +20,8 @@ from argosy.cli.support.options import (
     CREATE_DATA_HELP,
     OPEN_DATA_HELP,
     Command,
-    StrictFloatRange,
+    TimeSpan,
+    data_option,
     json_option,
     read_only_option,
     target_options,
@@ -41,7 +42,7 @@ if TYPE_CHECKING:
 DELETE_BATCH_KEYS = 5_000  # Keys per transaction of a delete that is not atomic. Long keys count as several.
 QUOTED_CHARS_MAX = 40  # The part of an invalid argument that its error message repeats.
 PREFIX_IS_START = "\0"  # The value of a bare `scan --prefix`. No real argument can contain this character.
-TTL_TYPE = StrictFloatRange(TTL_SECONDS_MIN, TTL_SECONDS_MAX)
+TTL_TYPE = TimeSpan(TTL_SECONDS_MIN, TTL_SECONDS_MAX)
 
 
 class InvalidArgument(click.ClickException):
@@ -158,9 +159,7 @@ def get_command(
 @click.command("put", cls=KeyCommand)
 @click.argument("key")
 @click.argument("value", required=False)
-@click.option(
-    "--ttl", type=TTL_TYPE, metavar="SECONDS", help="Delete the key after this time, unless it is written again."
-)
+@click.option("--ttl", type=TTL_TYPE, help="Delete the key after this time, unless it is written again.")
 @click.option("--keep-ttl", is_flag=True, default=None, help="Keep the TTL of an existing key.")
 @if_version_option
 @click.option("--show-version", is_flag=True, help="Print the key's new version instead of OK.")
@@ -207,9 +206,7 @@ def put_command(
 @click.command("add", cls=KeyCommand)
 @click.argument("key")
 @click.argument("amount", type=click.IntRange(COUNTER_MIN, COUNTER_MAX), default=1)
-@click.option(
-    "--ttl", type=TTL_TYPE, metavar="SECONDS", help="Give a new counter this TTL. An existing one keeps its own."
-)
+@click.option("--ttl", type=TTL_TYPE, help="Give a new counter this TTL. An existing one keeps its own.")
 @format_options
 @target_options(CREATE_DATA_HELP)
 def add_command(target: Target, key: str, amount: int, ttl: float | None, text: bool, as_json: bool) -> None:
@@ -368,9 +365,10 @@ def outcome_command(target: Target, ticket: str, as_json: bool) -> None:
     help="Start with the changes after this timestamp instead of now.",
 )
 @click.option("--previous", is_flag=True, help="Also print the value that each change replaced.")
-@click.option("--table", metavar="NAME", help="Watch the rows of a SQL table instead of keys.")
+@data_option("mapping")
+@data_option("table")
 @click.option("--snapshot", is_flag=True, help="With --table, first print the existing rows as inserts.")
-@click.option("--database", metavar="NAME", help="With --table, use a database of CREATE DATABASE.")
+@data_option("database")
 @format_options
 @target_options(OPEN_DATA_HELP)
 def watch_command(
@@ -384,6 +382,10 @@ def watch_command(
     With --table, each line has the timestamp, INSERT, UPDATE or DELETE, the new row and the old row.
     """
     table, snapshot, database = (options.pop(name) for name in ("table", "snapshot", "database"))
+    if (mapping := options.pop("mapping")) is not None:
+        if key is not None or table is not None:
+            raise InvalidArgument("give only one of KEY, --mapping and --table")
+        key, prefix, text = notation.format_key(RowFormat(mapping, "cbor").prefix), True, False
     if table is not None:
         if key is not None or prefix:
             raise InvalidArgument("give either --table or KEY, not both")

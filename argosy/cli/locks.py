@@ -13,7 +13,7 @@ from argosy.api.coordination.leases import Lease
 from argosy.api.coordination.recipes.locks import Lock, Term
 from argosy.api.sync import Database
 from argosy.cli.support import notation
-from argosy.cli.support.options import CREATE_DATA_HELP, Command, StrictFloatRange, json_option, target_options
+from argosy.cli.support.options import CREATE_DATA_HELP, Command, TimeSpan, json_option, target_options
 from argosy.cli.support.supervised import SIGNAL_EXIT_BASE, SupervisedCommand, handling_signals
 from argosy.cli.support.target import Target
 from argosy.txn.leases.client import SHARED_TTL_SECONDS
@@ -60,8 +60,8 @@ def holding_options(command: Command) -> Command:
         ("--ttl", TTL_SECONDS_MIN, SHARED_TTL_SECONDS, "Let others take over after this process is silent this long."),
         ("--timeout", 0.0, None, "Give up after waiting this long. 0 means not to wait."),
     ):
-        seconds = StrictFloatRange(lowest, SECONDS_MAX)
-        option = click.option(name, type=seconds, default=default, show_default=True, metavar="SECONDS", help=text)
+        seconds = TimeSpan(lowest, SECONDS_MAX)
+        option = click.option(name, type=seconds, default=default, show_default=True, help=text)
         command = option(command)
     return command
 

@@ -3,17 +3,16 @@
 import sys
 from collections.abc import Callable
 from functools import partial
-from typing import Unpack
 
 import click
 
-from argosy.api.cluster_methods import RuleData
 from argosy.api.placement import PlacementInfo
 from argosy.api.sync import Database
-from argosy.cli.support import notation, output
+from argosy.cli.support import output
 from argosy.cli.support.confirmation import EXIT_NOT_CONFIRMED, NOT_CONFIRMED, confirm, no_wait_option, plan_options
 from argosy.cli.support.options import OPEN_DATA_HELP, json_option, target_options
 from argosy.cli.support.progress import stage_progress
+from argosy.cli.support.selection import Selection, selection_options
 from argosy.cli.support.target import Target
 from argosy.node.base.terminal import escape_control_chars, format_size
 
@@ -25,11 +24,7 @@ def _change_options(command: Callable[..., None]) -> Callable[..., None]:
         target_options(OPEN_DATA_HELP),
         json_option,
         plan_options,
-        click.option("--table", metavar="NAME", help="Select this table of --database, or of the default database."),
-        click.option("--database", metavar="NAME", help="Select all present and future tables of this database."),
-        click.option("--mapping", metavar="NAME", help="Select this mapping of the Python API."),
-        click.option("--etcd-prefix", metavar="KEY", type=notation.parse, help="Select these keys of etcd clients."),
-        click.option("--prefix", metavar="KEY", type=notation.parse, help="Select the keys with this prefix."),
+        selection_options(index="a rule covers a table with all its indexes, so select the --table"),
     ):
         command = option(command)
     return command
@@ -39,7 +34,8 @@ def _change_options(command: Callable[..., None]) -> Callable[..., None]:
 def placement_command() -> None:
     """Say where a key prefix, a mapping, a database or a table is stored.
 
-    The most specific rule applies. Other data follows `argosy rules`.
+    The rule of a database covers its present and future tables. The most specific rule applies, and other data follows
+    `argosy rules`.
 
     \b
       argosy placement set --database shop --require region=eu
@@ -63,21 +59,22 @@ def set_command(
     replicas: int | None,
     require: tuple[str, ...],
     prefer_leaders: tuple[str, ...],
-    **data: Unpack[RuleData],
+    selection: Selection,
 ) -> None:
     """Create or replace a rule. The command prints its plan first, and waits for the data to move."""
     with target.open_database(collect=False) as db:
         labels = ",".join(require)
+        data = selection.rule_data()
         change = partial(db.set_placement, replicas=replicas, require=labels, prefer_leaders=prefer_leaders, **data)
         _execute(db, change, as_json, plan, yes, no_wait)
 
 
 @placement_command.command("remove")
 @_change_options
-def remove_command(target: Target, as_json: bool, plan: bool, yes: bool, **data: Unpack[RuleData]) -> None:
+def remove_command(target: Target, as_json: bool, plan: bool, yes: bool, selection: Selection) -> None:
     """Remove a rule, so that its data follows the next wider one. That move happens in the background."""
     with target.open_database(collect=False) as db:
-        _execute(db, partial(db.remove_placement, **data), as_json, plan, yes, no_wait=True)
+        _execute(db, partial(db.remove_placement, **selection.rule_data()), as_json, plan, yes, no_wait=True)
 
 
 @placement_command.command("list")

@@ -11,7 +11,7 @@ from argosy.cli.support.history import print_history
 from argosy.cli.support.hot_spots import describe_hot_spots, hot_spots_json
 from argosy.cli.support.json_output import range_json, settings_json
 from argosy.cli.support.memory_option import parse_bytes
-from argosy.cli.support.options import COUNT_TYPE, ID_TYPE, POSTGRES_DEFAULTS_HELP, StrictFloatRange, cluster_options
+from argosy.cli.support.options import COUNT_TYPE, ID_TYPE, POSTGRES_DEFAULTS_HELP, TimeSpan, cluster_options
 from argosy.cli.support.selection import Selection, notation_for, selection_options
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.errors import ClusterTooOld
@@ -56,13 +56,12 @@ _SWITCH_TEXTS = {True: "on", False: "off", None: "unknown"}
     is_flag=True,
     help="Show the recent splits, merges and moves with their reasons, and what the scheduler wants but cannot do.",
 )
-@selection_options
+@selection_options()
 @cluster_options
-def ranges_command(session: AdminSession, garbage: bool, history: bool, **data: str | None) -> None:
+def ranges_command(session: AdminSession, garbage: bool, history: bool, selection: Selection) -> None:
     """List the ranges with their key span, replicas, leader, size and load."""
     if garbage and history:
         raise click.UsageError("pass only one of --garbage and --history")
-    selection = Selection(**data)
     if history and selection != Selection():
         raise click.UsageError("--history covers all ranges; omit the options that select data")
     if history:
@@ -116,7 +115,7 @@ def _parse_preferences(_: click.Context, __: click.Parameter, texts: tuple[str, 
 )
 @click.option(
     "--dead-seconds",
-    type=StrictFloatRange(1.0, 1e9),
+    type=TimeSpan(1.0, 1e9),
     help="Treat a node as dead after it has been silent for this long.",
 )
 @click.option(
@@ -155,9 +154,9 @@ def rules_command(
 
 @click.command("split")
 @click.argument("keys", metavar="[KEY]...", nargs=-1)
-@selection_options
+@selection_options()
 @cluster_options
-def split_command(session: AdminSession, keys: tuple[str, ...], **data: str | None) -> None:
+def split_command(session: AdminSession, keys: tuple[str, ...], selection: Selection) -> None:
     """Make a range start at each KEY.
 
     KEY is UTF-8 text, hexadecimal after 0x, or a key as `argosy ranges` prints it. With an option, it is a key within
@@ -171,7 +170,7 @@ def split_command(session: AdminSession, keys: tuple[str, ...], **data: str | No
       argosy split --index by_city "'Oslo', 7"
       argosy split etcd:/m
     """
-    range_keys = Selection(**data).keys(session, keys)
+    range_keys = selection.keys(session, keys)
     names = list(map(notation_for(session, range_keys).format, range_keys))
     try:
         session.request_all(split_requests(range_keys, names))
@@ -213,7 +212,13 @@ def move_command(session: AdminSession, range_: int, node: int, source: int | No
 
 def print_ranges(session: AdminSession, selection: Selection, with_garbage: bool) -> None:
     """Print the ranges that hold the selected data."""
-    ranges = list_ranges(session.request, *selection.span(session))
+    spans = selection.spans(session)
+    listed = list_ranges(session.request, spans[0][0], spans[-1][1]) if spans else []
+    ranges = [
+        each
+        for each in listed
+        if any(start < each.descriptor.end and each.descriptor.start < end for start, end in spans)
+    ]
     notation = notation_for(session, [key for each in ranges for key in (each.descriptor.start, each.descriptor.end)])
     hot_spots = [each.hot_spot for each in ranges if each.hot_spot is not None]
     if session.as_json or with_garbage:

@@ -7,6 +7,7 @@ directory.
 
 import json
 import os
+import shlex
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -36,6 +37,11 @@ Recovery can lose acknowledged writes. For every range that is restarted:
  - Transactions that were in progress are aborted, unless all of their writes have survived.
 The lost nodes are removed permanently. Never start them again, from any copy of their data directories: together
 they would still form the old cluster. The recovered cluster has a new id and refuses them."""
+AFTER_RECOVERY = """\
+Once all survivors run, add nodes, and run these commands with the options that reach the cluster. Replace BACKUPS with
+the directory or URL of the backups. Their chain cannot be extended, so a schedule takes none until you have done so.
+  argosy check --sql
+  argosy backup BACKUPS --full"""
 
 
 @click.group("recover")
@@ -53,7 +59,7 @@ def recover_command() -> None:
          argosy recover plan --data DIR --collected node3.json --lost 1,2 --output plan.json
     4. Apply the plan to every survivor:
          argosy recover apply --data DIR plan.json
-    5. Start the survivors as usual.
+    5. Start the survivors as usual, and run the commands that step 4 has printed.
     """
 
 
@@ -147,7 +153,7 @@ def write_plan(data: tuple[str, ...], collected: tuple[str, ...], lost: str, out
     click.echo(
         f"Nothing has been changed yet. With all nodes stopped, run this for each of nodes {_join_ids(node_ids)}:"
     )
-    click.echo(f"  argosy recover apply --data DIR {output}")
+    click.echo(f"  argosy recover apply --data DIR {shlex.quote(output)}")
 
 
 def apply_plan(data: str, file: str, confirmed: bool) -> None:
@@ -180,6 +186,8 @@ def _apply_to_stores(data: PinnedPath, plan: RecoveryPlan, confirmed: bool) -> N
         click.echo(f"the plan has already been applied to {data}")
     elif other_nodes := [each.node for each in plan.changes if each not in changes.values()]:
         click.echo(f"apply the same plan to nodes {_join_ids(other_nodes)} before you start them")
+    if applied:
+        click.echo(AFTER_RECOVERY)
 
 
 def _change_of(store: DataPath, plan: RecoveryPlan) -> DataDirChange:

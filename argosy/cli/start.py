@@ -25,7 +25,7 @@ from argosy.cli.node_log.event_observer import EventObserver
 from argosy.cli.node_log.monitors import MONITOR_INTERVAL_SECONDS, CertificateMonitor, HealthMonitor, PeerMonitor
 from argosy.cli.support.backup_schedule import backup_options, backup_schedule
 from argosy.cli.support.memory_option import choose_budget, parse_bytes
-from argosy.cli.support.options import DEFAULT_ADDRESS, POSTGRES_DEFAULTS_HELP, StrictFloatRange
+from argosy.cli.support.options import DEFAULT_ADDRESS, POSTGRES_DEFAULTS_HELP, TimeSpan
 from argosy.cli.support.variables import VariableOption
 from argosy.gateway.base.config import BackupSchedule, GatewayConfig
 from argosy.gateway.base.log import node_log
@@ -125,14 +125,14 @@ option = partial(click.option, cls=VariableOption)
     "--retention-seconds",
     default=3_600.0,
     show_default=True,
-    type=StrictFloatRange(min=1.0),
+    type=TimeSpan(min=1.0),
     help="Keep old versions for this long, for transactions and snapshots. Use the same value on all nodes.",
 )
 @option(
     "--max-hold-seconds",
     default=MAX_HOLD_SECONDS,
     show_default=True,
-    type=StrictFloatRange(min=0.0),
+    type=TimeSpan(min=0.0),
     help="Let active transactions hold back garbage collection for this long. Use the same value on all nodes.",
 )
 @option("--http", metavar="HOST:PORT", help="Serve metrics, health checks and the web console at this address.")

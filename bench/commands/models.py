@@ -6,13 +6,11 @@ import click
 
 from argosy.bench.commands.options import json_option
 from argosy.bench.commands.output import run_and_print
-from argosy.cli.support.options import StrictFloatRange
+from argosy.cli.support.options import TimeSpan
 
 
 @click.command(short_help="Measure the speed of the simulator.")
-@click.option(
-    "--seconds", default=60.0, type=StrictFloatRange(1), help="Inject faults for this many simulated seconds."
-)
+@click.option("--seconds", default=60.0, type=TimeSpan(1), help="Inject faults for this many simulated seconds.")
 @click.option("--runs", default=3, type=click.IntRange(1), help="Run this many seeds.")
 @click.option("--profile", is_flag=True, help="Print a CPU profile of each run.")
 @json_option

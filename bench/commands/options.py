@@ -6,7 +6,7 @@ from typing import Any, TypeVar
 import click
 from click.core import ParameterSource
 
-from argosy.cli.support.options import StrictFloatRange
+from argosy.cli.support.options import TimeSpan
 
 NODES_MAX = 9
 Command = TypeVar("Command", bound=Callable[..., Any])
@@ -33,7 +33,7 @@ def operation_options(command: Command) -> Command:
 nodes_option = click.option("--nodes", default=3, type=click.IntRange(1, NODES_MAX), help="Start this many nodes.")
 runs_option = click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many runs.")
 peer_option = click.option("--peer", type=click.Choice(["etcd"]), help="Alternate with etcd and print the ratios.")
-SECONDS_TYPE = StrictFloatRange(0.01)  # The duration of one run.
+SECONDS_TYPE = TimeSpan(0.01)  # The duration of one run.
 
 
 def parse_cluster_sizes(

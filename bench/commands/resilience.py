@@ -10,7 +10,7 @@ import click
 from argosy.bench.commands.options import SECONDS_TYPE, json_option, nodes_option, operation_options, seed_option
 from argosy.bench.commands.output import prepare_output_dir, run_and_print
 from argosy.bench.results.statistics import ResultRow
-from argosy.cli.support.options import StrictFloatRange
+from argosy.cli.support.options import StrictFloatRange, TimeSpan
 from argosy.testing.workloads import WORKLOADS
 
 
@@ -34,11 +34,11 @@ def overload(nodes: int, operation: str, seconds: float, runs: int, as_json: boo
 @click.command(short_help="Measure latency during changes and faults.")
 @click.option("--per-second", default=300.0, type=StrictFloatRange(10), help="Send requests at this rate.")
 @click.option("--ranges", default=4, type=click.IntRange(1, 64), help="Start with this many ranges.")
-@click.option("--calm", default=3.0, type=StrictFloatRange(0.5), help="Wait this many seconds after each event.")
+@click.option("--calm", default=3.0, type=TimeSpan(0.5), help="Wait this many seconds after each event.")
 @click.option(
     "--slow-disk-seconds",
     default=30.0,
-    type=StrictFloatRange(0, 3600),
+    type=TimeSpan(0, 3600),
     help="Compare the latency of puts before a leader's disk turns slow, and this long after; 0 skips that.",
 )
 @seed_option
@@ -109,8 +109,8 @@ def check(as_json: bool, **shape: Any) -> None:
 
 
 @click.command(short_help="Check that rate, memory and disk use stay level over time.")
-@click.option("--minutes", default=30.0, type=StrictFloatRange(0.05, 100_000), help="Run for this long.")
-@click.option("--retention-seconds", default=60.0, type=StrictFloatRange(5), help="Keep old versions for this long.")
+@click.option("--minutes", default=30.0, type=TimeSpan(0.05, 100_000, unit="m"), help="Run for this long.")
+@click.option("--retention-seconds", default=60.0, type=TimeSpan(5), help="Keep old versions for this long.")
 @click.option("--keys", default=20_000, type=click.IntRange(128, 1_000_000), help="Update and scan this many keys.")
 @click.option("--clients", default=4, type=click.IntRange(1, 64), help="Run this many updating clients.")
 @click.option(

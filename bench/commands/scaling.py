@@ -16,7 +16,7 @@ from argosy.bench.commands.options import (
     seed_option,
 )
 from argosy.bench.commands.output import plot_option, rows_of, run_and_print
-from argosy.cli.support.options import StrictFloatRange
+from argosy.cli.support.options import StrictFloatRange, TimeSpan, WholeTimeSpan
 
 if TYPE_CHECKING:
     from argosy.bench.scenarios.scaling.measurement import ScalingParams
@@ -81,7 +81,7 @@ share_option = click.option(
 )
 @click.option(
     "--extra-seconds",
-    type=StrictFloatRange(0),
+    type=TimeSpan(),
     help="Add runs for up to this long per workload while the speed-up is unreliable.  [default: 60, or 0 with --runs]",
 )
 @click.option(
@@ -193,7 +193,7 @@ def planes(sizes: tuple[int, ...], share: float | None, seconds: float, seed: in
 @click.option("--ranges", default=12, type=click.IntRange(2, 1024), help="Spread the keys over this many ranges.")
 @click.option("--inflight", default=768, type=click.IntRange(1, 8192), help="Keep this many puts in flight.")
 @share_option
-@click.option("--calm", default=10, type=click.IntRange(1), help="Measure this many seconds before and after.")
+@click.option("--calm", default=10, type=WholeTimeSpan(1), help="Measure this many seconds before and after.")
 @click.option("--seconds", default=90.0, type=SECONDS_TYPE, help="Stop this long after the growth, at the latest.")
 @seed_option
 @plot_option("elasticity")

@@ -7,7 +7,7 @@ import click
 
 from argosy.bench.commands.options import NODES_MAX, SECONDS_TYPE, json_option, nodes_option, runs_option, seed_option
 from argosy.bench.commands.output import rows_of, run_and_print
-from argosy.cli.support.options import StrictFloatRange
+from argosy.cli.support.options import StrictFloatRange, WholeTimeSpan
 
 
 @click.command(short_help="Compare embedded SQL with SQLite.")
@@ -64,7 +64,7 @@ def sql_size(rows: int, runs: int, nodes: int, as_json: bool) -> None:
 @click.option("--nodes", default=1, type=click.IntRange(1, NODES_MAX), help="Start this many nodes.")
 @click.option("--scale", default=10, type=click.IntRange(1, 200), help="Load this many branches of 100,000 accounts.")
 @click.option("--clients", default=8, type=click.IntRange(1, 90), help="Run this many clients.")
-@click.option("--seconds", default=5, type=click.IntRange(1, 3600), help="Make each run this long.")
+@click.option("--seconds", default=5, type=WholeTimeSpan(1, 3600), help="Make each run this long.")
 @click.option("--runs", default=3, type=click.IntRange(1), help="Measure each system this many times.")
 @click.option("--seed", default=1, type=click.IntRange(0, 1 << 32), help="Seed the random choices of the clients.")
 @click.option("--read-committed", is_flag=True, help="Run both at READ COMMITTED, and Argosy with --postgres-defaults.")

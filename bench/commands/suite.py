@@ -9,7 +9,7 @@ from click.core import ParameterSource
 from argosy.bench.commands.options import seed_option
 from argosy.bench.commands.output import EXIT_INTERRUPTED, prepare_output_dir
 from argosy.bench.suite.sections import SECTION_NAMES
-from argosy.cli.support.options import StrictFloatRange
+from argosy.cli.support.options import TimeSpan
 
 FULL_MINUTES = 60.0
 
@@ -23,7 +23,7 @@ FULL_MINUTES = 60.0
 )
 @click.option("--full", is_flag=True, help="Add the long benchmarks, and raise the default of --minutes to 60.")
 @click.option(
-    "--minutes", default=10.0, type=StrictFloatRange(0.1), help="Skip sections that would exceed this time limit."
+    "--minutes", default=10.0, type=TimeSpan(0.1, unit="m"), help="Skip sections that would exceed this time limit."
 )
 @click.option("--only", multiple=True, type=click.Choice(SECTION_NAMES), help="Run only this section. May be repeated.")
 @seed_option

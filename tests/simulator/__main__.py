@@ -6,7 +6,7 @@ from typing import Any
 
 import click
 
-from argosy.bench.commands.options import StrictFloatRange
+from argosy.cli.support.options import StrictFloatRange
 from argosy.testing.runner.trace import enable_trace
 from argosy.testing.workloads import WORKLOADS
 from tests.shortcuts.variation import Variation, variation_options

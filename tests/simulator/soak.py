@@ -22,7 +22,7 @@ from typing import Any
 import click
 from rich.console import Console
 
-from argosy.bench.commands.options import StrictFloatRange
+from argosy.cli.support.options import StrictFloatRange
 from argosy.testing.faults.schedule import FAULT_WEIGHTS, ZONE_INJECTORS
 from argosy.testing.runner.coverage import CompiledCodeError, CoverageProbe, measure_coverage
 from argosy.testing.runner.coverage_points import PROBES

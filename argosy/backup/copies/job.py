@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Protocol
 
+from argosy.backup.copies.search import find_backup
 from argosy.backup.copies.sources import BackupSource, HistorySource, Source
 from argosy.backup.jobs import Job, Progress, ignore_progress
 from argosy.backup.manifest import BackupError, as_datetime
@@ -26,6 +27,7 @@ class CopyInfo:
 
     `time` is the time that was really used, and may be None if `at` was a timestamp. `backup` is the number of the
     backup, or None for the cluster's history. `notes` has a sentence for each thing that was left out or added.
+    If the selection had no data in its backup, `backup_with_data` is the number of another backup that has some.
     """
 
     rows: int
@@ -33,6 +35,7 @@ class CopyInfo:
     time: datetime | None
     backup: int | None
     notes: tuple[str, ...]
+    backup_with_data: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,14 +56,22 @@ class SourceOptions:
 
 
 class Copy(Protocol):
-    """A table, a database or a key prefix in the key space `space`. `run` sets `rows` and `notes`."""
+    """A table, a database or a key prefix in the key space `space`.
+
+    `run` sets `rows` and `notes`, or `is_missing` if it fails because the source has nothing with that name.
+    """
 
     space: bytes
     rows: int
     notes: tuple[str, ...]
+    is_missing: bool
 
-    def run(self, core: KvDatabase, source: Source, on_commit: Callable[[], None]) -> Job[None]:
-        """Write the whole copy or nothing. `on_commit` is called just before the commit."""
+    def run(self, core: KvDatabase, source: Source, progress: Progress) -> Job[None]:
+        """Write the whole copy or nothing. The stage "committing" is reported just before the commit."""
+        ...
+
+    def has_data(self, source: BackupSource) -> Job[bool]:
+        """Return whether a copy from this backup would have rows."""
         ...
 
 
@@ -75,8 +86,22 @@ def copy_job(core: KvDatabase, copy: Copy, options: SourceOptions, progress: Pro
         elif source.backup is None:
             with suppress(PermissionDenied):  # Another user's copy is placed like any data that this user writes.
                 source.placement_rules = yield fetch_rules(database)
-        yield from copy.run(database, source, partial(progress, "committing", 0, 0))
-    return CopyInfo(copy.rows, source.timestamp, source.time, source.backup, copy.notes)
+        try:
+            yield from copy.run(database, source, progress)
+        except BadInput as error:
+            if copy.is_missing and (number := (yield from _find_data(database, copy, source, progress))):
+                raise BadInput(f"{error}; backup {number} has it, so select that with --backup {number}") from error
+            raise
+        other = None if copy.rows else (yield from _find_data(database, copy, source, progress))
+    return CopyInfo(copy.rows, source.timestamp, source.time, source.backup, copy.notes, other)
+
+
+def _find_data(database: KvDatabase, copy: Copy, source: Source, progress: Progress) -> Job[int | None]:
+    """Return the number of a backup that has the data which `source` lacks. A failed search only loses this hint."""
+    if isinstance(source, BackupSource):
+        with suppress(BackupError):
+            return (yield from find_backup(source.repository, database.keyspace, copy.has_data, progress))
+    return None
 
 
 def _open_source(

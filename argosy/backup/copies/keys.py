@@ -1,10 +1,9 @@
 """The restore of a key prefix: one transaction, which spills to a file if it is large (rule RC1)."""
 
-from collections.abc import Callable
 from functools import partial
 
-from argosy.backup.copies.sources import Source
-from argosy.backup.jobs import Job
+from argosy.backup.copies.sources import BackupSource, Source
+from argosy.backup.jobs import Job, Progress
 from argosy.backup.placement import place_copy, rule_like
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import USER_SPACE
@@ -21,6 +20,7 @@ class KeyCopy:
     """The restore of the keys of one prefix under another, which must have no keys."""
 
     space = USER_SPACE
+    is_missing = False
 
     def __init__(self, old: PrefixSpan, new: PrefixSpan) -> None:
         self._old = old
@@ -28,21 +28,25 @@ class KeyCopy:
         self.rows = 0
         self.notes: tuple[str, ...] = ()
 
-    def run(self, core: KvDatabase, source: Source, on_commit: Callable[[], None]) -> Job[None]:
+    def run(self, core: KvDatabase, source: Source, progress: Progress) -> Job[None]:
         """Write the copy. Raises BadInput if the new prefix has a key, and Aborted if it gets one meanwhile."""
         transaction = core.begin()
         try:
             if existing := (yield transaction.scan(*self._new, limit=1)):
                 raise BadInput(f"the key {existing[0][0][:80]!r} exists; restore under a prefix that has no keys")
-            notes = yield from place_copy(core, self._copied_rules(source))
+            notes = yield from place_copy(core, self._copied_rules(source), progress)
             transaction.require_fresh_commit()
             yield from source.read(*self._old, partial(self._write, transaction))
             yield from source.finish(partial(self._write, transaction))
-            on_commit()
+            progress("committing", 0, 0)
             yield core.commit_resolving(transaction)
             self.notes = ("any TTL or lease of these keys was left out", *notes) if self.rows else notes
         finally:
             transaction.rollback()
+
+    def has_data(self, source: BackupSource) -> Job[bool]:
+        """Return whether the backup has a key with the old prefix."""
+        return source.has_rows(*self._old)
 
     def _copied_rules(self, source: Source) -> list[PlacementRule]:
         """Return the rules within the old prefix, and the sum of those around it, for the new prefix."""

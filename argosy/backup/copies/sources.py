@@ -36,6 +36,7 @@ class Source(Protocol):
     timestamp: int
     time: datetime | None
     backup: int | None
+    cluster_id: str | None  # that of a backup
     placement_rules: tuple[PlacementRule, ...]
 
     def read(self, start: bytes, end: bytes | None, consume: Consumer) -> Job[None]:
@@ -58,6 +59,7 @@ class HistorySource:
         self.timestamp = snapshot.transaction.timestamp
         self.time = snapshot.time
         self.backup: int | None = None
+        self.cluster_id: str | None = None
         self.placement_rules: tuple[PlacementRule, ...] = ()
         self._transaction = snapshot.transaction
         self._progress = progress
@@ -97,13 +99,14 @@ class BackupSource:
         self.timestamp = target.timestamp
         self.time = as_datetime(last.time) if target.timestamp == last.timestamp else None
         self.backup: int | None = last.number
+        self.cluster_id: str | None = last.cluster_id
         self.placement_rules = rules_at(target)
-        self._repository = repository
+        self.repository = repository
         self._chain = target.chain
         self._keyspace = keyspace
         self._progress = progress
         self._resources = resources
-        self._bytes_read = 0
+        self.bytes_read = 0
         self._total_bytes = sum(file.size for each in target.chain for file in each.files)
         self._start = self._end = self._decided_key = MIN_KEY
         self._versions: Iterator[Version] | None = None
@@ -128,19 +131,35 @@ class BackupSource:
         yield from self.read(start, end, keep)
         return scan
 
+    def has_rows(self, start: bytes, end: bytes | None) -> Job[bool]:
+        """Return whether a span has a row. If it has, the source must not be read any further."""
+        self._begin_span(self._keyspace.range_bound(start), self._keyspace.range_bound(end))
+        while self._has_more():
+            with file_errors("write", "a temporary file"):
+                if (yield self._next_page):
+                    return True
+            self._progress(self.bytes_read, self._total_bytes)
+        return False
+
     def finish(self, consume: Consumer) -> Job[None]:
         """Read the rest of the files, because a checksum covers a whole file. Raises BackupError."""
         return self._read(MAX_KEY, MAX_KEY, consume)
 
-    def _read(self, start: bytes, end: bytes, consume: Consumer) -> Job[None]:
+    def _begin_span(self, start: bytes, end: bytes) -> None:
         assert self._end <= start, "a backup is read in ascending order"
         self._start = start
         self._end = end
-        while self._versions is None or (self._next is not None and self._next[0] < end):
+
+    def _has_more(self) -> bool:
+        return self._versions is None or (self._next is not None and self._next[0] < self._end)
+
+    def _read(self, start: bytes, end: bytes, consume: Consumer) -> Job[None]:
+        self._begin_span(start, end)
+        while self._has_more():
             with file_errors("write", "a temporary file"):
                 rows = yield self._next_page
             yield consume(rows)
-            self._progress(self._bytes_read, self._total_bytes)
+            self._progress(self.bytes_read, self._total_bytes)
 
     def _next_page(self) -> list[Row]:
         if self._versions is None:
@@ -148,8 +167,8 @@ class BackupSource:
             self._next = next(self._versions, None)
         rows: list[Row] = []
         size = 0
-        limit = self._bytes_read + PAGE_BYTES
-        while self._next is not None and self._next[0] < self._end and self._bytes_read + size < limit:
+        limit = self.bytes_read + PAGE_BYTES
+        while self._next is not None and self._next[0] < self._end and self.bytes_read + size < limit:
             key, commit_ts, value = self._next
             if key >= self._start and key != self._decided_key and commit_ts <= self.timestamp:
                 self._decided_key = key
@@ -161,6 +180,6 @@ class BackupSource:
 
     def _stream(self, manifest: Manifest) -> Iterator[Version]:
         """Yield the versions of a backup. One version stands for a block before the span, so that pages still end."""
-        for versions, size in checked_row_blocks(self._repository, manifest):
-            self._bytes_read += size
+        for versions, size in checked_row_blocks(self.repository, manifest):
+            self.bytes_read += size
             yield from versions[-1:] if versions and versions[-1][0] < self._start else versions

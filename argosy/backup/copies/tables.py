@@ -1,11 +1,12 @@
 """The restore of a table or a database: one schema change, whose commit publishes all rows (rule RC1)."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 
-from argosy.backup.copies.sources import Source
-from argosy.backup.jobs import Job
+from argosy.backup.copies.sources import BackupSource, Scan, Source
+from argosy.backup.jobs import Job, Progress
 from argosy.backup.placement import place_copy, rule_like
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import ArgosyError
@@ -21,10 +22,24 @@ from argosy.sql.session.loading import schema_context
 from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.statements.restore.database import define_database
 from argosy.sql.statements.restore.past_catalog import PastCatalog, RestorePlan, StorageCopy
-from argosy.sql.statements.restore.table import define_table
-from argosy.sql.storage.databases import DEFAULT_DATABASE_ID, DEFAULT_NAMES, missing_database, resolve_database
+from argosy.sql.statements.restore.table import define_table, find_table
+from argosy.sql.storage.databases import (
+    DEFAULT_DATABASE_ID,
+    DEFAULT_NAMES,
+    is_temporary_key,
+    missing_database,
+    resolve_database,
+)
+from argosy.sql.storage.descriptor_encoding import decode_table
 from argosy.sql.storage.descriptors import Table
-from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, VERSION_KEY, prefix_end, row_counter_key, table_prefix
+from argosy.sql.storage.key_encoding import (
+    CATALOG_TABLE_ID,
+    TABLES_PREFIX,
+    VERSION_KEY,
+    prefix_end,
+    row_counter_key,
+    table_prefix,
+)
 from argosy.sql.storage.relocation import relocated
 from argosy.sql.storage.unpublished.storage import LoadLimits
 from argosy.sql.watch.lookup import parse_table_name
@@ -32,6 +47,8 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import Row
 from argosy.txn.placement.subjects import SqlSubject, sql_name
 from argosy.txn.protocol.errors import BadInput, BadType
+
+_MISSING = ("42P01", "3D000")  # the SQLSTATEs for a table and a database that the source lacks
 
 
 class SqlCopy:
@@ -49,16 +66,39 @@ class SqlCopy:
             _checked_name(part)
         self.load_limits = LoadLimits()
         self.rows = 0
+        self.is_missing = False
         self.notes: tuple[str, ...] = ()
 
-    def run(self, core: KvDatabase, source: Source, on_commit: Callable[[], None]) -> Job[None]:
+    def run(self, core: KvDatabase, source: Source, progress: Progress) -> Job[None]:
         """Create and fill the copy. Raises the errors of the key-value API, with BadInput for those of SQL."""
+        engine = None
         try:
-            yield from self._run((yield self._create_engine(core)), source, on_commit)
+            engine = yield self._create_engine(core)
+            yield from self._run(engine, source, progress)
         except SqlError as error:
+            self.is_missing = engine is not None and error.state in _MISSING
             if isinstance(error.__cause__, ArgosyError):
                 raise error.__cause__ from None
             raise BadInput(shown(error.message)) from error
+
+    def has_data(self, source: BackupSource) -> Job[bool]:
+        """Return whether the backup has a row of the table, or of any table of the database."""
+        catalog = yield from _open_catalog(source)
+        try:
+            tables: list[Table] = yield self._past_tables(catalog)
+        except SqlError:
+            return False
+        for prefix in sorted(each.prefix for each in tables):
+            if (yield from source.has_rows(prefix, prefix_end(prefix))):
+                return True
+        return False
+
+    def _past_tables(self, catalog: Scan) -> Coro[list[Table]]:
+        past = yield from PastCatalog(catalog).of_database(self._database)
+        if self._table is not None:
+            return [(yield from find_table(past, self._table))]
+        rows = yield from past.section(TABLES_PREFIX)
+        return [decode_table(value) for key, value in rows if not is_temporary_key(key)]
 
     def _create_engine(self, core: KvDatabase) -> Coro[PostgresEngine]:
         database_id: int | None = DEFAULT_DATABASE_ID
@@ -71,10 +111,8 @@ class SqlCopy:
         engine.load_limits = self.load_limits
         return engine
 
-    def _run(self, engine: PostgresEngine, source: Source, on_commit: Callable[[], None]) -> Job[None]:
-        catalog = table_prefix(CATALOG_TABLE_ID)
-        scan = yield from source.open_catalog(catalog, prefix_end(catalog))
-        past = PastCatalog(scan, engine.database_id)
+    def _run(self, engine: PostgresEngine, source: Source, progress: Progress) -> Job[None]:
+        past = PastCatalog((yield from _open_catalog(source)), engine.database_id)
         # The database of a table may have had another name then. The ids in a backup may be another cluster's.
         if not engine.database_id or source.backup is not None or (yield past.get(VERSION_KEY)) is None:
             past = yield past.of_database(self._database)
@@ -86,14 +124,16 @@ class SqlCopy:
         session.begin()
         try:
             plan: RestorePlan = yield session.change_schema(partial(self._define, engine, past))
+            if source.cluster_id in (None, engine.database.router.cluster.hex()):  # Others have their own storage ids.
+                yield session.within(partial(_carry_splits, plan), writes=True)
             if rules := list(self._copied_rules(source, past.database_id, engine.database_id, plan)):
                 yield session.within(_lease_storage, writes=True)
-                plan.notes += yield from place_copy(engine.database, rules)
+                plan.notes += yield from place_copy(engine.database, rules, progress)
             for copy in sorted(plan.copies, key=lambda each: each.source.storage_id):
                 for start, end in _spans(copy.source):
                     yield from source.read(start, end, partial(write, copy))
             yield from source.finish(partial(write, None))
-            on_commit()
+            progress("committing", 0, 0)
             yield session.commit()
         except BaseException as error:
             session.rollback()
@@ -102,7 +142,7 @@ class SqlCopy:
                     yield session.clean_up()
             raise
         if not plan.copies:  # No lease has kept the rule of an empty database.
-            yield from place_copy(engine.database, rules)
+            yield from place_copy(engine.database, rules, progress)
         self.notes = tuple(map(shown, plan.notes))
 
     def _copied_rules(
@@ -136,6 +176,18 @@ class SqlCopy:
             yield from state.transaction.checkpoint()
             if rows[0][0].startswith(copy.source.prefix):
                 self.rows += len(rows)
+
+
+def _open_catalog(source: Source) -> Job[Scan]:
+    catalog = table_prefix(CATALOG_TABLE_ID)
+    return source.open_catalog(catalog, prefix_end(catalog))
+
+
+def _carry_splits(plan: RestorePlan, state: TransactionState) -> Coro[None]:
+    """Give each copy the kept splits that the storage of its source still has."""
+    assert state.transaction.loading is not None, "a copy is a schema change"
+    for table, storage_id in plan.copies:
+        yield from state.transaction.loading.carry_table_splits(table, replace(table, storage_id=storage_id))
 
 
 def _lease_storage(state: TransactionState) -> Coro[None]:

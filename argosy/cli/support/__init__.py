@@ -14,7 +14,8 @@ json_output.py   the `--json` serializers
 upgrade_status.py  the state of an upgrade, as text and JSON
 outage_status.py  the status of a cluster whose placement driver is down
 history.py       the scheduler's recent changes, as text and JSON
-give_up.py       `argosy recover give-up`, with its plan and its advice
+give_up.py       `argosy recover give-up`, with its plan
+loss_advice.py   the commands that bring back the data of the ranges that were given up
 holds.py         the holders of garbage collection, as text and JSON
 sql_check.py     the run and the output of `argosy check --sql`
 supervised.py    a child command that runs while a lock is held

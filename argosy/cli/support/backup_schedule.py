@@ -3,11 +3,12 @@
 import os
 from collections.abc import Mapping
 from functools import partial
+from math import inf
 from typing import Final
 
 import click
 
-from argosy.cli.support.options import Command, duration
+from argosy.cli.support.options import Command, TimeSpan
 from argosy.cli.support.variables import VariableOption
 from argosy.gateway.base.config import BackupSchedule
 
@@ -28,15 +29,15 @@ def backup_options(command: Command) -> Command:
             "--backup-retain",
             default="7d",
             show_default=True,
-            type=duration,
+            type=TimeSpan(),
             help="Keep the backups that a restore to any time in this period needs.",
         ),
         option(
             "--backup-full-every",
-            type=duration,
+            type=TimeSpan(),
             help="Start a new chain this often. The default is every 24 backups, and at least weekly.",
         ),
-        option("--backup-every", default="1h", show_default=True, type=duration, help="Back up this often."),
+        option("--backup-every", default="1h", show_default=True, type=TimeSpan(), help="Back up this often."),
         option(
             "--backup-to",
             metavar="DEST",
@@ -60,6 +61,8 @@ def backup_schedule(options: Mapping[str, object]) -> BackupSchedule | None:
     assert isinstance(interval, float) and isinstance(retain, float), "click has converted the durations"
     if interval < 1:
         raise click.BadParameter("the minimum is 1s", param_hint="--backup-every")
+    if inf in (interval, retain):
+        raise click.UsageError("--backup-every and --backup-retain must be finite; give a duration such as 6h or 7d")
     if not isinstance(full, float):
         full = min(FULL_EVERY_INTERVALS * interval, FULL_EVERY_SECONDS_MAX)
     path = os.path.abspath(file) if isinstance(file, str) else None

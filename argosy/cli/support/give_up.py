@@ -1,36 +1,36 @@
 """The command `argosy recover give-up`, which replaces the ranges that have lost all replicas with empty ones."""
 
 import sys
+from contextlib import suppress
 
 import click
 
 from argosy.cli.support import output
 from argosy.cli.support.admin_client import AdminSession, list_ranges
 from argosy.cli.support.confirmation import EXIT_NOT_CONFIRMED, NOT_CONFIRMED, confirm, plan_options
+from argosy.cli.support.loss_advice import LossAdvice
 from argosy.cli.support.options import ID_TYPE, cluster_options
+from argosy.cli.support.target import Target
 from argosy.node.base.errors import ClusterTooOld
+from argosy.node.base.spans import SpanSet
 from argosy.node.protocol.versions import LOST_RANGES_VERSION
 from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.placement.protocol.admin import ListNodes
 from argosy.ranges.placement.protocol.lost_ranges import AdminGiveUp, GetLossPlan, LossPlan
 from argosy.sql.storage.key_notation import format_with_ids
+from argosy.sql.storage.key_owners import all_owners
+from argosy.txn.placement.messages import ExportRules
 from argosy.txn.protocol.errors import Unavailable
 from argosy.txn.sql_catalog.owners import Owners, read_owners
 
 TOO_OLD = (
     f"giving up a range needs cluster version {LOST_RANGES_VERSION}, and a lost node keeps the version from rising; "
-    "restore a backup into a new cluster. If only tables are lost, drop them, and `argosy backup --full` saves the rest"
+    "restore a backup into a new cluster. If only tables are lost, drop them, and "
+    "`argosy backup DEST --full` saves the rest"
 )
 WARNING = """\
 This data and its history are lost for good. Transactions that also wrote elsewhere may be left in part.
 The lost nodes are removed permanently. Continue only if they are stopped, and never start them again."""
-NEXT_STEPS = """\
-Empty ranges have taken over these keys, and the lost nodes are removed. Next:
- 1. Run TRUNCATE or DROP on each table above, or REINDEX TABLE to keep its remaining rows. If such a kept table has
-    no primary key, restart the gateways and programs that insert into it, because their row ids may collide.
- 2. Run `argosy restore BACKUP --table NAME --to UNUSED_NAME`, or the same with `--prefix`, and copy the rows back.
- 3. Run `argosy check --sql`, which finds broken indexes and foreign keys.
- 4. Check the other data of the transactions that wrote these keys just before the loss.
- 5. Run `argosy backup --full`, because earlier backups cannot be extended."""
 
 
 @click.command("give-up")
@@ -53,9 +53,11 @@ def give_up_command(session: AdminSession, lost: str, plan: bool, yes: bool) -> 
     except ClusterTooOld:
         raise click.ClickException(TOO_OLD) from None
     recoverable = [each.group_id for each in loss.recoverable]
-    advice = f"a replica of {output.format_ids('range', recoverable)} survives without a majority; see `argosy recover`"
+    survivor = (
+        f"a replica of {output.format_ids('range', recoverable)} survives without a majority; see `argosy recover`"
+    )
     if not loss.lost:
-        raise click.ClickException(advice if recoverable else "no range is lost, so there is nothing to give up")
+        raise click.ClickException(survivor if recoverable else "no range is lost, so there is nothing to give up")
     names = _name_data(session, loss)
     if session.as_json:
         ranges = [{"range": group_id, "data": data} for group_id, data in names]
@@ -63,15 +65,36 @@ def give_up_command(session: AdminSession, lost: str, plan: bool, yes: bool) -> 
     lines = [f"plan to give up {output.format_ids('node', nodes)}:"]
     lines += [f"  range {group_id} loses {data}" for group_id, data in names]
     if recoverable:
-        lines.append(f"  not given up: {advice} afterwards")
+        lines.append(f"  not given up: {survivor} afterwards")
     click.echo("\n".join([*lines, WARNING]), err=session.as_json)
     if plan:
         return
     if not yes and not confirm():
         click.echo(NOT_CONFIRMED, err=True)
         sys.exit(EXIT_NOT_CONFIRMED)
+    advice = _prepare_advice(session, nodes, loss)
     session.request(AdminGiveUp(nodes, loss.lost))
-    click.echo(NEXT_STEPS, err=session.as_json)
+    click.echo(advice.format(), err=session.as_json)
+
+
+def _prepare_advice(session: AdminSession, nodes: tuple[int, ...], loss: LossPlan) -> LossAdvice:
+    """Gather the facts for the next steps. No backup of the empty ranges can precede the timestamp."""
+    lost = SpanSet()
+    for each in loss.lost:
+        lost.add(each.start, each.end)
+    labels = [set(each.labels) for each in session.request(ListNodes()).nodes if each.node in nodes]
+    required = [each.required for each in session.request(ExportRules()).rules if each.required]
+    # If a rule still requires the labels of a lost node, then another node has them (rule LR2).
+    are_replaced = any(each.issuperset(wanted) for each in labels for wanted in required)
+    owners = None
+    with session.connect() as (connection, driver):
+        with suppress(Unavailable):
+            owners = driver.run(all_owners(connection.core))
+        timestamp = driver.run(connection.core.router.get_timestamps())
+    if timestamp is None:
+        raise Unavailable("the placement driver did not respond, so nothing was given up; run the command again")
+    target = Target(session.address, session.tls_dir, session.data).options()
+    return LossAdvice(lost, owners, timestamp, target, ignores_placement=not are_replaced)
 
 
 def _name_data(session: AdminSession, loss: LossPlan) -> list[tuple[int, str]]:

@@ -2,9 +2,10 @@
 
 import re
 from collections.abc import Callable
+from fractions import Fraction
 from functools import wraps
 from math import isnan
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 import click
 from click.core import ParameterSource
@@ -21,8 +22,31 @@ COUNT_TYPE = click.IntRange(0, 1 << 50)
 ID_TYPE = click.IntRange(1, 1 << 50)  # Node and range ids. Messages cannot encode much larger integers.
 OPEN_DATA_HELP = "Use this data directory: attach to the node that is running on it, or else open it."
 CREATE_DATA_HELP = f"{OPEN_DATA_HELP} It is created if it is missing."
+DATA_OPTIONS = {
+    "table": ("NAME", "Select this SQL table."),
+    "index": ("NAME", "Select this SQL index."),
+    "database": ("NAME", "Select this SQL database, or look for the table or index in it."),
+    "mapping": ("NAME", "Select this mapping of the Python API."),
+    "prefix": ("KEY", "Select the keys with this prefix: UTF-8 text, or hexadecimal after 0x."),
+    "etcd_prefix": ("KEY", "Select the keys of etcd clients that have this prefix."),
+}
 
 Command = TypeVar("Command", bound=Callable[..., Any])
+
+
+class _Unit(NamedTuple):
+    name: str
+    milliseconds: int
+
+
+_UNITS = {
+    "ms": _Unit("milliseconds", 1),
+    "s": _Unit("seconds", 1_000),
+    "m": _Unit("minutes", 60_000),
+    "h": _Unit("hours", 3_600_000),
+    "d": _Unit("days", 86_400_000),
+}
+_TIME_SPAN = re.compile(rf"([0-9]{{1,15}}(?:\.[0-9]+)?)({'|'.join(_UNITS)})")
 
 
 class StrictFloatRange(click.FloatRange):
@@ -34,11 +58,40 @@ class StrictFloatRange(click.FloatRange):
         return self.fail("nan is not a number", parameter, context) if isnan(number) else number
 
 
-def duration(value: object) -> float:
-    """Return the seconds of an option such as 90, 90s, 15m, 6h or 7d."""
-    if (match := re.fullmatch(r"([0-9]{1,9}(?:\.[0-9]+)?)([smhd]?)", str(value))) is None:
-        raise click.BadParameter(f"{value!r} is not a duration such as 90s, 15m, 6h or 7d")
-    return float(match[1]) * {"m": 60, "h": 3_600, "d": 86_400}.get(match[2], 1)
+class TimeSpan(StrictFloatRange):
+    """A length of time such as 90s, 15m, 6h or 7d. A bare number, the bounds and the result count in `unit`."""
+
+    name = "duration"
+
+    def __init__(self, min: float = 0, max: float | None = None, unit: str = "s") -> None:
+        super().__init__(min, max)
+        self._unit = unit
+
+    def convert(self, value: object, parameter: click.Parameter | None, context: click.Context | None) -> float:
+        """Convert the value, and fail if it is malformed or out of range."""
+        try:
+            if match := _TIME_SPAN.fullmatch(str(value)):
+                number = float(Fraction(match[1]) * _UNITS[match[2]].milliseconds / _UNITS[self._unit].milliseconds)
+            else:
+                number = float(str(value))
+        except ValueError:
+            self.fail(f"{value!r} is not a duration such as 90s, 15m, 6h or 7d", parameter, context)
+        return float(super().convert(number, parameter, context))
+
+    def _describe_range(self) -> str:
+        """Add the unit to the bounds in the help and in errors."""
+        return f"{super()._describe_range()} {_UNITS[self._unit].name}"
+
+
+class WholeTimeSpan(TimeSpan):
+    """A `TimeSpan` that must be a whole number of its unit."""
+
+    def convert(self, value: object, parameter: click.Parameter | None, context: click.Context | None) -> int:
+        """Convert the value, and fail if it has a fraction."""
+        number = super().convert(value, parameter, context)
+        if not number.is_integer():
+            self.fail(f"{value} is not a whole number of {_UNITS[self._unit].name}", parameter, context)
+        return int(number)
 
 
 class OrderedOptionsCommand(click.Command):
@@ -50,6 +103,12 @@ class OrderedOptionsCommand(click.Command):
         rest = super().parse_args(ctx, args)
         ctx.params["order"] = [each.name for each in occurrences]
         return rest
+
+
+def data_option(name: str, hidden: bool = False) -> Callable[[Command], Command]:
+    """Return the option that selects one kind of data. `selection_options` adds all of them."""
+    metavar, text = DATA_OPTIONS[name]
+    return click.option(f"--{name.replace('_', '-')}", metavar=metavar, help=text, hidden=hidden)
 
 
 def address_options(command: Command) -> Command:

@@ -50,7 +50,5 @@ def _command(target: Target, removal: Removal) -> str:
         "--to": quote_unless_plain(removal.to) if removal.table else removal.to,
         "--time": str(removal.timestamp),
     }
-    options |= {"--data": target.data} if target.data else {"--connect": target.address, "--tls-dir": target.tls_dir}
-    return shlex.join(
-        ["argosy", "restore", *(word for name, value in options.items() if value for word in (name, value))]
-    )
+    words = [word for name, value in options.items() if value for word in (name, value)]
+    return shlex.join(["argosy", "restore", *words, *target.options()])

@@ -1,13 +1,16 @@
-"""The data that the options of `argosy ranges`, `split` and `merge` select, and the keys that their arguments name."""
+"""The data that the options of a command select, and the keys that its arguments name."""
 
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
+from functools import wraps
 from typing import TYPE_CHECKING
 
 import click
 
 from argosy.api.mapping.rows import RowFormat
+from argosy.api.placement import find_data
 from argosy.cli.support.admin_client import AdminSession
+from argosy.cli.support.options import DATA_OPTIONS, data_option
 from argosy.node.base.spans import Span, after_prefix
 from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.config import KEY_BYTES_MAX
@@ -18,22 +21,33 @@ from argosy.txn.protocol.key_notation import KeyNotation, parse_bytes, parse_lit
 from argosy.txn.protocol.mapping_keys import pack
 
 if TYPE_CHECKING:
+    from argosy.api.cluster_methods import RuleData
     from argosy.sql.storage.key_owners import KeyOwner
 
+_OPTION_OF_SPACE = {"mapping": "--mapping NAME", "sql": "--table NAME", "etcd": "--etcd-prefix KEY"}
+Callback = Callable[..., None]
 
-def selection_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Add an option for each field of `Selection`."""
-    for option in (
-        click.option("--etcd-prefix", metavar="KEY", help="Select the keys of etcd clients that have this prefix."),
-        click.option("--mapping", metavar="NAME", help="Select this mapping of the Python API."),
-        click.option(
-            "--database", metavar="NAME", help="Look for --table or --index here, and not in the default one."
-        ),
-        click.option("--index", metavar="NAME", help="Select this index."),
-        click.option("--table", metavar="NAME", help="Select this table."),
-    ):
-        command = option(command)
-    return command
+
+def selection_options(**refusals: str) -> Callable[[Callback], Callback]:
+    """Return a decorator that adds an option for each field of `Selection`, and passes the parameter `selection`.
+
+    `refusals` has the reason for each field that does not apply to the command. The help omits those options.
+    """
+
+    def decorate(command: Callback) -> Callback:
+        @wraps(command)
+        def with_selection(*arguments: object, **options: object) -> None:
+            texts = {name: text for name in DATA_OPTIONS if isinstance(text := options.pop(name), str)}
+            for name in sorted(refusals.keys() & texts):
+                raise click.UsageError(f"--{name.replace('_', '-')} does not apply here: {refusals[name]}")
+            command(*arguments, selection=Selection(**texts), **options)
+
+        decorated: Callback = with_selection
+        for name in reversed(DATA_OPTIONS):
+            decorated = data_option(name, hidden=name in refusals)(decorated)
+        return decorated
+
+    return decorate
 
 
 def notation_for(session: AdminSession, keys: Collection[bytes]) -> KeyNotation:
@@ -44,38 +58,71 @@ def notation_for(session: AdminSession, keys: Collection[bytes]) -> KeyNotation:
 
 @dataclass(frozen=True, slots=True)
 class Selection:
-    """A table, an index, a mapping, a prefix of etcd keys, or else all data."""
+    """A table, an index, a database, a mapping, a prefix of keys or of etcd keys, or else all data."""
 
     table: str | None = None
     index: str | None = None
     database: str | None = None
     mapping: str | None = None
+    prefix: str | None = None
     etcd_prefix: str | None = None
 
     def __post_init__(self) -> None:
-        if self._is_sql + (self.mapping is not None) + (self.etcd_prefix is not None) > 1:
-            raise click.UsageError("select only one table, index, mapping or etcd prefix")
-        if self.database is not None and not self._is_sql:
-            raise click.UsageError("--database needs --table or --index")
+        of_keys = [each for each in (self.mapping, self.prefix, self.etcd_prefix) if each is not None]
+        if len(of_keys) + (self._has_owner or self.database is not None) > 1:
+            raise click.UsageError("select only one table, index, database, mapping, prefix or etcd prefix")
+        try:
+            self.range_prefix()
+        except BadInput as error:
+            raise click.UsageError(escape_control_chars(str(error))) from error
+        # A prefix has always been plain text, so it cannot be read in the notation of `argosy ranges`.
+        if self.prefix is not None and (option := _OPTION_OF_SPACE.get(space_of(self.prefix))):
+            click.echo(f"warning: --prefix is read as plain text; to select that data by name, use {option}", err=True)
 
     @property
-    def _is_sql(self) -> bool:
+    def _has_owner(self) -> bool:
         return self.table is not None or self.index is not None
 
-    def span(self, session: AdminSession) -> Span:
-        """Return the selected range keys. A table includes its indexes."""
-        prefix = self._prefix()
-        if self._is_sql:
+    def range_prefix(self) -> bytes:
+        """Return the prefix of the selected range keys, or nothing for SQL and for all data. Raises BadInput."""
+        if self.mapping is not None:
+            return USER_SPACE + RowFormat(self.mapping, "cbor").prefix
+        if self.prefix is not None:
+            return USER_SPACE + parse_bytes(self.prefix)
+        return b"" if self.etcd_prefix is None else ETCD_SPACE + parse_bytes(self.etcd_prefix)
+
+    def rule_data(self) -> "RuleData":
+        """Return the arguments that name this data in `Database.set_placement`."""
+        return {
+            "table": self.table,
+            "database": self.database,
+            "mapping": self.mapping,
+            "prefix": None if self.prefix is None else parse_bytes(self.prefix),
+            "etcd_prefix": None if self.etcd_prefix is None else parse_bytes(self.etcd_prefix),
+        }
+
+    def spans(self, session: AdminSession) -> Sequence[Span]:
+        """Return the selected range keys in ascending order. A table includes its indexes."""
+        prefix = self.range_prefix()
+        if self._has_owner:
             owner = self._owner(session)
             prefix = owner.table_prefix if self.index is None else owner.prefix
-        return (prefix, after_prefix(prefix)) if prefix else (MIN_KEY, MAX_KEY)
+        elif self.database is not None:
+            with session.connect() as (connection, driver):
+                rule = driver.run(find_data(connection.core, database=self.database))
+            if not rule.subject:
+                raise click.UsageError(f"{rule.name} does not exist; check its name")
+            return rule.spans
+        return [(prefix, after_prefix(prefix)) if prefix else (MIN_KEY, MAX_KEY)]
 
     def keys(self, session: AdminSession, texts: Sequence[str]) -> list[bytes]:
         """Return the range keys for the arguments, or without any the start of the selected data."""
+        if self.database is not None and not self._has_owner:
+            raise click.UsageError("--database needs --table or --index")
         try:
-            if self._is_sql:
+            if self._has_owner:
                 keys = _index_keys(self._owner(session), texts)
-            elif prefix := self._prefix():
+            elif prefix := self.range_prefix():
                 parse = parse_bytes if self.mapping is None else _mapping_key
                 keys = [prefix + parse(each) for each in texts] or [prefix]
             else:
@@ -83,15 +130,10 @@ class Selection:
         except BadInput as error:
             raise click.UsageError(escape_control_chars(str(error))) from error
         if not keys:
-            raise click.UsageError("pass a KEY, or one of --table, --index, --mapping and --etcd-prefix")
+            raise click.UsageError("pass a KEY, or one of --table, --index, --mapping, --prefix and --etcd-prefix")
         if not all(map(is_valid_key, keys)):
             raise click.BadParameter(f"the key is longer than the limit of {KEY_BYTES_MAX} bytes", param_hint="KEY")
         return sorted(set(keys))
-
-    def _prefix(self) -> bytes:
-        if self.mapping is not None:
-            return USER_SPACE + RowFormat(self.mapping, "cbor").prefix
-        return b"" if self.etcd_prefix is None else ETCD_SPACE + parse_bytes(self.etcd_prefix)
 
     def _owner(self, session: AdminSession) -> "KeyOwner":
         from argosy.sql.watch.lookup import index_by_name

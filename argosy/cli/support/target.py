@@ -57,6 +57,12 @@ class Target:
         with argosy.open(directory, shared=shared, read_only=self.read_only, retention_seconds=retention) as database:
             yield database
 
+    def options(self) -> list[str]:
+        """Return the options with which a printed command reaches this target."""
+        if self.data is not None:
+            return ["--data", self.data]
+        return ["--connect", self.address, *(("--tls-dir", self.tls_dir) if self.tls_dir else ())]
+
     @contextmanager
     def open_connection(self) -> Iterator[tuple[remote.ClusterConnection, BlockingDriver]]:
         """Yield a connection for admin requests, and its driver. A data directory must have a running node."""

@@ -1,11 +1,12 @@
 """The schedule of backups. The destination itself says when the last one was taken, so the cluster stores nothing."""
 
+import shlex
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
 from argosy.api.sync import Database
-from argosy.backup.create import BackupOptions, ChainEnded, backup_job
+from argosy.backup.create import BackupOptions, ChainEnded, backup_job, release_foreign_holds
 from argosy.backup.encryption import read_passphrase
 from argosy.backup.jobs import ignore_progress, run_job
 from argosy.backup.manifest import BackupError, BackupInfo, Manifest
@@ -63,9 +64,10 @@ class Scheduler:
         newest = next(repository.intact_manifests(), None) if numbers else None
         # Otherwise an empty cluster that replaces a lost one would bury the backups that it is meant to restore.
         if newest is not None and newest.cluster_id != db._core.router.cluster.hex():
+            run_job(release_foreign_holds(db._core, repository), db.runner.run)
             raise BackupError(
                 f"the last backup in {repository.name} is of cluster {newest.cluster_id}; use another destination, "
-                "or take this cluster's first backup there with `argosy backup --full`"
+                f"or take this cluster's first backup there with `argosy backup {shlex.quote(repository.name)} --full`"
             )
         with skipping_damage():
             chain = repository.chain(numbers[-1]) if numbers else []

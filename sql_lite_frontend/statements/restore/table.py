@@ -27,7 +27,7 @@ from argosy.sql.storage.key_encoding import TABLES_PREFIX, index_key, sequence_k
 
 def define_table(context: SchemaContext, past: PastCatalog, old_name: str, name: str) -> Coro[RestorePlan]:
     """Create the table `name` as a copy of a past one. Both are stored names. Raises 42P01, 42P07 or 3F000."""
-    source = yield from _find_table(past, old_name)
+    source = yield from find_table(past, old_name)
     plan = yield from keeping_records(context, _put_descriptors(context, past, source, name))
     yield from own_table(context, past, plan)
     return plan
@@ -51,7 +51,7 @@ def _put_descriptors(context: SchemaContext, past: PastCatalog, source: Table, n
     return plan
 
 
-def _find_table(past: PastCatalog, name: str) -> Coro[Table]:
+def find_table(past: PastCatalog, name: str) -> Coro[Table]:
     """Return the table with a name, or else the only one that has it in another case."""
     if (stored := (yield from past.get(table_key(name)))) is not None:
         return decode_table(stored)

@@ -1,5 +1,6 @@
 """The helpers that test_recover.py shares with other tests."""
 
+import shlex
 import shutil
 from collections.abc import Sequence
 from pathlib import Path
@@ -40,3 +41,10 @@ def append(data: Path, added: dict[int, Sequence[Entry]]) -> None:
     ]
     log_store.submit(LogRecord(1, records))
     log_store.close()
+
+
+def printed_commands(output: str, **placeholders: object) -> list[list[str]]:
+    """Return the arguments of the indented `argosy` commands in some output, with their placeholders filled in."""
+    lines = [shlex.split(each) for each in output.splitlines() if each.startswith("  ") and each.split()[0] == "argosy"]
+    assert lines, f"no command was printed: {output}"
+    return [[str(placeholders.get(word, word)) for word in words[1:]] for words in lines]

@@ -4,11 +4,11 @@ import pytest
 from click.testing import CliRunner
 
 from argosy.cli import main
-from argosy.cli.support.options import duration
+from argosy.cli.support.options import TimeSpan
 
 
 def test_duration_has_units():
-    assert [duration(each) for each in ("90", "90s", "1.5m", "6h", "7d")] == [90, 90, 90, 21_600, 604_800]
+    assert [TimeSpan()(each) for each in ("90", "90s", "1.5m", "6h", "7d")] == [90, 90, 90, 21_600, 604_800]
 
 
 @pytest.mark.parametrize(

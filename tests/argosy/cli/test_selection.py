@@ -7,6 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 import argosy
+from argosy.api.mapping.rows import RowFormat
 from argosy.cli import main
 from argosy.cli.ranges import split_requests
 from argosy.ranges.placement.protocol.admin import AdminSplit
@@ -38,6 +39,7 @@ def cli(tmp_path_factory):
         ("--table h", "", ["sql:argosy.h#0", "sql:argosy.h#1"]),
         ("--database shop --table eu.t", "2027-01-02", ["sql:shop.eu.t('2027-01-02')"]),
         ("--mapping stock", "pear 7", ["mapping:stock['pear']", "mapping:stock[7]"]),
+        ("--prefix user/", "7", ["user/7"]),
         ("--etcd-prefix /a/", "[b]", ["etcd:/a/[b]"]),
     ],
 )
@@ -48,6 +50,47 @@ def test_split_names_its_keys_and_ranges_lists_them(cli, selection, keys, names)
     assert len(listed) == 1 + len(names) or selection == "--table t"  # A table includes its indexes.
     assert names[0] in cli("ranges") and names[0] in cli("sql --mode csv -c 'SHOW RANGES'")
     assert json.loads(cli(f"split {shlex.quote(names[0])} --json"))["key_names"] == names[:1]
+
+
+def test_a_database_selects_the_ranges_of_its_tables(cli):
+    cli("split --database shop --table eu.t 2027-01-02")
+    assert json.loads(cli("ranges --database shop --json"))[-1]["start_name"] == "sql:shop.eu.t('2027-01-02')"
+    assert "sql:argosy.t(10)" not in [each["start_name"] for each in json.loads(cli("ranges --database shop --json"))]
+
+
+def test_a_mapping_is_restored_by_name_and_a_prefix_stays_plain_text(cli, tmp_path):
+    cli(f"put 0x{RowFormat('people', 'cbor').encode_key(1).hex()} 0x07")
+    cli("put 'mapping:people[]/1' plain")
+    cli(f"backup {tmp_path}")
+    assert "restored 1 row" in cli(f"restore {tmp_path} --mapping people --to copy")
+    assert json.loads(cli("mappings copy cbor --json")) == {"key": "1", "value": "7"}
+    assert "use --mapping NAME" in cli(f"restore {tmp_path} --prefix 'mapping:people[]' --to text")
+    assert cli("get text/1") == "plain"
+
+
+def test_a_restore_that_matches_nothing_names_a_backup_with_the_data(cli, tmp_path, monkeypatch):
+    for change in ("", "CREATE TABLE r (k INTEGER); INSERT INTO r VALUES (1)", "DELETE FROM r", "DROP TABLE r"):
+        cli(f"sql -c '{change or 'SELECT 1'}'")
+        cli("put gone/1 x" if "INSERT" in change else "delete --prefix gone/")
+        cli(f"backup {tmp_path}")
+    restore = f"restore {tmp_path}"
+    for selection in ("--prefix gone/ --to back/", "--table r --to empty --backup 3"):
+        warning = cli(f"{restore} {selection}")
+        assert "NOTHING WAS RESTORED" in warning and "`--backup 2`" in warning
+    assert '"backup_with_data": 2' in cli(f"{restore} --prefix gone/ --to back/ --json")
+    assert "backup 2 has it" in cli(f"{restore} --table r --to back", status=1)
+    assert "not found in the other backups" in cli(f"{restore} --prefix never/ --to back/")
+    assert "an earlier --time" in cli("restore --prefix never/ --to back/ --time '0s ago'")
+    first, _, third, _ = argosy.list_backups(tmp_path)
+    assert "1 row from backup 2" in cli(f"{restore} --table r --to back --backup-before {third.timestamp}")
+    assert "no intact backup" in cli(f"{restore} --table r --to old --backup-before {first.timestamp}", status=1)
+
+    monkeypatch.setattr("argosy.backup.copies.search.THOROUGH_BYTES", 0)
+    cli("put gone/1 x")
+    cli(f"backup {tmp_path}")
+    cli("delete gone/1")
+    cli(f"backup {tmp_path} --full")
+    assert "`--backup 5`" in cli(f"{restore} --prefix gone/ --to back/")
 
 
 def test_etcd_key_is_split_and_merged_in_its_own_space(cli):
@@ -90,7 +133,14 @@ def test_ids_replace_names_while_the_catalog_is_unavailable(cli, monkeypatch):
         ("split --table t x", "x is not a valid INTEGER"),
         ("split sql:t(1)", "names no table"),
         ("ranges --table t --mapping m", "select only one"),
-        ("ranges --database shop", "needs --table"),
+        ("split --database shop", "needs --table"),
+        ("ranges --database nope", "does not exist"),
+        ("ranges --prefix 0xq", "not valid hexadecimal"),
+        ("placement remove --index by_city", "select the --table"),
+        ("restore --etcd-prefix /a --to /b", "restore the whole backup"),
+        ("restore --mapping m --prefix p --to q", "select only one"),
+        ("restore --mapping m --to n --backup-before 7", "needs the SOURCE"),
+        ("watch k --mapping m", "only one of"),
         ("ranges --table t --history", "covers all ranges"),
     ],
 )

@@ -10,6 +10,8 @@ from argosy.backup import create
 from argosy.gateway.backups import child
 from argosy.gateway.backups.scheduler import RETRY_SECONDS, Scheduler
 from argosy.gateway.base.config import BackupSchedule
+from argosy.ranges.base.keys import SYSTEM_SPACE
+from argosy.txn.gc.holds import list_holds
 
 HOUR = 3_600.0
 
@@ -75,6 +77,18 @@ def test_an_incomplete_backup_does_not_replace_older_ones(site):
         site.now += 2 * HOUR
         site.db.backup(site.path, full=True, retain=HOUR)
         assert [number for number, _ in site.backups()] == expected
+
+
+def test_a_backup_from_before_a_recovery_stops_holding_garbage(site, monkeypatch, tmp_path):
+    def holds():
+        return site.db.runner.run(list_holds(site.db._core.with_keyspace(SYSTEM_SPACE), 0.0))
+
+    site.scheduler().step(site.db)
+    monkeypatch.setattr(site.db._core.router, "cluster", b"recovered" + bytes(7))
+    current = site.db.backup(tmp_path / "elsewhere", keep_history=HOUR)
+    assert len(holds()) == 2
+    site.scheduler().step(site.db)
+    assert [each.timestamp for each in holds()] == [current.timestamp]
 
 
 def test_the_backups_of_another_cluster_are_neither_buried_nor_removed(site):

@@ -3,6 +3,7 @@
 import json
 from contextlib import nullcontext
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from click.testing import CliRunner
@@ -12,6 +13,9 @@ import argosy.testing
 from argosy.backup.create import ChainEnded
 from argosy.cli import main
 from argosy.cli.support.target import Target
+from argosy.gateway.backups.scheduler import Scheduler
+from argosy.gateway.base.config import BackupSchedule
+from argosy.node.base.clock import wall_time
 from argosy.node.base.spans import after_prefix
 from argosy.node.protocol.versions import LOST_RANGES_VERSION, VersionRange
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE, USER_SPACE
@@ -23,10 +27,12 @@ from argosy.testing.workloads.sql.connections import Gateways, query
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.size_limits.enforcement import find_full_databases
+from tests.argosy.cli.recover_support import printed_commands
 from tests.simulator.loss_scenarios import SCENARIOS
 from tests.simulator.rule_scenarios import EAST
 
 GIVE_UP = "recover give-up --lost 4"
+CHEAP = (("disk", "cheap"),)
 
 
 @pytest.mark.sampled(every=5)
@@ -75,6 +81,16 @@ def cli(words, status=0):
     return result.stdout if "--json" in words else result.output
 
 
+def follow(site, advice, backups):
+    """Run the printed commands. The shell cannot reach a simulated cluster, so its statements take another way."""
+    for words in printed_commands(advice, BACKUPS=backups):
+        if words[0] == "sql":
+            site.sql(words[words.index("-c") + 1])
+        else:
+            result = CliRunner().invoke(main, words, catch_exceptions=False)
+            assert result.exit_code == 0 and "WARNING" not in result.output, result.output
+
+
 @pytest.mark.long
 def test_giving_up_names_the_data_and_resumes_collection_and_backups(site, tmp_path):
     site.db.set_placement(prefix="session/", replicas=1, require="disk=cheap")
@@ -95,7 +111,7 @@ def test_giving_up_names_the_data_and_resumes_collection_and_backups(site, tmp_p
     plan = cli(GIVE_UP, 3)
     assert all(each in plan for each in ("table 'cache'", "index 'by_a'", "prefix session/")) and "kept" not in plan
     assert json.loads(cli("status --json", 1))["unavailable_ranges"] == lost
-    assert "backup --full" in cli(f"{GIVE_UP} --yes")
+    assert "backup BACKUPS --full" in cli(f"{GIVE_UP} --yes")
     assert "nothing to give up" in cli(GIVE_UP, 1)
     assert "already been removed" in cli("decommission 4")
     assert site.cluster.leader("session/1") == 5
@@ -117,7 +133,7 @@ def test_the_advice_repairs_a_table_whose_index_has_survived(site, tmp_path):
     site.sql("ALTER TABLE kept ADD u int UNIQUE; UPDATE kept SET u = 7")
     tables = site.run(all_tables(site.core.with_keyspace(SQL_SPACE).begin()))
     (rows,) = [SQL_SPACE + each.prefix for each in tables if each.name == "kept"]
-    rule = EAST.replace(spans=((rows, after_prefix(rows)),), replicas=1, required=(("disk", "cheap"),))
+    rule = EAST.replace(spans=((rows, after_prefix(rows)),), replicas=1, required=CHEAP)
     site.run(site.core.router.call_pd(SetPlacementRule(rule), 10.0))
     site.db.wait_for_placement()
     site.db.backup(tmp_path)
@@ -125,18 +141,67 @@ def test_the_advice_repairs_a_table_whose_index_has_survived(site, tmp_path):
     site.cluster.lose_disk(4)
     site.cluster.run_for(5)
     advice = cli(f"{GIVE_UP} --yes")
-    assert advice.index("REINDEX TABLE") < advice.index("restore BACKUP --table NAME --to")
     assert "kept_u_key" in cli("check --sql", 1)
-    site.sql("REINDEX TABLE kept")
-    site.db.restore_copy(source=tmp_path, table="kept", to="saved")
-    assert site.sql("INSERT INTO kept SELECT * FROM saved ON CONFLICT DO NOTHING RETURNING u") == [(7,)]
-    cli("check --sql")
+    follow(site, advice, tmp_path)
+    assert site.sql("SELECT k, u FROM kept") == [(1, 7)]
+
+
+def test_the_advice_restores_all_lost_data_after_the_schedule_has_begun_a_new_chain(site, tmp_path):
+    site.sql(
+        'CREATE TABLE "order" (n int, twice int GENERATED ALWAYS AS (2 * n) STORED); INSERT INTO "order" VALUES (3)'
+    )
+    site.sql("CREATE TABLE cache_restored (k int); INSERT INTO cache_restored VALUES (5)")
+    site.db.batch([("cold/1", "a"), ("part/1", "b"), ("part/7", "c")])
+    site.db.mapping("people")[1] = "Ada"
+    for data in ({"prefix": "cold/"}, {"mapping": "people"}, {"table": '"order"'}):
+        site.db.set_placement(replicas=1, require="disk=cheap", **data)
+    part = EAST.replace(spans=((USER_SPACE + b"part/0", USER_SPACE + b"part/5"),), replicas=1, required=CHEAP)
+    site.run(site.core.router.call_pd(SetPlacementRule(part), 10.0))
+    site.db.wait_for_placement()
+    site.cluster.run_for(5)
+    schedule = Scheduler(BackupSchedule(str(tmp_path), 0.0, 3600.0, 3600.0, None), Mock(), wall_time)
+    schedule.step(site.db)
+    site.cluster.lose_disk(4)
+    site.cluster.run_for(5)
+    advice = cli(f"{GIVE_UP} --yes")
+    schedule.step(site.db)
+    assert [each.base for each in argosy.list_backups(tmp_path)] == [None, None]
+    assert "`--backup 1`" in cli(f"restore {tmp_path} --prefix cold/ --to copy/")
+
+    follow(site, advice, tmp_path)
+    assert "--ignore-placement" not in advice, "node 5 has the labels of node 4"
+    assert site.sql('SELECT * FROM cache, "order", cache_restored') == [(1, 2, 3, 6, 5)]
+    assert site.db.get_many(["cold/1", "part/1", "restored/part/1"]) == [b"a", None, b"b"]
+    assert dict(site.db.mapping("people")) == {1: "Ada"}
+
+
+def test_the_advice_works_without_the_lost_labels_and_a_merge_names_its_obstacle(site, tmp_path):
+    site.db.backup(tmp_path, keep_history=3600)
+    site.stop_node()
+    site.db.remove_placement(table="cache")
+    site.db.put("marker", "")
+    follow(site, cli(f"{GIVE_UP} --yes"), tmp_path)
+    assert site.sql("SELECT * FROM cache") == [(1, 2)]
+    replaced = max(json.loads(cli("ranges --table cache --json")), key=lambda each: each["span_version"])
+    site.cluster.run_for(10)
+    assert "cannot merge until garbage collection" in cli(f"merge {replaced['start_name']}", 1)
+    assert "was given up or recovered" in json.loads(cli("ranges --history --json"))["changes"][-1]["outcome"]
+
+
+def test_a_restore_names_the_silent_node_that_it_waits_for(site, tmp_path, monkeypatch):
+    monkeypatch.setattr("argosy.backup.placement.INSTALL_SECONDS", 5.0)
+    site.db.backup(tmp_path)
+    site.stop_node()
+    stages = []
+    with pytest.raises(argosy.Unavailable, match="node 4 with disk=cheap does not respond"):
+        site.db.restore_copy(source=tmp_path, table="cache", to="copy", progress=lambda stage, *_: stages.append(stage))
+    assert sum("node 4 with disk=cheap does not respond" in each for each in stages) >= 4
 
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("span", [(MIN_KEY, USER_SPACE), (SQL_SPACE, SQL_SPACE + b"\x21"), (b"\x30", MAX_KEY)])
 def test_essential_keys_are_not_given_up(site, span):
-    rule = EAST.replace(spans=(span,), replicas=1, required=(("disk", "cheap"),))
+    rule = EAST.replace(spans=(span,), replicas=1, required=CHEAP)
     site.db.remove_placement(table="cache")
     site.run(site.core.router.call_pd(SetPlacementRule(rule), 10.0))
     site.db.wait_for_placement()

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 import argosy
 from argosy.api import placement
 from argosy.backup import create, restore
-from argosy.backup.jobs import run_job
+from argosy.backup.jobs import ignore_progress, run_job
 from argosy.backup.placement import fetch_rules, place_copy
 from argosy.backup.repository import Repository
 from argosy.node.base.codec import encode_plain
@@ -471,7 +471,9 @@ def test_copy_by_a_user_who_cannot_set_rules_has_a_note(regions):
     regions.pin("eu", prefix="a")
     rules = regions.execute(fetch_rules(regions.core))
     change(SimpleNamespace(database=regions.db, run_for=regions.world.run), lambda _: RULES)
-    (note,) = run_job(place_copy(regions.core, rules), lambda step: regions.execute(act_as("sql_writer", step)))
+    (note,) = run_job(
+        place_copy(regions.core, rules, ignore_progress), lambda step: regions.execute(act_as("sql_writer", step))
+    )
     assert "only an admin" in note
 
 

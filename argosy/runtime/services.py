@@ -67,6 +67,8 @@ class NodeServices:
         self._placement_follower: RuleFollower | None = None
         self._locks = LockEndpoint(lambda: store, router.range_cache.nodes)
         parts.lease_keeper.next_observer = self._locks
+        store.hooks.on_node_connected = self._locks.on_node_connected
+        store.hooks.has_state_to_hand_over = self._locks.has_stray_locks
         store.hooks.services = self._handlers(parts)
         store.dispatcher.add_services(store.hooks.services)
         store.start_task(store.scrubber.verify_forever())

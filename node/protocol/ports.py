@@ -250,3 +250,5 @@ class StoreHooks:
     busy_seconds: Callable[[], float] = float  # the total time for which the driver has not waited for events
     housekeeping: HousekeepingPort | None = None
     before_stop: list[Callable[[], Coro[None]]] = field(default_factory=list)  # the last writes of a server
+    on_node_connected: Callable[[int], None] = lambda node: None
+    has_state_to_hand_over: Callable[[], bool] = bool  # as in `StoreContext`

@@ -113,6 +113,10 @@ class StoreContext:
         """Return whether this node cannot reach a majority of the placement driver's members."""
         raise NotImplementedError
 
+    def has_state_to_hand_over(self) -> bool:
+        """Return whether the new leader of some group has yet to fetch something from this node's memory."""
+        raise NotImplementedError
+
     # -- flow control ----------------------------------------------------------------------------------------------
 
     def refuse_command(self, request: Request) -> Busy | None:

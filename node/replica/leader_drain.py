@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from argosy.node.replica.replica import Replica
 
 TRANSFERS_PER_CHECK_MAX = 100
+HAND_OVER_SECONDS = 2.0  # The longest wait for the new leaders, which may be stopping too.
 
 
 def drain_leaders_on_full_disk(
@@ -56,7 +57,8 @@ def drain_leaders_on_full_disk(
 def drain_leaders_for_shutdown(store: StoreContext, peers: PeerConnections) -> Coro[int]:
     """Transfer all leaderships that another node can take, so that stopping this node causes no election timeout.
 
-    Returns the number of groups for which a transfer was started.
+    The new leaders then get a moment to fetch what only this node's memory holds. Returns the number of groups for
+    which a transfer was started.
     """
     deadline, transferred = store.now + DRAIN_TIMEOUT_SECONDS, set()
     while store.now < deadline and (
@@ -66,6 +68,10 @@ def drain_leaders_for_shutdown(store: StoreContext, peers: PeerConnections) -> C
             replica.transfer_leadership(target)
             transferred.add(replica.group_id)
         yield Sleep(DRAIN_POLL_SECONDS)
+    deadline, is_needed = store.now + HAND_OVER_SECONDS, store.has_state_to_hand_over()
+    while is_needed and store.now < deadline and peers.connection_by_node:
+        is_needed = store.has_state_to_hand_over()
+        yield Sleep(DRAIN_POLL_SECONDS)  # The last pause lets the last reply leave.
     return len(transferred)
 
 

@@ -14,6 +14,7 @@ client's side is in `txn/client/locks/` and `txn/client/retries/`.
 - `lock_table`: the holders and waiters of each key.
 - `range_gate`: the delay of a range's commits by that table.
 - `handover`: the passing of locks to a range's new leader.
+- `discovery`: how a node that has started later learns that the cluster uses locks.
 - `wait_graph`: the detection of deadlocks.
 - `service`: the handlers of all requests.
 - `endpoint`: the registration of that service, which starts it on first use.

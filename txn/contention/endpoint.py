@@ -1,4 +1,4 @@
-"""The lock service as a node registers it. A node without locks or contention never starts it."""
+"""The lock service as a node registers it. A node without locks or contention starts it only for an upgrade."""
 
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -8,6 +8,7 @@ from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.store import Store
 from argosy.ranges.state.state_machine import LeaderObserver, RangeStateMachine
 from argosy.txn.contention import service
+from argosy.txn.contention.discovery import silent_peers
 from argosy.txn.contention.lock_messages import (
     ClaimPrefix,
     ListLocks,
@@ -39,8 +40,17 @@ class LockEndpoint(LeaderObserver):
 
     def on_lead(self, machine: RangeStateMachine) -> None:
         """Let the service take over the locks of a range."""
-        if self.service is not None:
-            self.service.on_lead(machine)
+        if self.service is not None or silent_peers(self._store()):
+            self._started().on_lead(machine)
+
+    def on_node_connected(self, node: int) -> None:
+        """Let the service exchange with a node whether the cluster uses locks."""
+        if self.service is not None or silent_peers(self._store()):
+            self._started().on_node_connected(node)
+
+    def has_stray_locks(self) -> bool:
+        """Return whether the node has locks that another leader has yet to take over."""
+        return self.service is not None and self.service.has_stray_locks()
 
     def services(self) -> dict[type, Callable[[Request], Coro[Any]]]:
         """Return the handlers that the node registers, by message class."""
@@ -50,6 +60,10 @@ class LockEndpoint(LeaderObserver):
 
     def __call__(self, request: Request) -> Coro[Any]:
         """Serve a request."""
+        started = self.service or self._started()
+        return started.handlers.get(type(request.message), started.serve_at_once)(request)
+
+    def _started(self) -> LockService:
         if self.service is None:
             self.service = service.LockService(self._store(), self._nodes, self.limits)
-        return self.service.handlers.get(type(request.message), self.service.serve_at_once)(request)
+        return self.service

@@ -62,6 +62,17 @@ def hand_over(table: LockTable, message: TakeOverLocks, now: float, may_pack: bo
     return LocksHandedOver(tuple(locks), False)
 
 
+def has_locks(table: LockTable, start: bytes, end: bytes) -> bool:
+    """Return whether `hand_over` would find a lock in a span."""
+    for owner in table.owners.values():
+        if any(keys.count_below(start) < keys.count_below(end) for keys in owner.packed.values()):
+            return True
+        for key, _ in owner.locks_in(start, end):
+            if key not in owner.covered or owner.covered[key].intersection(start, end):
+                return True
+    return False
+
+
 def _held_lock(owner: Owner, key: bytes, modes: Modes, now: float) -> HeldLock:
     milliseconds_left = max(1, int((owner.expires_at - now) * 1000))
     return HeldLock(owner.id, owner.priority, owner.write_delay == FIRM, key, modes, milliseconds_left)

@@ -8,14 +8,15 @@ from typing import Final
 from argosy.node.base.codec import Message
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Gather, Send, Signal, Sleep, Spawn, Wait
+from argosy.node.base.spans import SpanSet
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound, Refused
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.node.raftstore.store import Store
-from argosy.ranges.base.keys import encode_key
+from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, encode_key
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.txn.contention import handover
+from argosy.txn.contention import discovery, handover
 from argosy.txn.contention.lock_messages import (
     BLOCKERS_MAX,
     LOCK_SECONDS,
@@ -98,13 +99,33 @@ class LockService:
         self._rivals = Rivals(store)
         self._collecting: dict[Signal, handover.Collection] = {}  # by the signal of its end
         self._is_sweeping = False
-        self._has_seen_locks = False  # A range's first lock makes its leader ask every node, so all nodes learn this.
+        self._has_seen_locks = False  # All nodes learn this (txn/contention/discovery.py).
 
     def on_lead(self, machine: RangeStateMachine) -> None:
         """Take over the locks of a range before it admits writes, if the cluster's clients use locks."""
         if self._has_seen_locks:
             gate = RangeGate(self.table, machine, self._now)
             machine.start_leader_task(self._take_over(machine, gate.start_take_over()))
+        elif peers := discovery.silent_peers(self._store):
+            gate = RangeGate(self.table, machine, self._now)
+            machine.start_leader_task(self._take_over_if_used(gate, gate.start_take_over(), peers))
+
+    def on_node_connected(self, node: int) -> None:
+        """Tell a node that the cluster uses locks, or ask one that would not tell."""
+        if self._has_seen_locks:
+            self._store.start_task(discovery.announce_locks(self._store, node))
+        elif node in discovery.silent_peers(self._store):
+            self._store.start_task(self._look_for_locks((node,)))
+
+    def has_stray_locks(self) -> bool:
+        """Return whether this node has locks outside the ranges that it leads, or is still collecting some."""
+        if not self._has_seen_locks:
+            return False
+        led = SpanSet()
+        for replica in self._store.replicas.by_group.values():
+            if isinstance(replica.machine, RangeStateMachine) and not replica.is_follower:
+                led.add(replica.machine.start, replica.machine.end)
+        return bool(self._collecting) or any(handover.has_locks(self.table, *gap) for gap in led.gaps(MIN_KEY, MAX_KEY))
 
     def serve_at_once(self, request: Request) -> Coro[Message]:
         """Serve a request of `txn/contention/endpoint.py` that never waits."""
@@ -248,8 +269,8 @@ class LockService:
 
     def _await_take_over(self, gate: RangeGate) -> Coro[bool]:
         """Wait until this node has all locks of a range (rule N5). Returns False if the request must be sent again."""
+        self._has_seen_locks = True
         if gate.taken_over is None:
-            self._has_seen_locks = True
             yield Spawn(self._take_over(gate.machine, gate.start_take_over()))
         assert gate.taken_over is not None, "the range has begun to take over its locks"
         return gate.taken_over.is_set or ((yield from Wait(gate.taken_over, POLL_SECONDS)) and gate.is_current)
@@ -277,10 +298,21 @@ class LockService:
             self.table.remove(owner, now)
         return Done()
 
+    def _look_for_locks(self, peers: Sequence[int]) -> Coro[None]:
+        if (yield from discovery.has_any_lock(peers)):
+            self._has_seen_locks = True
+
+    def _take_over_if_used(self, gate: RangeGate, done: Signal, peers: Sequence[int]) -> Coro[None]:
+        yield from self._look_for_locks(peers)
+        if self._has_seen_locks:
+            yield from self._take_over(gate.machine, done)
+        else:
+            gate.cancel_take_over()
+
     def _take_over(self, machine: RangeStateMachine, done: Signal) -> Coro[None]:
         store = self._store
-        others = [each for each in self._nodes() if each != store.identity.node]
         connected = store.outbox.connection_by_node  # A node with a suspect connection may only be busy.
+        others = sorted({*self._nodes(), *connected} - {store.identity.node})
         reachable = [each for each in others if each in connected or store.outbox.is_reachable(each, store.now)]
         message = TakeOverLocks(machine.group_id, machine.start, machine.end)
         self._collecting[done] = handover.Collection(message, store.now + 2 * handover.TAKE_OVER_SECONDS)

@@ -35,7 +35,7 @@ from argosy.node.storage.disk.lmdb_environment import (
     map_size,
     open_environment,
 )
-from argosy.node.storage.disk.space import LmdbUsage, ballast_bytes, low_space_reason
+from argosy.node.storage.disk.space import LmdbUsage, ballast_bytes, low_space_reason, no_room_reason
 from argosy.node.storage.integrity.inspection import Inspection, inspect_state, open_data_file
 from argosy.node.storage.integrity.repair import writer_lock
 from argosy.node.storage.log.store import LogStore
@@ -141,13 +141,18 @@ def _is_replaceable(store: DataPath) -> bool:
 
 
 def _shrink(directory: DataDir, live: int, is_mostly_free: bool) -> None:
+    """Shrink the ballast and the log first. They need almost no room, and so make room for the copy of the rows."""
     path = directory.state_path
-    if is_mostly_free:
-        _compact_state(path, _inspect_intact(path, lambda *_: None), lambda *_: None)
+    inspection = _inspect_intact(path, lambda *_: None) if is_mostly_free else None
     for ballast in Ballast(path), Ballast(directory.log_path):  # The next open may find the disk full.
         ballast.release(ballast.size() - ballast_bytes(live, ballast.size()))
     if _log_bytes(directory) > IDLE_LOG_BYTES_MAX:
         _shrink_log(directory)
+    if inspection is None:
+        return
+    if reason := no_room_reason(path, live):  # The attempt would fill the disk for other programs too.
+        raise DiskError(f"its rows cannot be copied, because {reason}")
+    _compact_state(path, inspection, lambda *_: None)
 
 
 def _shrink_log(directory: DataDir) -> None:

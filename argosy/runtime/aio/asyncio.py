@@ -1,6 +1,7 @@
 """The host interface for asyncio, including uvloop and anyio's asyncio backend."""
 
 import asyncio
+import sys
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any, TypeVar
@@ -121,3 +122,10 @@ class AsyncioHost:
         if future.exception() is None:
             release(future.result())
         raise cancellation
+
+    async def finish_in_thread(self, function: Callable[[], None]) -> None:
+        """Call `function` in a worker thread. A cancellation is raised after it has returned."""
+        # anyio repeats a cancellation in every pass of the loop, which would then spin and starve the thread.
+        anyio = sys.modules.get("anyio")
+        with nullcontext() if anyio is None else anyio.CancelScope(shield=True):
+            await self.acquire_in_thread(function, lambda _: None)

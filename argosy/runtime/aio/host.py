@@ -77,6 +77,10 @@ class Host(Protocol):
         """
         ...
 
+    async def finish_in_thread(self, function: Callable[[], None]) -> None:
+        """Call `function` in a worker thread and wait for it, even if the calling task is cancelled."""
+        ...
+
 
 has_block: ContextVar[bool] = ContextVar("argosy_has_block", default=True)
 

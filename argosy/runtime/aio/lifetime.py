@@ -1,6 +1,7 @@
 """Opening and closing of the async API's embedded node or connection, under either library.
 
-Closing awaits nothing that it depends on, so it completes even in a task that is being cancelled.
+Closing completes even in a task that is being cancelled. A node closes in a worker thread, because its flush and the
+shrinking of its files can take seconds.
 """
 
 import os
@@ -58,27 +59,50 @@ async def open_node(
     options: NodeOptions, nearest: bool, operation_seconds: float, host: Host
 ) -> AsyncIterator[AsyncDatabase]:
     """Start an embedded node and yield its database. Raises `NodeError` at the end if the node failed unnoticed."""
-    node = await _start_node(options, host)
     completed = False
-    with closing(node), host.block_scope() as cancel, closing(TaskRunner(node.event_loop, host, cancel)) as runner:
-        async with _open_database(make_core(node, nearest, operation_seconds), runner) as database:
-            yield database
-        completed = True
-        if is_deleted(node.path):  # The program has given up its data, so a failure has lost nothing.
-            return
+    async with _closing_in_thread(host) as close_later:
+        node = await _start_node(options, host, close_later)
+        close_later(node)
+        with host.block_scope() as cancel, closing(TaskRunner(node.event_loop, host, cancel)) as runner:
+            async with _open_database(make_core(node, nearest, operation_seconds), runner) as database:
+                yield database
+            completed = True
+            if is_deleted(node.path):  # The program has given up its data, so a failure has lost nothing.
+                return
     if not completed:  # The node's failure has cancelled the block.
         raise runner.stop_error()
     if runner.unreported_failure is not None:
         raise runner.unreported_failure
 
 
-async def _start_node(options: NodeOptions, host: Host) -> LocalNode:
+@asynccontextmanager
+async def _closing_in_thread(host: Host) -> AsyncIterator[Callable[[LocalNode | ClusterConnection], None]]:
+    """Yield a function that registers a resource to be closed at the end, in a worker thread if the task can wait."""
+    pid = os.getpid()
+    may_await = True
+    with ExitStack() as cleanup:  # It closes the resources here if no thread has taken them.
+
+        def close_later(resource: LocalNode | ClusterConnection) -> None:
+            cleanup.callback(resource.close)
+
+        try:
+            yield close_later
+        except GeneratorExit:
+            may_await = False
+            raise
+        finally:
+            if may_await and pid == os.getpid() and host.is_current():
+                with suppress(RuntimeError):  # The loop's executor has shut down, or no thread can start.
+                    await host.finish_in_thread(lambda: cleanup.pop_all().close())
+
+
+async def _start_node(options: NodeOptions, host: Host, release: Callable[[LocalNode], None]) -> LocalNode:
     """Start a node in a worker thread. A thread cannot be cancelled, so each start makes only one attempt to join."""
     retries = JoinRetries(options.join_seconds)
     start = partial(LocalNode, replace(options, join_seconds=0.0), EMBEDDED_SETTINGS)
     while True:
         try:
-            return await host.acquire_in_thread(start, LocalNode.close)
+            return await host.acquire_in_thread(start, release)
         except JoinPending as failure:
             pause = retries.pause_after(failure)
         await host.sleep(pause)
@@ -95,21 +119,11 @@ async def open_connection(make_connection: Callable[[], ClusterConnection], host
 @asynccontextmanager
 async def open_shared(make_connection: Callable[[], ClusterConnection], host: Host) -> AsyncIterator[AsyncDatabase]:
     """Like `open_connection`, but open and close in a worker thread, because that may start or stop a node."""
-    connection = await host.acquire_in_thread(make_connection, lambda made: made.close())
-    pid = os.getpid()
-    may_await = True
-    with ExitStack() as cleanup:  # It closes the connection here if the thread has not done so.
-        cleanup.callback(connection.close)
-        try:
-            async with _ready_runner(connection, host) as runner, _open_database(connection.core, runner) as database:
-                yield database
-        except GeneratorExit:
-            may_await = False
-            raise
-        finally:
-            if may_await and pid == os.getpid() and host.is_current():
-                with suppress(RuntimeError):  # The loop's executor has shut down.
-                    await host.acquire_in_thread(cleanup.close, lambda _: None)
+    async with _closing_in_thread(host) as close_later:
+        connection = await host.acquire_in_thread(make_connection, close_later)
+        close_later(connection)
+        async with _ready_runner(connection, host) as runner, _open_database(connection.core, runner) as database:
+            yield database
 
 
 @asynccontextmanager

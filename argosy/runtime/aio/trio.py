@@ -146,3 +146,8 @@ class TrioHost:
             release(result)
             raise
         return result
+
+    async def finish_in_thread(self, function: Callable[[], None]) -> None:
+        """Call `function` in a worker thread, which does not queue behind those of the program."""
+        with trio.CancelScope(shield=True):
+            await trio.to_thread.run_sync(function, limiter=trio.CapacityLimiter(1))

@@ -275,6 +275,12 @@ def low_space_reason(path: DataPath) -> str:
     return _almost_full_message(path, free, _reserve_bytes(total)) if free < _reserve_bytes(total) else ""
 
 
+def no_room_reason(path: DataPath, needed: int) -> str:
+    """Return the error text for a disk with fewer than `needed` free bytes, or an empty string."""
+    free, _ = _free_and_total(path, None)
+    return _almost_full_message(path, free, needed) if free < needed else ""
+
+
 def _reserve_bytes(total: int) -> int:
     return min(FREE_BYTES_MIN, total // SMALL_DISK_RESERVE_DIVISOR)
 

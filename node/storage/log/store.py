@@ -21,7 +21,7 @@ from mypy_extensions import mypyc_attr
 from argosy.node.base import green
 from argosy.node.base.config import DISK_FULL_RETRY_SECONDS
 from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
-from argosy.node.base.files import make_directory
+from argosy.node.base.files import make_directory, sync_directory
 from argosy.node.base.fork import fork_registry
 from argosy.node.base.pinned_path import DataPath, as_path, deleted_message, is_replaced
 from argosy.node.base.threads import new_thread
@@ -139,6 +139,8 @@ class LogStore:
             wal = WriteAheadLog(self._path, environment_id, wal_bytes, must_exist, self._read_only)
             if not must_exist:
                 write_environment_id(self._path, environment_id)
+            elif not self._read_only:  # A compaction may have renamed the files, and ended before its own sync.
+                sync_directory(self._path)
             self._data_file = self._path / "data.mdb"
             self._data_status = self._data_file.stat()
             return DiskFullGuard(self._data_file, self._read_only), wal

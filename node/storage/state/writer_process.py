@@ -26,6 +26,7 @@ from argosy.node.base.child_process import exit_with_parent
 from argosy.node.base.codec import encode, typed_decoder
 from argosy.node.base.compression import Compressor
 from argosy.node.base.errors import CorruptionError, DiskError, Malformed, UpgradeNeeded
+from argosy.node.base.files import sync_directory
 from argosy.node.base.pinned_path import DataPath, PinnedPath, as_path
 from argosy.node.storage.disk.integrity import check_environment, ensure_environment_id, write_environment_id
 from argosy.node.storage.disk.lmdb_environment import convert_format, describe_error
@@ -200,6 +201,8 @@ class StateCommitter:
             environment_id = ensure_environment_id(as_path(path), expected_id, self._environment, self.trees.metadata)
             if not expected_id:
                 write_environment_id(as_path(path), environment_id)
+            else:  # A compaction or a repair may have renamed the file, and ended before its own sync.
+                sync_directory(as_path(path))
         except (lmdb.Error, OSError) as error:
             self.close()
             raise DiskError(f"the state store {path} cannot be created: {error}") from error

@@ -7,9 +7,12 @@ import shutil
 import signal
 import subprocess
 import sys
+import threading
 import time
 from random import Random
 
+import anyio
+import anyio.lowlevel
 import pytest
 
 import argosy
@@ -140,6 +143,57 @@ def test_a_failure_does_not_fail_the_close(bloated, monkeypatch, caplog, step):
         patch.setattr(compaction, step, fail)
     assert "cannot shrink" in caplog.text and not list(bloated.glob("*/compacting"))
     assert short_run(bloated) == {b"key": b"value"}
+
+
+def test_a_close_without_room_for_the_rows_shrinks_the_log_and_starts_no_copy(bloated, monkeypatch, caplog):
+    before = inodes(bloated)
+    with monkeypatch.context() as patch, argosy.open(bloated):
+        patch.setattr(compaction, "no_room_reason", lambda path, needed: "the disk is tight")
+        patch.setattr(compaction, "_copy_tree", None)
+        installed, install = [], compaction._install
+        patch.setattr(compaction, "_install", lambda file, store: (installed.append(store.name), install(file, store)))
+    assert "the disk is tight" in caplog.text and installed == ["journal"] * 3 and inodes(bloated)[0] == before[0]
+
+
+def test_an_open_makes_the_renames_of_a_killed_close_durable(bloated, monkeypatch):
+    synced, fsync = set(), os.fsync
+    monkeypatch.setattr(os, "fsync", lambda fd: (synced.add(os.fstat(fd).st_ino), fsync(fd))[1])
+    with argosy.open(bloated):
+        assert {(bloated / name).stat().st_ino for name in ("state", "journal")} <= synced
+
+
+@pytest.mark.parametrize("backend", ["asyncio", "trio"])
+@pytest.mark.parametrize("cancelled", ["never", "before", "during"])
+def test_other_tasks_run_during_a_shrinking_close(bloated, monkeypatch, backend, cancelled):
+    is_copying, has_run, copy_tree = threading.Event(), threading.Event(), compaction._copy_tree
+
+    def copy_when_others_have_run(*arguments):
+        is_copying.set()
+        assert has_run.wait(30), "the close blocks the event loop"
+        return copy_tree(*arguments)
+
+    async def other_task(scope):
+        while not is_copying.is_set():  # noqa: ASYNC110 (a thread sets the event)
+            await anyio.sleep(0.001)
+        if cancelled == "during":
+            scope.cancel()
+            await anyio.lowlevel.checkpoint()
+        has_run.set()
+
+    async def main():
+        async with anyio.create_task_group() as tasks:
+            with anyio.CancelScope() as scope:
+                tasks.start_soon(other_task, scope)
+                async with argosy.open(bloated) as db:
+                    await db.put("key", "value")
+                    if cancelled == "before":
+                        await db._runner.run(db._core.context.close())  # Only then does a close shrink.
+                        scope.cancel()
+                        await anyio.sleep_forever()
+            assert directory_bytes(bloated) < 3 * MIB and short_run(bloated) == {b"key": b"value"}
+
+    monkeypatch.setattr(compaction, "_copy_tree", copy_when_others_have_run)
+    anyio.run(main, backend=backend)
 
 
 @pytest.mark.parametrize("case", ["read_only", "shared", "listen", "full", "large", "link"])

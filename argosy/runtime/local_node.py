@@ -300,9 +300,11 @@ class LocalNode:
         self, directory: DataDir, stored: StoredIdentity, log_store: LogStore, options: NodeOptions,
         settings: NodeSettings,
     ) -> None:  # fmt: skip
+        from argosy.ranges.state.mvcc import is_possible_header
         from argosy.runtime.wiring import build_store
 
         state_store = self._state_store
+        state_store.header_check = is_possible_header
         self.identity = NodeIdentity(
             stored.cluster, stored.node, stored.incarnation, stored.address, options.labels, boot_name()
         )

@@ -30,6 +30,7 @@ from argosy.ranges.base.keys import (
     HEAVY_KEY_BYTES,
     INTENT_KIND,
     INTENT_SUFFIX,
+    KEY_TERMINATOR,
     RECORD_KIND,
     ROLLBACK_SUFFIX,
     SPAN_RECORD_SUFFIX,
@@ -54,6 +55,7 @@ from argosy.ranges.state.span_cache import CachedSpan, SpanCache
 from argosy.ranges.state.statistics import NEVER, RangeStatistics
 from argosy.ranges.state.version_rows import (
     ATTACHED,
+    KEPT,
     LEASE_ID_BYTES,
     PLAIN,
     TOMBSTONE,
@@ -78,6 +80,7 @@ _FLAG_DELETED: Final = 1
 _FLAG_READS_IN_WRITE_SET: Final = 2
 _FLAG_LARGE: Final = 4
 _FLAG_NAMED: Final = 8  # A lease id precedes the value.
+_FLAGS_OF_VALUE: Final = _FLAG_READS_IN_WRITE_SET | _FLAG_LARGE | _FLAG_NAMED
 _LIVE: Final = bytes((PLAIN,))
 _TOMBSTONE: Final = bytes((TOMBSTONE,))
 _NEVER_EXPIRES: Final = TIMESTAMP_MAX.to_bytes(8, "big")  # in the place of a record's start timestamp
@@ -120,6 +123,18 @@ def decode_intent(key: bytes, row: bytes) -> Intent:
         offset += 2 + length
     reads_in_write_set, is_large = bool(flags & _FLAG_READS_IN_WRITE_SET), bool(flags & _FLAG_LARGE)
     return Intent(key, txn_id, start_ts, priority, commit_ts, primary, tuple(keys), reads_in_write_set, is_large)
+
+
+def is_possible_header(prefix: bytes, suffix: bytes, row: bytes) -> bool:
+    """Return whether a large row can begin like `row`, which is cut and unchecked. Any other row is read whole."""
+    if not prefix.endswith(KEY_TERMINATOR):
+        return False
+    if suffix == INTENT_SUFFIX:
+        _, _, _, _, flags, primary_length, _ = _INTENT_HEADER.unpack_from(row)
+        return not flags & ~_FLAGS_OF_VALUE and primary_length <= KEY_BYTES_MAX
+    if suffix.startswith(VERSION_SUFFIX):
+        return len(suffix) == _VERSION_SUFFIX_BYTES and row[0] in (PLAIN, ATTACHED, KEPT)
+    return suffix[:-TXN_ID_BYTES] == SPAN_RECORD_SUFFIX
 
 
 def _encode_intent(intent: Intent, value: bytes | None) -> bytes:

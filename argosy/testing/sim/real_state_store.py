@@ -22,6 +22,7 @@ from argosy.node.raftstore.scrub import DIGESTS_KEPT_MAX
 from argosy.node.storage.state.store import StateStore
 from argosy.node.storage.state.writer_client import WriterClient
 from argosy.node.storage.state.writer_process import FRAME_HEADER_BYTES, WriterCommand, WriterResponse, decode_chunk
+from argosy.ranges.state.mvcc import is_possible_header
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.disk import DiskLatency, DurableRow, ScheduleEvent, SimDisk
 from argosy.testing.sim.raft_safety import CheckedStateStore, RaftSafetyChecker
@@ -70,6 +71,7 @@ class GatedStateStore(StateStore):
         self.expected_digests: deque[DigestComputed] = deque(maxlen=DIGESTS_KEPT_MAX)
         fresh = not path.exists()
         super().__init__(path, self._notified_events.append, GatedWriterClient)
+        self.header_check = is_possible_header
         if fresh and initial_disk.replica_states:
             self.bootstrap(_disk_rows(initial_disk), initial_disk.replica_states)
         assert isinstance(self._writer, GatedWriterClient), "the store must use the given writer class"

@@ -24,7 +24,14 @@ from argosy.node.storage.disk.suspect_marker import mark_suspect
 from argosy.node.storage.state.cold.quick_verify import IntactSpan, QuickVerifier
 from argosy.node.storage.state.cold.read_ahead import CHECK_BYTES, HUGE_ROW_BYTES, NOT_STARTED, ReadAhead
 from argosy.node.storage.state.compressed_rows import COMPRESSED_MARK, HEAD_BYTES, plain_size
-from argosy.node.storage.state.cut_rows import BYTES_PER_PROBE, CUT_ROW_BYTES_MIN, is_key_intact, read_cut_row
+from argosy.node.storage.state.cut_rows import (
+    BYTES_PER_PROBE,
+    CUT_ROW_BYTES_MIN,
+    CutRow,
+    HeaderCheck,
+    is_key_intact,
+    read_cut_row,
+)
 from argosy.node.storage.state.digests import SEGMENT_BYTES_MAX
 from argosy.node.storage.state.format import (
     CHECKSUM_BYTES,
@@ -118,6 +125,7 @@ class StateReader(MemtableStack):
         self._row_cache: dict[bytes, tuple[bytes, bytes] | None] = {}  # The small first rows of this transaction.
         self.is_read_only = False
         self.is_corrupt = False
+        self.header_check: HeaderCheck | None = None  # The owner of the rows supplies it. Without it, no row is cut.
 
     def _begin_read(self) -> Any:
         if self._failure:
@@ -268,10 +276,15 @@ class StateReader(MemtableStack):
     def _expect_large_rows(self, size: int) -> None:
         self._probes_left = max(self._probes_left, size // BYTES_PER_PROBE)
 
+    def _read_cut(self, key: bytes) -> CutRow | None:
+        if self._search is None or self.header_check is None:
+            return None
+        return read_cut_row(self._search, key, self.header_check)
+
     def _probe(self, key: bytes) -> bytes | None:
         """Return a stored row cut, or None if it must be read whole."""
         self._probes_left -= 1
-        row = None if self._search is None else read_cut_row(self._search, key)
+        row = self._read_cut(key)
         if row is None:
             return None
         assert self._trees is not None, "the state store must be open"
@@ -350,7 +363,7 @@ class StateReader(MemtableStack):
     def value_size(self, prefix: bytes, suffix: bytes) -> int:
         """Return the size of a row's whole value, or 0 if there is no such row."""
         key = prefix + suffix
-        row = None if self._is_buffered(key) or self._search is None else read_cut_row(self._search, key)
+        row = None if self._is_buffered(key) else self._read_cut(key)
         return len(self.get(prefix, suffix) or b"") if row is None else row.value_size
 
     def get_many(self, prefixes: list[bytes], suffix: bytes) -> list[bytes | None]:

@@ -40,6 +40,7 @@ def stores(tmp_path):
         closing(StateStore(tmp_path / "packed", print, InlineWriter)) as packed,
     ):
         packed.may_compress = True
+        packed.header_check = lambda prefix, suffix, value: True
         yield plain, packed
 
 

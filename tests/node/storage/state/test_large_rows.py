@@ -1,5 +1,6 @@
 """Large rows on disk: reads that cut them, the damage that those must notice, and split keys from the digests."""
 
+import os
 from random import Random
 
 import pytest
@@ -10,9 +11,9 @@ from argosy.node.storage.state import compressed_rows, reader
 from argosy.node.storage.state import format as row_format
 from argosy.node.storage.state.cut_rows import CUT_ROW_BYTES_MIN
 from argosy.node.storage.state.store import StateStore
-from argosy.ranges.base.keys import encode_key, version_suffix
+from argosy.ranges.base.keys import INTENT_SUFFIX, encode_key, version_suffix
 from argosy.ranges.state import split_finder
-from argosy.ranges.state.mvcc import MvccStorage
+from argosy.ranges.state.mvcc import MvccStorage, is_possible_header
 
 LARGE = 200_000
 SIZES = [0, 10, CUT_BYTES - 1, CUT_BYTES, CUT_BYTES + 1, CUT_ROW_BYTES_MIN - 6, CUT_ROW_BYTES_MIN - 5, LARGE, LARGE]
@@ -24,6 +25,7 @@ def state(tmp_path, monkeypatch, request):
     monkeypatch.setattr(reader, "OVERFLOW_BYTES_MIN", 1)
     store = StateStore(tmp_path / "state", print)
     store.may_compress = request.param == "compressed"
+    store.header_check = is_possible_header
     yield store
     store.close(flush=False)
 
@@ -56,6 +58,7 @@ def store_histories(state, histories):
 
 @pytest.mark.parametrize("padding", [0, 600])
 def test_cut_and_whole_reads_agree_with_a_model(state, padding):
+    state.header_check = lambda prefix, suffix, value: True  # These rows are not those of a range.
     rng = Random(padding)
     prefixes = [encode_key(b"\x10" + b"k" * padding + b"%02d" % number) for number in range(12)]
     model = {}
@@ -129,6 +132,36 @@ def test_a_damaged_key_of_a_large_neighbour_hides_no_row(state, tmp_path):
         file.write(b"5")
     with pytest.raises(CorruptionError):
         state.first_row(prefix, cut=True)
+
+
+VERSION = version_suffix(1), bytes(17)
+INTENT = INTENT_SUFFIX, bytes(47)
+
+
+@pytest.mark.parametrize(
+    ("row", "offset", "bits"),
+    [
+        (VERSION, 0, [0, 2, 3, 4, 5, 6, 7]),  # the kind; bit 1 gives another possible one
+        (VERSION, -1, range(8)),  # the length of the suffix
+        (INTENT, 40, [0, 4, 5, 6, 7]),  # the flags
+        (INTENT, 41, [5, 6, 7]),  # the length of the primary key
+        (INTENT, -1, range(8)),
+    ],
+)
+def test_a_cut_row_with_an_impossible_header_is_damage(state, tmp_path, row, offset, bits):
+    (suffix, header), prefix, file = row, encode_key(b"\x10b"), tmp_path / "state" / "data.mdb"
+    value = (header + b"victim").ljust(LARGE, b"\0")
+    state.bootstrap([(encode_key(b"\x10a"), version_suffix(1), bytes(LARGE)), (prefix, suffix, value)], {1: (1, b"s")})
+    assert len(list(state.scan(*SPAN))) == 2
+    assert state.get(prefix, suffix, cut=True) == value[:CUT_BYTES]
+    content = file.read_bytes()
+    position = content.index(b"victim") - len(header) + offset
+    with file.open("r+b", buffering=0) as data:
+        for bit in bits:
+            os.pwrite(data.fileno(), bytes([content[position] ^ 1 << bit]), position)
+            assert state._read_cut(prefix + suffix) is None
+    with pytest.raises(CorruptionError):
+        state.get(prefix, suffix, cut=True)
 
 
 SMALL_KEYS = {b"\x10m%04d" % number: [500, 500] for number in range(5_000)}

@@ -1,6 +1,5 @@
 """Data files, which are series of compressed blocks of versions. Reading one trusts nothing in it."""
 
-import sys
 from collections.abc import Callable, Iterator, Sequence
 from hashlib import sha256
 from struct import Struct
@@ -9,23 +8,14 @@ from typing import IO, Final
 from argosy.backup.encryption import OVERHEAD_BYTES, Cipher
 from argosy.backup.manifest import DataFile, damaged
 from argosy.node.base.codec import encode, typed_decoder
+from argosy.node.base.compression import Compressor, decompress_at_most
 from argosy.node.base.errors import Malformed
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.txn.evaluation.export import Version
 
-if sys.version_info >= (3, 14):
-    from compression import zstd
-else:
-    from backports import zstd
-
 # The limit of a block, before and after compression. A page has at most 1 MiB and one more value.
 BLOCK_BYTES_MAX: Final = VALUE_BYTES_MAX + (4 << 20)
 _HEADER: Final = Struct(">I")
-_OPTIONS: Final[dict[int, int]] = {
-    zstd.CompressionParameter.compression_level: 1,
-    zstd.CompressionParameter.checksum_flag: 1,
-}
-_LIMITS: Final[dict[int, int]] = {zstd.DecompressionParameter.window_log_max: 22}
 _decode_versions: Final = typed_decoder(list[tuple[bytes, int, bytes | None]])
 
 
@@ -42,7 +32,7 @@ class BlockWriter:
         if not versions:
             return
         body = encode(versions)
-        frame = zstd.compress(body, options=_OPTIONS)
+        frame = Compressor(checksum=True).compress(body)
         assert max(len(body), len(frame) + OVERHEAD_BYTES) <= BLOCK_BYTES_MAX, "a block must be readable again"
         if self._cipher is not None:
             frame = self._cipher.seal(frame, _position(self._name, self._size))
@@ -74,8 +64,8 @@ def read_blocks(
         frame = stream.read(length)
         try:
             plain = frame if cipher is None else cipher.unseal(frame, _position(name, expected.size - remaining))
-            versions = _decode_block(plain)
-        except (zstd.ZstdError, Malformed) as error:
+            versions: list[Version] = _decode_versions(decompress_at_most(plain, BLOCK_BYTES_MAX))
+        except Malformed as error:
             raise damaged(path, f"the block at offset {expected.size - remaining} is invalid ({error})") from error
         digest.update(header)
         digest.update(frame)
@@ -84,12 +74,3 @@ def read_blocks(
         yield versions, _HEADER.size + length
     if (digest.hexdigest(), rows) != (expected.sha256, expected.rows):
         raise damaged(path, "it does not match the checksum in the manifest")
-
-
-def _decode_block(frame: bytes) -> list[Version]:
-    decompressor = zstd.ZstdDecompressor(options=_LIMITS)
-    body = decompressor.decompress(frame, BLOCK_BYTES_MAX + 1)
-    if len(body) > BLOCK_BYTES_MAX or not decompressor.eof or decompressor.unused_data:
-        raise Malformed(f"it is not one complete frame of at most {BLOCK_BYTES_MAX >> 20} MiB")
-    versions: list[Version] = _decode_versions(body)
-    return versions

@@ -47,5 +47,7 @@ def internal_error_reply(place: str, error: BaseException) -> Denied:
     if isinstance(error, InternalError):  # The node that met the bug has counted it.
         return Denied("", str(error), is_internal=True)
     contain(place, error)
-    reason = f"internal error in {place} ({type(error).__name__}); report this bug with the node's log"
+    is_shortage = isinstance(error, MemoryError)
+    advice = "the node is out of memory; try again later" if is_shortage else "report this bug with the node's log"
+    reason = f"internal error in {place} ({type(error).__name__}); {advice}"
     return Denied("", reason, is_internal=True)

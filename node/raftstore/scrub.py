@@ -39,6 +39,7 @@ if TYPE_CHECKING:
 FIRST_PASS_SECONDS: Final = 5.0  # The delay between a node's start and its first pass over its rows.
 FIRST_PASS_POLL_SECONDS: Final = 0.05
 SEGMENTS_PER_STEP: Final = 4  # With the pause below, the background pass takes about 1% of a core.
+SHORTAGE_PAUSE_SECONDS: Final = 5.0  # A step that has run out of memory is repeated after this time.
 STEP_PAUSE_SECONDS: Final = 0.5
 COMPARISONS_PER_PERIOD: Final = 720  # The limit per node. Each comparison makes every replica commit its state.
 SEGMENTS_PER_REQUEST: Final = 16
@@ -100,7 +101,10 @@ class Scrubber:
                 key, KEYS_END, SEGMENTS_PER_STEP * SEGMENT_ROWS_MAX, SEGMENTS_PER_STEP * SEGMENT_BYTES_MAX
             )
             yield from store.page_waits.until_cached(Footprint(windows=(window,)))
-            key, _ = store.state.verify(key, KEYS_END, SEGMENTS_PER_STEP)
+            try:
+                key, _ = store.state.verify(key, KEYS_END, SEGMENTS_PER_STEP)
+            except MemoryError:
+                yield Sleep(SHORTAGE_PAUSE_SECONDS)
             yield Sleep(STEP_PAUSE_SECONDS)
 
     def compare_forever(self) -> Coro[None]:

@@ -12,6 +12,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     # third party
     "lmdb": (
         "node/storage/disk/lmdb_environment.py",
+        "node/storage/disk/shortage.py",
         "node/storage/compaction.py",
         "node/storage/integrity/repair.py",
         "node/storage/log/store.py",
@@ -21,8 +22,8 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/scenarios/local/space.py",
     ),
     "cbor2": ("node/base/codec.py",),
-    "backports": ("argosy/backup/blocks.py", "node/base/compression.py"),
-    "compression": ("argosy/backup/blocks.py", "node/base/compression.py"),
+    "backports": ("node/base/compression.py",),
+    "compression": ("node/base/compression.py",),
     "msgspec": (
         "node/base/codec.py",
         "argosy/backup/manifest.py",

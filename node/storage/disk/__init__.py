@@ -9,5 +9,6 @@
 - `lmdb_btree`: reads the B+trees of a possibly damaged file without LMDB.
 - `lmdb_search`: searches those trees in their raw pages, which is faster.
 - `page_cache`: reads that know whether their pages are in memory.
+- `shortage`: tells a lack of resources from damage.
 - `suspect_marker`: the file that makes the next start inspect the state store.
 """

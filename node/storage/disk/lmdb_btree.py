@@ -29,6 +29,7 @@ from argosy.node.storage.disk.lmdb_pages import (
     parse_tree,
     read_metas,
 )
+from argosy.node.storage.disk.shortage import raise_if_shortage
 
 KEYS_END: Final = b"\xff" * 512  # This sorts after every key of LMDB, and after every long key of the state store.
 CACHED_PAGES_MAX: Final = 128  # The limit for branches and for leaves. A parsed page takes about 20 KiB.
@@ -185,7 +186,8 @@ class TreeReader:
                 if page_number in seen or depth < 1
                 else self._read_page(page_number, LEAF if depth == 1 else BRANCH)
             )
-        except (CorruptPageError, OSError):
+        except (CorruptPageError, OSError) as error:
+            raise_if_shortage(error)
             page = None
         if page is None:
             yield None
@@ -208,7 +210,8 @@ class TreeReader:
             return page.keys[slot], page.data[offset : offset + size]
         try:
             return page.keys[slot], self._read_overflow(page, slot)[1][HEADER_BYTES:]
-        except (CorruptPageError, OSError):
+        except (CorruptPageError, OSError) as error:
+            raise_if_shortage(error)
             return None
 
     # -- pages ---------------------------------------------------------------------------------------------------

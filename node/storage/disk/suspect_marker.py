@@ -9,9 +9,10 @@ from collections.abc import Iterable
 from contextlib import suppress
 
 from argosy.node.base.codec import decode_plain, encode_plain
-from argosy.node.base.errors import Malformed
+from argosy.node.base.errors import DiskError, Malformed
 from argosy.node.base.files import sync_directory, write_atomic
 from argosy.node.base.pinned_path import DataPath
+from argosy.node.storage.disk.shortage import raise_if_shortage
 
 MARKER_FILE = "suspect"
 
@@ -21,7 +22,7 @@ def mark_suspect(path: DataPath, diverged: Iterable[tuple[int, int]] = ()) -> No
 
     A failure is ignored: without the marker, the same checks find the same damage again.
     """
-    with suppress(OSError):
+    with suppress(OSError, DiskError, MemoryError):
         write_atomic(path, MARKER_FILE, encode_plain(sorted({*diverged_replicas(path), *diverged})))
 
 
@@ -36,7 +37,8 @@ def diverged_replicas(path: DataPath) -> list[tuple[int, int]]:
         return [
             (int(group_id), int(replica_id)) for group_id, replica_id in decode_plain((path / MARKER_FILE).read_bytes())
         ]
-    except (OSError, Malformed, TypeError, ValueError):
+    except (OSError, Malformed, TypeError, ValueError) as error:
+        raise_if_shortage(error)
         return []
 
 

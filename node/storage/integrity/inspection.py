@@ -13,6 +13,7 @@ from argosy.node.base.spans import SpanSet
 from argosy.node.storage.disk.integrity import ID_KEY, read_environment_id
 from argosy.node.storage.disk.lmdb_btree import KEYS_END, TreeReader
 from argosy.node.storage.disk.lmdb_pages import CorruptPageError, check_pages
+from argosy.node.storage.disk.shortage import raise_if_shortage, shortage_error
 from argosy.node.storage.state.compressed_rows import decompress_row
 from argosy.node.storage.state.digests import EMPTY_DIGEST, KEY_PREFIX, Digest, compute_digest, decode_digest
 from argosy.node.storage.state.format import (
@@ -58,13 +59,16 @@ class Inspection:
 
 @contextmanager
 def open_data_file(path: DataPath) -> Iterator[int]:
-    """Open the data file of the state store in `path` for reading. Raises `DiskError`."""
+    """Open the data file of the state store in `path` for reading. Raises `DiskError`, also if memory runs out."""
     try:
         fd = os.open(path / "data.mdb", os.O_RDONLY | os.O_CLOEXEC)
     except OSError as error:
+        raise_if_shortage(error)
         raise DiskError(f"{path / 'data.mdb'} cannot be read: {error.strerror}; {RECOVERY_ADVICE}") from error
     try:
         yield fd
+    except MemoryError as error:
+        raise shortage_error(error) from error
     finally:
         os.close(fd)
 
@@ -81,6 +85,7 @@ def inspect_state(path: DataPath, progress: ProgressCallback = lambda done, tota
         except CorruptionError as error:
             inspection.problem = error.problem
         except (CorruptPageError, OSError) as error:
+            raise_if_shortage(error)
             inspection.problem = str(error)
         if inspection.problem:
             inspection.lost = _locate_loss(path, reader, inspection.has_long_keys)

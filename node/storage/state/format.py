@@ -11,6 +11,7 @@ import lmdb
 from argosy.node.base.errors import CorruptionError, DiskError, UpgradeNeeded
 from argosy.node.base.pinned_path import DataPath, as_path
 from argosy.node.storage.disk.lmdb_environment import STATE_MAP_DIVISOR, describe_error, map_size, open_environment
+from argosy.node.storage.disk.shortage import raise_if_shortage
 from argosy.node.storage.state.compressed_rows import COMPRESSED_MARK, COMPRESSED_RESIDUE, decompress_row
 
 STATE_FORMAT = b"argosy state 4"
@@ -44,7 +45,9 @@ def encode_rows(keys: Sequence[bytes], suffix_lengths: bytes, values: Sequence[b
 
 
 def corruption_error(path: str | DataPath, problem: object) -> CorruptionError:
-    """Return the error for damage in the state store at `path`."""
+    """Return the error for damage in the state store at `path`. A `problem` that is only a shortage is raised."""
+    if isinstance(problem, BaseException):
+        raise_if_shortage(problem)
     advice = f"`argosy check --data {as_path(path).parent}` shows which ranges are affected"
     return CorruptionError(f"{path} is corrupt: {problem}; {advice}", str(problem))
 

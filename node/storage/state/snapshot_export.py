@@ -41,7 +41,7 @@ from argosy.node.storage.state.verify import StateVerifier
 from argosy.node.storage.state.writer_process import encode_chunk
 
 EXPORT_ATTEMPTS_MAX = 3  # The child may be killed when memory is short.
-DISK_FULL_STATUS = 3  # The exit status of a child that hit a full disk.
+SHORTAGE_STATUS = 3  # The exit status of a child that ran out of disk space or memory.
 CORRUPT_STATUS = 4
 EXPORT_FREE_BYTES_MIN = 256 << 20  # the reserve, and a few ranges
 JOB_BYTES_MAX = 32 << 10  # A job holds the two bounds of a span, each of up to 8 KiB when escaped.
@@ -90,7 +90,7 @@ class SnapshotExport:
         if status == 0:
             return self._read_result()
         self._file.close()
-        if status == DISK_FULL_STATUS or (status < 0 and self._attempts == EXPORT_ATTEMPTS_MAX):
+        if status == SHORTAGE_STATUS or (status < 0 and self._attempts == EXPORT_ATTEMPTS_MAX):
             return EMPTY_EXPORT
         if status == CORRUPT_STATUS and self._attempts > 1:
             raise corruption_error(self._path, "the rows of a snapshot failed verification")
@@ -254,10 +254,10 @@ def main(arguments: Sequence[str]) -> int:
         return 1  # The node has exited.
     except CorruptionError:
         os._exit(CORRUPT_STATUS)  # The node finds the details when it inspects the store.
-    except (DiskError, OSError) as error:
-        is_disk_full = isinstance(error, OSError) and error.errno in DISK_FULL_ERRNOS
-        print(f"argosy: the snapshot export of {path} failed: {error}", file=sys.stderr)
-        os._exit(DISK_FULL_STATUS if is_disk_full else 1)  # Exit without another attempt to flush the buffer.
+    except (DiskError, OSError, MemoryError) as error:
+        is_shortage = isinstance(error, MemoryError) or (isinstance(error, OSError) and error.errno in DISK_FULL_ERRNOS)
+        print(f"argosy: the snapshot export of {path} failed: {str(error) or 'out of memory'}", file=sys.stderr)
+        os._exit(SHORTAGE_STATUS if is_shortage else 1)  # Exit without another attempt to flush the buffer.
     return 0
 
 

@@ -9,6 +9,7 @@ from argosy.node.base.pinned_path import DataPath
 from argosy.node.storage.disk.integrity import ID_KEY
 from argosy.node.storage.disk.lmdb_btree import KEYS_END, TreeCursor, TreeReader
 from argosy.node.storage.disk.lmdb_pages import CorruptPageError
+from argosy.node.storage.disk.shortage import raise_if_shortage
 from argosy.node.storage.state.compressed_rows import COMPRESSED_MARK
 from argosy.node.storage.state.digests import (
     KEY_PREFIX,
@@ -51,6 +52,8 @@ class StateVerifier:
         return self
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        if error is not None:
+            raise_if_shortage(error)
         if isinstance(error, CorruptPageError) or (isinstance(error, OSError) and error.errno == errno.EIO):
             raise corruption_error(self._path, error) from error
 

@@ -8,10 +8,10 @@ from click.testing import CliRunner
 from msgspec.structs import replace
 
 import argosy
-from argosy.backup.blocks import zstd
 from argosy.backup.encryption import Cipher
 from argosy.backup.repository import Repository
 from argosy.cli import main
+from argosy.node.base.compression import zstd
 from argosy.ranges.placement.protocol.access import ADMIN, AccessRules, GetAccessRules, SetAccessRules, User
 from tests.argosy.backup.backup_support import ask
 from tests.compat.backups_support import FIXTURE, PASSPHRASE

@@ -12,11 +12,12 @@ import pytest
 
 import argosy
 from argosy.backup import create
-from argosy.backup.blocks import BLOCK_BYTES_MAX, zstd
+from argosy.backup.blocks import BLOCK_BYTES_MAX
 from argosy.backup.manifest import DataFile
 from argosy.backup.repository import Repository
 from argosy.backup.selection import select_target
 from argosy.node.base.codec import encode
+from argosy.node.base.compression import zstd
 from argosy.ranges.base.config import KEY_BYTES_MAX, VALUE_BYTES_MAX
 from argosy.ranges.placement.catalog.timestamp_oracle import TimestampSamples
 from argosy.txn.evaluation.export import ExportPage

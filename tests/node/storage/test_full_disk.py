@@ -21,7 +21,7 @@ from argosy.node.protocol.events import (
 from argosy.node.storage.log import store as log_store_module
 from argosy.node.storage.state import store as state_module
 from argosy.node.storage.state import writer_client
-from argosy.node.storage.state.snapshot_export import DISK_FULL_STATUS, SnapshotExport
+from argosy.node.storage.state.snapshot_export import SHORTAGE_STATUS, SnapshotExport
 from argosy.node.storage.state.store import StateStore
 from argosy.node.storage.state.writer_process import StateCommitter, WriterCommand, WriterResponse, encode_chunk
 from tests.node.storage.log.log_store_support import LogHarness, entries, record_numbers
@@ -336,4 +336,4 @@ def test_other_export_failure_stops_the_node(state: StateStore, monkeypatch: pyt
     state.export_snapshot(1, 1, *FULL_SPAN)
     (failed,) = wait_for(state, DiskFailed)
     assert "status 1" in failed.reason
-    assert DISK_FULL_STATUS != 1
+    assert SHORTAGE_STATUS != 1

@@ -27,6 +27,7 @@ from argosy.node.raft.messages import EntryId
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID, reconcile_log
 from argosy.node.storage.disk.data_dir import DataDir, has_peers, open_stopped_data_dir, store_directories
 from argosy.node.storage.disk.lmdb_environment import convert_format
+from argosy.node.storage.disk.shortage import is_shortage
 from argosy.node.storage.integrity.inspection import inspect_state
 from argosy.node.storage.integrity.repair import ReplicaStates, assess_damage, salvage, writer_lock
 from argosy.node.storage.recovery import read_logs
@@ -251,6 +252,8 @@ def _check_node(data: DataPath, salvage_to: Path | None) -> CheckReport:
     try:
         _check_stores(directory, report, salvage_to)
     except NodeError as error:
+        if is_shortage(error):
+            raise
         report.damaged.append(Finding(None, None, None, None, str(error)))
     finally:
         directory.close()

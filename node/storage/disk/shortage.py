@@ -20,10 +20,23 @@ def shortage_error(error: BaseException) -> DiskError:
     )
 
 
+def _lacks_memory(error: BaseException) -> bool:
+    is_from_system = isinstance(error, OSError) and error.errno in _MEMORY_ERRNOS
+    return is_from_system or isinstance(error, MemoryError | lmdb.MemoryError)
+
+
+def is_shortage(error: BaseException) -> bool:
+    """Return whether an error is a shortage, or was caused by one."""
+    if _lacks_memory(error) or isinstance(error, _LMDB_LIMITS):
+        return True
+    if isinstance(error, OSError) and error.errno in _OTHER_ERRNOS:
+        return True
+    return error.__cause__ is not None and is_shortage(error.__cause__)
+
+
 def raise_if_shortage(error: BaseException) -> None:
     """Raise `MemoryError` or `DiskError` for a shortage. Call this before a failed read is taken for damage."""
-    number = error.errno if isinstance(error, OSError) else None
-    if isinstance(error, lmdb.MemoryError) or number in _MEMORY_ERRNOS:
+    if _lacks_memory(error):
         raise MemoryError(str(error)) from error
-    if isinstance(error, _LMDB_LIMITS) or number in _OTHER_ERRNOS:
+    if is_shortage(error):
         raise shortage_error(error) from error

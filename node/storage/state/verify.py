@@ -52,7 +52,7 @@ class StateVerifier:
         return self
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        if error is not None:
+        if isinstance(error, OSError):
             raise_if_shortage(error)
         if isinstance(error, CorruptPageError) or (isinstance(error, OSError) and error.errno == errno.EIO):
             raise corruption_error(self._path, error) from error

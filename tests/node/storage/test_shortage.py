@@ -8,8 +8,10 @@ from contextlib import closing, contextmanager
 
 import lmdb
 import pytest
+from click.testing import CliRunner
 
 import argosy
+from argosy.cli import main
 from argosy.node.base.compression import zstd
 from argosy.node.base.coroutine import Sleep
 from argosy.node.protocol.events import SnapshotExported
@@ -106,6 +108,14 @@ def test_an_inspection_that_runs_short_has_no_verdict(state, tmp_path, monkeypat
     monkeypatch.setattr(inspection, "check_pages", failing(OSError(errno.EMFILE, "Too many open files")))
     with pytest.raises(argosy.DiskError, match="no sign of damage"):
         inspection.inspect_state(tmp_path / "state")
+
+
+def test_an_offline_check_that_runs_short_reports_no_damage(tmp_path):
+    with argosy.open(tmp_path) as db:
+        db["key"] = VALUE
+    with zstd_without_memory():
+        result = CliRunner().invoke(main, ["check", "--data", str(tmp_path), "--json"])
+    assert result.exit_code and "no sign of damage" in result.output and '"damaged"' not in result.output
 
 
 def test_a_repair_that_runs_short_drops_no_row(state, tmp_path, monkeypatch):

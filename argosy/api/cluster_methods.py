@@ -15,6 +15,7 @@ from argosy.api.cluster_info import (
 )
 from argosy.api.placement import PlacementInfo, find_data, list_rules, remove_rule, set_rule
 from argosy.api.runners import AsyncRunner, Runner
+from argosy.ranges.base.keys import SQL_SPACE
 from argosy.txn.client.cluster_version import fetch_cluster_version
 from argosy.txn.client.database import KvDatabase
 
@@ -34,6 +35,17 @@ class RuleData(TypedDict, total=False):
     table: str | None
 
 
+def _format_key(range_key: bytes) -> str:
+    """Name a key for a trace. A table has its ids, because a trace sends no requests of its own."""
+    if range_key.startswith(SQL_SPACE):
+        from argosy.sql.storage.key_notation import format_with_ids
+
+        return format_with_ids(range_key)
+    from argosy.txn.protocol.key_notation import KeyNotation  # It is slow to import.
+
+    return KeyNotation().format(range_key)
+
+
 class ClusterMethods:
     """The cluster methods of `Database`."""
 
@@ -47,7 +59,7 @@ class ClusterMethods:
         """
         from argosy.txn.tracing.trace import Trace
 
-        return Trace(self._core.router, self._runner.run, name, tracer, keys)
+        return Trace(self._core.router, self._runner.run, name, tracer, _format_key if keys else None)
 
     def cluster_version(self) -> int:
         """Return the cluster version, which never decreases. An operation of a later one raises `ClusterTooOld`."""
@@ -126,7 +138,7 @@ class AsyncClusterMethods:
         """
         from argosy.txn.tracing.trace import Trace
 
-        return Trace(self._core.router, self._runner.run, name, tracer, keys)
+        return Trace(self._core.router, self._runner.run, name, tracer, _format_key if keys else None)
 
     async def cluster_version(self) -> int:
         """Return the cluster version, as `Database.cluster_version` does."""

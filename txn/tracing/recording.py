@@ -1,6 +1,6 @@
 """The client's side of the recording of a trace."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
@@ -24,7 +24,8 @@ class TracedRequest:
 
     `plane` is "control" for the placement driver, and otherwise "data". `range` is None unless the request is for one
     range. `failure` says why it had to be repeated or given up, or is empty. At a `depth` above 0, a node has sent it
-    for the last request before it that has a lower depth. `key` is its first key, if the trace records keys.
+    for the last request before it that has a lower depth. `key` is its first key, if the trace records keys, and
+    `key_name` is that key in the notation of `argosy ranges`.
     """
 
     kind: str
@@ -37,19 +38,23 @@ class TracedRequest:
     causes: Mapping[str, float]
     depth: int
     key: bytes | None
+    key_name: str | None = None
 
 
 class ClientRecorder(Recorder):
-    """A recorder that also counts the time between calls, and the time of attempts that a conflict has wasted."""
+    """A recorder that also counts the time between calls, and the time of attempts that a conflict has wasted.
+
+    It records keys only if it has a `format_key`, which names a range key.
+    """
 
     working_cause = "client"
     requests_max = REQUESTS_MAX
 
-    def __init__(self, router: Router, has_keys: bool) -> None:
+    def __init__(self, router: Router, format_key: Callable[[bytes], str] | None) -> None:
         super().__init__(router.now if router.background is None else router.background.clock, router.local_node)
         self.cause = "program"
         self.conflicts = 0
-        self._has_keys = has_keys
+        self._format_key = format_key
         self._calls = 0
         self._shares_before: dict[int, Shares] = {}  # at the first request of each recent snapshot, by its timestamp
 
@@ -68,18 +73,23 @@ class ClientRecorder(Recorder):
         return [
             TracedRequest(
                 each.name, each.plane, each.group_id or None, each.node, each.start, each.seconds, each.failure,
-                dict(each.causes), each.depth, None if each.depth else attempt.key,
+                dict(each.causes), each.depth, *self._shown_key(None if each.depth else attempt.key),
             )
             for attempt in self.attempts
             for each in (attempt.request, *attempt.inner)
         ]  # fmt: skip
 
+    def _shown_key(self, range_key: bytes | None) -> tuple[bytes | None, str | None]:
+        if not range_key or self._format_key is None:
+            return None, None
+        return range_key[1:], self._format_key(range_key)
+
     def _end(self, attempt: Attempt, send: Send, reply: object, timing: Timing | None) -> None:
         before = dict(self.shares)
         super()._end(attempt, send, reply, timing)
-        if self._has_keys and (access := send.message.key_access()) is not None:
+        if self._format_key and (access := send.message.key_access()) is not None:
             keys = [key for key, _ in (*access.writes[:1], *access.spans[:1])] or access.reads
-            attempt.key = keys[0][1 : 1 + KEY_BYTES_SHOWN] if keys else None  # The first byte is the keyspace.
+            attempt.key = keys[0][: 1 + KEY_BYTES_SHOWN] if keys else None  # The first byte is the keyspace.
         if isinstance(reply, ReadConflict | TxnAborted):
             self._count_conflict(self._shares_before.pop(getattr(send.message, "start_ts", 0), before))
         elif timestamp := getattr(reply, "read_ts", 0) or getattr(send.message, "read_ts", 0):

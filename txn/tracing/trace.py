@@ -1,10 +1,9 @@
 """The trace of the calls in one `with` block."""
 
-from contextvars import ContextVar
+from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Self
 
-from argosy.node.base.clock import wall_time
-from argosy.node.protocol.recorder import RECORDERS, by_cause
+from argosy.node.protocol.recorder import RECORDERS, Recorder, by_cause
 from argosy.ranges.routing.router import Router
 from argosy.txn.tracing.recording import ClientRecorder, TracedRequest
 from argosy.txn.tracing.waterfall import draw, summarize
@@ -12,26 +11,58 @@ from argosy.txn.tracing.waterfall import draw, summarize
 if TYPE_CHECKING:
     from opentelemetry.trace import Tracer
 
-_Entry = tuple[object, ClientRecorder]  # an item of RECORDERS
-_ENTERED: ContextVar[tuple[_Entry, ...]] = ContextVar("entered traces", default=())
+    from argosy.txn.tracing.spans import BlockSpan
+
+_Entry = tuple[object, ClientRecorder]  # the `run` method of a runner, and the recorder of one of its traces
+
+
+class _OpenRecorders(Mapping[object, Recorder]):
+    """The newest open trace of each runner.
+
+    A block in a generator can end at any time, and in another task, which cannot change this task's context.
+    Each lookup therefore passes over the traces that have ended.
+    """
+
+    def __init__(self, entries: tuple[_Entry, ...]) -> None:
+        self.entries = entries
+
+    def _newest(self) -> dict[object, Recorder]:
+        return {run: recorder for run, recorder in self.entries if not recorder.is_closed}
+
+    def __getitem__(self, run: object) -> Recorder:
+        return self._newest()[run]
+
+    def __iter__(self) -> Iterator[object]:
+        return iter(self._newest())
+
+    def __len__(self) -> int:
+        return len(self._newest())
 
 
 def _update_recorders(*added: _Entry) -> None:
-    """Give each runner its newest open trace. The blocks in generators can end in any order."""
-    entries = tuple((run, recorder) for run, recorder in (*_ENTERED.get(), *added) if not recorder.is_closed)
-    _ENTERED.set(entries)
-    RECORDERS.set(dict(entries))
+    """Add traces to the present context, and drop those that have ended."""
+    present = RECORDERS.get()
+    earlier = present.entries if isinstance(present, _OpenRecorders) else ()
+    entries = tuple((run, recorder) for run, recorder in (*earlier, *added) if not recorder.is_closed)
+    RECORDERS.set(_OpenRecorders(entries) if entries else {})
 
 
 class Trace:
     """The requests of the calls in a `with db.trace() as trace:` block. `print(trace)` draws them as a waterfall."""
 
     def __init__(
-        self, router: Router, run: object, name: str = "", tracer: "Tracer | None" = None, keys: bool = False
+        self,
+        router: Router,
+        run: object,
+        name: str = "",
+        tracer: "Tracer | None" = None,
+        format_key: Callable[[bytes], str] | None = None,
     ) -> None:
         if tracer is not None and not hasattr(tracer, "start_span"):
             raise TypeError(f"tracer must be the result of opentelemetry.trace.get_tracer, not {tracer!r}")
-        self._recorder = ClientRecorder(router, keys)
+        self._recorder = ClientRecorder(router, format_key)
+        self._range_cache = router.range_cache
+        self._span: BlockSpan | None = None
         self._run: object | None = run
         self._name = name
         self._tracer = tracer
@@ -39,18 +70,19 @@ class Trace:
     def __enter__(self) -> Self:
         if self._run is None:
             raise RuntimeError("a trace can be entered only once; call db.trace() again")
+        if self._tracer is not None:
+            from argosy.txn.tracing import spans
+
+            self._span = spans.BlockSpan(self._tracer, self._recorder, self._name)
         _update_recorders((self._run, self._recorder))
         self._run = None
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: object) -> None:
-        recorder = self._recorder
-        recorder.close()
+        self._recorder.close()
         _update_recorders()
-        if self._tracer is not None and recorder.started_at is not None:
-            from argosy.txn.tracing.spans import export_spans
-
-            export_spans(self._tracer, recorder, self._name, wall_time() - recorder.now() + recorder.started_at, error)
+        if self._span is not None:
+            self._span.end(error, self._range_cache)
 
     async def __aenter__(self) -> Self:
         return self.__enter__()

@@ -53,7 +53,7 @@ def draw(recorder: ClientRecorder) -> str:
     longest = sorted(range(len(requests)), key=lambda index: -requests[index].seconds)[:ROWS_MAX]
     axis = "0" + f"{_milliseconds(total)} ms".rjust(BAR_COLUMNS - 1)
     lines = [_ROW.format("request", "plane", "range", "node", "ms", axis, "")]
-    lines += [_row(requests[index], total) for index in sorted(longest)]
+    lines += [line for index in sorted(longest) for line in _rows(requests[index], total)]
     if hidden := len(requests) - len(longest) + recorder.omitted:
         lines.append(f"({hidden:,} more not shown)")
     lines.append("")
@@ -63,14 +63,16 @@ def draw(recorder: ClientRecorder) -> str:
     return "\n".join([*(line[:LINE_COLUMNS].rstrip() for line in lines), "", fill(summarize(recorder), LINE_COLUMNS)])
 
 
-def _row(request: TracedRequest, total: float) -> str:
+def _rows(request: TracedRequest, total: float) -> list[str]:
+    """Return the row of a request. A key that does not fit after the bar gets a line of its own."""
     scale = BAR_COLUMNS / total if total else 0.0
     first = min(round(request.start * scale), BAR_COLUMNS - 1)
     end = min(round((request.start + request.seconds) * scale), BAR_COLUMNS)
     bar = (" " * first + _marks(request, max(1, end - first))).ljust(BAR_COLUMNS)
-    note = request.failure or ("" if request.key is None else repr(request.key)[1:])
+    note = request.failure or request.key_name or ""
     place = request.plane, request.range or "", request.node or ""
-    return _ROW.format("  " * request.depth + request.kind, *place, _milliseconds(request.seconds), bar, note)
+    row = _ROW.format("  " * request.depth + request.kind, *place, _milliseconds(request.seconds), bar, "")
+    return [row + note] if request.failure or len(row + note) <= LINE_COLUMNS else [row, f"    {note}"]
 
 
 def _marks(request: TracedRequest, width: int) -> str:

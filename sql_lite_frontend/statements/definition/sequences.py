@@ -60,15 +60,24 @@ def create_owned_sequence(
 ) -> Coro[str]:
     """Create the sequence of a column, and return its name. The caller stores that name in the column."""
     settings = {"declared": sequence_type(column), **dict(options)}
-    name, numbers = settings.get("name", ""), count()
+    name = yield from owned_sequence_name(table, column, options, state)
+    sequence = yield from _new_sequence(name, settings, state, rng)
+    put_sequence(replace(sequence, owner_id=table.id), state.transaction, rng)
+    return sequence.name
+
+
+def owned_sequence_name(
+    table: Table, column: Column, options: ast.SequenceOptions, state: TransactionState
+) -> Coro[str]:
+    """Return the stored name that a new sequence of a column gets."""
+    name: str = dict(options).get("name", "")
+    numbers = count()
     name = name and sibling_name(table.name, bare_name(name))
     while not name:
         name = sibling_name(table.name, replace(table, columns=(column,)).constraint_name((0,), "seq", next(numbers)))
         if (yield from Schema(caching=False).kind_of(state.transaction, name)):
             name = ""
-    sequence = yield from _new_sequence(name, settings, state, rng)
-    put_sequence(replace(sequence, owner_id=table.id), state.transaction, rng)
-    return sequence.name
+    return name
 
 
 def _new_sequence(name: str, options: dict[str, Any], state: TransactionState, rng: Rng) -> Coro[Sequence]:

@@ -10,6 +10,7 @@ from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.lexical import quote_text
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.qualified import TEMPORARY, is_temporary, sibling_name, written_name
+from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.parser.schema.enums_and_extensions import AlterEnum, CreateEnum, CreateType, DropEnum
@@ -17,10 +18,12 @@ from argosy.sql.parser.utility.trees import T, find_nodes, rewrite
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.planner.stored.paths import Use, find_uses, uses_in, with_names
 from argosy.sql.planner.stored.views import parse_view_query
+from argosy.sql.statements.definition.sequences import owned_sequence_name
 from argosy.sql.statements.namespaces.creation import new_name, schema_exists
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.source_text import replace_whole_names
 from argosy.sql.storage.catalog_searches import table_with_primary_key
+from argosy.sql.storage.descriptors import Column, Table
 from argosy.sql.storage.namespaces import INDEXES, RELATIONS, ROUTINES, TYPES
 
 # The field that names what a statement creates.
@@ -47,17 +50,41 @@ def resolve_definition(context: SchemaContext, statement: Any) -> Coro[Any]:
             raise SqlError("3F000", f'schema "{each.schema}" does not exist', each.location)
     if context.dialect is Dialect.POSTGRES:
         names = yield from find_uses(uses_in(statement, True), path, context.schema, context.transaction)
-        definition = statement.definition if isinstance(statement, changes.CreateTableLike) else statement
-        if isinstance(definition, ast.CreateTable):  # The new table can reference itself.
-            own = definition.table.name
+        for own in (yield from _new_relations(context, statement)) if names else ():  # The statement can name them.
             names |= {use: own for use in names if _hides(own, names[use], path.candidates(use.written), use)}
         statement = with_names(with_qualified_texts(statement, names), names, True)
     _require_same_lifetime(statement)
     return statement
 
 
+def _new_relations(context: SchemaContext, statement: object) -> Coro[list[str]]:
+    """Return the stored names of the table that a statement creates, and of the sequences of its new columns."""
+    definition = statement.definition if isinstance(statement, changes.CreateTableLike) else statement
+    names: list[str] = []
+    table = None
+    if isinstance(definition, ast.CreateTable):
+        names.append(definition.table.name)
+        table = Table(0, definition.table.name, (), (), short_names=context.rules.shortens_names)
+    elif isinstance(statement, changes.Alter) and statement.kind == "table":
+        table = yield from context.schema.table(context.transaction, statement.target.name)
+    if table is None:
+        return names
+    existing = {each.name for each in table.columns}  # ADD COLUMN IF NOT EXISTS skips these.
+    owners = [
+        (each.name, each.sequence_options)
+        for each in find_nodes(statement, ast.ColumnDef)
+        if each.generation not in ("", "expression") and each.name not in existing
+    ]
+    owners += [
+        (each.column.name, each.options) for each in find_nodes(statement, changes.SetIdentity) if each.action == "add"
+    ]
+    for name, options in owners:
+        names.append((yield from owned_sequence_name(table, Column(name, Type.INTEGER, True), options, context.state)))
+    return names
+
+
 def _hides(new: str, found: str, candidates: list[str], use: Use) -> bool:
-    """Return whether a table that is being created comes before the object that a lookup has found."""
+    """Return whether a relation that is being created comes before the object that a lookup has found."""
     earlier = candidates[: candidates.index(found)] if found in candidates else candidates
     return use.group == RELATIONS and new in earlier
 

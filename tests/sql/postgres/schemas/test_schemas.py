@@ -197,3 +197,27 @@ def test_the_other_dialect_takes_a_schema_in_front_of_a_column(pg, run):
     for change in ("TABLE q.z RENAME TO y", "TABLE q.y RENAME n TO m", "SCHEMA q RENAME TO r"):
         pg(f"ALTER {change}")
         assert run("SELECT * FROM v") == [(2,)], change
+
+
+NUMBER = "number text DEFAULT 'N' || currval('t_id_seq')"
+
+
+@pytest.mark.parametrize(
+    "definition",
+    [
+        f"CREATE TABLE t (id serial, {NUMBER})",
+        f"CREATE TEMP TABLE t (id int GENERATED ALWAYS AS IDENTITY, {NUMBER})",
+        f"CREATE TABLE t (id int GENERATED ALWAYS AS IDENTITY (SEQUENCE NAME own), {NUMBER})".replace(
+            "t_id_seq", "own"
+        ),
+        "CREATE TABLE t (id serial, number text DEFAULT 'N' || nextval('t_id_seq') - 1)",
+        "CREATE TABLE t (id int NOT NULL, number text); ALTER TABLE t ALTER id ADD GENERATED ALWAYS AS IDENTITY, "
+        "ALTER number SET DEFAULT 'N' || currval('t_id_seq')",
+    ],
+)
+@pytest.mark.parametrize("path", ["a", "a, public"])
+def test_default_finds_the_sequence_that_its_statement_creates(pg, definition, path):
+    pg("CREATE SCHEMA a; CREATE SEQUENCE t_id_seq START 40; CREATE SEQUENCE own START 40")
+    pg(f"SELECT nextval('t_id_seq'), nextval('own'); SET search_path = {path}")
+    pg(definition)
+    assert pg("INSERT INTO t DEFAULT VALUES RETURNING number") == [("N1",)]

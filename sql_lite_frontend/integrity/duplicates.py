@@ -13,7 +13,7 @@ from argosy.sql.integrity.report import Damage, TableFindings
 from argosy.sql.integrity.values import compared_form, convert_each
 from argosy.sql.planner.stored.indexes import compile_entries
 from argosy.sql.storage.catalog import Index, Table
-from argosy.sql.storage.index_entries import format_values
+from argosy.sql.storage.index_entries import format_values, shown_key_names
 from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.sql.storage.row_decoder import KeyValues
 
@@ -81,7 +81,7 @@ class DuplicateSearch:
         self._add([(encode_tuple(convert_each(self._converters, each)), *each) for each in keys])
 
     def _add(self, keyed_values: Rows) -> None:
-        names = self._reader.table.key_names(self._index)
+        names = shown_key_names(self._reader.table, self._index)
         for each in self._seen.add(keyed_values):
             self._findings.add(Damage.DUPLICATE, self._name, format_values(names, each[1:], postgres=False))
 

@@ -15,6 +15,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.utility.block_ast import Program
 
 _EMBEDDED = re.compile(r"(\(\s*)?postgres\s*\(\s*'((?>[^']|'')*+)'\s*\)(?(1)\s*\))", re.IGNORECASE)
+_CALL = re.compile(r'[\w."]+\(.*\)', re.DOTALL)  # It also matches two calls with an operator between them.
 
 
 def embed_postgres(source: str, bracketed: bool = False) -> str:
@@ -27,6 +28,20 @@ def postgres_source(text: str) -> str | None:
     """Return the PostgreSQL text inside a stored text, or None if that is in Argosy's dialect."""
     match = _EMBEDDED.fullmatch(text)
     return None if match is None else match[2].replace("''", "'")
+
+
+def as_written(text: str) -> str:
+    """Return a stored text as its author wrote it, for a message. Any parentheses around the stored form stay."""
+    source = postgres_source(text)
+    return text if source is None else f"({source})" if text.startswith("(") else source
+
+
+def as_written_key(text: str) -> str:
+    """Like `as_written`, for an indexed expression. PostgreSQL's dialect has parentheses around all but a call."""
+    if (source := postgres_source(text)) is None:
+        return text
+    is_call = _CALL.fullmatch(source) and getattr(parse_postgres_expression(source), "location", -1) == 0
+    return source if is_call else f"({source})"
 
 
 def stored_dialect(text: str) -> Dialect:

@@ -17,7 +17,7 @@ from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import compile_filter
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.parser import ast
-from argosy.sql.parser.stored import stored_dialect
+from argosy.sql.parser.stored import as_written, stored_dialect
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Binder, Scope, no_hook
 from argosy.sql.planner.domains import within_domains
@@ -114,7 +114,7 @@ def _violation_error(table: Table, check: Check, key: Row) -> SqlError:
     message = (
         f"row {format_key(table, table.primary_key, key)} violates check constraint {check.name} of table {table.name}"
     )
-    return SqlError("23514", message, hint=f"CHECK {check.text}"[:HINT_CHARS_MAX]).for_postgres(
+    return SqlError("23514", message, hint=f"CHECK {as_written(check.text)}"[:HINT_CHARS_MAX]).for_postgres(
         f'new row for relation "{table.name}" violates check constraint "{check.name}"',
         table=table.name,
         constraint=check.name,

@@ -34,6 +34,7 @@ from argosy.sql.planner.stored.defaults import bind_default
 from argosy.sql.planner.stored.indexes import inferred_indexes
 from argosy.sql.planner.subquery import ClauseBinder
 from argosy.sql.storage.catalog import Index, Table
+from argosy.sql.storage.index_entries import shown_key_names
 
 __all__ = ["DmlPlanner", "bind_assignments", "column_default"]
 
@@ -231,7 +232,9 @@ def _conflict_targets(table: Table, on_conflict: ast.OnConflict) -> tuple[Index,
 
 
 def _invalid_target(table: Table, target: Sequence[ast.Expression]) -> SqlError:
-    keys = dict.fromkeys(table.key_names(each) for each in table.unique_indexes if each.is_key and not each.predicate)
+    keys = dict.fromkeys(
+        shown_key_names(table, each) for each in table.unique_indexes if each.is_key and not each.predicate
+    )
     names = ", ".join(each.name if isinstance(each, ast.Column) else "an expression" for each in target)
     message = f"({names}) is not the primary key or a unique index of table {table.name}"
     hint = "use one of: " + ", ".join(f"({each})" for each in keys)

@@ -23,7 +23,9 @@ from argosy.sql.base.datatypes.user_types import map_fields
 from argosy.sql.base.memory import estimate_row_bytes
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.expression.nodes import Field
+from argosy.sql.parser.stored import as_written_key
 from argosy.sql.storage.catalog import Index, Table
+from argosy.sql.storage.descriptors import FIRST_EXPRESSION
 from argosy.sql.storage.key_encoding import encode_tuple
 from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN, stored_key
 from argosy.sql.storage.padding import padded_positions
@@ -87,6 +89,17 @@ def _postgres_text(value: Value) -> str:
     return f"\\x{value.hex()}" if isinstance(value, bytes) else str(value)
 
 
+def shown_key_column(table: Table, index: Index, position: int) -> str:
+    """Return the name of one of `index.entry_columns` for a message. An expression is shown as it was written."""
+    name = table.key_column(index, position).name
+    return name if position < FIRST_EXPRESSION else as_written_key(name)
+
+
+def shown_key_names(table: Table, index: Index) -> str:
+    """Return the indexed columns and expressions for a message, separated by commas."""
+    return ", ".join(shown_key_column(table, index, each) for each in index.columns)
+
+
 def format_stored_key(table: Table, index: Index, stored: bytes, postgres: bool = False) -> str:
     """Format the key columns of a stored row or index entry, as `format_key` does."""
     stored_columns = table.stored_columns(index)
@@ -95,7 +108,7 @@ def format_stored_key(table: Table, index: Index, stored: bytes, postgres: bool 
         for each in index.columns
     ]
     (values,) = compile_decoder(entry_layout(table, index), fields, None)([(b"", stored)], ())
-    return format_values(table.key_names(index), values, postgres)
+    return format_values(shown_key_names(table, index), values, postgres)
 
 
 class IndexEncoder:

@@ -16,6 +16,7 @@ from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.planner import plan
 from argosy.sql.planner.stored.host_data import Validity, has_doubtful_order, is_outdated, validity_of
 from argosy.sql.planner.stored.indexes import lacks_formulas
+from argosy.sql.storage.index_entries import shown_key_column, shown_key_names
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.long_keys import stored_key
 from argosy.sql.storage.terms import is_unbuilt
@@ -188,7 +189,7 @@ def _format_on_conflict(node: plan.Insert) -> str:
         return ""
     if conflict.alternative:
         return f" or {conflict.alternative}"
-    keys = (table.key_names(each) for each in conflict.targets)
+    keys = (shown_key_names(table, each) for each in conflict.targets)
     prefix = f" on conflict {', '.join(f'({each})' for each in keys)} do "
     update = conflict.update
     if update is None:
@@ -232,7 +233,7 @@ def _format_key_source(source: plan.Scan | plan.InvertedLookup) -> str:
 def _format_span(scan: plan.Scan) -> str:
     if scan.key_sources:
         return "by " + " or ".join(map(_format_key_source, scan.key_sources))
-    names = [scan.table.key_column(scan.index, position).name for position in scan.index.entry_columns]
+    names = [shown_key_column(scan.table, scan.index, position) for position in scan.index.entry_columns]
     constraints = [_format_equality(name, values) for name, values in zip(names, scan.span.equal, strict=False)]
     next_column = names[len(scan.span.equal)] if len(scan.span.equal) < len(names) else ""
     for end, sign in ((scan.span.low, ">"), (scan.span.high, "<")):

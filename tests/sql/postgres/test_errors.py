@@ -84,6 +84,23 @@ def test_skipped_objects_give_notices(pg):
     ]
 
 
+def test_messages_show_expressions_as_they_were_written(pg):
+    pg("CREATE TABLE shown (email text CHECK (email <> 'x'), n int)")
+    pg("CREATE UNIQUE INDEX ON shown (lower(email), (n + 1), n)")
+    duplicate = pg.error("INSERT INTO shown VALUES ('Ann', 1), ('ann', 1)")
+    assert duplicate.fields["detail"] == "Key (lower(email), (n + 1), n)=(ann, 2, 1) already exists."
+    assert pg.error("INSERT INTO shown VALUES ('x', 1)").hint == "CHECK (email <> 'x')"
+    upsert = "INSERT INTO shown VALUES ('a', 1) ON CONFLICT ({}) DO NOTHING"
+    assert "(lower(email), (n + 1), n)" in pg.error(upsert.format("email")).hint
+    for statement in (upsert.format("lower(email), (n + 1), n"), "SELECT n FROM shown WHERE lower(email) = 'a'"):
+        plan = str(pg(f"EXPLAIN {statement}"))
+        assert "lower(email)" in plan and "postgres(" not in plan
+    pg("INSERT INTO shown VALUES ('Ann', 1), ('ann', 2)")
+    detail = pg.error("CREATE UNIQUE INDEX ON shown ((lower(email) || upper(email)))").fields["detail"]
+    assert detail.startswith("Key ((lower(email) || upper(email)))=(annANN)")
+    assert "(lower(email))=(ann)" in pg.error("CREATE UNIQUE INDEX ON shown (lower(email))").fields["detail"]
+
+
 def test_a_duplicate_key_shows_its_nulls(pg):
     pg("CREATE TABLE nulls (a int, b numeric, UNIQUE NULLS NOT DISTINCT (a, b))")
     error = pg.error("INSERT INTO nulls VALUES (NULL, NULL), (NULL, NULL)")

@@ -69,6 +69,7 @@ from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.stored.defaults import used_sequences
 from argosy.sql.planner.with_writes import plan_with_writes
 from argosy.sql.storage.catalog import Schema, Table
+from argosy.sql.storage.routines import Trigger
 from argosy.sql.storage.statistics.model import TableStatistics
 from argosy.txn.client.transaction import KvTransaction
 
@@ -155,8 +156,19 @@ def _session_use(part: object, context: PlanContext) -> SessionUse:
 
 
 def _may_change_settings(root: plan.Root, context: PlanContext) -> bool:
-    triggers = (each for table in _written_tables(root, context.init_plans) for each in table.triggers)
-    return context.fixed.is_refuted or any(each.is_before for each in triggers)
+    triggers = _before_triggers(root, context)
+    is_harmless = not triggers or (context.routines is not None and all(map(context.routines.keeps_settings, triggers)))
+    return context.fixed.is_refuted or not is_harmless
+
+
+def _before_triggers(root: plan.Root, context: PlanContext) -> list[Trigger]:
+    """Return the BEFORE triggers that a statement may fire. An upsert and a MERGE count as having all events."""
+    triggers = []
+    for part in (*(each.query for each in context.init_plans), root):
+        if isinstance(part, plan.Write):
+            event = "UPDATE" if isinstance(part, plan.Update) else "DELETE" if isinstance(part, plan.Delete) else ""
+            triggers += [each for each in part.table.triggers if each.is_before and event in ("", *each.events)]
+    return triggers
 
 
 def _reads_own_draws(root: plan.Root, context: PlanContext) -> bool:
@@ -168,7 +180,7 @@ def _reads_own_draws(root: plan.Root, context: PlanContext) -> bool:
     tables = _written_tables(root, context.init_plans)
     serials = (use_of_draw(name) for table in tables for name in used_sequences(table))
     moves = combined((_session_use(parts, context), *serials))
-    return reads.conflicts_with(moves) or _may_change_settings(root, context)
+    return reads.conflicts_with(moves) or context.fixed.is_refuted or bool(_before_triggers(root, context))
 
 
 def _written_tables(root: plan.Root, init_plans: Sequence[plan.InitPlan]) -> tuple[Table, ...]:

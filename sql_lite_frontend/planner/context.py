@@ -21,6 +21,7 @@ from argosy.sql.planner.binder import Binder, Scope
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.fixed_values import FixedValues
 from argosy.sql.storage.catalog import Table
+from argosy.sql.storage.routines import Trigger
 
 Tables = Mapping[str, Table | None]
 TRIALS_MAX = 2_000
@@ -52,7 +53,7 @@ class StatementPlan(NamedTuple):
 
 
 class RoutineBinder(Protocol):
-    """The binding of calls of stored functions. Each method returns None for a call that cannot be of one."""
+    """The binding of calls of stored functions. Each `bind` method returns None for a call that cannot be of one."""
 
     def bind(self, node: ast.Call, binder: Binder, context: "PlanContext") -> Expression | None:
         """Bind a call that must have one value."""
@@ -62,6 +63,9 @@ class RoutineBinder(Protocol):
 
     def bind_rows(self, node: ast.Call, binder: Binder, context: "PlanContext", in_from: bool) -> plan.SetCall | None:
         """Bind a call in FROM, or else one that returns a set."""
+
+    def keeps_settings(self, trigger: Trigger) -> bool:
+        """Return whether a trigger is sure to change no setting."""
 
 
 @dataclass(slots=True)

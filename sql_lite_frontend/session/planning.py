@@ -33,6 +33,7 @@ from argosy.sql.optimizer.estimates.knowledge import with_environment
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, ParameterSpec
 from argosy.sql.parser.statement import Statement
+from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import UnboundCallError
 from argosy.sql.planner.context import Tables
@@ -194,6 +195,8 @@ def prepare_statement(
         return prepare(statement, tables, param_types, param_spec.positions, known, routines, for_client, values)
 
     routines, has_types = None, False
+    if _reads_setting_beside_trigger(statement, tables):
+        routines = yield from load_binder(schema, state.transaction, path)
     try:
         while True:  # Few statements name a user's type or function, so those are loaded on demand.
             try:
@@ -213,6 +216,13 @@ def prepare_statement(
     except RecursionError:
         raise SqlError("54001", "statement has too many joins in nested queries", hint="split it up") from None
     return replace(prepared, names_user_type=has_types, held_bytes=estimate_bytes((prepared.root, prepared.init_plans)))
+
+
+def _reads_setting_beside_trigger(statement: Statement, tables: Tables) -> bool:
+    """Return whether the plan of a write depends on what the functions of its triggers do."""
+    if isinstance(statement, ast.Query) or not any(each and each.triggers for each in tables.values()):
+        return False
+    return any(each.name == "current_setting" for each in find_nodes(statement, ast.Call))
 
 
 def _with_tables(

@@ -171,10 +171,14 @@ def _is_projected_last(outputs: tuple[Expression, ...], is_sorted: bool, has_lim
     """Return whether volatile outputs must follow the sort and the limit.
 
     As in PostgreSQL, those that only read settings precede a sort, unless the limit can spare a call or an error.
+    That holds in a steady statement too, where such an output is not volatile.
     """
-    if not (is_sorted or has_limit) or not any(map(nodes.is_volatile, outputs)):
+    if not (is_sorted or has_limit):
         return False
-    if not is_sorted or effects.has_own_effect(outputs):
+    if not any(map(nodes.is_volatile, outputs)):
+        if not (is_sorted and any(each.name == "current_setting" for each in plan.operations_in(outputs))):
+            return False
+    elif not is_sorted or effects.has_own_effect(outputs):
         return True
     return has_limit and (effects.runs_code(outputs) or effects.may_fail_for_some_rows(outputs))
 

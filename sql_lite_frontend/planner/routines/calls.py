@@ -29,7 +29,7 @@ from argosy.sql.planner.binding.site import Site, UnboundCallError
 from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.routines.functions import ANY_RECORD, TRIGGER, Function, Functions, load_functions
 from argosy.sql.storage.catalog import Schema
-from argosy.sql.storage.routines import INPUT_MODES
+from argosy.sql.storage.routines import INPUT_MODES, Trigger
 from argosy.txn.client.transaction import KvTransaction
 
 
@@ -167,6 +167,10 @@ class CallBinder:
         stored = replace(value, arguments=())
         return plan.SetCall(bare_name(node.name), value.arguments, (field,), rows, strict=False, stored=stored)
 
+    def keeps_settings(self, trigger: Trigger) -> bool:
+        """Return whether a trigger is sure to change no setting."""
+        return self._functions.trigger_keeps_settings(trigger)
+
     def _bind(
         self, node: ast.Call, named: list[Function], binder: Binder, context: PlanContext, row: TypeInfo | None = None
     ) -> tuple[Function | None, Expression]:
@@ -206,7 +210,7 @@ class CallBinder:
             raise SqlError("42601", message, node.location)
         function = function if row is None else replace(function, result=row)
         context.calls_routines = True
-        context.fixed.is_refuted |= not self._functions.is_stable(function)
+        context.fixed.is_refuted |= self._functions.refutes_steadiness(function)
         is_volatile = function.routine.volatility == "volatile"
         context.routine_uses.add(self._functions.session_use(function.program, is_volatile))
         if self._functions.needs_order(function.program):

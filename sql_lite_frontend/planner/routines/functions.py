@@ -12,13 +12,14 @@ from argosy.sql.base.datatypes.pg_types import TYPES_BY_NAME, pg_type_of, type_o
 from argosy.sql.base.datatypes.user_types import record_type
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.session_use import READS_SETTINGS, SEQUENCE_READS, UNKNOWN_USE, SessionUse, combined
+from argosy.sql.base.session_use import READS_SETTINGS, SEQUENCE_READS, SETTING, UNKNOWN_USE, SessionUse, combined
 from argosy.sql.base.system.names import parse_name, quote_name
 from argosy.sql.base.system.qualified import SearchPath, bare_name, written_name
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.parser.stored import parse_postgres_expression, parse_stored_program, postgres_source
 from argosy.sql.parser.utility.block_ast import Program
+from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.stored.enums import load_types, references_in, resolve_enums, resolve_types, resolved_type
 from argosy.sql.planner.stored.expressions import parse_stored_expression
@@ -100,20 +101,51 @@ class Functions:
         return combined(uses)
 
     def is_stable(self, function: Function) -> bool:
-        """Return whether neither a function nor any that it may call is volatile or reads a sequence."""
+        """Return whether a function is not volatile, and neither it nor any that it may call acts as if it were."""
         if function.routine.volatility == "volatile":
             return False
         builtins = rules_of(Dialect.POSTGRES).functions
         try:
             for each in chain([function], self._callees(function.program)):
                 called = set(map(bare_name, each.program.calls))
-                if each.routine.volatility == "volatile" or called & SEQUENCE_READS:
+                if called & SEQUENCE_READS or (each.routine.volatility == "volatile" and not self._only_computes(each)):
                     return False
                 if any(map(builtins.is_volatile, called)):
                     return False
         except SqlError:  # Only a call reports an invalid body.
             return False
         return True
+
+    def _only_computes(self, function: Function) -> bool:
+        return self.keeps_settings(function.program) and not (function.program.needs_order or _hides_calls(function))
+
+    def keeps_settings(self, program: Program) -> bool:
+        """Return whether a program is sure to change no setting, also through its calls.
+
+        Any use of a table counts as a change, because a view, a default or a trigger can hide one.
+        """
+        try:
+            callees = list(self._callees(program))
+        except SqlError:  # Only a call reports an invalid body.
+            return False
+        bodies = program, *(each.program for each in callees)
+        changed = combined(each.session_use for each in bodies).changed
+        may_hide = any(each.uses_tables for each in bodies) or any(map(_hides_calls, callees))
+        return not may_hide and all(each.kind != SETTING for each in changed)
+
+    def trigger_keeps_settings(self, trigger: Trigger) -> bool:
+        """Return whether neither the function of a trigger nor its WHEN can change a setting."""
+        try:
+            programs = [self.by_id[trigger.routine_id].program, *([condition_of(trigger)] if trigger.condition else [])]
+        except SqlError:  # Only a call reports an invalid body.
+            return False
+        return all(map(self.keeps_settings, programs))
+
+    def refutes_steadiness(self, function: Function) -> bool:
+        """Return whether a statement that calls a function cannot have fixed values."""
+        if function.routine.volatility != "volatile":
+            return not self.is_stable(function)
+        return not self.keeps_settings(function.program)  # Its own calls get no slot.
 
     def _callees(self, program: Program) -> Iterator[Function]:
         """Yield the functions that a program may call at any depth. Raises SqlError for an invalid body."""
@@ -126,6 +158,11 @@ class Functions:
                 if bare_name(each.routine.name) in called:
                     yield each
                     pending.append(each.program)
+
+
+def _hides_calls(function: Function) -> bool:
+    """Return whether the defaults of a function's parameters make calls, which no caller's body shows."""
+    return bool(find_nodes(tuple(function.defaults.values()), ast.Call))
 
 
 def load_functions(schema: Schema, transaction: KvTransaction) -> Coro[Functions]:

@@ -41,7 +41,8 @@ def parse_program(language: str, text: str, name: str, parameters: Sequence[str]
         error.offset = None
         raise
     calls = frozenset(reader.calls)
-    return Program(block, reader.slots, found, conflict, calls, reader.needs_order, combined(reader.session_uses))
+    session_use = combined(reader.session_uses)
+    return Program(block, reader.slots, found, conflict, calls, reader.uses_tables, reader.sends_notices, session_use)
 
 
 _TEXTS: TextBudget = TextBudget(parse_program.cache_clear)

@@ -40,7 +40,7 @@ def _session_use(call: ast.Call) -> SessionUse:
 
 
 class Reader:
-    """The tokens of a body. `calls`, `needs_order` and `session_uses` describe the SQL so far, as in a `Program`."""
+    """The tokens of a body. Its other fields describe the SQL so far, as in a `Program`."""
 
     def __init__(self, text: str) -> None:
         if len(text) > BODY_CHARS_MAX:
@@ -48,7 +48,7 @@ class Reader:
         self.text, self._tokens, self._index = text, tokens_of(text), 0
         self.names: Names = {}
         self.slots, self.constants = 0, set[int]()
-        self.calls, self.needs_order = set[str](), False
+        self.calls, self.uses_tables, self.sends_notices = set[str](), False, False
         self.session_uses: set[SessionUse] = set()
 
     def peek(self, ahead: int = 0) -> str:
@@ -158,7 +158,7 @@ class Reader:
             calls = find_nodes(statement, ast.Call)
             self.calls.update(each.name for each in calls)
             self.session_uses.update(map(_session_use, calls))
-        self.needs_order |= not isinstance(statement, ast.Query) or bool(find_nodes(statement, ast.TableName))
+        self.uses_tables |= not isinstance(statement, ast.Query) or bool(find_nodes(statement, ast.TableName))
         return Sql(text, statement, self.names)
 
     def expression(self, tokens: Tokens) -> Sql:
@@ -173,5 +173,5 @@ class Reader:
         """Parse a statement or EXECUTE."""
         if not tokens or tokens[0].word != "execute":
             return self.sql(self.source(tokens))
-        self.needs_order, end = True, find(tokens, "using")
+        self.uses_tables, end = True, find(tokens, "using")
         return Dynamic(self.expression(tokens[1:end]), self.expressions(tokens[end + 1 :]))

@@ -57,7 +57,7 @@ def raise_step(reader: Reader) -> Raise:
         if option in options or (option == "message" and parts) or (option == "errcode" and name):
             raise syntax_error(f"RAISE option already specified: {option.upper()}")
         options[option] = reader.expression(value_after(each[1:]))
-    reader.needs_order |= level in ("info", "notice", "warning")
+    reader.sends_notices |= level in ("info", "notice", "warning")
     return Raise(level, tuple(parts), arguments, name, tuple(options.items()))
 
 
@@ -104,13 +104,13 @@ def _assignment(reader: Reader, name: Tokens, rest: Tokens) -> Assign:
     # The grammar reads an assignment to an element only in UPDATE.
     variable, value = reader.source(name), reader.source(value_after(rest[end:]))
     text = f"UPDATE t SET a{reader.source(rest[:end])} = ({value}), b = {variable}"
-    needed_order, update = reader.needs_order, reader.sql(text)
+    used_tables, update = reader.uses_tables, reader.sql(text)
     if not isinstance(update.statement, ast.Update):
         return Assign(target, update)
     (_, change), (_, array) = update.statement.assignments
     assert isinstance(change, ast.Call), "an assignment to an element is a call"
     output = ast.SelectItem(replace(change, name="assign elements", arguments=(array, *change.arguments[1:])), "")
-    reader.needs_order = needed_order or "select" in text.lower()
+    reader.uses_tables = used_tables or "select" in text.lower()
     return Assign(target, replace(update, statement=ast.Select((output,), None, dialect=POSTGRES)))
 
 

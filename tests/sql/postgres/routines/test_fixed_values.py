@@ -87,3 +87,73 @@ def test_cursor_has_the_settings_of_its_declaration_in_all_rows(pg):
 def test_summary_counts_the_round_trips_of_expressions(pg):
     _, round_trips = reads(pg, "SELECT account_of(g) FROM generate_series(1, 20) g")
     assert round_trips == 20
+
+
+TRIGGER = """
+CREATE FUNCTION fired() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN {}; RETURN NEW; END$$;
+CREATE TRIGGER fired BEFORE {} ON item FOR EACH ROW EXECUTE FUNCTION fired()
+"""
+LABEL = "CREATE FUNCTION label(n int) RETURNS text LANGUAGE sql AS $$SELECT 'N-' || n$$"
+CHANGE = "set_config('app.account', '8', false)"
+
+
+@pytest.mark.parametrize(
+    ("body", "event"),
+    [
+        ("NEW.account := length(label(NEW.id) || clock_timestamp())", "UPDATE"),
+        ("RAISE NOTICE 'account %', current_setting('app.account')", "INSERT OR UPDATE"),
+        (f"PERFORM {CHANGE}", "DELETE"),
+    ],
+)
+def test_setting_bounds_an_index_beside_a_trigger_that_keeps_it(pg, body, event):
+    pg(LABEL)
+    pg(TRIGGER.format(body, event))
+    for value in CALLS:
+        keys, _ = reads(pg, f"UPDATE item SET account = 7 WHERE id = {value}")
+        assert keys < 10, value
+
+
+def test_setting_bounds_an_index_beside_a_volatile_function_that_keeps_it(pg):
+    pg(LABEL)
+    pg("CREATE FUNCTION outer_label(n int) RETURNS text STABLE LANGUAGE sql AS 'SELECT label(n)'")
+    for output in ("label(id)", "outer_label(id)"):
+        keys, _ = reads(pg, f"SELECT {output} FROM item WHERE id = {CALLS[0]}")
+        assert keys < 10, output
+
+
+@pytest.mark.parametrize(
+    "step",
+    [
+        f"PERFORM pg_catalog.{CHANGE}",
+        f"PERFORM FROM {CHANGE}",
+        "SET app.account = '8'",
+        "EXECUTE 'SET app.' || 'account = 8'",
+        "PERFORM nested()",
+        "PERFORM by_default()",
+        "PERFORM changed FROM hiding",
+        "PERFORM through_view()",
+    ],
+)
+def test_code_that_changes_a_setting_is_seen_by_later_rows(pg, step):
+    pg(f"""
+        CREATE FUNCTION nested() RETURNS text LANGUAGE sql AS $$SELECT {CHANGE}$$;
+        CREATE FUNCTION by_default(t text DEFAULT {CHANGE}) RETURNS text LANGUAGE sql AS 'SELECT t';
+        CREATE VIEW hiding AS SELECT {CHANGE} AS changed;
+        CREATE FUNCTION through_view() RETURNS text STABLE LANGUAGE sql AS 'SELECT changed FROM hiding';
+        CREATE FUNCTION step() RETURNS int LANGUAGE plpgsql AS $$BEGIN {step}; RETURN 0; END$$
+    """)
+    pg(TRIGGER.format(step, "UPDATE"))
+    for statement in ("SELECT step() FROM item WHERE {}", "UPDATE item SET account = 0 WHERE {}"):
+        keys, _ = reads(pg, statement.format(f"id = {CALLS[0]}"))
+        assert keys >= 2_000, statement
+    if step not in ("PERFORM by_default()", "PERFORM through_view()"):  # These hide from the choice to take turns.
+        pg("SET app.account = '7'")
+        assert pg(f"UPDATE item SET account = {CALLS[0]} WHERE id < 3 RETURNING account") == [(7,), (8,)]
+    pg("SET app.account = '7'")
+    assert pg(f"SELECT {CALLS[0]}, step() FROM item WHERE id < 3") == [(7, 0), (8, 0)]
+
+
+def test_subquery_for_a_setting_bounds_an_index_beside_any_trigger(pg):
+    pg(TRIGGER.format("PERFORM FROM item WHERE id = 1", "UPDATE"))
+    keys, _ = reads(pg, f"UPDATE item SET account = 7 WHERE id = (SELECT {CALLS[0]})")
+    assert keys < 10

@@ -16,6 +16,7 @@ subquery.py      correlated and uncorrelated subqueries
 materialize.py   cached scans inside correlated subqueries
 writes/          INSERT, UPDATE and DELETE, with their triggers and cascades
 locks.py         the locks of rows and tables
+lock_portions.py  the runs of a query with SKIP LOCKED whose rows a loop locks as it needs them
 privileges.py    the rights of a session's user, and the checks of queries and writes
 references/      foreign keys
 stored_code.py   the interface to functions and triggers

@@ -17,6 +17,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.memory import Reservation, estimate_row_bytes
 from argosy.sql.base.rows import Row, Rows, Value
+from argosy.sql.executor.lock_portions import Portions
 from argosy.sql.executor.query.interleaving import Read, ReadKind, all_of, interleave, perform
 from argosy.sql.executor.spill.spool import CACHED_BLOCKS, Partitions, SpillFile, Spool
 from argosy.sql.executor.spill.workspace import BATCH_BYTES, FIRST_SLICE_ROWS, SLICE_GROWTH_MAX, Workspace
@@ -50,6 +51,7 @@ class ExecutionContext(FastStruct):
     For the left scan of a hash join, `join_tables` receives the hash table once that holds all right rows.
     `first_row` is the result of the plan's only scan, if the statement has read that before it began.
     `alternates` is set by a write whose source must compute each row after the previous one is written (rule S5).
+    `portions` is set for the query of a loop that locks only some of its rows in each run.
     """
 
     transaction: SqlTransaction
@@ -63,6 +65,7 @@ class ExecutionContext(FastStruct):
     join_tables: list[dict[Row, Rows]] | None = None
     first_row: StoredRow | None = None
     alternates: bool = False
+    portions: Portions | None = None
 
     def read(self, request: Coro[T]) -> Coro[T]:
         """Return the result of a read that cannot be merged. It still shares its round trip with the other runs."""

@@ -1,6 +1,7 @@
 """Execution of queries, INSERT, UPDATE and DELETE through cached plans."""
 
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -11,6 +12,7 @@ from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.generation.session_functions import with_calls
+from argosy.sql.executor.lock_portions import Portions
 from argosy.sql.executor.locks import lock_and_read, reading_at
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, PacedScan, StoredRow
 from argosy.sql.executor.scan import InMemoryScan
@@ -50,11 +52,12 @@ def execute_planned(
     state: TransactionState,
     reader: SqlTransaction | None = None,
     as_written: Callable[[], CachedStatement] | None = None,
+    portions: Portions | None = None,
 ) -> Coro[Result]:
     """Execute a statement. If its plan is cached and the catalog version is pinned, its first request is for rows.
 
     A query of code that is not volatile reads through the `reader` of its caller. If `parsed` is a template for
-    another catalog version, the statement runs `as_written`.
+    another catalog version, the statement runs `as_written`. With `portions`, a query returns only the next of them.
     """
     if parsed.packed is not None:
         params = parsed.packed.pack(params)
@@ -64,8 +67,8 @@ def execute_planned(
     has_no_table = type(parsed.statement) is ast.Select and parsed.statement.source is None
     if has_no_table and (constant := _constant_plan(parsed.statement, cache_key, engine, state)):
         return _run_constant(constant, params, state)
-    look_up = partial(_look_up_and_run, cache_key, parsed, params, engine, state, reader, as_written)
-    if not (transaction.loading or reader) and (pinned := state.catalog.pinned_schema(transaction.state)):
+    look_up = partial(_look_up_and_run, cache_key, parsed, params, engine, state, reader, as_written, portions)
+    if not (transaction.loading or reader or portions) and (pinned := state.catalog.pinned_schema(transaction.state)):
         presumed: Executable | None = pinned[0].plans.get(cache_key)
         if presumed is not None and presumed.prepared.measures:
             presumed = presumed.variants.get(presumed.class_of(params, state))
@@ -87,6 +90,7 @@ def _look_up_and_run(
     state: TransactionState,
     reader: SqlTransaction | None,
     as_written: Callable[[], CachedStatement] | None,
+    portions: Portions | None,
 ) -> Coro[Result]:
     """Execute a statement with a plan for the schema of its snapshot."""
     transaction = state.transaction
@@ -114,7 +118,20 @@ def _look_up_and_run(
         state.allow_row_locks()
     if reader is not None and transaction.loading and (yield from _were_redefined(compiled.prepared, reader, state)):
         reader = None  # A new index or a rewritten table would look empty.
+    if portions is not None:
+        compiled = _for_portion(compiled, portions)
     return (yield from with_calls(_run(compiled, params, schema, state, reader), compiled.prepared, schema, state))
+
+
+def _for_portion(compiled: Executable, portions: Portions) -> Executable:
+    """Return the plan for one run of a query that locks its rows in portions."""
+
+    def create(execution: ExecutionContext) -> Operator:
+        execution.portions = portions
+        return compiled.factory(execution)
+
+    portions.begin_run(compiled.prepared)
+    return replace(compiled, factory=create)
 
 
 def _constant_plan(

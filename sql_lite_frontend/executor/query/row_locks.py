@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Final, NamedTuple
 
 from argosy.node.base.coroutine import Coro
@@ -128,6 +129,21 @@ class LockRows:
         return [position for position, key in enumerate(keys) if key in locked]
 
 
+class _Mapped:
+    """An operator that passes each batch of its source through a function."""
+
+    def __init__(self, source: Operator, function: Callable[[Rows], Rows]) -> None:
+        self._source = source
+        self._function = function
+        self.exhausted = False
+
+    def next(self) -> Coro[Rows | None]:
+        """Return the result for the next batch."""
+        rows = yield from self._source.next()
+        self.exhausted = self._source.exhausted
+        return None if rows is None else self._function(rows)
+
+
 def build_lock(node: plan.Lock, source: OperatorFactory) -> OperatorFactory:
     """Return the operator factory for a Lock node."""
     fields = node.source.fields
@@ -138,6 +154,11 @@ def build_lock(node: plan.Lock, source: OperatorFactory) -> OperatorFactory:
     limit, offset = compile_row_count(node.limit, "LIMIT"), compile_row_count(node.offset, "OFFSET")
 
     def create(execution: ExecutionContext) -> Operator:
+        if (portions := execution.portions) is not None and portions.node is node:
+            key_of = targets[portions.target].key
+            candidates = _Mapped(source(execution), partial(portions.unreturned, key_of))
+            locked = LockRows(execution, node, candidates, targets, portions.size)
+            return _Mapped(locked, partial(portions.note, key_of))
         count = limit(execution.params)
         wanted = None if count is None else count + (offset(execution.params) or 0)
         return LockRows(execution, node, source(execution), targets, wanted)

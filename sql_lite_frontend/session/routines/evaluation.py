@@ -38,7 +38,7 @@ from argosy.sql.planner.routines.variables import assigned, with_parameters
 from argosy.sql.planner.select import plan_query
 from argosy.sql.session.planning import prepare_statement
 from argosy.sql.session.resources import EngineResources
-from argosy.sql.session.routines.nesting import Output, execute_inside
+from argosy.sql.session.routines.nesting import LoopQuery, Output, execute_inside
 from argosy.sql.storage.catalog import Schema
 from argosy.txn.client.transaction import KvTransaction
 
@@ -216,17 +216,20 @@ class Evaluator:
 
     # -- Statements --------------------------------------------------------------------------------------------------
 
-    def run(self, source: Sql | Dynamic, limit: int | None) -> Coro[Output]:
-        """Execute a statement like `execute_inside`. The text of an EXECUTE may have several."""
+    def run(self, source: Sql | Dynamic, limit: int | None, loop: LoopQuery | None = None) -> Coro[Output]:
+        """Execute a statement like `execute_inside`. The text of an EXECUTE may have several.
+
+        If it is a query that the `loop` takes, the result is only its first portion.
+        """
         if isinstance(source, Dynamic):
-            return (yield from self._run_dynamic(source, limit))
+            return (yield from self._run_dynamic(source, limit, loop))
         site = self._cached(source) or (yield from self._site(source, limit))
         if site.scalar is not None:
             value, kind = yield from self.evaluate(source)
             return Output(site.scalar.prepared.columns, (kind,), [(value,)], 1)
-        return (yield from self._execute(site.parsed, tuple([self.values[each] for each in site.slots]), limit))
+        return (yield from self._execute(site.parsed, tuple([self.values[each] for each in site.slots]), limit, loop))
 
-    def _execute(self, parsed: CachedStatement, values: Row, limit: int | None) -> Coro[Output]:
+    def _execute(self, parsed: CachedStatement, values: Row, limit: int | None, loop: LoopQuery | None) -> Coro[Output]:
         state, statement = self.state, parsed.statement
         if isinstance(statement, ast.Set | ast.Reset) and statement.name:
             value, is_local = (statement.value, statement.local) if isinstance(statement, ast.Set) else (None, False)
@@ -235,12 +238,14 @@ class Evaluator:
         elif isinstance(statement, Program) and self._is_volatile:
             yield from self._run_block(statement, state)
             output = Output((), (), [], 0)
+        elif loop is not None and self._is_volatile and loop.takes(statement):
+            output = yield from loop.open(parsed, values)
         else:
             output = yield from execute_inside(parsed, values, limit, self.engine, state, self._is_volatile)
         yield from self.reload()
         return output
 
-    def _run_dynamic(self, source: Dynamic, limit: int | None) -> Coro[Output]:
+    def _run_dynamic(self, source: Dynamic, limit: int | None, loop: LoopQuery | None) -> Coro[Output]:
         (text, _), arguments = (yield from self.evaluate(source.text, TEXT)), []
         if text is None:
             raise SqlError("22004", "query string argument of EXECUTE is null")
@@ -254,9 +259,8 @@ class Evaluator:
                 raise SqlError("42P02", f"there is no parameter ${one.parameter_count}")
             yield from self.state.workspace.pace(len(one.text))
             parsed = _parsed(one.text, one.statement, [kind for _, kind in arguments], is_verbatim=True)
-            output = yield from self._execute(
-                parsed, tuple(value for value, _ in arguments), limit if one is script[-1] else 0
-            )
+            values = tuple(value for value, _ in arguments)
+            output = yield from self._execute(parsed, values, *((limit, loop) if one is script[-1] else (0, None)))
         return output
 
     def reload(self) -> Coro[None]:

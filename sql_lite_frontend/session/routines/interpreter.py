@@ -1,6 +1,7 @@
 """The steps of PL/pgSQL. A step returns None to go on, or the `Jump` or `Return` that leaves the steps around it."""
 
 from collections.abc import Callable, Iterable
+from contextlib import ExitStack
 from itertools import chain
 
 from argosy.node.base.coroutine import Coro
@@ -17,7 +18,7 @@ from argosy.sql.parser.utility import block_ast as pl
 from argosy.sql.parser.utility.block_ast import Body, Target
 from argosy.sql.planner.binding.coercion import to_result
 from argosy.sql.session.routines.evaluation import TEXT, UNASSIGNED, Evaluator, info_of
-from argosy.sql.session.routines.nesting import Output
+from argosy.sql.session.routines.nesting import LoopQuery, Output
 from argosy.sql.session.routines.raising import diagnostic, is_caught, raised
 
 BOOL, INT4, INT8 = (named_type(each).info for each in ("bool", "int4", "int8"))
@@ -127,17 +128,25 @@ class Interpreter(Evaluator):
         return leaving
 
     def _for(self, step: pl.For) -> Coro[Leaving]:
-        items, store = yield from self._items(step)
-        has_run, leaving = False, None
-        for each in items:
-            yield from store(each)
-            has_run, (ends, leaving) = True, (yield from self._iterate(step))
-            if ends:
-                break
+        has_run, ends, leaving = False, False, None
+        with ExitStack() as held:
+            query = LoopQuery(self.engine, self.state, held)
+            items, store = yield from self._items(step, query)
+            while True:
+                for each in items:
+                    yield from store(each)
+                    has_run, (ends, leaving) = True, (yield from self._iterate(step))
+                    if ends:
+                        break
+                if ends or not query.has_more:
+                    break
+                output = yield from query.fetch()
+                yield from self.reload()
+                items, store = _rows(output), self.row_storer(step.targets, output)
         self.values[self.program.found] = has_run
         return leaving
 
-    def _items(self, step: pl.For) -> Coro[tuple[Iterable[Value], Callable[[Value], Coro[None]]]]:
+    def _items(self, step: pl.For, query: LoopQuery) -> Coro[tuple[Iterable[Value], Callable[[Value], Coro[None]]]]:
         """Return what a loop goes through, and the function that assigns an item to its variables."""
         source, target = step.source, step.targets[0]
         if isinstance(source, pl.Range):
@@ -155,7 +164,7 @@ class Interpreter(Evaluator):
             output = Output(
                 tuple(each.name for each in row.members), tuple(map(info_of, row.members)), list(array.items), 0
             )
-        elif not (output := (yield from self.run(source, None))).columns:
+        elif not (output := (yield from self.run(source, None, query))).columns:
             raise SqlError("42601", "FOR needs a statement that returns rows")
         return _rows(output), self.row_storer(step.targets, output)
 

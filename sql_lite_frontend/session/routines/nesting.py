@@ -4,7 +4,8 @@ Under READ COMMITTED, it takes a snapshot of its own, and the outer statement ge
 """
 
 from collections.abc import Callable
-from contextlib import nullcontext
+from contextlib import ExitStack, nullcontext
+from functools import partial
 from typing import NamedTuple, TypeVar
 
 from argosy.node.base.coroutine import Coro
@@ -12,12 +13,14 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.types import TypeInfo
+from argosy.sql.executor.lock_portions import Portions
 from argosy.sql.executor.locks import reading_at
 from argosy.sql.executor.spill.spool import CACHED_BLOCKS, SpillFile, Spool
 from argosy.sql.executor.transaction_state import TransactionState
+from argosy.sql.executor.writes.command import Command
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
-from argosy.sql.parser.statement import Definition
+from argosy.sql.parser.statement import Definition, Statement
 from argosy.sql.parser.utility.postgres_ast import Listen, Maintenance, Notify, Refused
 from argosy.sql.session.planned import execute_planned
 from argosy.sql.session.planning import PLANNED_STATEMENTS
@@ -27,6 +30,7 @@ from argosy.sql.session.statement_runs import run_statement
 from argosy.sql.session.temporary import require_writable_targets
 from argosy.sql.session.utility import execute_utility
 from argosy.sql.storage.key_encoding import table_key
+from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.revalidation import next_snapshot
 from argosy.txn.protocol.errors import LockTimeout
 
@@ -103,6 +107,45 @@ def execute_inside(
 
     with reading_at(state.transaction, reader.statement_ts) if reader and reader.statement_ts else nullcontext():
         return (yield from _on_own_snapshot(body, state) if reader is None else body(state))
+
+
+class LoopQuery:
+    """The query of a FOR loop, if it has SKIP LOCKED. Its rows are locked in portions, and `has_more` may follow.
+
+    Between two portions, a command on `held` hides the body's writes from the query, and protects its tables.
+    """
+
+    def __init__(self, engine: EngineResources, state: TransactionState, held: ExitStack) -> None:
+        self.has_more = False
+        self._engine = engine
+        self._state = state
+        self._held = held
+
+    @staticmethod
+    def takes(statement: Statement) -> bool:
+        """Return whether a statement is such a query."""
+        return isinstance(statement, ast.Select) and any(each.policy == "skip" for each in statement.locks)
+
+    def open(self, parsed: CachedStatement, values: Row) -> Coro[Output]:
+        """Return the first portion."""
+        self._portions = Portions()
+        self._execute = partial(execute_planned, parsed, values, self._engine, portions=self._portions)
+        self._reader: SqlTransaction | None = None
+        output = yield from self.fetch()
+        if self.has_more:
+            command = self._held.enter_context(Command(self._state, (yield from self._state.current_schema())))
+            command.tables = self._portions.tables
+            self._reader = command.reader
+        return output
+
+    def fetch(self) -> Coro[Output]:
+        """Return the next portion."""
+        output = yield from _on_own_snapshot(self._run, self._state)
+        self.has_more = self._portions.end_run()
+        return output
+
+    def _run(self, state: TransactionState) -> Coro[Output]:
+        return (yield from _read((yield from self._execute(state, self._reader)), None, state))
 
 
 def _utility(parsed: CachedStatement, values: Row, engine: EngineResources, state: TransactionState) -> Coro[Result]:

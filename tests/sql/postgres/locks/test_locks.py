@@ -131,3 +131,46 @@ def test_reads_under_a_lost_table_lock_are_validated(connect, cluster):
     lose_all_locks(cluster)
     assert both.send("b", "UPDATE t SET v = 0 WHERE id = 1") == "UPDATE 1"
     assert both.send("a", "COMMIT") == "40001"
+
+
+QUEUE = """
+INSERT INTO t SELECT n, 0 FROM generate_series(3, 100) n;
+INSERT INTO child SELECT n, 1 FROM generate_series(1, 100) n;
+CREATE FUNCTION take(last int) RETURNS text LANGUAGE plpgsql AS $f$
+DECLARE job record; taken int[] := '{{}}';
+BEGIN
+    FOR job IN {} LOOP
+        taken := taken || job.id;
+        PERFORM pg_advisory_xact_lock_shared(job.id);
+        EXIT WHEN cardinality(taken) = last;
+    END LOOP;
+    RETURN taken[1] || '-' || taken[cardinality(taken)] || '/' || cardinality(taken);
+END $f$
+"""
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        "SELECT id FROM t ORDER BY id FOR UPDATE SKIP LOCKED",
+        "EXECUTE 'SELECT id FROM t ORDER BY -id DESC FOR UPDATE SKIP LOCKED'",
+        "SELECT c.id FROM child c JOIN t ON t.id = c.parent ORDER BY c.id FOR UPDATE OF c SKIP LOCKED",
+    ],
+)
+@pytest.mark.parametrize("postgres_defaults", [True, False])
+def test_loop_locks_a_queue_in_portions(connect, query, postgres_defaults):
+    workers = connect(postgres_defaults)
+    assert workers.send("a", QUEUE.format(query), 10.0) == "CREATE FUNCTION"
+    assert workers.send("a", "BEGIN; SELECT take(1)", 10.0) == "1-1/1"
+    assert workers.send("b", "BEGIN; SELECT take(11)", 10.0) == "11-21/11"
+    assert workers.send("c", "BEGIN; SELECT take(100)", 10.0) == "41-100/60"
+
+
+def test_loop_sees_the_changes_to_rows_that_it_has_not_locked_yet(connect):
+    both = connect()
+    queue = QUEUE.format("SELECT id FROM t WHERE v >= 0 ORDER BY id FOR UPDATE SKIP LOCKED")
+    assert both.send("a", queue, 10.0) == "CREATE FUNCTION"
+    both.send("b", "BEGIN; SELECT pg_advisory_xact_lock(5)")
+    assert both.send("a", "SELECT take(100)") == "waits"
+    assert both.send("b", "UPDATE t SET v = 60 - id WHERE id > 10; COMMIT", 10.0) == "COMMIT"
+    assert both.outcome("a") == "1-60/60"

@@ -1,4 +1,4 @@
-"""Compares the headline rates of this tree with those of the last release, in alternating runs.
+"""Compares the rates and the CPU time of this tree with those of the last release, in alternating runs.
 
 Both run the benchmarks of this tree, so that a change of the method cannot pass for a change of speed. Both clusters
 stay up and take turns, because the machine's speed changes within the time that a cluster needs to start.
@@ -21,19 +21,22 @@ from argosy.bench.results.statistics import row_key
 from tests.release.steps import HEADLINE_BENCHMARKS, LAST_RELEASE
 from tests.upgrade.releases import ROOT, install
 
-RATIO_MIN = 0.9
+RATE, CPU_TIME = "per_second", "cpu_us_per_request_all"
+RATE_RATIO_MIN = 0.9
+CPU_RATIO_MAX = 1.1
+Runs = dict[str, list[float]]  # the value of each run, by its metric
 CURVE = "scaling --realistic --nodes 3,9 --workload put --seconds 4"
 
 
 class Benchmark:
-    """A benchmark's process. `rates` has the rate of each run, for the operations that have finished."""
+    """A benchmark's process. `results` has the runs of the operations that have finished."""
 
     def __init__(self, release: Release, arguments: list[str]) -> None:
         command = release.command(str(Path(__file__).with_name("turns.py")), *arguments, "--json")
         # The installed release has bytecode files, so this tree must get them too.
         environment = release.environment | {INTERPRETED_ENV_VAR: "1", "PYTHONDONTWRITEBYTECODE": ""}
         self.process = subprocess.Popen(command, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        self.rates: dict[str, list[float]] = {}
+        self.results: dict[str, Runs] = {}
 
     def wait(self) -> None:
         """Return when the process waits for its next turn, or has ended."""
@@ -41,8 +44,8 @@ class Benchmark:
             if line.isspace():
                 return
             row = json.loads(line)
-            if row.get("peer") == "argosy" and "per_second" in row.get("runs", ()):
-                self.rates[row_key(row)] = row["runs"]["per_second"]
+            if row.get("peer") == "argosy" and RATE in row.get("runs", ()):
+                self.results[row_key(row)] = row["runs"]
         if self.process.wait():
             raise click.ClickException("a benchmark failed; see its error above")
 
@@ -52,8 +55,8 @@ class Benchmark:
         self.wait()
 
 
-def alternate(both: tuple[Release, Release], arguments: list[str]) -> list[dict[str, list[float]]]:
-    """Run a benchmark on two releases, and return their rates. Every other round is reversed."""
+def alternate(both: tuple[Release, Release], arguments: list[str]) -> list[dict[str, Runs]]:
+    """Run a benchmark on two releases, and return their results. Every other round is reversed."""
     with ExitStack() as stack:
         benchmarks = [Benchmark(release, arguments) for release in both]
         for each in benchmarks:
@@ -66,7 +69,7 @@ def alternate(both: tuple[Release, Release], arguments: list[str]) -> list[dict[
         while order := [each for each in reversed(order) if each.process.returncode is None]:
             for each in order:
                 each.take_turn()
-    return [each.rates for each in benchmarks]
+    return [each.results for each in benchmarks]
 
 
 def replace_benchmarks(release: Release) -> None:
@@ -75,24 +78,36 @@ def replace_benchmarks(release: Release) -> None:
     shutil.copytree(ROOT / "bench", folder)
 
 
+def report(operation: str, new: Runs, old: Runs, judges_rates: bool) -> bool:
+    """Print the ratios of an operation, and return whether it has become slower by a tenth."""
+    rate = ratio_interval(new[RATE], old[RATE])
+    is_slower = judges_rates and rate.ratio < RATE_RATIO_MIN
+    line = f"{operation}: rate {rate}"
+    if all(old.get(CPU_TIME, [0])):
+        cpu_time = ratio_interval(new[CPU_TIME], old[CPU_TIME])
+        is_slower |= cpu_time.ratio > CPU_RATIO_MAX
+        line += f", CPU time {cpu_time}"
+    click.echo(line + " SLOWER" * is_slower)
+    return is_slower
+
+
 @click.command()
+@click.option("--cpu-only", is_flag=True, help="Do not fail for a rate, which varies more than CPU time.")
 @click.option("--runs", default=10, type=click.IntRange(2), help="Give each release this many runs.")
 @click.argument("benchmarks", nargs=-1)
-def main(runs: int, benchmarks: tuple[str, ...]) -> None:
-    """Print the ratios of BENCHMARKS, such as "bank --seconds 2". The exit code is 1 if one has fallen by a tenth."""
+def main(cpu_only: bool, runs: int, benchmarks: tuple[str, ...]) -> None:
+    """Print the ratios of BENCHMARKS, such as "bank --seconds 2". The exit code is 1 if one is worse by a tenth."""
     (new,) = releases(baseline=None)
     old = install(LAST_RELEASE, Path(sys.prefix) / "benchmarked-releases", extras="bench,etcd")
     replace_benchmarks(old)
-    has_fallen = False
+    is_slower = False
     for benchmark in benchmarks or (*HEADLINE_BENCHMARKS, CURVE):
         without_peer = re.sub(r"--peer \w+|--best", "", benchmark)  # The search would only add noise.
         click.echo(f"Comparing {benchmark.split()[0]}.", err=True)
-        new_rates, old_rates = alternate((new, old), [*without_peer.split(), "--runs", str(runs)])
-        for operation, rates in old_rates.items():
-            interval = ratio_interval(new_rates[operation], rates)
-            click.echo(f"{operation}: {interval}")
-            has_fallen |= interval.ratio < RATIO_MIN
-    sys.exit(1 if has_fallen else 0)
+        new_results, old_results = alternate((new, old), [*without_peer.split(), "--runs", str(runs)])
+        for operation, old_runs in old_results.items():
+            is_slower |= report(operation, new_results[operation], old_runs, judges_rates=not cpu_only)
+    sys.exit(1 if is_slower else 0)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 """The steps of a release. Each is a shell command, which runs in the root of the clone."""
 
+import shlex
 from typing import NamedTuple
 
 PYTHONS = ("python3.11", "python3.15")  # The oldest and the newest that Argosy supports.
@@ -23,6 +24,13 @@ HEADLINE_BENCHMARKS = (
     "etcd --ranges 100 --best --peer etcd --seconds 2",
     "pgbench --nodes 3 --read-committed --seconds 3",
     "tpcc --isolation read-committed --peer postgresql",
+    "embedded --seconds 0.5",
+)
+CPU_BENCHMARKS = (
+    "kv --write --ranges 100 --seconds 2",
+    "kv --read --ranges 100 --seconds 2",
+    "bank --ranges 100 --accounts 1000 --seconds 2",
+    "pgbench --nodes 3 --read-committed --seconds 2",
     "embedded --seconds 0.5",
 )
 
@@ -79,6 +87,7 @@ def checks(is_full: bool = False) -> list[Step]:
         sized("test-compiled", "make test-compiled", f"OPTIMIZE=0 {CI_TIERS} && rm -r build/compiled"),
         *(step._replace(cores=1) for step in paired),
         sized("test-system", "make test-system", "DURATION=0"),  # Every case runs once.
+        Step("cpu-time", f"python -m tests.release.compare --cpu-only --runs 8 {shlex.join(CPU_BENCHMARKS)}"),
         _make("soak"),
         sized("mutants", "python -m tests.mutants", f"--since {LAST_RELEASE}"),
         *(_longest_checks() if is_full else []),

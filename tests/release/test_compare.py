@@ -4,9 +4,9 @@ import click
 import pytest
 
 from argosy.bench.harness.release import releases
-from tests.release.compare import Benchmark, alternate
+from tests.release.compare import CPU_TIME, RATE, Benchmark, alternate, report
 
-pytestmark = [pytest.mark.long, pytest.mark.linux]
+pytestmark = pytest.mark.linux
 
 
 @pytest.fixture
@@ -15,6 +15,7 @@ def both():
     return release, release
 
 
+@pytest.mark.long
 def test_each_run_is_one_turn_and_every_other_round_is_reversed(both, monkeypatch):
     turns = []
     take_turn = Benchmark.take_turn
@@ -27,9 +28,19 @@ def test_each_run_is_one_turn_and_every_other_round_is_reversed(both, monkeypatc
     results = alternate(both, ["kv", "--write", "--nodes", "1", "--seconds", "0.5", "--runs", "3"])
     first, second = dict.fromkeys(turns)
     assert turns == [first, second, second, first, first, second]
-    assert [len(rates) for result in results for rates in result.values()] == [3, 3]
+    assert [(len(runs[RATE]), len(runs[CPU_TIME])) for each in results for runs in each.values()] == [(3, 3)] * 2
 
 
+@pytest.mark.long
 def test_command_that_announces_no_runs_is_refused(both):
     with pytest.raises(click.ClickException, match="cannot take turns"):
         alternate(both, ["simulated-scale", "--nodes", "3"])
+
+
+@pytest.mark.parametrize(
+    ("rate", "cpu_time", "judges_rates", "is_slower"),
+    [(95, 105, True, False), (100, 115, False, True), (85, 100, True, True), (85, 100, False, False)],
+)
+def test_a_tenth_more_cpu_time_or_less_throughput_fails(rate, cpu_time, judges_rates, is_slower):
+    old = {RATE: [100, 100], CPU_TIME: [100, 100]}
+    assert report("put", {RATE: [rate] * 2, CPU_TIME: [cpu_time] * 2}, old, judges_rates) is is_slower

@@ -1,7 +1,7 @@
 """The budgets of `argosy bench cost`, so that no change lengthens the path of an operation unnoticed.
 
 Lower a budget when a count has fallen. Raise one only for work that the operation itself needs: a feature that it does
-not use must cost nothing. The calls have a few percent of room, because Python's versions differ slightly.
+not use must cost nothing. Calls have no budget, since a release compares CPU time instead (tests/release/compare.py).
 """
 
 import gc
@@ -10,11 +10,8 @@ import pytest
 
 from argosy.bench.results.environment import IS_COMPILED
 from argosy.bench.scenarios.cost.calls import count_calls
-from argosy.bench.scenarios.cost.embedded import EmbeddedCost, StartCost
-from argosy.bench.scenarios.cost.load import LoadCost
-from argosy.bench.scenarios.cost.meter import Cost, CostMeter
+from argosy.bench.scenarios.cost.meter import CostMeter
 from argosy.bench.scenarios.cost.run import run
-from argosy.bench.scenarios.cost.sharded import ShardedCost
 from argosy.node.base.coroutine import Gather
 from argosy.txn.leases.attachments import Lifetime
 from argosy.txn.leases.client import lease_client
@@ -23,47 +20,41 @@ from argosy.txn.leases.keeping import add_keeping
 pytestmark = pytest.mark.quick
 
 BUDGETS = {
-    "put": Cost(client_calls=36, node_calls=129, requests=1, log_entries=1, syncs=1),
-    "get": Cost(client_calls=32, node_calls=38, requests=1, log_entries=0, syncs=0),
-    "transfer": Cost(client_calls=170, node_calls=245, requests=3, log_entries=1, syncs=1),
-    "select-only": Cost(client_calls=86, node_calls=50, requests=1, log_entries=0, syncs=0),
-    "simple-update": Cost(client_calls=625, node_calls=266, requests=3, log_entries=1, syncs=1),
-    "tpcb-like": Cost(client_calls=935, node_calls=392, requests=5, log_entries=1, syncs=1),
-    "new-order": Cost(client_calls=5_450, node_calls=2_150, requests=36, log_entries=1, syncs=1),
-    "orm-select": Cost(client_calls=156, node_calls=56, requests=1, log_entries=0, syncs=0),
-    "orm-insert": Cost(client_calls=582, node_calls=325, requests=3, log_entries=1, syncs=1),
-    "put-ttl": Cost(client_calls=175, node_calls=224, requests=2, log_entries=1, syncs=1),
-    "add-ttl": Cost(client_calls=49, node_calls=176, requests=1, log_entries=1, syncs=1),
-    "index-10000-rows": Cost(client_calls=7_000, node_calls=3_200, requests=40, log_entries=5, syncs=5),
-    "delete-1000-rows": Cost(client_calls=3_500, node_calls=1_000, requests=9, log_entries=1, syncs=1),
+    "put": {"requests": 1, "log_entries": 1, "syncs": 1},
+    "get": {"requests": 1, "log_entries": 0, "syncs": 0},
+    "transfer": {"requests": 3, "log_entries": 1, "syncs": 1},
+    "select-only": {"requests": 1, "log_entries": 0, "syncs": 0},
+    "simple-update": {"requests": 3, "log_entries": 1, "syncs": 1},
+    "tpcb-like": {"requests": 5, "log_entries": 1, "syncs": 1},
+    "new-order": {"requests": 36, "log_entries": 1, "syncs": 1},
+    "orm-select": {"requests": 1, "log_entries": 0, "syncs": 0},
+    "orm-insert": {"requests": 3, "log_entries": 1, "syncs": 1},
+    "put-ttl": {"requests": 2, "log_entries": 1, "syncs": 1},
+    "add-ttl": {"requests": 1, "log_entries": 1, "syncs": 1},
+    "index-10000-rows": {"requests": 40, "log_entries": 5, "syncs": 5},
+    "delete-1000-rows": {"requests": 9, "log_entries": 1, "syncs": 1},
 }
 SHARDED_BUDGETS = {
-    "put-sharded": ShardedCost(client_calls=35, node_calls=330, log_entries=1, round_trips=3),
-    "get-sharded": ShardedCost(client_calls=31, node_calls=45, log_entries=0, round_trips=1),
-    "transfer-sharded": ShardedCost(client_calls=170, node_calls=1_100, log_entries=3, round_trips=6),
-    "select-only-sharded": ShardedCost(client_calls=89, node_calls=109, log_entries=0, round_trips=1),
-    "simple-update-sharded": ShardedCost(client_calls=730, node_calls=1_030, log_entries=2, round_trips=7),
-    "tpcb-like-sharded": ShardedCost(client_calls=1_060, node_calls=1_990, log_entries=5, round_trips=12),
-    "new-order-sharded": ShardedCost(client_calls=5_850, node_calls=8_200, log_entries=8, round_trips=74),
-    "orm-select-sharded": ShardedCost(client_calls=141, node_calls=114, log_entries=0, round_trips=1),
-    "orm-insert-sharded": ShardedCost(client_calls=640, node_calls=1_260, log_entries=2, round_trips=8),
-    "put-ttl-sharded": ShardedCost(client_calls=179, node_calls=1_130, log_entries=4, round_trips=5),
-    "add-ttl-sharded": ShardedCost(client_calls=48, node_calls=370, log_entries=1, round_trips=3),
+    "put-sharded": {"log_entries": 1, "round_trips": 3},
+    "get-sharded": {"log_entries": 0, "round_trips": 1},
+    "transfer-sharded": {"log_entries": 3, "round_trips": 6},
+    "select-only-sharded": {"log_entries": 0, "round_trips": 1},
+    "simple-update-sharded": {"log_entries": 2, "round_trips": 7},
+    "tpcb-like-sharded": {"log_entries": 5, "round_trips": 12},
+    "new-order-sharded": {"log_entries": 8, "round_trips": 74},
+    "orm-select-sharded": {"log_entries": 0, "round_trips": 1},
+    "orm-insert-sharded": {"log_entries": 2, "round_trips": 8},
+    "put-ttl-sharded": {"log_entries": 4, "round_trips": 5},
+    "add-ttl-sharded": {"log_entries": 1, "round_trips": 3},
 }
 LOAD_BUDGETS = {
-    "put-1-range": LoadCost(client_calls=24, node_calls=58, frames=0.15, socket_writes=0.15, syncs=0.06, steps=0.2),
-    "put-100-ranges": LoadCost(client_calls=24, node_calls=140, frames=0.3, socket_writes=0.3, syncs=0.11, steps=0.27),
-    "transfer-2-ranges": LoadCost(
-        client_calls=172, node_calls=470, frames=1.6, socket_writes=1.4, syncs=0.36, steps=0.7
-    ),
+    "put-1-range": {"frames": 0.15, "socket_writes": 0.15, "syncs": 0.06, "steps": 0.2},
+    "put-100-ranges": {"frames": 0.3, "socket_writes": 0.3, "syncs": 0.11, "steps": 0.27},
+    "transfer-2-ranges": {"frames": 1.6, "socket_writes": 1.4, "syncs": 0.36, "steps": 0.7},
 }
 EMBEDDED_BUDGETS = {
-    "embedded-first-put": EmbeddedCost(calls=158),
-    "embedded-put": EmbeddedCost(calls=153),
-    "embedded-get": EmbeddedCost(calls=23),
-    "reader-first-get": EmbeddedCost(calls=30),
-    "reader-get": EmbeddedCost(calls=23),
-    "open-put-close": StartCost(modules=560),
+    **{name: {} for name in ("embedded-first-put", "embedded-put", "embedded-get", "reader-first-get", "reader-get")},
+    "open-put-close": {"modules": 560},
 }
 
 
@@ -72,13 +63,15 @@ def test_operations_stay_within_their_budgets():
     rows = {row.pop("operation"): row for row in run(lambda _: None)}
     budgets = BUDGETS if IS_COMPILED else BUDGETS | SHARDED_BUDGETS | LOAD_BUDGETS | EMBEDDED_BUDGETS
     assert rows.keys() == budgets.keys()
-    assert all(len(row) == (3 if IS_COMPILED else len(budgets[operation])) for operation, row in rows.items())
+    for operation, row in rows.items():
+        unbudgeted = row.keys() - budgets[operation].keys()
+        assert all(name.endswith("calls") and row[name] > 0 for name in unbudgeted), operation
     # A count far below its budget means that the budget is stale, or that the counting is broken.
     misses = [
-        f"{operation} has {count} {name}, and a budget of {budget}"
-        for operation, row in rows.items()
-        for name, count in row.items()
-        if not (budget := getattr(budgets[operation], name)) / 3 <= count <= budget
+        f"{operation} has {rows[operation][name]} {name}, and a budget of {budget}"
+        for operation, limits in budgets.items()
+        for name, budget in limits.items()
+        if not budget / 3 <= rows[operation][name] <= budget
     ]
     assert not misses, "\n".join(misses)
 

@@ -6,10 +6,10 @@ import sys
 from pathlib import Path
 
 from argosy.testing.runner.trace import enable_trace
-from tests.explore import locked, narrow, plain
+from tests.explore import locked, narrow, plain, shapes
 from tests.explore.campaign import Campaign
 from tests.explore.departures import Schedule, parse_departure
-from tests.explore.forking import SCENARIOS, Failure, explore_once, warm_stage
+from tests.explore.forking import SCENARIOS, WRITTEN_SCENARIOS, Failure, explore_once, warm_stage
 from tests.explore.play import Play
 from tests.explore.raft_bounds import SEARCHES
 from tests.explore.raft_states import search
@@ -24,7 +24,7 @@ def main(arguments: list[str]) -> int:
         return 0
     for name in filter(SEARCHES.__contains__, options.only):
         print(f"{name}: {search(name):,} states (all)", flush=True)
-    names = [name for name in options.only if name in SCENARIOS]
+    names = [name for name in options.only if name not in SEARCHES]
     try:
         if options.departures == 1:
             for name in names:
@@ -53,11 +53,17 @@ def _parse(arguments: list[str]) -> argparse.Namespace:
     parser.add_argument(
         "--only",
         type=_select,
-        default=[*SEARCHES, *SCENARIOS],
+        default=[*SEARCHES, *WRITTEN_SCENARIOS, *shapes.GROUPS],
         metavar="NAME,...",
-        help="Run only these scenarios. The names plain, locked, narrow and raft stand for groups of them.",
+        help="Run only these scenarios. The names plain, locked, narrow, shapes and raft stand for groups of them.",
     )
-    parser.add_argument("--departures", type=int, choices=(1, 2), default=2, help="Depart this often in a schedule.")
+    parser.add_argument(
+        "--departures",
+        type=int,
+        choices=(1, 2),
+        default=2,
+        help="Depart this often in a schedule, and once less in a group of shapes.",
+    )
     parser.add_argument("--minutes", type=float, default=10.0, help="Limit the time for two departures.")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="Use this many processes for two departures.")
     parser.add_argument("--progress", type=Path, default=ROOT / "build/explore.json", help="Resume from this file.")
@@ -74,10 +80,10 @@ def _parse(arguments: list[str]) -> argparse.Namespace:
 
 def _select(text: str) -> list[str]:
     choices = {"plain": [*plain.SCENARIOS], "locked": [*locked.SCENARIOS], "narrow": [*narrow.SCENARIOS]}
-    choices["raft"] = [*SEARCHES]
-    choices |= {name: [name] for name in (*SCENARIOS, *SEARCHES)}
+    choices |= {"shapes": [*shapes.GROUPS], "raft": [*SEARCHES]}
+    choices |= {name: [name] for name in (*WRITTEN_SCENARIOS, *shapes.GROUPS, *SEARCHES)}
     try:
-        return [name for each in text.split(",") for name in choices[each]]
+        return [name for each in text.split(",") for name in ([each] if each in shapes.SCENARIOS else choices[each])]
     except KeyError as error:
         raise argparse.ArgumentTypeError(f"there is no scenario {error}; choose from {', '.join(choices)}") from None
 

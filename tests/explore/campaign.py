@@ -3,6 +3,8 @@
 It runs in batches, each of which extends one first departure by a few second ones. The next batch goes to the scenario
 that has had the least CPU time, and there to the first departure that has had the fewest schedules. Both kinds of
 departures are shuffled, so a search that ends early is an even sample.
+
+A group of shapes counts as one scenario with a larger share of the time. Its first choice is a shape, not a departure.
 """
 
 import json
@@ -19,9 +21,11 @@ from typing import NamedTuple
 
 from tests.explore.departures import Departure, Schedule, next_departures, parse_departure
 from tests.explore.forking import run, warm_stage
+from tests.explore.shapes import GROUPS
 from tests.mutants.mutant import ROOT
 
 BATCH_SCHEDULES = 16
+GROUP_SHARE = 8  # A group of shapes gets as much time as this many scenarios.
 SOURCES = ("node", "ranges", "txn", "argosy/runtime", "argosy/testing", "tests/explore")
 
 
@@ -42,7 +46,7 @@ class Progress:
         extent = f"of about {estimate:,}" if self.unfinished() else "(all)"
         return (
             f"{sum(self.done.values()):,} schedules {extent}, "
-            f"after {len(self.totals)} of {len(self.done)} first departures, in {self.seconds:.0f} s"
+            f"after {len(self.totals)} of {len(self.done)} first choices, in {self.seconds:.0f} s"
         )
 
 
@@ -72,7 +76,7 @@ class Campaign:
         self.progress = {name: Progress(**fields) for name, fields in saved.items()}
         for name in names:
             if name not in self.progress:
-                self.progress[name] = Progress(dict.fromkeys(map(str, _shuffled_departures(name, ())), 0), {})
+                self.progress[name] = Progress(dict.fromkeys(_first_choices(name), 0), {})
 
     def run(self, seconds: float, jobs: int) -> None:
         """Run at least one batch, and go on until the time is up or none is left. Raises the first `Failure`."""
@@ -91,7 +95,9 @@ class Campaign:
                 has_time = time.monotonic() < end
 
     def _next_batch(self, running: Sequence[Batch]) -> Batch | None:
-        for name in sorted(self._names, key=lambda each: self.progress[each].seconds):
+        for name in sorted(
+            self._names, key=lambda each: self.progress[each].seconds / (GROUP_SHARE if each in GROUPS else 1)
+        ):
             progress = self.progress[name]
             batches = [Batch(name, first, progress.done[first]) for first in progress.unfinished()]
             if free := [each for each in batches if each not in running]:
@@ -111,14 +117,20 @@ class Campaign:
 
 def _run_batch(batch: Batch) -> BatchResult:
     started_at = _cpu_seconds()
-    schedule = (parse_departure(batch.first),)
-    departures = _shuffled_departures(batch.name, schedule)
-    run(batch.name, schedule, departures[batch.start : batch.start + BATCH_SCHEDULES])
+    name, schedule = (batch.first, ()) if batch.name in GROUPS else (batch.name, (parse_departure(batch.first),))
+    departures = _shuffled_departures(name, schedule, is_last=True)
+    run(name, schedule, departures[batch.start : batch.start + BATCH_SCHEDULES])
     return BatchResult(len(departures), _cpu_seconds() - started_at)
 
 
-def _shuffled_departures(name: str, schedule: Schedule) -> list[Departure]:
-    departures = list(next_departures(run(name, schedule), schedule, is_last=bool(schedule)))
+def _first_choices(name: str) -> list[str]:
+    if name in GROUPS:
+        return Random(name).sample(list(GROUPS[name]), len(GROUPS[name]))
+    return list(map(str, _shuffled_departures(name, (), is_last=False)))
+
+
+def _shuffled_departures(name: str, schedule: Schedule, is_last: bool) -> list[Departure]:
+    departures = list(next_departures(run(name, schedule), schedule, is_last))
     Random(f"{name} {schedule}").shuffle(departures)
     return departures
 

@@ -12,12 +12,13 @@ from typing import IO, NamedTuple, NoReturn
 from argosy.testing.checkers.history import Violation
 from argosy.txn.contention.modes import SHARE
 from argosy.txn.coordinator.ending import HOLD_SECONDS
-from tests.explore import locked, narrow, plain
+from tests.explore import locked, narrow, plain, shapes
 from tests.explore.departures import DELAY_SECONDS, Departure, Schedule, Sent, next_departures
 from tests.explore.play import Play
 from tests.explore.stage import A1, A2, A3, KEYS, V1, V2, V3, Stage
 
-SCENARIOS = plain.SCENARIOS | locked.SCENARIOS | narrow.SCENARIOS
+WRITTEN_SCENARIOS = plain.SCENARIOS | locked.SCENARIOS | narrow.SCENARIOS
+SCENARIOS = WRITTEN_SCENARIOS | shapes.SCENARIOS
 CPU_SECONDS_MAX = 20  # A schedule takes a few hundredths of a second, unless the code loops.
 
 
@@ -70,7 +71,14 @@ def run(name: str, schedule: Schedule = (), branches: Sequence[Departure] = ()) 
 
 
 def explore_once(name: str) -> int:
-    """Run a scenario's calm schedule and all with one departure. Returns their number, or raises `Failure`."""
+    """Run a scenario's calm schedule and all with one departure. Returns their number, or raises `Failure`.
+
+    For a group of shapes, it runs only the calm schedule of each.
+    """
+    if name in shapes.GROUPS:
+        for each in shapes.GROUPS[name]:
+            run(each)
+        return len(shapes.GROUPS[name])
     departures = list(next_departures(run(name), (), is_last=True))
     run(name, (), departures)
     return 1 + len(departures)

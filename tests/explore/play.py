@@ -31,9 +31,9 @@ PATIENCE_SECONDS = 2 * STALL_SECONDS  # A scenario then goes on, since a departu
 
 @dataclass
 class Trap:
-    """A place in the network that keeps the next frame with a kind of message, from and to any process by default."""
+    """A place that keeps the next frame with one of some messages, by default between any processes."""
 
-    name: str
+    names: frozenset[str]
     source: int | None
     target: int | None
     deliver: Callable[[], None] | None = None
@@ -110,9 +110,10 @@ class Play:
         if not condition and not self.schedule:
             raise Violation(f"the calm run breaks the claim that {claim}")
 
-    def catch(self, kind: type, source: int | None = None, target: int | None = None) -> Trap:
+    def catch(self, kinds: type | tuple[type, ...], source: int | None = None, target: int | None = None) -> Trap:
         """Run until a message is sent, and keep its frame back. It is lost without a `release`."""
-        trap = Trap(kind.__name__, source, target)
+        names = frozenset(each.__name__ for each in (kinds if isinstance(kinds, tuple) else (kinds,)))
+        trap = Trap(names, source, target)
         self._traps.append(trap)
         self.wait(lambda: trap.deliver)
         self._traps.remove(trap)
@@ -196,7 +197,7 @@ class Play:
         sent = _describe(self._world.now, end, frame)
         for trap in self._traps:
             is_on_path = trap.source in (None, end.peer.process.node) and trap.target in (None, end.process.node)
-            if trap.deliver is None and is_on_path and trap.name in sent.names:
+            if trap.deliver is None and is_on_path and not trap.names.isdisjoint(sent.names):
                 trap.deliver = partial(self._on_frame, end, frame)
                 return True
         if not self._is_exploring or ROUTINE.issuperset(sent.names):

@@ -74,6 +74,14 @@ class Script:
         """Lock and read each key, as a statement does under READ COMMITTED."""
         return self._then(*[self._lock(key, mode) for key in keys])
 
+    def lock_serializably(self, *keys: bytes) -> Self:
+        """Lock keys for an update, as a serializable statement does. The transaction keeps its snapshot."""
+        return self._then(self._lock_serializably(keys))
+
+    def spill(self) -> Self:
+        """Make the transaction a large one."""
+        return self._then(self._spill())
+
     def lock_nowait(self, key: bytes) -> Self:
         """Lock a key for an update, or fail if another transaction has it."""
         return self._then(self._lock_nowait(key))
@@ -87,9 +95,13 @@ class Script:
         """Lock lists, and append to them."""
         return self.lock(NO_KEY_UPDATE, *keys).append(*keys)
 
-    def pin(self) -> Self:
-        """Depend on the catalog through a pin."""
-        return self._then(self._pin())
+    def pin(self, covers_commit: bool = True) -> Self:
+        """Depend on the catalog through a pin. Unless that covers the commit, the client must read the key again."""
+        return self._then(self._pin(covers_commit))
+
+    def refresh(self) -> Self:
+        """Move the snapshot to the present."""
+        return self._then(self._transaction.refresh())
 
     def commit(self) -> Self:
         """Commit, without a retry."""
@@ -176,15 +188,23 @@ class Script:
         self._note(key, value)
         next_snapshot(transaction)
 
+    def _lock_serializably(self, keys: tuple[bytes, ...]) -> Coro[None]:
+        self._transaction.state.locker = Locker(self._database, is_firm=True)
+        yield from locks_of(self._transaction).acquire(keys, NO_KEY_UPDATE)
+
+    def _spill(self) -> Coro[None]:
+        yield from ()
+        self._transaction._spill({})
+
     def _lock_nowait(self, key: bytes) -> Coro[None]:
         self._transaction.state.locker = Locker(self._database, is_firm=True)
         yield from locks_of(self._transaction).acquire((key,), NO_KEY_UPDATE, wait=False)
 
-    def _pin(self) -> Coro[None]:
+    def _pin(self, covers_commit: bool) -> Coro[None]:
         pinned = PinnedKey(self._database, CATALOG)
         value = yield from pinned.read(self._transaction.state)
         self._note(CATALOG, value)
-        self._transaction.state.revalidation = _CatalogDependency(pinned, value)
+        self._transaction.state.revalidation = _CatalogDependency(pinned, value, covers_commit)
 
     def _end(self, action: Coro[object]) -> Coro[None]:
         yield from action
@@ -196,13 +216,14 @@ class _CatalogDependency(Revalidation):
 
     key = CATALOG
 
-    def __init__(self, pinned: PinnedKey, value: bytes | None) -> None:
+    def __init__(self, pinned: PinnedKey, value: bytes | None, covers_commit: bool) -> None:
+        self._covers_commit = covers_commit
         self._pinned = pinned
         self._value = value
 
     def valid_until(self, state: TxnState) -> int:
         pin = self._pinned.current
-        return 0 if pin is None else pin.until_ts
+        return pin.until_ts if pin is not None and self._covers_commit else 0
 
     def read(self, transaction: KvTransaction) -> Coro[None]:
         if (yield from self._pinned.read(transaction.state)) != self._value:

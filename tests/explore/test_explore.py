@@ -1,4 +1,4 @@
-"""All schedules with one departure, the states of Raft, and the explorer's own mechanics.
+"""All schedules with one departure, the calm run of every shape, the states of Raft, and the explorer itself.
 
 The explorer forks, which is unsafe beside the threads of a test process, so it runs as a command.
 """
@@ -10,6 +10,7 @@ import sys
 import pytest
 
 from tests.explore.departures import DELAY_SECONDS, Sent, can_be_overtaken
+from tests.explore.shapes import GROUPS
 from tests.mutants.mutant import ROOT
 
 FORGET_LOW_WATER_MARK = """
@@ -27,14 +28,7 @@ def explore(*arguments, program=("-m", "tests.explore"), status=0):
     return process
 
 
-@pytest.mark.parametrize(
-    "group",
-    [
-        "one-range,nowait",
-        "raft",
-        *(pytest.param(each, marks=pytest.mark.long) for each in ("plain", "locked", "narrow")),
-    ],
-)
+@pytest.mark.parametrize("group", ["plain", "locked", "narrow", "raft", *GROUPS])
 def test_nothing_fails_within_the_bounds(group):
     explore("--only", group, "--departures", "1")
 
@@ -49,12 +43,13 @@ def test_failure_has_a_schedule_that_replays():
 
 
 @pytest.mark.long
-def test_two_departures_resume_with_another_first_departure(tmp_path):
+@pytest.mark.parametrize("name", ["nowait", "shapes-optimistic"])
+def test_campaign_resumes_with_another_first_choice(tmp_path, name):
     path = tmp_path / "progress.json"
     for count in 1, 2:
-        explore("--only", "nowait", "--minutes", "0", "--jobs", "1", "--progress", str(path))
+        explore("--only", name, "--minutes", "0", "--jobs", "1", "--progress", str(path))
         (progress,) = json.loads(path.read_text()).values()
-        assert len(progress["nowait"]["totals"]) == count
+        assert len(progress[name]["totals"]) == count
 
 
 def test_only_a_concurrent_frame_for_the_same_receiver_and_group_can_overtake():

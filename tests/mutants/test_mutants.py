@@ -11,7 +11,7 @@ from subprocess import CompletedProcess
 import pytest
 
 from argosy.testing.workloads import WORKLOADS
-from tests.explore import forking, raft_bounds
+from tests.explore import forking, raft_bounds, shapes
 from tests.mutants import __main__, sample, seeds, sweep
 from tests.mutants.mutant import EXPLORE, LISTS, ROOT, TEST, Mutant, listed, plant
 from tests.mutants.scenarios import SCENARIOS
@@ -25,7 +25,7 @@ def test_mutant_can_be_planted(mutant):
 
 
 def test_mutants_name_only_known_workloads_and_scenarios():
-    searches = {EXPLORE + name for name in (*forking.SCENARIOS, *raft_bounds.SEARCHES)}
+    searches = {EXPLORE + name for name in (*forking.SCENARIOS, *shapes.GROUPS, *raft_bounds.SEARCHES)}
     names = {name for mutant in MUTANTS for name in mutant.workloads}
     tests = {name for name in names if name.startswith(TEST)}
     assert names - searches - tests <= WORKLOADS.keys() ^ SCENARIOS.keys()

@@ -16,7 +16,7 @@ EXEMPT = {
         executor/writes/change:_is_valid integrity/rows:damage_of optimizer/conditions:_prefix
         optimizer/estimates/knowledge:_evaluate optimizer/filter_pushdown:fold optimizer/inverted:lookup_share
         planner/pg_rules/forms:is_valid session/literal_insert:insert_literals
-        executor/validity/comparison:_unless_failing
+        executor/validity/comparison:unless_failing
     """,
     "It evaluates no expression of a statement.": """
         executor/references/enforcement:refuse_children executor/references/links:__init__

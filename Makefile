@@ -10,43 +10,52 @@ WITH := $(VENV)/.with
 PYTEST := -m pytest --disable-plugin-autoload -p xdist -p pytest_trio.plugin -p hypothesispytest -p argosy.plugin
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
-.PHONY: help demo docs test test-all test-extended test-sharded test-store test-sql test-gateways test-long test-system test-upgrade stress soak explore fuzz chaos wheel compiled test-compiled test-sqlalchemy test-postgres test-restarts test-hosts test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants lock release-check release-figures clean
+.PHONY: help demo docs test test-all test-extended test-sharded test-store test-sql test-gateways test-long test-system test-upgrade stress soak explore fuzz chaos wheel compiled test-compiled test-compiled-short coverage test-sqlalchemy test-postgres test-restarts test-hosts test-apps check check-format check-lint check-types check-layers check-tidy fix bench bench-full figures mutants lock release-check release-figures clean
 .DEFAULT_GOAL := help
 
 help:
-	@echo "make demo           Load three nodes, kill one, replace it and verify the data (under 2 minutes)."
-	@echo "make test           Run the quick tests of every layer (about 4 minutes). TESTS=path runs that path's tests instead."
-	@echo "make test-all       Run the quick and the extended tests (about 13 minutes). make test-extended runs only the latter."
-	@echo "make test-sharded   Repeat a share of the API and SQL tests on many ranges (20 seconds). Options: SHARE=, TESTS=path."
-	@echo "make test-store     Run the tests of nodes, ranges and transactions. Likewise: test-sql, test-gateways."
-	@echo "make test-long      Run what make test-all leaves out: further seeds and cases, and the slow tests (about 50 minutes)."
-	@echo "make check          Check formatting, lint, types, import layers and tidiness. Changes nothing."
-	@echo "make fix            Format the code and apply automatic lint fixes."
-	@echo "make docs           Build the manual as a searchable site in build/site. Broken links fail the build."
-	@echo "make stress         Check answers, time and memory at a million rows and 100 connections (about an hour)."
-	@echo "make test-system    Check loads, schema changes and restores on real nodes against a model. Options: SEED=, DURATION=300."
-	@echo "make test-upgrade   Upgrade real clusters from the last release under load, with rollbacks. Options: FROM=commit, ORDER=."
-	@echo "make soak           Simulate a new seed of each workload, and require every coverage probe. Options: RUNS=, SEED=."
-	@echo "make explore        Run or resume the schedules with two departures from a calm run. Options: MINUTES=10, ONLY=locked, JOBS=."
-	@echo "make fuzz           Feed damaged input to the decoders, and random requests to real nodes (3 minutes). SEED= repeats a run."
-	@echo "make chaos          Run real nodes under each kind of fault (about 7 minutes). Options: SEED=, FAULTS=, COUNT=10."
-	@echo "make chaos FAULTS=etcd  Check histories through the etcd gateways under kills. Options: SEED=, KILLS=20."
-	@echo "make mutants        Check that the simulator finds injected bugs. PART=raft runs one list."
-	@echo "make bench          Run the benchmarks for 10 minutes and write bench-report/report.html."
-	@echo "make bench-full     Run the same benchmarks and the long ones (about 90 minutes)."
-	@echo "make figures        Rewrite the tables and plots of the manual from the results of make release-figures."
-	@echo "make wheel          Build a faster, compiled Argosy as a wheel in dist/. Needs a C compiler. Option: OPTIMIZE=0 to 3."
-	@echo "make compiled       Build that wheel and unpack it into build/compiled, for the benchmarks."
-	@echo "make test-compiled  Build the compiled version and run the real-process tests on it. TESTS='--tier extended' runs fewer."
-	@echo "make test-sqlalchemy  Run SQLAlchemy's test suite for dialects (1 minute). TESTS='-k JSON' runs a subset."
-	@echo "make test-postgres  Compare random SQL, writes and locks with PostgreSQL (20 minutes). Options: SEED=, COUNT=, DURATION=."
-	@echo "make test-restarts  Restart random SQL statements at each of their waits, and compare the results (6 minutes). Option: SEED=."
-	@echo "make test-apps      Install Django, dbt, Kubernetes and others, and check them on three nodes. ONLY=dbt runs one."
-	@echo "make test-hosts     Check the library under gevent, uWSGI, PyInstaller, -O and the lowest dependencies. ONLY=gevent runs one."
-	@echo "make release-check  Run all long checks, or resume them, and print one table. Options: ONLY=soak, FULL=1."
-	@echo "make release-figures  Take all measurements of the manual, or resume them (about 140 minutes)."
-	@echo "make lock           Update the locked versions after a change to pyproject.toml. UPGRADE=1 takes the newest."
-	@echo "make clean          Remove the virtual environment, the build output and the caches."
+	@echo "Everyday targets:"
+	@echo "  make demo           Load three nodes, kill one, replace it and verify the data (under 2 minutes)."
+	@echo "  make test           Run the quick tests of every layer (about 4 minutes). TESTS=path runs that path's tests instead."
+	@echo "  make check          Check formatting, lint, types, import layers and tidiness. Changes nothing."
+	@echo "  make fix            Format the code and apply automatic lint fixes."
+	@echo "  make docs           Build the manual as a searchable site in build/site. Broken links fail the build."
+	@echo "  make bench          Run the benchmarks for 10 minutes and write bench-report/report.html."
+	@echo
+	@echo "More tests:"
+	@echo "  make test-all       Run the quick and the extended tests (about 18 minutes). make test-extended runs only the latter."
+	@echo "  make test-store     Run the tests of nodes, ranges and transactions. Likewise: test-sql, test-gateways."
+	@echo "  make test-sharded   Repeat a share of the API and SQL tests on many ranges (20 seconds). Options: SHARE=, TESTS=path."
+	@echo "  make test-long      Run what make test-all leaves out: further seeds and cases, and the slow tests (about 50 minutes)."
+	@echo "  make coverage       Measure the lines and branches that make test-all reaches, into build/coverage. Option: TESTS=path."
+	@echo "  make test-sqlalchemy  Run SQLAlchemy's test suite for dialects (1 minute). TESTS='-k JSON' runs a subset."
+	@echo "  make test-postgres  Compare random SQL, writes and locks with PostgreSQL (20 minutes). Options: SEED=, COUNT=, DURATION=."
+	@echo "  make test-restarts  Restart random SQL statements at each of their waits, and compare the results (6 minutes). Option: SEED=."
+	@echo "  make test-apps      Install Django, dbt, Kubernetes and others, and check them on three nodes. ONLY=dbt runs one."
+	@echo "  make test-hosts     Check the library under gevent, uWSGI, PyInstaller, -O and the lowest dependencies. ONLY=gevent runs one."
+	@echo "  make test-compiled  Build the compiled version and run the real-process tests on it. TESTS='--tier extended' runs fewer."
+	@echo "  make test-compiled-short  Build it without optimization, and run short workloads on a sharded cluster (4 minutes)."
+	@echo
+	@echo "Faults and scale:"
+	@echo "  make soak           Simulate a new seed of each workload, and require every coverage probe. Options: RUNS=, SEED=."
+	@echo "  make explore        Run or resume the schedules that depart from a calm run. Options: MINUTES=10, ONLY=locked, JOBS=."
+	@echo "  make mutants        Check that the simulator finds injected bugs. PART=raft runs one list."
+	@echo "  make fuzz           Feed damaged input to the decoders, and random requests to real nodes (3 minutes). SEED= repeats a run."
+	@echo "  make chaos          Run real nodes under each kind of fault (about 7 minutes). Options: SEED=, FAULTS=, COUNT=10."
+	@echo "  make chaos FAULTS=etcd  Check histories through the etcd gateways under kills. Options: SEED=, KILLS=20."
+	@echo "  make stress         Check answers, time and memory at a million rows and 100 connections (about an hour)."
+	@echo "  make test-system    Check loads, schema changes and restores on real nodes against a model. Options: SEED=, DURATION=300."
+	@echo "  make test-upgrade   Upgrade real clusters from the last release under load, with rollbacks. Options: FROM=commit, ORDER=."
+	@echo
+	@echo "Builds and releases:"
+	@echo "  make wheel          Build a faster, compiled Argosy as a wheel in dist/. Needs a C compiler. Option: OPTIMIZE=0 to 3."
+	@echo "  make compiled       Build that wheel and unpack it into build/compiled, for the benchmarks."
+	@echo "  make bench-full     Run the same benchmarks and the long ones (about 90 minutes)."
+	@echo "  make release-check  Run all long checks, or resume them, and print one table. Options: ONLY=soak, FULL=1."
+	@echo "  make release-figures  Take all measurements of the manual, or resume them (about 140 minutes)."
+	@echo "  make figures        Rewrite the tables and plots of the manual from the results of make release-figures."
+	@echo "  make lock           Update the locked versions after a change to pyproject.toml. UPGRADE=1 takes the newest."
+	@echo "  make clean          Remove the virtual environment, the build output and the caches."
 
 $(BIN)/python:
 	$(PYTHON) -m venv $(VENV)
@@ -82,6 +91,13 @@ test-all: $(WITH)-test
 
 test-extended: $(WITH)-test
 	$(RUN_TESTS) --tier extended --durations 10 $(TESTS)
+
+# Child processes are measured too. The report is written even if a test fails, as one that counts lines can under a tracer.
+coverage: $(WITH)-test
+	rm -rf build/coverage && mkdir -p build/coverage
+	status=0; COVERAGE_FILE=$(abspath build/coverage/data) $(BIN)/coverage run $(PYTEST) --numprocesses 3 --dist worksteal \
+		--tier quick --tier extended $(TESTS) || status=$$?; \
+		$(BIN)/coverage combine --quiet && $(BIN)/coverage report --format total && $(BIN)/coverage html && exit $$status
 
 # The commit chooses the share, so a second run of it tests the same.
 SHARE ?= $(shell git rev-parse --verify --quiet HEAD | cksum | cut -d ' ' -f 1)
@@ -216,6 +232,16 @@ test-compiled: compiled $(WITH)-test
 	cd build/compiled && PYTHONPATH=$$PWD $(abspath $(BIN))/python -m pytest --numprocesses 3 --dist worksteal \
 		tests/live tests/bench tests/sql/logictest tests/argosy/gateway/postgres tests/argosy/gateway/rpc \
 		--ignore tests/live/test_upgrade.py -k "not test_internal_error_ends_only_the_statement" $(TESTS)
+
+# This builds in a copy of the source, so that it can run beside the other tests.
+test-compiled-short: $(WITH)-test
+	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && mkdir "$$directory/source" && \
+		cp -R $(SOURCES) pyproject.toml README.md LICENSE "$$directory/source" && cp -R tests pyproject.toml "$$directory" && \
+		$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --target "$$directory" \
+			--config-settings compile=yes --config-settings optimize=0 "$$directory/source" && \
+		cd "$$directory" && export PYTHONPATH="$$directory" && \
+		$(abspath $(BIN))/python -c 'from argosy.bench.results.environment import IS_COMPILED; assert IS_COMPILED' && \
+		$(abspath $(BIN))/python -m pytest tests/live/test_checked_workloads.py
 
 # The simulator must find every injected bug. PART names one of the lists in tests/mutants.
 mutants: $(WITH)-test

@@ -19,6 +19,9 @@ LINUX_PATHS = (
     *("bench/", "live/test_bench", "live/postgres/test_bench", "live/test_cpu_cap", "stress/"),
     *("live/test_full_disk", "node/storage/test_full_disk", "live/test_gateway_processes"),
 )
+# The test files that may have no case in the quick or the extended tier, each with its reason.
+OUTSIDE_CI = {}
+FILES_IN_CI = pytest.StashKey[set[Path]]()  # set only if all tests have been collected
 
 
 def needs_linux(item):
@@ -61,6 +64,8 @@ def pytest_ignore_collect(collection_path, config):
 @pytest.hookimpl(tryfirst=True)  # `-k` must not change the samples.
 def pytest_collection_modifyitems(config, items):
     mark_repetitions(items)
+    if config.args_source is pytest.Config.ArgsSource.TESTPATHS and config.getoption("--tier") != ["quick"]:
+        config.stash[FILES_IN_CI] = {each.path for each in items if tier_of(each) != "long"}
     if sys.platform != "linux":
         for each in filter(needs_linux, items):
             each.add_marker(pytest.mark.skip(reason="this test needs Linux"))

@@ -117,7 +117,6 @@ def node(tmp_path_factory):
         assert "internal error" not in server.log.read_text()
 
 
-@pytest.mark.long
 def test_gateways_are_monitored(node, tmp_path):
     """One test, so that the workers of a parallel run start only one node."""
     check_etcd_metrics(node)

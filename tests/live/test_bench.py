@@ -18,7 +18,6 @@ from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.runtime.remote import admin_client
 
 
-@pytest.mark.long
 def test_ycsb_mixes_are_measured_and_verified():
     params = ycsb.YcsbParams(("D", "F"), nodes=1, connections=1, inflight=2, ranges=1, records=100, seconds=0.1, runs=1)
     rows = list(ycsb.run(params, lambda text: None))

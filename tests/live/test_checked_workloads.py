@@ -7,7 +7,7 @@ from argosy.bench.scenarios.resilience.check import CheckParams, run
 OPERATIONS = 150
 
 
-@pytest.mark.long
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("workload", ["lists", "bank", "sql"])
 def test_workload_passes_its_checks_despite_node_kill(workload):
     row = run(CheckParams(workload, clients=4, operations=OPERATIONS, kill=True))

@@ -14,7 +14,6 @@ GETS = 300
 VALUE = bytes(1 << 20)
 
 
-@pytest.mark.long
 @pytest.mark.linux
 def test_burst_of_large_reads_uses_bounded_memory(tmp_path):
     async def burst(address: str) -> list[int]:

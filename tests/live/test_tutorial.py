@@ -8,8 +8,6 @@ import subprocess
 import sys
 import time
 
-import pytest
-
 from tests.docs.examples_support import PAGES
 from tests.live.dev_support import SECONDS, Dev
 
@@ -27,7 +25,6 @@ def run_command(line):
             return process
 
 
-@pytest.mark.long
 def test_tutorial(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     namespace, dev, addresses, pids, output = {}, None, "", [], ""

@@ -150,7 +150,7 @@ def ballot(number):
     return (f"/ballots/{uuid.UUID(int=number)}/{ITEMS[number % len(ITEMS)]}",)
 
 
-@pytest.mark.long
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("workers", [1, 3])
 def test_fastapi_service(tmp_path, workers):
     # uvicorn kills a worker that misses a health check, which a busy machine can cause. If a worker is killed during a

@@ -1,6 +1,6 @@
 """Fixed seeds of the whole cluster under faults. A failure prints its replay command.
 
-`make test-all` runs one seed of some workloads, and `make test-long` the rest. For more, run
+`make test-all` runs one seed of each workload, and `make test-long` the rest. For more, run
 `make soak` or `python -m tests.simulator --seed 1000 --count 500 --workload lists`.
 """
 
@@ -47,7 +47,6 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
 }
 SLOWEST = ("queues", *sorted(each for each in WORKLOADS if each.startswith("sql")))
 QUICK = ("bank", "lists", "registers", "sql", "sql-rows")
-EXTENDED = ("backups", "etcd", "followers", "queues", "sql-schema", "ttl", "watches")
 SHORT_SECONDS = 10.0
 # Their long transactions commit rarely under heavy faults, above all on slow disks.
 SECONDS_OF = dict.fromkeys(("sql-code", "sql-mixed", "sql-triggers"), 3 * DEFAULT_SECONDS)
@@ -64,8 +63,6 @@ def run(config, record_totals):
 
 
 def tier(workload):
-    if workload not in QUICK + EXTENDED:
-        return pytest.mark.long
     return pytest.mark.quick if workload in QUICK else pytest.mark.extended
 
 

@@ -49,7 +49,6 @@ def database(defaults_cluster):
     return loaded
 
 
-@pytest.mark.long
 def test_tpcc_leaves_a_consistent_database(database):
     database.verify(lambda text: None)
     assert "not an official result" in outcomes(database.trials[0], 1.0)["notice"]

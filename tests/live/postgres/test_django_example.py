@@ -62,7 +62,6 @@ def manage(server):
     return run
 
 
-@pytest.mark.long
 def test_concurrent_guests_do_not_overbook_and_the_test_runner_leaves_them_alone(server, manage):
     manage("shell", "--no-imports", "--command", VISITS)
     assert "Ran 1 test" in manage("test", "--noinput")

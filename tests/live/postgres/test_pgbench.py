@@ -57,7 +57,6 @@ def wait_for_transactions(clients, pgbench):
     wait_for("more transactions", lambda: count() >= wanted)
 
 
-@pytest.mark.long
 def test_balances_add_up_after_a_leader_is_killed(cluster):
     clients = cluster.clients(GATEWAY)
     clients.load(scale=1)

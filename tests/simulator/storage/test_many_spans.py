@@ -3,8 +3,6 @@
 from collections import Counter
 from itertools import pairwise
 
-import pytest
-
 from argosy.testing.checkers.history import Violation
 from argosy.testing.runner.simulation import Simulation
 from argosy.txn.client.reads.spans import scan_pages
@@ -40,7 +38,6 @@ def run_spans(seed):
     return Simulation(seed, SpansWorkload, 20.0).run()
 
 
-@pytest.mark.long
 def test_pages_agree_with_scans_under_faults():
     totals = Counter()
     for seed in range(4):

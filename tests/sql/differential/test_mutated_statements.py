@@ -2,7 +2,6 @@
 
 import re
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -19,7 +18,6 @@ EXTRA_TOKENS = TOKEN.findall(
 )
 
 
-@pytest.mark.long
 def test_mutated_statements_succeed_or_raise_sql_error(run, example_settings):
     @example_settings(EXAMPLES)
     @given(st.randoms(use_true_random=False))

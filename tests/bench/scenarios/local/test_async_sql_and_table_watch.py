@@ -4,9 +4,8 @@ import pytest
 
 from argosy.bench.scenarios.local import async_sql, table_watch
 
-pytestmark = pytest.mark.long
 
-
+@pytest.mark.long
 def test_async_queries_are_compared_with_sync_ones():
     rows = list(async_sql.run(0.01, 1, 0, lambda _: None))
     assert [row["ratio"] for row in rows if "ratio" in row] == ["asyncio/sync", "trio/sync"]

@@ -4,10 +4,7 @@ import json
 import subprocess
 import sys
 
-import pytest
 
-
-@pytest.mark.long
 def test_ratios_cover_gets_and_puts_embedded_and_remote():
     command = [sys.executable, "-m", "argosy.bench", "async", "--seconds", "0.01", "--runs", "1", "--json"]
     rows = map(json.loads, subprocess.run(command, capture_output=True, check=True).stdout.splitlines())

@@ -2,12 +2,9 @@
 
 import sys
 
-import pytest
-
 from argosy.bench.scenarios.local import startup
 
 
-@pytest.mark.long
 def test_both_programs_are_compared_with_the_baseline():
     rows = list(startup.run(1, sys.executable, lambda text: None))
     assert [(row["operation"], row.get("peer") or row["ratio"]) for row in rows] == [

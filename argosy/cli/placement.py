@@ -24,7 +24,9 @@ def _change_options(command: Callable[..., None]) -> Callable[..., None]:
         target_options(OPEN_DATA_HELP),
         json_option,
         plan_options,
-        selection_options(index="a rule covers a table with all its indexes, so select the --table"),
+        selection_options(
+            click.ClickException, index="a rule covers a table with all its indexes, so select the --table"
+        ),
     ):
         command = option(command)
     return command

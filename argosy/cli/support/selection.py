@@ -25,13 +25,17 @@ if TYPE_CHECKING:
     from argosy.sql.storage.key_owners import KeyOwner
 
 _OPTION_OF_SPACE = {"mapping": "--mapping NAME", "sql": "--table NAME", "etcd": "--etcd-prefix KEY"}
+_SQL_FIELDS = ("table", "index", "database")
 Callback = Callable[..., None]
 
 
-def selection_options(**refusals: str) -> Callable[[Callback], Callback]:
+def selection_options(
+    conflict_error: type[click.ClickException] = click.UsageError, **refusals: str
+) -> Callable[[Callback], Callback]:
     """Return a decorator that adds an option for each field of `Selection`, and passes the parameter `selection`.
 
     `refusals` has the reason for each field that does not apply to the command. The help omits those options.
+    `conflict_error` is raised for options that contradict each other, and so decides the exit status.
     """
 
     def decorate(command: Callback) -> Callback:
@@ -40,6 +44,8 @@ def selection_options(**refusals: str) -> Callable[[Callback], Callback]:
             texts = {name: text for name in DATA_OPTIONS if isinstance(text := options.pop(name), str)}
             for name in sorted(refusals.keys() & texts):
                 raise click.UsageError(f"--{name.replace('_', '-')} does not apply here: {refusals[name]}")
+            if len({"table" if name in _SQL_FIELDS else name for name in texts}) > 1:
+                raise conflict_error("select only one table, index, database, mapping, prefix or etcd prefix")
             command(*arguments, selection=Selection(**texts), **options)
 
         decorated: Callback = with_selection
@@ -68,11 +74,8 @@ class Selection:
     etcd_prefix: str | None = None
 
     def __post_init__(self) -> None:
-        of_keys = [each for each in (self.mapping, self.prefix, self.etcd_prefix) if each is not None]
-        if len(of_keys) + (self._has_owner or self.database is not None) > 1:
-            raise click.UsageError("select only one table, index, database, mapping, prefix or etcd prefix")
         try:
-            self.range_prefix()
+            parse_bytes(self.prefix or self.etcd_prefix or "")
         except BadInput as error:
             raise click.UsageError(escape_control_chars(str(error))) from error
         # A prefix has always been plain text, so it cannot be read in the notation of `argosy ranges`.

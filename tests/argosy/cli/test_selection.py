@@ -146,3 +146,16 @@ def test_ids_replace_names_while_the_catalog_is_unavailable(cli, monkeypatch):
 )
 def test_mistakes_are_explained(cli, command, message):
     assert message in cli(command, status=2)
+
+
+@pytest.mark.parametrize(
+    ("command", "message"),
+    [
+        ("placement remove --table t --prefix p", "select only one"),
+        (f"placement remove --mapping {'m' * 101}", "1 to 100 bytes"),
+        (f"ranges --mapping {'m' * 101}", "1 to 100 bytes"),
+    ],
+    ids=["conflict", "placement", "ranges"],
+)
+def test_mistakes_keep_their_released_exit_status(cli, command, message):
+    assert message in cli(command, status=1)

@@ -12,31 +12,30 @@ from argosy.sql.base.rows import Row, Rows
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.optimizer.outer_joins import is_unique
 from argosy.sql.planner import effects, plan
-from argosy.sql.storage.descriptors import Table
 
 FIRST_PORTION_ROWS: Final = 10  # as in PostgreSQL
 # Each portion is twice the one before. The run after the largest takes all rows, so new ones cannot keep a loop going.
 PORTION_ROWS_MAX: Final = 10_240
+# These volatile calls may be repeated. Each run has the settings of the first, and the clock moves during one run too.
+_REPEATABLE: Final = frozenset(("current_setting", "clock_timestamp"))
 
 
 class Portions:
     """The progress of such a query. `node` is the Lock that is divided, and one of its targets identifies the rows.
 
-    `size` limits the present run, unless it is None. `tables` holds the tables of the query.
+    `size` limits the present run, unless it is None.
     """
 
     def __init__(self) -> None:
         self.node: plan.Lock | None = None
         self.target = 0
         self.size: int | None = FIRST_PORTION_ROWS
-        self.tables: tuple[Table, ...] = ()
         self._returned: set[bytes | None] = set()
         self._present: list[bytes | None] = []
 
     def begin_run(self, prepared: plan.PreparedPlan) -> None:
         """Begin a run, or begin it again. A query that cannot be divided returns all its rows in the first."""
         self._present = []
-        self.tables = prepared.tables
         node = prepared.root
         while isinstance(node, plan.Project | plan.Apply):
             node = node.source
@@ -47,7 +46,7 @@ class Portions:
         elif self.node is not None:
             source = self.node.source
             targets = [at for at, each in enumerate(self.node.targets) if _has_distinct(source, set(each.key))]
-            if targets and not effects.may_write((source, prepared.init_plans)):
+            if targets and _can_repeat(prepared, self.node):
                 self.target = targets[0]
             else:
                 self.node = None
@@ -68,6 +67,17 @@ class Portions:
         self._returned.update(self._present)
         self.size = 2 * self.size if self.size < PORTION_ROWS_MAX else None
         return True
+
+
+def _can_repeat(prepared: plan.PreparedPlan, lock: plan.Lock) -> bool:
+    """Return whether several runs of a query have the rows and the effects of one. An inner limit would apply anew."""
+    query, candidates = (prepared.root, prepared.init_plans), (lock.source, prepared.init_plans)
+    return not (
+        any(each.volatile and each.name not in _REPEATABLE for each in plan.operations_in(query))
+        or effects.reads_positions(query)
+        or effects.may_write(candidates)
+        or any(isinstance(each, plan.Limit | plan.DistinctOn) for each in plan.contents(candidates))
+    )
 
 
 def _has_distinct(node: plan.Node, key: Set[Expression]) -> bool:

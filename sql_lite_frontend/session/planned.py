@@ -52,12 +52,12 @@ def execute_planned(
     state: TransactionState,
     reader: SqlTransaction | None = None,
     as_written: Callable[[], CachedStatement] | None = None,
-    portions: Portions | None = None,
+    loop: "LoopPlan | None" = None,
 ) -> Coro[Result]:
     """Execute a statement. If its plan is cached and the catalog version is pinned, its first request is for rows.
 
     A query of code that is not volatile reads through the `reader` of its caller. If `parsed` is a template for
-    another catalog version, the statement runs `as_written`. With `portions`, a query returns only the next of them.
+    another catalog version, the statement runs `as_written`. The query of a `loop` returns only its next portion.
     """
     if parsed.packed is not None:
         params = parsed.packed.pack(params)
@@ -67,8 +67,8 @@ def execute_planned(
     has_no_table = type(parsed.statement) is ast.Select and parsed.statement.source is None
     if has_no_table and (constant := _constant_plan(parsed.statement, cache_key, engine, state)):
         return _run_constant(constant, params, state)
-    look_up = partial(_look_up_and_run, cache_key, parsed, params, engine, state, reader, as_written, portions)
-    if not (transaction.loading or reader or portions) and (pinned := state.catalog.pinned_schema(transaction.state)):
+    look_up = partial(_look_up_and_run, cache_key, parsed, params, engine, state, reader, as_written, loop)
+    if not (transaction.loading or reader or loop) and (pinned := state.catalog.pinned_schema(transaction.state)):
         presumed: Executable | None = pinned[0].plans.get(cache_key)
         if presumed is not None and presumed.prepared.measures:
             presumed = presumed.variants.get(presumed.class_of(params, state))
@@ -90,13 +90,15 @@ def _look_up_and_run(
     state: TransactionState,
     reader: SqlTransaction | None,
     as_written: Callable[[], CachedStatement] | None,
-    portions: Portions | None,
+    loop: "LoopPlan | None",
 ) -> Coro[Result]:
     """Execute a statement with a plan for the schema of its snapshot."""
     transaction = state.transaction
     schema = yield from state.current_schema()
     if state.session.described_schema is not None:
         state.session.confirm_description(schema)
+    if loop is not None and reader is not None and (result := (yield from loop.rerun(params, schema, state, reader))):
+        return result
     compiled: Executable | None = schema.plans.get(cache_key)
     if compiled is None or (compiled.prepared.statistics and (yield from is_outdated(compiled.prepared, state))):
         if as_written is not None and parsed.only_version != schema.version:
@@ -118,20 +120,39 @@ def _look_up_and_run(
         state.allow_row_locks()
     if reader is not None and transaction.loading and (yield from _were_redefined(compiled.prepared, reader, state)):
         reader = None  # A new index or a rewritten table would look empty.
-    if portions is not None:
-        compiled = _for_portion(compiled, portions)
+    if loop is not None:
+        return (yield from loop.run(compiled, params, schema, state, reader))
     return (yield from with_calls(_run(compiled, params, schema, state, reader), compiled.prepared, schema, state))
 
 
-def _for_portion(compiled: Executable, portions: Portions) -> Executable:
-    """Return the plan for one run of a query that locks its rows in portions."""
+class LoopPlan:
+    """The plan of a query that locks its rows in `portions`. It outlasts the schema changes of the loop's body."""
 
-    def create(execution: ExecutionContext) -> Operator:
-        execution.portions = portions
-        return compiled.factory(execution)
+    def __init__(self) -> None:
+        self.portions = Portions()
 
-    portions.begin_run(compiled.prepared)
-    return replace(compiled, factory=create)
+    def run(
+        self, compiled: Executable, params: Row, schema: Schema, state: TransactionState, reader: SqlTransaction | None
+    ) -> Coro[Result]:
+        """Return the next portion, and keep the plan for the later ones."""
+
+        def create(execution: ExecutionContext) -> Operator:
+            execution.portions = self.portions
+            return compiled.factory(execution)
+
+        self._compiled, self._schema = compiled, schema
+        self.portions.begin_run(compiled.prepared)
+        run = _run(replace(compiled, factory=create), params, schema, state, reader)
+        return with_calls(run, compiled.prepared, schema, state)
+
+    def rerun(
+        self, params: Row, schema: Schema, state: TransactionState, reader: SqlTransaction
+    ) -> Coro[Result | None]:
+        """Run the kept plan. Returns None if another transaction has changed one of its tables."""
+        for table in self._compiled.prepared.tables if schema is not self._schema else ():
+            if (yield from Schema(caching=False).table(reader, table.name)) != table:
+                return None
+        return (yield from self.run(self._compiled, params, self._schema, state, reader))
 
 
 def _constant_plan(

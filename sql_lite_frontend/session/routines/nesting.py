@@ -5,6 +5,7 @@ Under READ COMMITTED, it takes a snapshot of its own, and the outer statement ge
 
 from collections.abc import Callable
 from contextlib import ExitStack, nullcontext
+from dataclasses import replace
 from functools import partial
 from typing import NamedTuple, TypeVar
 
@@ -13,7 +14,6 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.types import TypeInfo
-from argosy.sql.executor.lock_portions import Portions
 from argosy.sql.executor.locks import reading_at
 from argosy.sql.executor.spill.spool import CACHED_BLOCKS, SpillFile, Spool
 from argosy.sql.executor.transaction_state import TransactionState
@@ -22,7 +22,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.statement import Definition, Statement
 from argosy.sql.parser.utility.postgres_ast import Listen, Maintenance, Notify, Refused
-from argosy.sql.session.planned import execute_planned
+from argosy.sql.session.planned import LoopPlan, execute_planned
 from argosy.sql.session.planning import PLANNED_STATEMENTS
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, sql_error
@@ -112,7 +112,7 @@ def execute_inside(
 class LoopQuery:
     """The query of a FOR loop, if it has SKIP LOCKED. Its rows are locked in portions, and `has_more` may follow.
 
-    Between two portions, a command on `held` hides the body's writes from the query, and protects its tables.
+    A command on `held` hides the body's writes from the later portions, which also have the settings of the first.
     """
 
     def __init__(self, engine: EngineResources, state: TransactionState, held: ExitStack) -> None:
@@ -128,20 +128,28 @@ class LoopQuery:
 
     def open(self, parsed: CachedStatement, values: Row) -> Coro[Output]:
         """Return the first portion."""
-        self._portions = Portions()
-        self._execute = partial(execute_planned, parsed, values, self._engine, portions=self._portions)
+        self._plan = LoopPlan()
+        self._settings = self._state.session.modes.settings
+        self._execute = partial(execute_planned, parsed, values, self._engine, loop=self._plan)
         self._reader: SqlTransaction | None = None
-        output = yield from self.fetch()
+        output = yield from self._next_portion()
         if self.has_more:
             command = self._held.enter_context(Command(self._state, (yield from self._state.current_schema())))
-            command.tables = self._portions.tables
             self._reader = command.reader
         return output
 
     def fetch(self) -> Coro[Output]:
         """Return the next portion."""
+        state, modes = self._state, self._state.session.modes
+        state.set_modes(replace(modes, settings=self._settings))
+        try:
+            return (yield from self._next_portion())
+        finally:
+            state.set_modes(modes)
+
+    def _next_portion(self) -> Coro[Output]:
         output = yield from _on_own_snapshot(self._run, self._state)
-        self.has_more = self._portions.end_run()
+        self.has_more = self._plan.portions.end_run()
         return output
 
     def _run(self, state: TransactionState) -> Coro[Output]:

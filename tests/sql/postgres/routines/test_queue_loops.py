@@ -2,7 +2,6 @@
 
 import pytest
 
-from argosy.sql.base.errors import SqlError
 from argosy.sql.executor import lock_portions
 
 QUEUE = "SELECT id FROM jobs WHERE state = 'new' ORDER BY id FOR UPDATE SKIP LOCKED"
@@ -34,6 +33,11 @@ def visit(either):
         "UPDATE jobs SET id = id + 1000 WHERE id = job.id",
         "INSERT INTO jobs VALUES (job.id + 1000, 'new'), (-job.id, 'new')",
         "wanted := 'other'",
+        "TRUNCATE jobs",
+        "DROP TABLE IF EXISTS jobs",
+        "CREATE INDEX IF NOT EXISTS by_state ON jobs (state)",
+        "CREATE TEMP TABLE IF NOT EXISTS jobs (id int, state text)",
+        "SET LOCAL search_path = pg_catalog",
         "BEGIN DELETE FROM jobs; RAISE 'undone'; EXCEPTION WHEN others THEN NULL; END",
     ],
 )
@@ -68,6 +72,18 @@ def test_run_after_the_largest_portion_takes_the_rest(visit, monkeypatch):
     assert visit(QUEUE) == ALL
 
 
-def test_body_cannot_redefine_the_table_between_two_portions(visit):
-    with pytest.raises(SqlError, match="55006"):
-        visit(QUEUE, "TRUNCATE jobs")
+def test_query_keeps_its_settings_and_the_body_its_own(visit, either):
+    either("SET app.state = 'new'")
+    body = "PERFORM set_config('app.state', current_setting('app.state') || '.', false)"
+    assert visit(QUEUE.replace("'new'", "current_setting('app.state')"), body) == ALL
+    assert either("SELECT current_setting('app.state')") == [("new" + "." * len(ALL),)]
+
+
+def test_query_reads_a_sequence_before_the_body_moves_it(visit, either):
+    either("SELECT nextval('s')")
+    assert visit(QUEUE.replace("state = 'new'", "id >= currval('s')"), "PERFORM setval('s', 1000)") == ALL
+
+
+def test_random_sample_is_drawn_once(visit):
+    sample = "id IN (SELECT id FROM jobs ORDER BY random() LIMIT 15)"
+    assert len(visit(QUEUE.replace("state = 'new'", sample))) == 15

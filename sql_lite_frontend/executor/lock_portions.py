@@ -88,6 +88,9 @@ def _has_distinct(node: plan.Node, key: Set[Expression]) -> bool:
             return _has_distinct(node.source, {value for field, value in pairs if field in key})
         case plan.Filter() | plan.Sort() | plan.Apply():
             return _has_distinct(node.source, key)
+        case plan.SetOperation(operator="union") if key <= set(node.left.fields) & set(node.right.fields):
+            # Only the two halves of a scan that has its NULLs apart share their fields.
+            return _has_distinct(node.left, key) and _has_distinct(node.right, key)
         case plan.Join(full=False) if key <= set(node.left.fields):
             has_one_partner = node.kind in ("semi", "anti") or is_unique(node.right, set(node.right_keys))
             return has_one_partner and _has_distinct(node.left, key)

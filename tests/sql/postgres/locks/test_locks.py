@@ -166,6 +166,14 @@ def test_loop_locks_a_queue_in_portions(connect, query, postgres_defaults):
     assert workers.send("c", "BEGIN; SELECT take(100)", 10.0) == "41-100/60"
 
 
+def test_loop_locks_in_portions_in_the_order_of_a_nullable_indexed_column(connect):
+    workers = connect()
+    queue = QUEUE.format("SELECT id FROM t ORDER BY v, id FOR UPDATE SKIP LOCKED")
+    assert workers.send("a", f"CREATE INDEX ON t (v); UPDATE t SET v = 0; {queue}", 10.0) == "CREATE FUNCTION"
+    assert workers.send("a", "BEGIN; SELECT take(1)", 10.0) == "1-1/1"
+    assert workers.send("b", "BEGIN; SELECT take(1)", 10.0) == "11-11/1"
+
+
 def test_loop_sees_the_changes_to_rows_that_it_has_not_locked_yet(connect):
     both = connect()
     queue = QUEUE.format("SELECT id FROM t WHERE v >= 0 ORDER BY id FOR UPDATE SKIP LOCKED")

@@ -6,6 +6,7 @@ Each is a row of the system key space, so it outlasts the placement driver's lea
 
 from contextlib import suppress
 from functools import partial
+from itertools import islice
 from typing import Final
 
 from argosy.node.base.codec import decode_plain, encode_plain
@@ -30,7 +31,8 @@ from argosy.txn.sql_catalog.owners import read_owners
 SPLITS_START: Final = b"splits/"
 SPLITS_END: Final = b"splits0"
 KEPT_SECONDS_MAX: Final = 30 * 86_400.0  # The load may never come.
-# New storage gets no splits beyond this number. A loop of TRUNCATE would otherwise add ranges faster than they merge.
+# New storage gets no splits while so many are kept, or so many merges are due. A loop of TRUNCATE would otherwise add
+# ranges faster than they merge.
 KEPT_SPLITS_MAX: Final = 4_096
 REVIEW_SECONDS: Final = MERGE_IDLE_SECONDS / 10
 TIMEOUT_SECONDS: Final = 3.0
@@ -71,8 +73,12 @@ def list_splits(router: Router, catalog: ClusterCatalog, prefix: bytes) -> Coro[
 
 def split_unpublished(router: Router, catalog: ClusterCatalog, key: bytes) -> Coro[Done | Refused]:
     """Answer `SplitUnpublished`."""
-    if len(catalog.cluster_view.kept) >= KEPT_SPLITS_MAX:
+    view = catalog.cluster_view
+    if len(view.kept) >= KEPT_SPLITS_MAX:
         return Refused(f"the cluster already keeps {KEPT_SPLITS_MAX:,} splits")
+    overdue = view.merge_candidates.idle_pairs(view.now - MERGE_IDLE_SECONDS)
+    if len(list(islice(overdue, KEPT_SPLITS_MAX))) == KEPT_SPLITS_MAX:
+        return Refused(f"at least {KEPT_SPLITS_MAX:,} ranges wait to merge")
     range_key = SQL_SPACE + key
     try:
         leased = yield from KvDatabase(router, SQL_SPACE, TIMEOUT_SECONDS).run(_leased_prefixes)

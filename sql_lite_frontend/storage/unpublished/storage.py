@@ -99,9 +99,10 @@ class UnpublishedStorage:
 
     def splits_in(self, prefix: bytes) -> Coro[Collection[bytes]]:
         """Return the kept splits of a table or an index. Those of unpublished storage may be still to be made."""
+        own = {each for each in self._splits if each.startswith(prefix)}  # A published table can have a new index.
         if self.is_unpublished(prefix):
-            return [each for each in self._splits if each.startswith(prefix)]
-        return (yield from find_splits(self._inner, prefix, self._warn))
+            return own
+        return own.union((yield from find_splits(self._inner, prefix, self._warn)))
 
     def carry_table_splits(self, old: Table, new: Table) -> Coro[None]:
         """Give the unpublished storage of `new` the kept splits that `old` and its indexes have."""

@@ -7,6 +7,7 @@ from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.keys import SQL_SPACE, SYSTEM_SPACE
 from argosy.ranges.base.sql_layout import encode_ids
 from argosy.ranges.placement.protocol.admin import AdminSplit
+from argosy.ranges.placement.scheduler.merge_candidates import MergeCandidates
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.storage.key_notation import SqlNotation
 from argosy.sql.storage.key_owners import all_owners
@@ -45,6 +46,13 @@ class Site:
         names = [notation.format(SQL_SPACE + each) for each in self.ask(GetKeptSplits(b"")).keys]
         return [each.removeprefix("sql:argosy.") for each in names if each.startswith("sql:argosy.")]
 
+    def catalog(self):
+        return next(
+            replica.machine
+            for node in self.cluster._ready_cluster.cluster.nodes
+            if (replica := node.store.replicas.by_group[0]).leader_term
+        )
+
     def storage(self):
         return [each.prefix for each in self.run(all_owners(self.core))]
 
@@ -79,17 +87,17 @@ def test_splits_follow_a_statement_that_replaces_storage(site, statement, expect
     assert site.splits() == expected
 
 
+def test_splits_that_are_still_to_be_made_follow_too(site):
+    site.sql("BEGIN; REINDEX INDEX i; TRUNCATE t; COMMIT")
+    assert site.splits() == SPLITS
+
+
 def test_a_load_finds_its_splits_made_and_they_outlast_a_review(site):
     before = site.storage()
     site.sql("BEGIN")
     site.sql.answers("COPY t FROM STDIN", data=[b"".join(b"%d\t%d\n" % (each, each) for each in range(2_000))])
     assert len(site.ask(GetKeptSplits(b"")).keys) == 2 * len(SPLITS)
-    catalog = next(
-        replica.machine
-        for node in site.cluster._ready_cluster.cluster.nodes
-        if (replica := node.store.replicas.by_group[0]).leader_term
-    )
-    site.run(kept_splits._delete_dropped(site.core.with_keyspace(SYSTEM_SPACE), catalog))
+    site.run(kept_splits._delete_dropped(site.core.with_keyspace(SYSTEM_SPACE), site.catalog()))
     site.sql("COMMIT")
     assert site.storage() != before
     assert site.splits() == SPLITS
@@ -111,6 +119,11 @@ def test_splits_end_with_a_warning_if_the_key_changes_or_there_are_too_many(site
     site.sql("TRUNCATE t")
     assert site.splits() == []
     assert "already keeps 3 splits" in site.warnings()
+
+
+def test_new_storage_gets_no_splits_while_too_many_ranges_wait_to_merge(site, monkeypatch):
+    monkeypatch.setattr(MergeCandidates, "idle_pairs", lambda *_: iter(range(kept_splits.KEPT_SPLITS_MAX)))
+    assert "wait to merge" in site.run(kept_splits.split_unpublished(site.core.router, site.catalog(), b"k")).reason
 
 
 def test_published_storage_cannot_be_split_without_the_admin_role(site):

@@ -8,6 +8,7 @@ from argosy.sql.base.lexical import find_spelling
 from argosy.sql.base.limits import RESULT_COLUMNS_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
+from argosy.sql.expression.formulas import has_formula
 from argosy.sql.expression.nodes import Expression, Field, ImplicitField, Operation
 from argosy.sql.functions.builtin import INTERNAL_FUNCTIONS
 from argosy.sql.parser import ast
@@ -20,6 +21,7 @@ from argosy.sql.planner.binding.coercion import (
     unknown_as_text,
 )
 from argosy.sql.planner.binding.composites import fields_of, is_expansion
+from argosy.sql.planner.binding.formulas import can_join
 from argosy.sql.planner.binding.rules import DialectRules, rules_of
 from argosy.sql.planner.context import PlanContext, QueryPlan
 from argosy.sql.planner.query.equal_values import distinct_rows
@@ -294,15 +296,18 @@ def with_result_types(query: QueryPlan, convert: Callable[[Expression], Expressi
 
 def _rebind_to_outputs(expression: Expression, mapping: dict[Expression, Field], location: int) -> Expression:
     """Rewrite an ORDER BY expression of SELECT DISTINCT over the output columns. Raises 42601 if it needs others."""
-    rebound = replace_with_fields(expression, mapping)
-    if any(each not in mapping.values() for each in nodes.referenced_fields(rebound)):
-        raise SqlError(
-            "42601",
-            "ORDER BY of a SELECT DISTINCT can only use columns of the select list",
-            location,
-            "add the expression to the select list",
-        ).for_postgres(state="42P10")
-    return rebound
+    unrounded = {each: field for each, field in mapping.items() if not can_join(each)}
+    # A formula takes a rounded output only if it cannot be computed without it.
+    for outputs in (unrounded, mapping) if has_formula(expression) else (mapping,):
+        rebound = replace_with_fields(expression, outputs)
+        if all(each in mapping.values() for each in nodes.referenced_fields(rebound)):
+            return rebound
+    raise SqlError(
+        "42601",
+        "ORDER BY of a SELECT DISTINCT can only use columns of the select list",
+        location,
+        "add the expression to the select list",
+    ).for_postgres(state="42P10")
 
 
 def _bind_row_count(node: ast.Expression | None, clause_name: str, clause: ClauseBinder) -> Expression | None:

@@ -37,6 +37,12 @@ def with_loaded_results(table: Table, transaction: KvTransaction) -> Coro[tuple[
         for name, count in changed.items()
     ]
     warnings += [
+        f"a load will fail if two rows of table {table.name} then have the same key; run UPDATE {table.name} SET "
+        f"{column.name} = DEFAULT to find out"
+        for position, column in enumerate(table.columns)
+        if column.name in changed and any(position in each.columns for each in table.unique_indexes)
+    ]
+    warnings += [
         f"constraint {name} of table {table.name} is dumped as NOT VALID, because some loaded rows would violate it"
         for name in sorted(violated)
     ]

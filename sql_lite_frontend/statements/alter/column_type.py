@@ -5,6 +5,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.builtin.fractions import Numeric
 from argosy.sql.base.datatypes.builtin.integers import sequence_type
 from argosy.sql.base.datatypes.definition import UserType
 from argosy.sql.base.datatypes.pg_types import pg_type_of
@@ -20,13 +21,14 @@ from argosy.sql.planner.check_constraints import plan_checks
 from argosy.sql.planner.columns import column_default
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.expressions import parse_stored_expression
-from argosy.sql.planner.stored.indexes import bind_index_expressions
+from argosy.sql.planner.stored.indexes import bind_index_expressions, lacks_formulas
 from argosy.sql.statements.alter.constraints import validate_foreign_key
 from argosy.sql.statements.alter.rewrite import rewrite_table
 from argosy.sql.statements.alter.shape import find_column, with_column
 from argosy.sql.statements.definition.columns import stored_collation, with_default, with_domain_default
 from argosy.sql.statements.definition.sequences import change_sequence
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
+from argosy.sql.statements.schema.key_forms import with_formulas
 from argosy.sql.statements.schema.removal import parent_column_names
 from argosy.sql.statements.schema.views import views_using
 from argosy.sql.statements.types.uses import require_type_unnamed
@@ -43,6 +45,7 @@ def set_types(context: SchemaContext, table: Table, actions: Sequence[SetType]) 
     """
     changed = table
     values: dict[str, ast.Expression] = {}
+    narrowed: set[str] = set()
     for action in actions:
         position = find_column(table, action.column)
         old = table.columns[position]
@@ -55,12 +58,20 @@ def set_types(context: SchemaContext, table: Table, actions: Sequence[SetType]) 
         else:
             values[old.name] = value
             require_type_unnamed(changed, old, action.column.location)
+        if _has_same_places(old, new) and _keeps_values(action):
+            narrowed.add(old.name)
+        else:
+            narrowed.discard(old.name)
     if not values:
         context.save(table, changed)
         return
-    changed = replace(changed, indexes=tuple(_retyped(changed, each) for each in changed.indexes))
+    indexes = []
+    for each in changed.indexes:  # An index whose expression has become a formula has no older arithmetic to keep.
+        index = _retyped(changed, each)
+        indexes.append(index if lacks_formulas(table, each) else (yield from with_formulas(context, changed, index)))
+    changed = replace(changed, indexes=tuple(indexes))
     plan_checks(changed)
-    table = yield from rewrite_table(context, table, changed, values)
+    table = yield from rewrite_table(context, table, changed, values, narrowed)
     for child, key in (yield from _references_on(context, table, set(values))):
         yield from validate_foreign_key(context, child, key, rows=key.validated)
 
@@ -107,6 +118,13 @@ def _is_widening(old: Column, new: Column) -> bool:
         # A type with an order of its own gives stored expressions another meaning than its storage type does.
         return new.declared is None and (old.declared is None or old.declared.sort_key() is None)
     return new.declared.includes(old.declared)
+
+
+def _has_same_places(old: Column, new: Column) -> bool:
+    """Return whether both types are exact numbers with the same decimal places, so that no value is rounded."""
+    if isinstance(old.declared, Numeric) and isinstance(new.declared, Numeric):
+        return old.declared.scale == new.declared.scale and bool(old.declared.digits and new.declared.digits)
+    return old.type is new.type is Type.INTEGER
 
 
 def _keeps_values(action: SetType) -> bool:

@@ -41,12 +41,16 @@ SHORT_DEFAULTS_BYTES = 64  # A rewrite above the size limit may store this much 
 
 
 def rewrite_table(
-    context: SchemaContext, old: Table, new: Table, values: Mapping[str, ast.Expression] | None = None
+    context: SchemaContext,
+    old: Table,
+    new: Table,
+    values: Mapping[str, ast.Expression] | None = None,
+    narrowed: Container[str] = (),
 ) -> Coro[Table]:
     """Replace `old` with `new`, copy the rows and build all indexes. Raises the errors of an INSERT, and 53100.
 
     `values` maps column names to AST expressions over the old row. Other columns keep their values, or get their
-    defaults if they are new.
+    defaults if they are new. The expressions of the `narrowed` columns change no value that they accept.
     """
     if values or _can_grow(old, new):
         yield from require_room(context.transaction.database)
@@ -54,7 +58,7 @@ def rewrite_table(
     new = yield from with_new_storage(context, old, new)
     new = replace(new, columns=tuple(replace(each, missing=b"") for each in new.columns))
     old_ids = {each.id for each in old.columns}
-    target = _with_kept_results(old, new, values or ())
+    target = _with_kept_results(old, new, {each for each in values or () if each not in narrowed})
     copied = [each.name for each in target.visible_columns if each.id in old_ids and not each.generated]
     outputs = tuple(ast.SelectItem((values or {}).get(name, ast.Column("", name)), name) for name in copied)
     query = ast.Select(outputs, ast.TableName(old.name, bare_name(old.name)))

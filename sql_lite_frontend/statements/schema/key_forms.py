@@ -28,10 +28,16 @@ from argosy.txn.client.cluster_version import has_cluster_version
 
 def with_key_form(context: SchemaContext, table: Table, index: Index) -> Coro[Index]:
     """Return an index without entries, with the form of its future keys. One that was normalized stays so."""
+    index = yield from with_formulas(context, table, index)
+    return (yield from _with_form_and_record(context, table, index))
+
+
+def with_formulas(context: SchemaContext, table: Table, index: Index) -> Coro[Index]:
+    """Return an index without entries, with the arithmetic of queries if the cluster version allows that."""
     database = context.transaction.database
     if lacks_formulas(table, index) and (yield from has_cluster_version(database, ROUNDED_ONCE_VERSION, 0.0)):
-        index = replace(index, has_formulas=True)
-    return (yield from _with_form_and_record(context, table, index))
+        return replace(index, has_formulas=True)
+    return index
 
 
 def _with_form_and_record(context: SchemaContext, table: Table, index: Index) -> Coro[Index]:

@@ -69,6 +69,11 @@ def test_leaf_is_an_ordinary_decimal(one, query):
     assert one(query) == [(ALMOST_ONE,)]
 
 
+def test_distinct_does_not_change_the_order(one):
+    one("INSERT INTO t (k, n) VALUES (2, 2), (3, 3)")
+    assert [row[0] for row in one("SELECT DISTINCT k, n, n / 3 FROM t ORDER BY n / 3 * 3 / k, k")] == [1, 2, 3]
+
+
 @pytest.mark.parametrize("padding", [0, 300])
 def test_float_parameter_joins_the_formula_beside_a_numeric(one, padding):
     assert one(f"SELECT ? / 3{' * 1' * padding} * 3 * n FROM t", (1.0,)) == [(1,)]
@@ -121,6 +126,8 @@ def plans(run):
         "UPDATE plans SET id = 2, price = 2.590, wide = 2.59, total = 1.29",
         "INSERT INTO plans (id) VALUES (1) ON CONFLICT (id) DO UPDATE SET price = 2.59",
         "ALTER TABLE plans ALTER note TYPE INTEGER",
+        "ALTER TABLE plans ALTER price TYPE NUMERIC(9, 2)",
+        "ALTER TABLE plans ALTER due TYPE NUMERIC(9, 2)",
         "ALTER TABLE plans ADD half NUMERIC AS (price / 2)",
     ],
 )
@@ -168,6 +175,14 @@ def test_older_index_hides_no_row_until_it_is_rebuilt(one, definition):
     assert (one(query), has_formulas(one)) == ([(1,)], [True])
     assert "by index i" in str(one.plan(query))
     assert one.verify_indexes("t")["i"] in (1, 300)
+
+
+def test_index_gets_the_formula_that_a_new_type_creates(one):
+    one("CREATE TABLE u (k INTEGER PRIMARY KEY, p INTEGER)")
+    one("DROP TABLE t")
+    one("CREATE INDEX i ON u ((p / 3 * 3))")
+    one("ALTER TABLE u ALTER p TYPE NUMERIC")
+    assert has_formulas(one) == [True]
 
 
 def test_older_unique_index_keeps_its_uniqueness(one):

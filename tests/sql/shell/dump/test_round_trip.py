@@ -221,9 +221,11 @@ def test_rows_that_an_earlier_release_has_rounded_load_with_warnings(shell):
             " CONSTRAINT holds CHECK (price / 3 * 3 > 0))",
         )
         write(shell, "CREATE UNIQUE INDEX i ON t ((price / 3 * 3))")
+        write(shell, "CREATE UNIQUE INDEX j ON t (due)")
         write(shell, "INSERT INTO t (price, total) VALUES (2.59, 1.29), (3, 1.50)")
     dump = dump_and_load(shell)
     assert re.findall(r'ADD CONSTRAINT "(\w+)".* NOT VALID', dump) == ["direct", "indirect"]
     assert shell.rows("SELECT total, due FROM t WHERE price < 3") == [(Decimal("1.29"), Decimal("1.30"))]
     warnings = shell.screen.err.getvalue()
     assert "generated column due in 1 of the rows" in warnings and "REINDEX INDEX i" in warnings
+    assert "run UPDATE t SET due = DEFAULT" in warnings

@@ -26,6 +26,9 @@ LEAF: Final = "x"
 NAME_PREFIX: Final = "formula "  # The shape follows it.
 OPERATORS: Final = ("+", "-", "*", "/")
 OPERAND_TYPES: Final = (Type.INTEGER, Type.EXACT_REAL, Type.NUMERIC)  # An operator has the later of its two types.
+SUM_PLACES_MIN: Final = 30  # the places of decimal(65, 30)
+LARGE_DIGITS: Final = 8  # A quotient of 38 digits has fewer places from this power of ten on.
+_SUM_PADDING: Final = Decimal(f"0e-{SUM_PLACES_MIN}")
 
 _Number = Decimal | int
 _Ratio = tuple[_Number, _Number]  # a numerator, and a denominator that is not zero
@@ -131,6 +134,7 @@ class _Evaluator:
     def _evaluate(self, leaves: Sequence[_Number], keeps_ratios: bool) -> _Number:
         remaining, operators = iter(leaves), iter(self.operators)
         stack: list[_Number | _Ratio] = []
+        has_endless_term = False
         for symbol in paced(self.shape):
             if symbol == LEAF:
                 stack.append(next(remaining))
@@ -138,12 +142,23 @@ class _Evaluator:
             apply, right, left = next(operators), stack.pop(), stack.pop()
             if isinstance(left, tuple) or isinstance(right, tuple):
                 stack.append(self._combine(symbol, left, right))
+                has_endless_term = has_endless_term or symbol in "+-"
                 continue
             result = apply(left, right)
             is_inexact = keeps_ratios and symbol == "/" and WIDE_CONTEXT.multiply(result, right) != left
             stack.append((left, right) if is_inexact else result)
         (root,) = stack
-        return self.divide(*root) if isinstance(root, tuple) else root
+        if not isinstance(root, tuple):
+            return root
+        return self._round_sum(*root) if has_endless_term else self.divide(*root)
+
+    def _round_sum(self, top: _Number, bottom: _Number) -> Decimal:
+        """Round the root like one quotient, but do not let a large term of a sum displace the fraction of another."""
+        result = self.divide(top, bottom)
+        is_large = LARGE_DIGITS <= result.adjusted() < NUMERIC_DIGITS_MAX - SUM_PLACES_MIN
+        if is_large and WIDE_CONTEXT.multiply(result, bottom) != top:
+            return self.divide(WIDE_CONTEXT.add(top, _SUM_PADDING), bottom)
+        return result
 
     def _combine(self, symbol: str, left: _Number | _Ratio, right: _Number | _Ratio) -> _Ratio:
         """Apply an operator without rounding. Raises `Inexact` beyond the limits of NUMERIC, and 22012."""

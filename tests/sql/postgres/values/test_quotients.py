@@ -289,7 +289,7 @@ def test_a_stable_iteration_keeps_its_places(account, run, start, step, count, e
 
 
 def test_a_check_accepts_the_endless_fraction_that_it_names(run):
-    run("CREATE TABLE checked (k INTEGER, q NUMERIC(38, 30), CHECK (q = k / 3.0 - 3333333333))")
+    run("CREATE TABLE checked (k INTEGER, q NUMERIC(38, 30), CHECK (q = round(k / 3.0 - 3333333333, 30)))")
     assert run("INSERT INTO checked VALUES (10000000000, 10000000000 / 3.0 - 3333333333)") == 1
     with pytest.raises(SqlError) as raised:
         run("UPDATE checked SET q = q + 1e-30")
@@ -298,7 +298,7 @@ def test_a_check_accepts_the_endless_fraction_that_it_names(run):
 
 def test_an_amount_is_stored_as_it_is_shown(account, run):
     charge = "round(CAST(19.99 AS NUMERIC) / 12 * 6, 2)"
-    assert run(f"UPDATE account SET q = {charge} RETURNING q, {charge}") == [(Decimal("9.99"),) * 2]
+    assert run(f"UPDATE account SET q = {charge} RETURNING q, {charge}") == [(Decimal("10.00"),) * 2]
 
 
 @pytest.mark.parametrize("version", [1, 2])

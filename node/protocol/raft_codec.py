@@ -31,6 +31,8 @@ from argosy.node.raft.messages import (
     VoteRequest,
 )
 
+APPEND: Final = 3  # The tags of the rows that steady groups handle without a message.
+APPEND_REPLY: Final = 4
 _ENTRY_KINDS: Final = frozenset(map(int, EntryKind))
 _new_tuple: Final[Any] = tuple.__new__  # This builds an EntryId in a third of the time of its constructor.
 
@@ -50,9 +52,12 @@ def encode_raft_messages(messages: Iterable[RoutedMessage]) -> list[RaftRow]:
         elif type(message) is AppendReply:
             rows.append((4, group_id, source, target, message.term, message.matched, message.support_epoch, 0, ()))
         elif type(message) is Heartbeat:
-            rows.append((6, group_id, source, target, message.term, message.commit, message.round, 0, ()))
+            rows.append(
+                (6, group_id, source, target, message.term, message.commit, message.round, int(message.steady), ())
+            )
         elif type(message) is HeartbeatReply:
-            rows.append((7, group_id, source, target, message.term, message.round, message.support_epoch, 0, ()))
+            epoch, steady_commit = message.support_epoch, message.steady_commit
+            rows.append((7, group_id, source, target, message.term, message.round, epoch, steady_commit, ()))
         else:
             tag, numbers, entries = _encode_uncommon(message)
             field1, field2, field3, field4 = (*numbers, 0, 0, 0, 0)[:4]
@@ -86,25 +91,41 @@ def decode_raft_messages(rows: Iterable[RaftRow]) -> list[RoutedMessage]:
     message: RaftMessage
     for tag, group_id, source, target, field1, field2, field3, field4, entries in rows:
         if tag == 3:
-            for entry in entries:
-                if entry.kind not in _ENTRY_KINDS:
-                    raise Malformed("Append contains an entry of an unknown kind")
+            _check_kinds(entries)
             message = Append(field1, _new_tuple(EntryId, (field2, field3)), entries, field4)
         elif tag == 4:
             message = AppendReply(field1, field2, field3)
         elif tag == 6 and not entries:
-            message = Heartbeat(field1, field2, field3)
+            message = Heartbeat(field1, field2, field3, field4 > 0)
         elif tag == 7 and not entries:
-            message = HeartbeatReply(field1, field2, field3)
+            message = HeartbeatReply(field1, field2, field3, field4)
         else:
             message = _decode_uncommon(tag, field1, field2, field3, field4, entries)
         messages.append((group_id, source, target, message))
     return messages
 
 
-def decode_raft_frame(rows: Sequence[RaftRow]) -> tuple[list[RaftRow], list[RoutedMessage]]:
-    """Return the rows of a frame's AppendReplies as they are, and its other messages. Raises `Malformed`."""
-    return [row for row in rows if row[0] == 4], decode_raft_messages([row for row in rows if row[0] != 4])
+def _check_kinds(entries: tuple[Entry, ...]) -> None:
+    for entry in entries:
+        if entry.kind not in _ENTRY_KINDS:
+            raise Malformed("Append contains an entry of an unknown kind")
+
+
+def decode_raft_frame(rows: Sequence[RaftRow]) -> tuple[list[RaftRow], list[RaftRow], list[RoutedMessage]]:
+    """Return the rows of a frame's AppendReplies and of its Appends, and its other messages. Raises `Malformed`."""
+    acknowledgements: list[RaftRow] = []
+    appends: list[RaftRow] = []
+    others: list[RaftRow] = []
+    for row in rows:
+        tag = row[0]
+        if tag == APPEND:
+            _check_kinds(row[8])
+            appends.append(row)
+        elif tag == APPEND_REPLY:
+            acknowledgements.append(row)
+        else:
+            others.append(row)
+    return acknowledgements, appends, decode_raft_messages(others) if others else []
 
 
 def decode_raft_row(row: RaftRow) -> RoutedMessage:

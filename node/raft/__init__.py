@@ -2,7 +2,7 @@
 
 This is the algorithm of Ongaro and Ousterhout. Citations of the "paper" refer to "In Search of an Understandable
 Consensus Algorithm (Extended Version)", and those of the "thesis" to "Consensus: Bridging Theory and Practice". The
-core adds leader leases and quiescence, both based on support between nodes. Their rules (P1 to P7, Z1 to Z7) are in
+core adds leader leases and quiescence, both based on support between nodes. Their rules (P1 to P7, Z1 to Z12) are in
 docs/internals/lease-protocol.md. The core is sans-IO and needs only the standard library: it has no socket, disk, clock
 or random source of its own.
 
@@ -29,8 +29,10 @@ The store passes in inputs and messages, and then takes a `Ready`. No call block
   heartbeat. When small commands arrive one by one, a follower defers the commit index and applies several together.
 - Read: the leader answers locally until `lease_until`. Without a lease it runs a ReadIndex round, in which a quorum
   answers a numbered heartbeat.
-- Idle group: with support enabled, the leader quiesces the group after `idle_seconds`. The group then has no messages
-  and no timers, and keeps its lease. Without support, heartbeats and election timers always run.
+- Steady group: with support enabled, a leader under a lease and its followers end their timers. The store then calls
+  `on_pass` in place of ticks, and may handle plain replication without messages or a `Ready` (rules Z10 to Z12).
+- Idle group: the leader quiesces the group after `idle_seconds`. The group then has no messages and no timers, and
+  keeps its lease. Without support, heartbeats and election timers always run.
 
 Modules
 -------
@@ -47,7 +49,7 @@ Modules
     quorum.py       majorities of simple and joint configurations
     read_index.py   the queue of ReadIndex requests (thesis 6.4)
     lease.py        the support table, fortification and the lease
-    quiescence.py   quiescing and waking idle groups
+    quiescence.py   ending the timers of steady and idle groups, and waking them
 
 tests/node/raft/test_paper.py tests the cited claims, and tests/node/raft/scripts holds scenario scripts.
 
@@ -74,6 +76,7 @@ Duties of the store
 -------------------
 - Set `now` before each input, to a time read after the input arrived. Step a Tick when `deadline` is reached. A
   quiesced leader has no deadline, so also step a Tick when a member node's support for this node expires (rule Z6).
+- Call `on_pass` once in each heartbeat interval for every leader that is steady and not quiesced (rule Z12).
 - Write the records of a group in order, and call `persisted_to` with the last entry of each record.
 - Send `messages_after_append` only when everything given to the log store before them is durable.
 - Deliver a SnapshotOffer only when all its rows have arrived, and SnapshotApplied only when they are durable. After a

@@ -71,6 +71,7 @@ def campaign(raft: "Raft", forced: bool = False) -> None:
     """Campaign in the next term (paper 5.2). The requests are sent only after this replica's own vote is durable."""
     raft.set_term(raft.term + 1, vote=raft.replica_id)
     raft.pre_voting, raft.fortified_leader, raft.quiesced = False, None, False
+    raft.steady = False
     raft.votes = {raft.replica_id: True}
     raft.reset_election_timer()
     request = VoteRequest(raft.term, raft.log.last, forced=forced)

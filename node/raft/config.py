@@ -8,6 +8,7 @@ HEARTBEAT_EPSILON = 1e-6  # The rounding tolerance, as a fraction of the heartbe
 # Applying a command of up to this size costs a follower less than the fixed overhead around it.
 SMALL_COMMAND_BYTES = 512
 FOLLOWER_READ_MEMORY_SECONDS: Final = 30.0  # A group defers no follower for this long after a follower read.
+REPEAT_PASSES: Final = 4  # A steady leader repeats an unanswered heartbeat after so many passes.
 HEARTBEAT_STRETCH_MAX: Final = 3  # Followers would probe a leader that is silent for longer.
 
 

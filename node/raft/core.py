@@ -57,6 +57,8 @@ class Raft:
        There is no state outside this object and `support`.
     5. The calls that every write needs have their own methods (`receive`, `persisted_to`, `applied_to`). All other
        inputs go through `step`.
+    6. A `steady` replica has no timers, whether its group is busy or `quiesced`. A steady follower fortifies its
+       leader, and has no pending snapshot. A steady leader has no transfer, membership change or read under way.
     """
 
     __slots__ = (
@@ -85,6 +87,7 @@ class Raft:
         "replica_id",
         "rng",
         "settings",
+        "steady",
         "stepped_down_term",
         "support",
         "term",
@@ -129,7 +132,7 @@ class Raft:
         self.pending_snapshot: m.SnapshotOffer | None = None
         self.pending_ready: Ready | None = None
         self.hard_state_dirty = False  # The term or vote has not been given to the log store yet.
-        self.quiesced = self.pre_voting = False
+        self.steady = self.quiesced = self.pre_voting = False
         for offset, entry in enumerate(entries):
             if entry[1] == EntryKind.CONFIGURATION:
                 decoded = decode_configuration(entry[2])
@@ -170,7 +173,7 @@ class Raft:
         self.log.extend(entries)
         if leader_state.followers:
             leader_state.needs_broadcast = True
-        quiescence.unquiesce(self, leader_state, sends_appends=True)
+        quiescence.on_new_entries(self, leader_state)
 
     def persisted_to(self, term: int, index: int) -> bool:
         """Record that the hard state, and the log up to the entry with this term and index, are durable.
@@ -234,9 +237,14 @@ class Raft:
             ready.hard_state = _new_tuple(HardState, (self.term, self.vote, self.commit))
             self.hard_state_dirty = False
         if committed:
-            self.applying = self.commit if self.commit < log.stable else log.stable
-            ready.first_committed_index, ready.committed = applying + 1, log.slice(applying + 1, self.applying)
+            ready.first_committed_index, ready.committed = applying + 1, self.take_committed()
         return ready
+
+    def take_committed(self) -> list[Entry]:
+        """Hand out the entries after `applying` that are committed and locally durable."""
+        first, log = self.applying + 1, self.log
+        self.applying = self.commit if self.commit < log.stable else log.stable
+        return log.slice(first, self.applying)
 
     def has_ready(self) -> bool:
         """Return whether `ready` may have work to hand out."""
@@ -299,7 +307,8 @@ class Raft:
         (`_awaits_split`).
         """
         assert self.leader_state is None, "a leader must step down first"
-        self.votes, self.quiesced = None, False
+        self.votes = None
+        self.steady = self.quiesced = False
         if self.configuration.voters:
             self.reset_election_timer()
 
@@ -522,7 +531,7 @@ def _advance_term(raft: "Raft", term: int, from_leader: bool) -> None:
     if leader_state is not None:
         step_down(raft, has_successor=from_leader or leader_state.timeout_now_sent)
     raft.set_term(term)
-    if raft.quiesced or raft.votes is not None:
+    if raft.steady or raft.quiesced or raft.votes is not None:
         raft.become_follower()
 
 

@@ -4,10 +4,11 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from argosy.node.raft.candidate import campaign
-from argosy.node.raft.leader import broadcast_heartbeat, step_down
+from argosy.node.raft.config import REPEAT_PASSES
+from argosy.node.raft.leader import broadcast_heartbeat, send_deferred, send_heartbeats, step_down
 from argosy.node.raft.lease import has_quorum_support
-from argosy.node.raft.progress import LeaderState
-from argosy.node.raft.quiescence import maybe_quiesce
+from argosy.node.raft.progress import REPLICATE, LeaderState, Progress
+from argosy.node.raft.quiescence import has_confirmed_log, maybe_become_steady, maybe_quiesce
 from argosy.node.raft.quorum import quorum_value
 
 if TYPE_CHECKING:
@@ -20,7 +21,7 @@ def on_leader_tick(raft: "Raft", leader: LeaderState) -> None:
         step_down(raft)
     elif raft.now < raft.deadline:
         return
-    elif raft.quiesced:
+    elif raft.steady or raft.quiesced:
         raft.deadline = inf  # The missing support has returned, so the timer is not needed.
     elif _transfer_timed_out(raft, leader):
         step_down(raft, has_successor=True)
@@ -29,9 +30,49 @@ def on_leader_tick(raft: "Raft", leader: LeaderState) -> None:
         raft.deadline = inf
     elif _lost_quorum(raft, leader) or _is_disk_stalled(raft, leader):
         step_down(raft)
+    elif maybe_become_steady(raft, leader):
+        _send_due(raft, leader)
     elif not maybe_quiesce(raft, leader):
         broadcast_heartbeat(raft, leader)
         raft.deadline = raft.settings.next_heartbeat(raft.now, raft.support.heartbeat_stretch)
+
+
+def on_pass(raft: "Raft", leader: LeaderState) -> None:
+    """Make the checks of a tick for a steady leader that is not quiesced, and send what is due (rule Z12)."""
+    assert raft.steady and not raft.quiesced, "any other leader has a timer, or nothing to do"
+    if _lost_support(raft, leader) or _is_disk_stalled(raft, leader):
+        step_down(raft)
+    elif not maybe_quiesce(raft, leader):
+        _send_due(raft, leader)
+
+
+def _send_due(raft: "Raft", leader: LeaderState) -> None:
+    """Send the deferred entries and the heartbeats of a steady leader.
+
+    An unanswered heartbeat is rarely repeated, because the repeats would keep an overloaded node overloaded.
+    """
+    send_deferred(raft, leader)
+    targets = []
+    for progress in leader.followers:
+        if _needs_heartbeat(raft, leader, progress):
+            if progress.unanswered_passes % REPEAT_PASSES == 0:
+                targets.append(progress)
+            progress.unanswered_passes += 1
+        progress.commit_piggybacked = False
+    leader.last_index_at_pass = raft.log.last_index
+    if targets:
+        send_heartbeats(raft, leader, targets)
+
+
+def _needs_heartbeat(raft: "Raft", leader: LeaderState, progress: Progress) -> bool:
+    """Return whether a follower still has timers, may have lost an Append, or has yet to learn or confirm a commit."""
+    if not progress.steady_commit or progress.state is not REPLICATE or progress.match < leader.last_index_at_pass:
+        return True
+    if progress.commit_piggybacked:
+        return False
+    if progress.match == raft.applied == raft.log.last_index:
+        return not has_confirmed_log(raft, progress)
+    return progress.sent_commit < raft.applied
 
 
 def _lost_quorum(raft: "Raft", leader: LeaderState) -> bool:

@@ -86,7 +86,7 @@ class RaftLog:
             self.last_index += len(entries)
             self.last_term = entries[-1][0]
 
-    def maybe_append(self, prev: EntryId, entries: Sequence[Entry]) -> int | None:
+    def maybe_append(self, prev: tuple[int, int], entries: Sequence[Entry]) -> int | None:
         """Append the leader's entries after `prev` (paper 5.3, receiver steps 2 to 4).
 
         Returns None if the log does not contain `prev`. Otherwise returns the index of the first new entry, or 0 if

@@ -170,20 +170,28 @@ class AppendReject(TraceFormat):
 
 @dataclass(slots=True)
 class Heartbeat(TraceFormat):
-    """A leader's heartbeat. `round` is the number of its latest ReadIndex round (thesis 6.4)."""
+    """A leader's heartbeat. `round` is the number of its latest ReadIndex round (thesis 6.4).
+
+    With `steady`, the leader has no timers, and the follower needs none either (rule Z10).
+    """
 
     term: int
     commit: int
     round: int
+    steady: bool = False
 
 
 @dataclass(slots=True)
 class HeartbeatReply(TraceFormat):
-    """The reply to a Heartbeat or Quiesce. `round` echoes the ReadIndex round. `support_epoch` is as in AppendReply."""
+    """The reply to a Heartbeat or Quiesce. `round` echoes the ReadIndex round. `support_epoch` is as in AppendReply.
+
+    `steady_commit` is the follower's commit index if it is steady, and otherwise 0 (rule Z10).
+    """
 
     term: int
     round: int
     support_epoch: int = 0
+    steady_commit: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,7 @@
-"""The per-group side of quiescence: quiescing an idle group, waking it, and probing a silent leader.
+"""The per-group side of quiescence: ending a group's timers, waking it, and probing a silent leader.
 
-A quiesced group sends no messages and has no timers. The rules (Z1 to Z7) are in docs/internals/lease-protocol.md.
+A steady group has no timers, and a quiesced group also sends no messages. The rules (Z1 to Z7 and Z10 to Z12) are in
+docs/internals/lease-protocol.md.
 """
 
 from math import inf
@@ -30,6 +31,21 @@ if TYPE_CHECKING:
     from argosy.node.raft.progress import LeaderState, Progress
 
 
+def maybe_become_steady(raft: "Raft", leader: "LeaderState") -> bool:
+    """End the timer of a leader that serves under a lease and only replicates (rule Z10). Returns whether it did."""
+    is_allowed = raft.settings.leases and raft.support.allows_steady
+    if not (is_allowed and raft.can_serve and raft.lease_until > raft.now):
+        return False
+    if raft.configuration_index > raft.applied or _has_other_work(raft, leader):
+        return False
+    raft.steady = True
+    raft.deadline = inf
+    for progress in leader.followers:
+        progress.steady_commit = 0
+        progress.unanswered_passes = 0
+    return True
+
+
 def maybe_quiesce(raft: "Raft", leader: "LeaderState") -> bool:
     """Quiesce the group if it is idle and all live followers are caught up (rule Z1). Returns whether it did."""
     if (
@@ -41,8 +57,11 @@ def maybe_quiesce(raft: "Raft", leader: "LeaderState") -> bool:
     live = [each for each in leader.followers if raft.support.is_live(each.member.node, raft.now)]
     if raft.lease_until <= raft.now or any(not _is_caught_up(raft, each) for each in live):
         return False
-    for progress in live:
-        raft.send(progress.member.replica_id, Quiesce(raft.term, raft.commit))
+    if not raft.steady:
+        for progress in live:
+            raft.send(progress.member.replica_id, Quiesce(raft.term, raft.commit))
+    elif not all(has_confirmed_log(raft, each) for each in live):  # No timer would tell a follower of a lost message.
+        return False
     raft.quiesced = True
     raft.deadline = inf
     return True
@@ -51,7 +70,16 @@ def maybe_quiesce(raft: "Raft", leader: "LeaderState") -> bool:
 def _is_idle(raft: "Raft", leader: "LeaderState") -> bool:
     """Return whether the whole log is applied and no joint configuration, transfer or read is pending."""
     idle = raft.applied == raft.log.last_index and raft.applied >= leader.term_start_index
-    return idle and not raft.configuration.outgoing and not leader.transferee and not leader.reads.pending_tokens()
+    return idle and not _has_other_work(raft, leader)
+
+
+def _has_other_work(raft: "Raft", leader: "LeaderState") -> bool:
+    return bool(raft.configuration.outgoing or leader.transferee or leader.reads.pending_tokens())
+
+
+def has_confirmed_log(raft: "Raft", progress: "Progress") -> bool:
+    """Return whether a steady follower is caught up, and has reported that it knows the whole log to be committed."""
+    return progress.steady_commit == raft.log.last_index and _is_caught_up(raft, progress)
 
 
 def _is_caught_up(raft: "Raft", progress: "Progress") -> bool:
@@ -63,13 +91,17 @@ def _is_caught_up(raft: "Raft", progress: "Progress") -> bool:
 def on_support_granted(raft: "Raft", event: SupportGranted) -> None:
     """Handle a new grant from a node.
 
-    A leader contacts only its followers on that node that have not acknowledged in the new epoch (rules P2 and Z7). A
-    replica without a leader schedules a campaign if a quorum is reachable.
+    A leader contacts only its followers on that node that have not acknowledged in the new epoch, or without which a
+    steady group has quiesced (rules P2 and Z7). A replica without a leader schedules a campaign if a quorum is
+    reachable.
     """
     leader = raft.leader_state
     if leader is not None:
         for progress in leader.followers:
-            if progress.member.node == event.node and progress.support_epoch != event.support_epoch:
+            if progress.member.node != event.node:
+                continue
+            was_left_behind = raft.steady and raft.quiesced and not has_confirmed_log(raft, progress)
+            if was_left_behind or progress.support_epoch != event.support_epoch:
                 contact_follower(raft, leader, progress)
     elif not raft.leader and not raft.quiesced and raft.fortified_leader is None and has_quorum_support(raft):
         schedule_campaign(raft, group_count=raft.support.active_groups)
@@ -78,7 +110,11 @@ def on_support_granted(raft: "Raft", event: SupportGranted) -> None:
 def contact_follower(raft: "Raft", leader: "LeaderState", progress: "Progress") -> None:
     """Contact one follower. A quiesced group stays quiesced unless the follower is missing entries."""
     target = progress.member.replica_id
-    if raft.quiesced and progress.match == raft.log.last_index:
+    if raft.steady:
+        if min(progress.match, progress.steady_commit) < raft.log.last_index:
+            raft.quiesced = False  # The passes repeat the heartbeat until the follower confirms the log.
+        raft.send(target, Heartbeat(raft.term, min(raft.applied, progress.match), leader.reads.round, steady=True))
+    elif raft.quiesced and progress.match == raft.log.last_index:
         raft.send(target, Quiesce(raft.term, raft.commit))
     elif raft.quiesced:
         unquiesce(raft, leader)
@@ -86,14 +122,21 @@ def contact_follower(raft: "Raft", leader: "LeaderState", progress: "Progress") 
         raft.send(target, Heartbeat(raft.term, min(raft.applied, progress.match), leader.reads.round))
 
 
-def unquiesce(raft: "Raft", leader: "LeaderState", sends_appends: bool = False) -> None:
-    """Record activity on a leader and wake its group. A heartbeat is due at once unless Appends wake the followers."""
+def on_new_entries(raft: "Raft", leader: "LeaderState") -> None:
+    """Record that a leader has entries to send. A steady group stays so, and the Appends wake any other."""
     leader.last_active_at = raft.now
     if raft.quiesced:
         raft.quiesced = False
-        raft.deadline = (
-            raft.settings.next_heartbeat(raft.now, raft.support.heartbeat_stretch) if sends_appends else raft.now
-        )
+        if not raft.steady:
+            raft.deadline = raft.settings.next_heartbeat(raft.now, raft.support.heartbeat_stretch)
+
+
+def unquiesce(raft: "Raft", leader: "LeaderState") -> None:
+    """Record activity on a leader that needs its timer. If it has none, a heartbeat is due at once."""
+    leader.last_active_at = raft.now
+    if raft.steady or raft.quiesced:
+        raft.steady = raft.quiesced = False
+        raft.deadline = raft.now
 
 
 def on_unquiesce(raft: "Raft", _: Unquiesce) -> None:
@@ -104,8 +147,9 @@ def on_unquiesce(raft: "Raft", _: Unquiesce) -> None:
     """
     if raft.leader_state is not None:
         unquiesce(raft, raft.leader_state)
-    elif raft.quiesced or not raft.leader:
-        was_quiesced, raft.quiesced = raft.quiesced, False
+    elif raft.steady or raft.quiesced or not raft.leader:
+        was_quiesced = raft.steady or raft.quiesced
+        raft.steady = raft.quiesced = False
         if is_fortifying(raft, raft.replica_id):
             probe_leader(raft)
         elif was_quiesced or raft.campaign_scheduled:

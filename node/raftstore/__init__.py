@@ -2,6 +2,7 @@
 
 - `store`: the `Store` class and the order of work within a step.
 - `inbox`: validates received frames and delivers their contents.
+- `connections`: registers and forgets connections.
 - `access`: identifies the user of a client's request, and checks its permission.
 - `audit`: logs admin actions and refusals.
 - `dispatcher`: routes a request to a service or a replica, batches commands and assigns timestamps.

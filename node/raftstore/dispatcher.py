@@ -29,7 +29,8 @@ from argosy.node.replica.admin import handle_admin_request
 from argosy.node.replica.follower_reads import FollowerReads
 from argosy.node.replica.proposal_batch import BatchWindow
 from argosy.node.replica.replica import Replica
-from argosy.node.waves.pacing import Waves
+from argosy.node.waves.pacing import IN_FLIGHT, OFF, Waves
+from argosy.node.waves.saturation import SaturationMeter
 
 if TYPE_CHECKING:
     from argosy.node.raftstore.store import Store
@@ -80,9 +81,8 @@ class Dispatcher(DispatchQueues):
         self.timestamp_shares: list[TimestampShare] = []
         self.deferred = DeferredRequests()
         self._batched_count = 0
-        self.waves: Waves | None = None
-        # The step in which the log store last reported a sync. It may release batches even if that is still busy.
-        self.last_sync_step = -1
+        meter = SaturationMeter(store.settings, store.hooks.busy_seconds, store.now)
+        self.waves = Waves(store, meter, store.outbox.send_reply)
         self.follower_reads = FollowerReads(store)
         # The running services that have a `reply_if_cut_off`, by connection and request id.
         self.interruptible: dict[tuple[int, int], Request] = {}
@@ -95,11 +95,11 @@ class Dispatcher(DispatchQueues):
     @property
     def wake_at(self) -> float:
         """The time at which `release_batches` is due even if no event arrives."""
-        if self.waves is not None and self.waves.awaited:
+        if self.waves.state is IN_FLIGHT:
             return self.waves.deadline
         if not self.batched or self._store.log_batcher.is_busy:
             return inf
-        if self.waves is not None:
+        if self.waves.state is not OFF:
             return self.waves.deadline
         replicas = self._store.replicas.by_group
         windows = [replicas[group_id].batch_window if group_id in replicas else None for group_id in self.batched]
@@ -171,11 +171,11 @@ class Dispatcher(DispatchQueues):
     def release_batches(self) -> bool:
         """Dispatch the batches that have finished waiting. Returns whether there were any."""
         waves = self.waves
-        awaits_wave = waves is not None and waves.advance(self._batched_count)
-        if self._store.log_batcher.is_busy and self.last_sync_step != self._store.steps:
-            is_stalled = self._store.log_batcher.stall_seconds > self._store.settings.disk_stall_seconds
-            return is_stalled and self._redirect_batches()
-        if waves is None:
+        awaits_wave = waves.state is not OFF and waves.advance(self._batched_count)
+        log = self._store.log_batcher
+        if log.is_busy and log.last_sync_step != self._store.steps:  # Any sync makes room for one more record.
+            return log.stall_seconds > self._store.settings.disk_stall_seconds and self._redirect_batches()
+        if waves.state is OFF:
             ready = list(filterfalse(self._should_wait_for_batch, self.batched))
         elif awaits_wave:
             ready = [PD_GROUP_ID] if PD_GROUP_ID in self.batched else []
@@ -187,7 +187,7 @@ class Dispatcher(DispatchQueues):
                 # On a full disk, the wait for the log store can outlast the request.
                 if request.arrived_at >= oldest:
                     self.dispatch_to_replica(request)
-        if waves is not None and ready and not awaits_wave:
+        if waves.state is not OFF and ready and not awaits_wave:
             waves.start(ready, unstamped=self.awaiting_timestamp[-1][1] if self.awaiting_timestamp else None)
         return bool(ready)
 
@@ -258,7 +258,7 @@ class Dispatcher(DispatchQueues):
             return
         elif kind == "command" and (
             self._store.log_batcher.is_busy
-            or self.waves is not None
+            or self.waves.state is not OFF
             or request.group_id in self.batched
             or self._should_wait_for_batch(request.group_id, 1)
         ):
@@ -293,9 +293,7 @@ class Dispatcher(DispatchQueues):
             and not request.ts
             and (kind == "nearby" or replica.raft.leader_state is not None)
         ):
-            if request.recorder is not None:
-                request.recorder.enter("timestamp")
-            self.awaiting_timestamp.append((replica, request))
+            self.await_timestamp(replica, request)
             return
         store.schedule(replica)
         if kind is None:
@@ -306,6 +304,16 @@ class Dispatcher(DispatchQueues):
             self.follower_reads.handle_read(replica, request)
         else:
             replica.handle_request(request)
+
+    def await_timestamp(self, replica: Replica, request: Request) -> None:
+        """Fetch a timestamp for a request, and then pass it to its replica again."""
+        if request.recorder is not None:
+            request.recorder.enter("timestamp")
+        self.awaiting_timestamp.append((replica, request))
+
+    def share_timestamps(self, share: TimestampShare) -> None:
+        """Add another node's timestamps to this round's request to the oracle."""
+        self.timestamp_shares.append(share)
 
     def no_replica_reply(self, request: Request) -> GroupNotFound | NotLeader:
         """Return the reply for a group that has no replica on this node.

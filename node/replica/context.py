@@ -15,6 +15,7 @@ from argosy.node.base.coroutine import Coro, DoneCallback
 from argosy.node.protocol.denials import Denied, internal_error_reply
 from argosy.node.protocol.messages import Busy, NotLeader
 from argosy.node.protocol.ports import NodeIdentity, StateStorePort
+from argosy.node.protocol.raft_codec import RaftRow
 from argosy.node.protocol.state_machine import Request, StateMachine
 from argosy.node.raft.messages import Entry, RaftMessage
 from argosy.node.replica.observer import ReplicaObserver
@@ -52,7 +53,7 @@ class StoreContext:
         self.state = state  # The applied data of all replicas.
         self.now = now  # The time of the current step, in seconds of the node's clock.
         self.steps = 0  # The number of the current step.
-        self.answered_entries = 0  # The log entries that were answered since the last sample of the load.
+        self.answered_entries = 0  # The log entries that this node's leaders have answered since its start.
         self.entry_seconds = 0.0  # The summed latency of those entries.
         self.keys_scanned = 0  # The number of keys that queries have scanned in this step. Each read adds its own.
         # Whether this step has found so much room on the disk and in the memtables that no command needs a check.
@@ -70,6 +71,10 @@ class StoreContext:
 
     def schedule_after_input(self, acknowledged: list["Replica"], advanced: list["Replica"]) -> None:
         """Note the replicas that have received an acknowledgement, and schedule the `advanced` ones."""
+        raise NotImplementedError
+
+    def on_applied(self, replica: "Replica") -> None:
+        """Start the work that has waited for a steady replica to apply its entries."""
         raise NotImplementedError
 
     def hold_entries(self, replica: "Replica", first_index: int, entries: Sequence[Entry]) -> None:
@@ -92,6 +97,10 @@ class StoreContext:
 
     def send_raft(self, outgoing: Sequence[OutgoingMessages]) -> None:
         """Send the Raft messages of these replicas when this step ends."""
+        raise NotImplementedError
+
+    def send_raft_rows(self, rows_by_node: dict[int, list[RaftRow]]) -> None:
+        """Send encoded Raft messages when this step ends."""
         raise NotImplementedError
 
     def reply(self, request: Request, reply: Dispatchable) -> None:

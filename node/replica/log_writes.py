@@ -5,6 +5,7 @@ from typing import Final, NamedTuple
 
 from argosy.node.base.config import BATCH_WAIT_SECONDS
 from argosy.node.protocol.events import GroupRecord, LogRecord
+from argosy.node.protocol.raft_codec import RaftRow
 from argosy.node.protocol.recorder import Recorder
 from argosy.node.replica.context import AddressedMessages, OutgoingMessages, StoreContext
 from argosy.node.replica.replica import Replica
@@ -20,6 +21,7 @@ LONG_SYNC_SECONDS: Final = 0.025  # A shorter sync is no symptom, so its bytes n
 # Each waiter is a replica, its last term and index at the time of the write, and the messages to send after the sync.
 SyncWaiters = list[tuple[Replica, int, int, AddressedMessages]]
 LogWrite = tuple[Replica, GroupRecord, AddressedMessages]  # A change, and the messages to send when it is durable.
+_Acknowledgements = tuple[int, list[Replica], list[RaftRow]]  # A node, and the sender and the row of each reply to it.
 
 
 class SyncTime(NamedTuple):
@@ -47,11 +49,13 @@ class LogWriteBatcher:
         self.batch: list[GroupRecord] = []  # The changes that this step must persist.
         # Whether so many records are in flight that new commands should be batched for a later one.
         self.is_busy = False
+        self.last_sync_step = -1  # The step in which the log store last reported a sync.
         self.held_until = 0.0  # `batch` keeps collecting until this time, unless it is 0.
         self._next_sequence = 1  # The sequence of the record being collected. Its replicas share this int object.
         self._in_flight: dict[int, SyncWaiters] = {}
         self._last_progress_at = 0.0  # The time of the last sync, or of the first write after the log store was idle.
         self._batch_waiters: SyncWaiters = []
+        self._acknowledgements: dict[int, list[_Acknowledgements]] = {}  # by the sequence of their record
         self._sync_count = 0  # The syncs since the last `take_sync_time`, and their total time.
         self._sync_total = 0.0
         self._sync_mean = 0.0
@@ -131,6 +135,7 @@ class LogWriteBatcher:
             self._sync_total += seconds
             self._excess_seconds = seconds - LONG_SYNC_SECONDS
         self._last_progress_at = now = store.now
+        self.last_sync_step = store.steps
         synced: list[Replica] = []
         advanced: list[Replica] = []
         outgoing: list[OutgoingMessages] = []
@@ -149,6 +154,9 @@ class LogWriteBatcher:
                         advanced.append(replica)
                     if messages:
                         outgoing.append((replica, messages))
+            for node, senders, rows in self._acknowledgements.pop(sequence, ()):
+                alive = [row for sender, row in zip(senders, rows, strict=True) if replicas.get(row[1]) is sender]
+                store.send_raft_rows({node: alive})
         if self._timed:
             self._end_timed_syncs(synced_sequence)
         store.schedule_after_input(synced, advanced)
@@ -158,15 +166,19 @@ class LogWriteBatcher:
 
     def persist(self, replica: Replica, change: GroupRecord, messages: AddressedMessages) -> None:
         """Add a change to this step's record, and send `messages` when that record is durable."""
-        self.persist_all([(replica, change, messages)])
+        self.batch.append(change)
+        log = replica.raft.log
+        self._batch_waiters.append((replica, log.last_term, log.last_index, messages))
+        replica.last_log_sequence = self._next_sequence
 
     def persist_all(self, writes: Sequence[LogWrite]) -> None:
         """Add the changes of several replicas to this step's record."""
         for replica, change, messages in writes:
-            self.batch.append(change)
-            log = replica.raft.log
-            self._batch_waiters.append((replica, log.last_term, log.last_index, messages))
-            replica.last_log_sequence = self._next_sequence
+            self.persist(replica, change, messages)
+
+    def acknowledge_after_sync(self, node: int, replicas: list[Replica], rows: list[RaftRow]) -> None:
+        """Send a row of each replica to a node when this step's record is durable."""
+        self._acknowledgements.setdefault(self._next_sequence, []).append((node, replicas, rows))
 
     def send_after_sync(self, replica: Replica, messages: AddressedMessages) -> None:
         """Send `messages` once all of the replica's earlier changes are durable."""

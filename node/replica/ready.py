@@ -10,7 +10,7 @@ from argosy.node.protocol.events import GroupRecord
 from argosy.node.raft.messages import Ready
 from argosy.node.replica.context import OutgoingMessages, StoreContext
 from argosy.node.replica.log_writes import LogWrite
-from argosy.node.replica.replica import NEXT_ENTRY_TOKEN, Replica
+from argosy.node.replica.replica import Replica
 
 Readies = list[tuple[Replica, Ready]]
 
@@ -58,8 +58,6 @@ def _take_readies(replicas: list[Replica]) -> tuple[Readies, Readies]:
         queues = replica.queues
         if queues is not None:
             if queues.unproposed:
-                if queues.parked:
-                    replica.unpark(NEXT_ENTRY_TOKEN)
                 replica.propose(queues)
             if queues.queued_reads:
                 replica.start_read_round(queues)

@@ -20,7 +20,7 @@ from tests.simulator import (
     zone_scenarios,
 )
 from tests.simulator.faults import test_grants, test_relays
-from tests.simulator.replication import test_waves
+from tests.simulator.replication import test_steady, test_waves
 from tests.simulator.storage import test_collection, test_ownership, test_sampling, test_slow_reads
 from tests.txn.etcd.lock_workload import FreeLockWorkload
 from tests.txn.evaluation import test_blocks
@@ -31,7 +31,7 @@ from tests.txn.watch.test_structures import test_buffer_delivers_each_change_onc
 SCENARIOS = {**load_scenarios.SCENARIOS, "upgrade": upgrade_scenario.rolling_upgrade, "pins": test_pins.run_pins}
 SCENARIOS |= test_large_transactions.SCENARIOS | zone_scenarios.SCENARIOS | rule_scenarios.SCENARIOS
 SCENARIOS |= goal_scenarios.SCENARIOS | goal_checks.SCENARIOS
-SCENARIOS |= test_slow_reads.SCENARIOS | test_sampling.SCENARIOS | test_waves.SCENARIOS
+SCENARIOS |= test_slow_reads.SCENARIOS | test_sampling.SCENARIOS | test_waves.SCENARIOS | test_steady.SCENARIOS
 SCENARIOS |= test_ownership.SCENARIOS | outage_scenarios.SCENARIOS | deadline_scenarios.SCENARIOS
 SCENARIOS |= test_lock_order.SCENARIOS | loss_scenarios.SCENARIOS
 SCENARIOS["sequences"] = lambda seed: Simulation(seed, SequenceWorkload, 10.0).run()

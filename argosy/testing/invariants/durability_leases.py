@@ -18,6 +18,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from argosy.node.protocol.messages import NotLeader
+from argosy.node.protocol.raft_codec import RaftRow, decode_raft_messages
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.lease import voter_support_until
 from argosy.node.raft.messages import (
@@ -73,6 +74,15 @@ class DurabilityLeaseChecker:
             send(outgoing)
 
         store.send_raft = checked_send
+        send_rows = store.send_raft_rows
+
+        def checked_send_rows(rows_by_node: dict[int, list[RaftRow]]) -> None:
+            for rows in rows_by_node.values():
+                for group_id, _, target, message in decode_raft_messages(rows):
+                    self._check_message(process, store.replicas.by_group[group_id], target, message)
+            send_rows(rows_by_node)
+
+        store.send_raft_rows = checked_send_rows
         reply = store.reply
 
         def checked_reply(request: Request, response: Any) -> None:

@@ -13,7 +13,7 @@ directly:
 - A merge keeps writes above all reads of the right-hand range, and an aborted merge cannot be committed (rule M3).
 - A node does not support a peer that cannot have heard from it, and a vote request does not end its support (rules P7
   and P3).
-- A quiesced replica has no uncommitted entries (rule Z1).
+- A quiesced replica has no uncommitted entries (rule Z1), and the passes visit every other steady leader (rule Z12).
 - A snapshot holds the rows of its own span, and overlaps no other replica on the node.
 - A disk never holds the log of a split's right-hand range without the split itself.
 """
@@ -28,6 +28,7 @@ from argosy.node.protocol.events import RAFT, SUPPORT, Frame
 from argosy.node.protocol.messages import Done, NotLeader
 from argosy.node.protocol.raft_codec import decode_raft_messages
 from argosy.node.protocol.state_machine import Request
+from argosy.node.protocol.versions import STEADY_GROUPS_VERSION
 from argosy.node.raft.lease import is_fortifying
 from argosy.node.raft.messages import VoteRequest
 from argosy.node.raftstore.inbox import decode_support_messages
@@ -120,6 +121,11 @@ class PreconditionChecker:
             raft = replica.raft
             if raft.quiesced and raft.commit < raft.log.last_index:
                 raise Violation(f"{process} is quiesced in group {replica.group_id} with uncommitted entries")
+            is_busy_leader = raft.steady and not raft.quiesced and raft.leader_state is not None
+            if is_busy_leader and not process.store.steady.is_due_for_pass(replica):
+                raise Violation(f"{process} leads group {replica.group_id} with neither a timer nor a pass")
+            if is_busy_leader and process.store.hooks.versions.version < STEADY_GROUPS_VERSION:
+                raise Violation(f"{process} has ended the timers of group {replica.group_id} before the upgrade")
             if raft.fortified_leader is not None and raft.fortified_leader.term < raft.term:
                 _check_term_increase(process, replica)
             if replica.restoring:

@@ -123,6 +123,7 @@ RAFT_PROBES = (
         "argosy.node.raft.membership:next_configuration",
         _config_changed(lambda args, new: bool(set(new.voters) & set(args[0].learners))),
     ),
+    CoverageProbe("raft: pass visits a steady leader (Z12)", "argosy.node.raft.leader_tick:on_pass"),
     CoverageProbe("raft: group quiesces (Z1)", "argosy.node.raft.quiescence:maybe_quiesce", _result_is_true),
     CoverageProbe("raft: request unquiesces a group (Z4)", "argosy.node.raft.quiescence:on_unquiesce"),
     CoverageProbe("raft: follower probes its fortified leader (Z4)", "argosy.node.raft.quiescence:probe_leader"),

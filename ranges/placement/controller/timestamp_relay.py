@@ -45,7 +45,7 @@ class TimestampRelay:
             self._batch_sent_at = store.now
             self._batch_answered = Signal()
         deliver = partial(self._reply, request, count, self._batch_answered)
-        store.dispatcher.timestamp_shares.append(TimestampShare(count, deliver))
+        store.dispatcher.share_timestamps(TimestampShare(count, deliver))
         return None
 
     def _reply(self, request: Request, count: int, batch_answered: Signal, first_ts: int | None) -> None:

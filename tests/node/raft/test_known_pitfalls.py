@@ -182,7 +182,7 @@ def test_lost_append_is_detected_by_heartbeats_and_resent() -> None:
     take_ready(raft)
     deliver(raft, 2, m.HeartbeatReply(1, 0))
     ready = deliver(raft, 2, m.HeartbeatReply(1, 0))
-    assert messages_of_type(ready, m.Append) == [(2, m.Append(1, EntryId(2, 1), [], 1))]
+    assert messages_of_type(ready, m.Append) == [(2, m.Append(1, EntryId(2, 1), (), 1))]
     ready = deliver(raft, 2, m.AppendReject(1, 2, EntryId(1, 1)))
     assert [each.body for each in messages_of_type(ready, m.Append)[0][1].entries] == [b"x"]
 

@@ -362,7 +362,7 @@ def test_thesis_10_2_1_appends_are_sent_before_leader_syncs() -> None:
     raft.step(m.Propose([b"x", b"y"]))
     ready = take_ready(raft)
     assert [target for target, _ in ready.messages] == [2, 3] and ready.first_index == 2 and len(ready.entries) == 2
-    assert ready.messages[0][1] is ready.messages[1][1], "the followers share one message, which is encoded once"
+    assert ready.messages[0][1] == ready.messages[1][1], "both followers get the same entries"
     deliver(raft, 2, m.AppendReply(1, 3))
     assert raft.commit == 1, "the leader counts itself only after its own sync"
     persist(raft)

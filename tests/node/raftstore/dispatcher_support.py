@@ -52,6 +52,9 @@ class DispatcherStore(FakeStore):
         self.identity = NodeIdentity(b"c" * 16, 2, 1, "n2")
         self.log_batcher, self.is_busy = self, False
         self.stall_seconds = 0.0
+        self.last_sync_step = -1
+        self.busy_seconds = float
+        self.send_reply = None
         self.delivered: list[tuple[Any, ...]] = []
         self.by_group: dict[int, Any] = {group_id: FakeReplica(group_id, self.delivered) for group_id in (0, 5, 6)}
         self.replicas = self.hooks = self.routes = self.outbox = self.liveness = self.table = self

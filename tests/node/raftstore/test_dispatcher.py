@@ -135,7 +135,7 @@ def test_batched_commands_are_released_in_order_after_sync():
     store.submit(command(1), command(2, group=6), request(3), command(4))
     assert store.delivered == [("handle_request", 5, 3, 0)], "a query does not wait for the disk"
     assert not store.dispatcher.release_batches()
-    store.dispatcher.last_sync_step = store.steps
+    store.log_batcher.last_sync_step = store.steps
     assert store.dispatcher.release_batches()
     assert [request_id for _, _, request_id, _ in store.delivered] == [3, 1, 4, 2], (
         "the order is kept within each group"
@@ -155,7 +155,7 @@ def test_any_log_sync_releases_batched_commands():
     store = DispatcherStore()
     store.is_busy = True
     store.submit(command(1))
-    store.dispatcher.last_sync_step = store.steps
+    store.log_batcher.last_sync_step = store.steps
     store.dispatcher.release_batches()
     assert store.delivered == [("handle_request", 5, 1, 0)], (
         "the command joins the next record, even if another is in flight"
@@ -172,7 +172,7 @@ def test_l4_batched_command_is_checked_only_on_release():
     )
     del store.by_group[5]
     store.by_group[9] = FakeReplica(9, store.delivered)
-    store.dispatcher.last_sync_step = store.steps
+    store.log_batcher.last_sync_step = store.steps
     store.dispatcher.release_batches()
     assert store.replies == {1: GroupNotFound(5), 2: GroupNotFound(5)}
     assert store.delivered == [("handle_request", 9, 3, 0)]
@@ -195,7 +195,7 @@ def test_batched_command_gets_its_timestamp_on_release():
     store = DispatcherStore()
     store.is_busy = True
     store.submit(command(1, needs_timestamp=True))
-    store.dispatcher.last_sync_step = store.steps
+    store.log_batcher.last_sync_step = store.steps
     store.dispatcher.release_batches()
     store.dispatcher.assign_timestamps()
     store.answer_timestamps(3 * TS_STEP)

@@ -12,6 +12,7 @@ from argosy.node.base.codec import encode
 from argosy.node.base.config import NodeSettings
 from argosy.node.liveness.support import QuiescedResponse, SupportGrant, SupportRequest
 from argosy.node.protocol.ports import NodeIdentity
+from argosy.node.protocol.versions import CLUSTER_VERSIONS
 from argosy.node.raft.lease import FortifiedLeader
 from argosy.node.raft.messages import Configuration, Member, Role, SupportGranted, SupportWithdrawn, Tick, Unquiesce
 from argosy.node.replica.liveness import NOTIFICATIONS_PER_STEP_MAX, ReplicaLiveness
@@ -23,6 +24,7 @@ GROUPS = 3 * NOTIFICATIONS_PER_STEP_MAX
 @dataclass(eq=False)
 class FakeRaft:
     configuration: Configuration = MEMBERS
+    steady: bool = False
     quiesced: bool = False
     role: Role = Role.FOLLOWER
     term: int = 1
@@ -106,7 +108,7 @@ class FakeLivenessStore:
         self.now = now
         self.notified, self.scheduled = [], []
         self.liveness.handle_messages(2, list(messages))
-        self.liveness.tick()
+        self.liveness.tick(CLUSTER_VERSIONS.highest)
         return [each.inputs[-1] for each in self.notified]
 
     def support_request(self, now: float) -> SupportRequest:

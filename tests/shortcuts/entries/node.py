@@ -9,10 +9,12 @@ from tests.shortcuts.hooks import (
     dict_cache,
     never,
     recomputing,
+    replaced,
     together,
 )
 
 READER = "node.storage.state.reader:StateReader"
+STEADY = "node.replica.steady:SteadyGroups"
 SEARCH = "node.storage.disk.lmdb_search"
 
 
@@ -83,6 +85,15 @@ SHORTCUTS = (
         "Commands have the same effects in one log entry as in several.",
         "concurrent-puts",
         always("node.replica.proposal_batch:build_entries", "len(batch) == BATCH_REQUESTS_MAX"),
+    ),
+    Shortcut(
+        "steady-rows",
+        "A steady replica that has queued no message has only entries to send, persist and apply (rule Z11).",
+        "replicated-commits",
+        together(
+            replaced(f"{STEADY}.receive_appends", lambda _groups, _node, rows: rows),
+            replaced(f"{STEADY}.advance", lambda _groups, scheduled: scheduled),
+        ),
     ),
     Shortcut(
         "seeks",

@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 
 from argosy.bench.scenarios.cost.load import SpreadMeter
 from argosy.node.waves.first_followers import spared_nodes
+from argosy.node.waves.pacing import OFF
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
@@ -91,7 +92,7 @@ def last_entries_reach_the_deferred_follower(_seed):
     load.await_backlog()
     load._client.stop()
     assert load.world.run(0.5, lambda: all(raft.quiesced for raft in load.leaders().values()))
-    assert load.world.run(2.0, lambda: load.nodes[3].store.dispatcher.waves is None)
+    assert load.world.run(2.0, lambda: load.nodes[3].store.dispatcher.waves.state is OFF)
 
 
 def slow_first_follower(_seed):
@@ -198,7 +199,7 @@ def test_few_clients_never_wait_for_a_wave():
 @pytest.mark.long
 def test_last_client_of_a_slow_node_is_not_delayed():
     load = slow_cluster(0.001)
-    assert load.nodes[3].store._waves.meter.gather_seconds
+    assert load.nodes[3].store.dispatcher.waves.meter.gather_seconds
     load.only_key = load.keys(3)[0]
     load.world.run(0.8)
     soon = median(load.watch(0.2))
@@ -211,9 +212,9 @@ def test_node_without_partners_ends_its_waves():
     store = load.nodes[3].store
     load._client.spawn(load._router.call_pd(SetSettings(ClusterSettings(replicas=1, merge_bytes=0)), 10.0))
     load.only_key = b"no writer"
-    store._waves.meter._saturated_until = inf  # This stands for a load that lasts until the partners are gone.
+    store.dispatcher.waves.meter._saturated_until = inf  # The load lasts until the partners are gone.
     assert load.world.run(60.0, lambda: store.liveness.wake_at == inf)
-    assert store.dispatcher.waves is None
+    assert store.dispatcher.waves.state is OFF
 
 
 @pytest.mark.parametrize("nodes", [pytest.param(each, marks=pytest.mark.long) for each in (9, 27)])

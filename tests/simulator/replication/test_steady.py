@@ -1,0 +1,238 @@
+"""Tests of steady groups, which have no timers (rules Z10 to Z12).
+
+Each scenario loses the messages whose absence a timer would notice. The scenarios take a seed for the mutation runner.
+"""
+
+from collections import Counter
+from math import inf
+
+import pytest
+
+from argosy.node.liveness.support import SupportGrant
+from argosy.node.protocol.raft_codec import decode_raft_row
+from argosy.node.protocol.versions import VERSION_MAX
+from argosy.node.raft.core import Raft
+from argosy.node.raft.messages import Append, AppendReply, Checkpoint, Heartbeat, Quiesce, SteppedDown
+from argosy.node.replica import steady
+from argosy.testing.runner.simulation import Simulation
+from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
+from tests.simulator.cluster_harness import RANGE_ID, ClusterHarness
+from tests.simulator.replication.test_waves import Load
+
+
+class Group(ClusterHarness):
+    """A steady range on three nodes. `lost` holds the (kind of message, target node) pairs that are dropped."""
+
+    def __init__(self, seed):
+        super().__init__(seed)
+        self.lost = set()
+        self.sent = Counter()
+        for node in self.cluster.nodes:
+            self._filter_messages(node.store.outbox)
+        assert self.world.run(10.0, self.is_quiesced)
+        self.leading = self.leader()
+        self.first, self.second = (each for each in self.cluster.nodes if each is not self.leading)
+
+    def _filter_messages(self, outbox):
+        send = outbox.send_raft
+
+        def send_some(node, rows, now):
+            kinds = [type(decode_raft_row(row)[3]) if row[1] == RANGE_ID else None for row in rows]
+            self.sent.update(kinds)
+            send(node, [row for row, kind in zip(rows, kinds, strict=True) if (kind, node) not in self.lost], now)
+
+        outbox.send_raft = send_some
+
+    def raft(self, node):
+        return node.store.replicas.by_group[RANGE_ID].raft
+
+    def rafts(self):
+        return [self.raft(each) for each in self.cluster.nodes]
+
+    def is_quiesced(self):
+        """Return whether all replicas are idle, and have applied the same log."""
+        rafts = self.rafts()
+        return all(each.steady and each.quiesced for each in rafts) and len({each.applied for each in rafts}) == 1
+
+    def has_new_leader(self):
+        return self.raft(self.first).can_serve or self.raft(self.second).can_serve
+
+    def keep_writing(self):
+        def write():
+            while True:
+                try:
+                    yield from self.admin_client.database.put(b"busy", b"value")
+                except (OutcomeUnknown, Unavailable):
+                    return
+
+        self.admin_client.spawn(write())
+        self.world.run(0.3)
+
+
+def busy_group_has_no_timers(seed):
+    group = Group(seed)
+    group.keep_writing()
+    assert not group.world.run(1.0, lambda: any(each.deadline < inf or not each.steady for each in group.rafts()))
+    assert group.sent[Append] > 100
+
+
+def rare_writes_need_no_quiesce(seed):
+    group = Group(seed)
+    group.sent.clear()
+    for _ in range(10):
+        group.put(b"rare", b"value")
+        assert group.world.run(0.5, group.is_quiesced)
+    assert group.sent[Quiesce] == 0
+    assert group.sent[Heartbeat] <= 25, "one heartbeat tells each follower of a commit"
+
+
+def idle_group_is_checked(seed):
+    """The entry of a check wakes a leader without a request, and its followers must still learn of the commit."""
+    group = Group(seed)
+    replica = group.leading.store.replicas.by_group[RANGE_ID]
+    replica.pending()
+    applied = replica.raft.applied
+    group.leading.store.schedule(replica)
+    replica.raft.step(Checkpoint())
+    group.leading.stepper.request_step()
+    assert group.world.run(0.5, lambda: group.is_quiesced() and replica.raft.applied > applied)
+
+
+def last_append_is_lost(seed):
+    _write_and_lose(Group(seed), Append)
+
+
+def last_commit_index_is_lost(seed):
+    _write_and_lose(Group(seed), Heartbeat)
+
+
+def _write_and_lose(group, kind):
+    group.lost = {(kind, group.first.node)}
+    group.put(b"last", b"value")
+    group.world.run(1.0)
+    assert group.raft(group.first).applied < group.raft(group.leading).applied
+    group.lost = set()
+    assert group.world.run(0.5, group.is_quiesced)
+
+
+def acknowledgements_are_lost(seed):
+    group = Group(seed)
+    group.lost = {(AppendReply, group.leading.node)}
+    committed = group.raft(group.leading).commit
+    group.admin_client.spawn(group.admin_client.database.put(b"last", b"value"))
+    group.world.run(0.5)
+    assert group.raft(group.leading).commit == committed
+    group.lost = set()
+    assert group.world.run(0.3, lambda: group.raft(group.leading).commit > committed)
+
+
+def step_down_is_lost(seed):
+    group = Group(seed)
+    group.keep_writing()
+    group.admin_client.stop()
+    group.lost = {(kind, each.node) for each in group.cluster.nodes for kind in (SteppedDown, Heartbeat)}
+    group.leading.store.replicas.by_group[RANGE_ID].resign()
+    # This is less than an election timeout.
+    assert group.world.run(0.55, lambda: not group.raft(group.first).steady and not group.raft(group.second).steady)
+    group.lost = set()
+    assert group.world.run(2.0, group.is_quiesced)
+
+
+def disk_stalls(seed):
+    group = Group(seed)
+    group.keep_writing()
+    group.leading.stall_seconds = 30.0
+    assert group.world.run(group.settings.disk_stall_seconds + 0.6, group.has_new_leader)
+
+
+def leader_cannot_receive(seed):
+    group = Group(seed)
+    group.keep_writing()
+    group.world.network.block([(each.name, group.leading.name) for each in (group.first, group.second)])
+    assert group.world.run(1.4, lambda: group.raft(group.leading).leader_state is None)
+    assert group.world.run(1.0, group.has_new_leader)
+
+
+def group_quiesces_without_a_follower(seed):
+    """The follower's grants are late, but its support epoch goes on, so nothing wakes it."""
+    group = Group(seed)
+    support = group.leading.store.liveness.support
+    receive = support.receive
+
+    def lose_grants(source, message, now):
+        if source != group.first.node or type(message) is not SupportGrant:
+            receive(source, message, now)
+
+    support.receive = lose_grants
+    group.lost = {(Append, group.first.node)}
+    group.put(b"last", b"value")
+    assert group.world.run(2.0, lambda: group.raft(group.leading).quiesced)
+    assert group.raft(group.first).steady
+    del support.receive
+    group.lost = set()
+    assert group.world.run(1.0, group.is_quiesced)
+
+
+SCENARIOS = {
+    each.__name__: each
+    for each in (
+        busy_group_has_no_timers,
+        rare_writes_need_no_quiesce,
+        idle_group_is_checked,
+        last_append_is_lost,
+        last_commit_index_is_lost,
+        acknowledgements_are_lost,
+        step_down_is_lost,
+        disk_stalls,
+        leader_cannot_receive,
+        group_quiesces_without_a_follower,
+    )
+}
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_scenario(name):
+    SCENARIOS[name](1)
+
+
+@pytest.mark.extended
+def test_groups_keep_their_timers_until_the_upgrade(monkeypatch):
+    def check(_node, replicas):
+        assert not any(each.raft.steady for each in replicas)
+
+    monkeypatch.setattr("argosy.node.replica.liveness.STEADY_GROUPS_VERSION", VERSION_MAX)
+    simulation = Simulation(0, "bank", 10.0)
+    simulation.cluster.step_observers.append(check)
+    simulation.run()
+
+
+def test_only_passes_need_a_ready(monkeypatch):
+    group = Group(1)
+    group.keep_writing()
+    readies = []
+    ready = Raft.ready
+    monkeypatch.setattr(Raft, "ready", lambda raft: readies.append(raft) or ready(raft))
+    before = group.raft(group.leading).commit
+    group.world.run(1.0)
+    assert group.raft(group.leading).commit - before > 100
+    assert sum(each in group.rafts() for each in readies) <= 30
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("limit", ["PASS_GROUPS_MAX", "PASS_BYTES_MAX"])
+def test_pass_goes_on_in_later_steps(monkeypatch, limit):
+    load = Load()
+    follower = load.nodes[load.await_backlog()]
+    visits = Counter()
+    store, on_pass = load.nodes[3].store, steady.on_pass
+
+    def count(raft, leader):
+        visits[store.steps] += leader.deferred is not None and leader.deferred.next <= raft.log.last_index
+        on_pass(raft, leader)
+
+    monkeypatch.setattr(steady, limit, 1)
+    monkeypatch.setattr(steady, "on_pass", count)
+    written = {group_id: raft.log.last_index for group_id, raft in load.leaders().items()}
+    load.world.run(0.12)
+    assert max(visits.values()) == 1
+    assert all(follower.store.replicas.by_group[each].raft.log.stable >= index for each, index in written.items())

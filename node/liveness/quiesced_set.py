@@ -1,5 +1,7 @@
 """The quiesced groups of a node, with checksums by which two nodes compare them (rule Z3).
 
+Here and in the support protocol, every group without timers counts as quiesced, including a busy one that is steady.
+
 A checksum is the XOR of a 64-bit hash of each (group, term). It does not depend on order, and is updated incrementally
 whenever a group quiesces or wakes.
 """
@@ -19,6 +21,14 @@ def hash_group(group_id: int, term: int) -> int:
     mix = ((mix ^ (mix >> 30)) * 0xBF58476D1CE4E5B9) & _MASK
     mix = ((mix ^ (mix >> 27)) * 0x94D049BB133111EB) & _MASK
     return mix ^ (mix >> 31)
+
+
+def checksum_of(groups: Iterable[GroupTerm]) -> int:
+    """Return the checksum of a list of groups."""
+    checksum = 0
+    for group_id, term in groups:
+        checksum ^= hash_group(group_id, term)
+    return checksum
 
 
 class _Quiescence(NamedTuple):

@@ -33,7 +33,7 @@ from argosy.node.base.codec import Message
 from argosy.node.base.config import NodeSettings
 from argosy.node.base.pauses import MARGIN_FACTOR, PauseMeter
 from argosy.node.liveness.delays import ROUND_TRIP_WINDOW, Delay, DelayMeter
-from argosy.node.liveness.quiesced_set import QuiescedSet
+from argosy.node.liveness.quiesced_set import QuiescedSet, checksum_of
 from argosy.node.protocol.tags import Tag
 from argosy.node.raft.config import HEARTBEAT_STRETCH_MAX
 from argosy.node.raft.lease import SupportTable
@@ -126,7 +126,6 @@ class _Peer:
     full_requests: tuple[float, float] = (-inf, -inf)
     supported_until: float = inf  # The end of the peer's support, or inf if there is no expiry left to report.
     query_id: int = 0  # The id of the outstanding GetQuiesced, or 0.
-    queried_checksums: tuple[int, int] = (0, 0)  # The (peer, local) checksums that caused that query.
     accepted_checksums: tuple[int, int] = (0, 0)  # Differing checksums for which a query found no mismatched group.
     delays: PauseMeter = field(default_factory=PauseMeter)  # The times that the peer's grants took to arrive.
     round_trips: DelayMeter | None = None  # The same times in more detail, since the peer's last start.
@@ -383,7 +382,6 @@ class SupportManager:
         checksums = (checksum, self.quiesced.follower_checksum(source))
         if checksums[0] == checksums[1] or checksums == peer.accepted_checksums:
             return
-        peer.queried_checksums = checksums
         self._query_counter += 1
         peer.query_id = self._query_counter
         self._send(source, GetQuiesced(peer.query_id))
@@ -395,10 +393,10 @@ class SupportManager:
             return
         peer.query_id = 0
         groups = self.quiesced.mismatched_groups(source, response.groups)
-        if not groups:
-            peer.accepted_checksums = peer.queried_checksums
-        else:
+        if groups:
             self._ready.inputs.append(QuiescenceMismatch(source, groups))
+        else:  # Either side may have changed since the query, and only the sets that were compared are known to agree.
+            peer.accepted_checksums = (checksum_of(response.groups), self.quiesced.follower_checksum(source))
 
     def _peer(self, node: int) -> _Peer:
         peer = self._peers.get(node)

@@ -58,7 +58,7 @@ def _take_readies(replicas: list[Replica]) -> tuple[Readies, Readies]:
         queues = replica.queues
         if queues is not None:
             if queues.unproposed:
-                replica.propose(queues)
+                replica.propose_with_waiting(queues)
             if queues.queued_reads:
                 replica.start_read_round(queues)
         ready = replica.raft.ready()

@@ -103,7 +103,7 @@ class SteadyGroups:
             leader = raft.leader_state
             if leader is not None and raft.pending_ready is None:
                 if queues.unproposed:
-                    replica.propose(queues)
+                    replica.propose_with_waiting(queues)
                 if leader.needs_broadcast:
                     self.add_leader(replica)
                     self._broadcast(replica, leader, rows_by_node)

@@ -30,6 +30,7 @@ from argosy.node.protocol.raft_codec import decode_raft_messages
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import STEADY_GROUPS_VERSION
 from argosy.node.raft.lease import is_fortifying
+from argosy.node.raft.membership import node_of
 from argosy.node.raft.messages import VoteRequest
 from argosy.node.raftstore.inbox import decode_support_messages
 from argosy.node.raftstore.proxy import ProxyRequest
@@ -121,6 +122,8 @@ class PreconditionChecker:
             raft = replica.raft
             if raft.quiesced and raft.commit < raft.log.last_index:
                 raise Violation(f"{process} is quiesced in group {replica.group_id} with uncommitted entries")
+            if raft.steady and not node_of(raft.configuration, raft.leader):
+                raise Violation(f"{process} has no timer in group {replica.group_id}, whose leader is no member")
             is_busy_leader = raft.steady and not raft.quiesced and raft.leader_state is not None
             if is_busy_leader and not process.store.steady.is_due_for_pass(replica):
                 raise Violation(f"{process} leads group {replica.group_id} with neither a timer nor a pass")

@@ -450,6 +450,19 @@ def test_z3_harmless_checksum_difference_is_queried_once(pair: Pair) -> None:
     assert len([each for each in pair.sent if type(each) is GetQuiesced]) == 2
 
 
+def test_z3_list_of_a_later_state_does_not_excuse_the_queried_one() -> None:
+    manager = SupportManager(2, 1, NodeSettings(), SupportTable(), 0.0, False)
+    manager.quiesced.add_follower(7, 3, 1)
+
+    def request_without_groups(now):
+        manager.on_request(1, SupportRequest(1, now, 0.7, now, 1, 0), now)
+        return [each for _, each in manager.ready().messages if type(each) is GetQuiesced]
+
+    (query,) = request_without_groups(1.0)
+    manager.on_quiesced_response(1, QuiescedResponse(query.query_id, ((7, 3),)))
+    assert request_without_groups(1.2)
+
+
 def test_z3_unsolicited_group_list_is_ignored(pair: Pair) -> None:
     quiesce(pair, 1)
     member = pair.members[2]

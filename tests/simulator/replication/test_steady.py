@@ -8,16 +8,18 @@ from math import inf
 
 import pytest
 
+from argosy.node.base.coroutine import Send
 from argosy.node.liveness.support import SupportGrant
+from argosy.node.protocol.messages import ChangeMembers
 from argosy.node.protocol.raft_codec import decode_raft_row
 from argosy.node.protocol.versions import VERSION_MAX
 from argosy.node.raft.core import Raft
 from argosy.node.raft.messages import Append, AppendReply, Checkpoint, Heartbeat, Quiesce, SteppedDown
 from argosy.node.replica import steady
-from argosy.testing.runner.simulation import Simulation
+from argosy.testing.runner.simulation import SimClient, Simulation
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
 from tests.simulator.cluster_harness import RANGE_ID, ClusterHarness
-from tests.simulator.replication.test_waves import Load
+from tests.simulator.replication.waves_support import Load
 
 
 class Group(ClusterHarness):
@@ -57,11 +59,11 @@ class Group(ClusterHarness):
     def has_new_leader(self):
         return self.raft(self.first).can_serve or self.raft(self.second).can_serve
 
-    def keep_writing(self):
+    def keep_writing(self, value=b"value"):
         def write():
             while True:
                 try:
-                    yield from self.admin_client.database.put(b"busy", b"value")
+                    yield from self.admin_client.database.put(b"busy", value)
                 except (OutcomeUnknown, Unavailable):
                     return
 
@@ -138,6 +140,48 @@ def step_down_is_lost(seed):
     assert group.world.run(2.0, group.is_quiesced)
 
 
+def leader_removes_itself_and_dies(seed):
+    group = Group(seed)
+    group.keep_writing()
+    remaining = (group.first, group.second)
+    change = ChangeMembers(tuple(each.node for each in remaining), (), tuple(each.node for each in group.cluster.nodes))
+
+    def remove_leader():
+        yield Send(group.leading.node, RANGE_ID, 0, change, 1.0)
+
+    def is_removed(node):
+        configuration = group.raft(node).configuration
+        return len(configuration.voters) == 2 and not configuration.outgoing
+
+    group.admin_client.spawn(remove_leader())
+    assert group.world.run(1.0, lambda: all(map(is_removed, remaining)))
+    group.leading.crash()
+    assert group.world.run(2.0, group.has_new_leader)
+
+
+def follower_reads_beside_large_values(seed):
+    """Large entries are applied in a later step, which must also answer the reads that wait for them."""
+    group = Group(seed)
+    group.keep_writing(b"v" * 4_000)
+    reader = SimClient(group.world, "reader", [group.first.address])
+    reader.client.router.nearest_node = lambda *_: group.first.node
+    database = reader.open_core(nearest=True)
+    raft, reads = group.raft(group.first), group.first.store.dispatcher.follower_reads
+    missing_entries = []
+
+    def read():
+        while True:
+            yield from database.get(b"first")
+
+    def note_waits(*_):
+        missing_entries.extend(each.index - raft.applied for grants in reads.awaiting_apply.values() for each in grants)
+
+    group.cluster.step_observers.append(note_waits)
+    reader.spawn(read())
+    group.world.run(1.0)
+    assert min(missing_entries) > 0
+
+
 def disk_stalls(seed):
     group = Group(seed)
     group.keep_writing()
@@ -183,6 +227,8 @@ SCENARIOS = {
         last_commit_index_is_lost,
         acknowledgements_are_lost,
         step_down_is_lost,
+        leader_removes_itself_and_dies,
+        follower_reads_beside_large_values,
         disk_stalls,
         leader_cannot_receive,
         group_quiesces_without_a_follower,

@@ -193,6 +193,7 @@ class Wait:
     token: Hashable
     coroutine: Coro[Any] | None = None
     timeout: float = 10.0
+    repeats: bool = False  # An applied command has had no effect, and is evaluated again in place of its reply.
 
 
 # The decision to fetch a timestamp into `Request.ts`, and then evaluate the query again.

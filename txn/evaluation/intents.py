@@ -251,13 +251,15 @@ def _check_key(
 
 
 def _error_result(machine: RangeStateMachine, priority: int, txn_id: bytes, reply: PrewriteError) -> ApplyResult:
+    """Return the result of a prewrite that has written nothing. An older one keeps its place at the key (rule C6)."""
     if not isinstance(reply, Locked):
         return ApplyResult(reply)
-    return locked_result(
-        machine,
-        reply.intent,
-        INTENT_WAIT_SECONDS if is_older(priority, txn_id, reply.intent) else WAIT_DIE_GRACE_SECONDS,
-    )
+    if not is_older(priority, txn_id, reply.intent):
+        return locked_result(machine, reply.intent, WAIT_DIE_GRACE_SECONDS)
+    result = locked_result(machine, reply.intent)
+    if result.wait is not None:  # A retry by the coordinator would lose again, to a prewrite that waits here.
+        result.wait.repeats = True
+    return result
 
 
 def _error_rank(error: PrewriteError) -> int:

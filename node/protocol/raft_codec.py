@@ -53,7 +53,7 @@ def encode_raft_messages(messages: Iterable[RoutedMessage]) -> list[RaftRow]:
             rows.append((4, group_id, source, target, message.term, message.matched, message.support_epoch, 0, ()))
         elif type(message) is Heartbeat:
             rows.append(
-                (6, group_id, source, target, message.term, message.commit, message.round, int(message.steady), ())
+                (6, group_id, source, target, message.term, message.commit, message.round, message.activity, ())
             )
         elif type(message) is HeartbeatReply:
             epoch, steady_commit = message.support_epoch, message.steady_commit
@@ -96,7 +96,7 @@ def decode_raft_messages(rows: Iterable[RaftRow]) -> list[RoutedMessage]:
         elif tag == 4:
             message = AppendReply(field1, field2, field3)
         elif tag == 6 and not entries:
-            message = Heartbeat(field1, field2, field3, field4 > 0)
+            message = Heartbeat(field1, field2, field3, field4)
         elif tag == 7 and not entries:
             message = HeartbeatReply(field1, field2, field3, field4)
         else:

@@ -168,24 +168,31 @@ class AppendReject(TraceFormat):
     support_epoch: int = 0
 
 
+# The values of `Heartbeat.activity`.
+TIMED: Final = 0  # The leader has timers.
+STEADY: Final = 1  # The leader has none.
+COMPLETE: Final = 2  # It has none, its whole log is committed, and every live follower holds that log.
+
+
 @dataclass(slots=True)
 class Heartbeat(TraceFormat):
     """A leader's heartbeat. `round` is the number of its latest ReadIndex round (thesis 6.4).
 
-    With `steady`, the leader has no timers, and the follower needs none either (rule Z10).
+    `activity` tells the follower whether it can end its timer, and whether it can quiesce (rule Z10).
     """
 
     term: int
     commit: int
     round: int
-    steady: bool = False
+    activity: int = TIMED
 
 
 @dataclass(slots=True)
 class HeartbeatReply(TraceFormat):
     """The reply to a Heartbeat or Quiesce. `round` echoes the ReadIndex round. `support_epoch` is as in AppendReply.
 
-    `steady_commit` is the follower's commit index if it is steady, and otherwise 0 (rule Z10).
+    `steady_commit` is the commit index of a steady follower that has quiesced. It is STEADY for any other steady
+    follower, and otherwise TIMED (rule Z10). A leader's last index is above both.
     """
 
     term: int

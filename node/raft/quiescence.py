@@ -17,6 +17,9 @@ from argosy.node.raft.lease import (
     schedule_campaign,
 )
 from argosy.node.raft.messages import (
+    COMPLETE,
+    STEADY,
+    TIMED,
     Heartbeat,
     HeartbeatReply,
     ProbeLeader,
@@ -67,6 +70,16 @@ def maybe_quiesce(raft: "Raft", leader: "LeaderState") -> bool:
     return True
 
 
+def activity_of(raft: "Raft", leader: "LeaderState") -> int:
+    """Return what a leader's heartbeats say of its group. No follower quiesces while another needs entries (Z8)."""
+    if not raft.steady:
+        return TIMED
+    last_index = raft.log.last_index
+    lagging = [each.member.node for each in leader.followers if each.match < last_index]
+    has_live_laggard = any(raft.support.is_live(node, raft.now) for node in lagging)
+    return STEADY if has_live_laggard or raft.applied < last_index else COMPLETE
+
+
 def _is_idle(raft: "Raft", leader: "LeaderState") -> bool:
     """Return whether the whole log is applied and no joint configuration, transfer or read is pending."""
     idle = raft.applied == raft.log.last_index and raft.applied >= leader.term_start_index
@@ -113,7 +126,8 @@ def contact_follower(raft: "Raft", leader: "LeaderState", progress: "Progress") 
     if raft.steady:
         if min(progress.match, progress.steady_commit) < raft.log.last_index:
             raft.quiesced = False  # The passes repeat the heartbeat until the follower confirms the log.
-        raft.send(target, Heartbeat(raft.term, min(raft.applied, progress.match), leader.reads.round, steady=True))
+        commit = min(raft.applied, progress.match)
+        raft.send(target, Heartbeat(raft.term, commit, leader.reads.round, activity_of(raft, leader)))
     elif raft.quiesced and progress.match == raft.log.last_index:
         raft.send(target, Quiesce(raft.term, raft.commit))
     elif raft.quiesced:

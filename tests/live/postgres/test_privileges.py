@@ -74,6 +74,7 @@ def served(node):  # noqa: F811
             root.execute(
                 f"REVOKE ALL ON DATABASE store FROM PUBLIC; GRANT CONNECT ON DATABASE store TO {', '.join(USERS[:-1])}"
             )
+        refresh_grants(node)
         yield node
 
 

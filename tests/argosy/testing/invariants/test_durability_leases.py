@@ -50,6 +50,7 @@ class FakeNode:
         self.store = self.port = SimpleNamespace(
             replicas=replicas,
             send_raft=lambda *sent: self.sent.append(sent),
+            send_raft_rows=self.sent.append,
             reply=lambda *sent: self.sent.append(sent),
         )
 

@@ -80,6 +80,9 @@ def test_writes_fail_immediately_and_deletes_succeed(harness: ClusterHarness, si
             node.crash(silent=True)
             node.restart()
         harness.world.run(5.0)
+        # A write that is under way when the client drops a dead connection rightly has an unknown outcome.
+        harness.get(b"first")
+        harness.world.run(3.0)
     assert harness.execute(database.get_many([b"a000", b"z000"])) == [b"row", b"row"]
     for coroutine in (
         database.put(b"new", b"x"),

@@ -290,6 +290,7 @@ def test_times_of_day_after_a_step_back_of_unknown_size_are_refused(nodes, idle_
 
 @pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("correction", ["before a restart", "after a restart", "by an election"])
+@pytest.mark.usefixtures("calm_network")  # A latency spike could depose the leader whose clock is wrong.
 def test_an_age_has_no_later_writes_after_a_step_back_is_corrected(correction):
     with idle_cluster(3 if correction == "by an election" else 1) as (cluster, machines):
         leader = lasting_pd_leader(cluster, machines)

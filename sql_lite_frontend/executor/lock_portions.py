@@ -70,7 +70,7 @@ class Portions:
 
 
 def _can_repeat(prepared: plan.PreparedPlan, lock: plan.Lock) -> bool:
-    """Return whether several runs of a query have the rows and the effects of one. An inner limit would apply anew."""
+    """Return whether several runs of a query have the rows and the effects of one. An inner limit would apply twice."""
     query, candidates = (prepared.root, prepared.init_plans), (lock.source, prepared.init_plans)
     return not (
         any(each.volatile and each.name not in _REPEATABLE for each in plan.operations_in(query))

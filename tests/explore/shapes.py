@@ -63,7 +63,7 @@ class Rival(StrEnum):
     """The state of the rival when the commit begins."""
 
     COMMITTED = "committed"
-    INTENT = "intent"  # It has written its intents, and nobody knows its outcome.
+    INTENT = "intent"  # It has written its intents, and its outcome is undecided.
     IN_FLIGHT = "in-flight"  # Its write is proposed, and not yet applied.
     OVERTAKING = "overtaking"  # It has not begun, and commits while the commit's request is on its way.
     FOLLOWING = "following"  # It has read its keys, and commits afterwards.

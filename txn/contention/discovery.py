@@ -1,4 +1,4 @@
-"""How a node learns that the cluster uses locks, so that it takes them over when it becomes a leader (rule N5).
+"""The announcement that a cluster uses locks, which makes a node take them over when it becomes a leader (rule N5).
 
 A range's first lock makes its leader ask all connected nodes. A node that connects later, as after a restart, is told
 by each node that knows. A cluster without locks thus sends nothing. Nodes of release 0.7.0 and earlier understand that

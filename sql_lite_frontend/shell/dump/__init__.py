@@ -2,6 +2,6 @@
 
 command.py     `.dump`: the snapshot, the progress bar and the output
 outline.py     the statements before and after the rows
-recomputed.py  the results that a load computes anew
+recomputed.py  the results that a load computes again
 statements.py  the statements of a dump, each within the limits of a statement and a transaction
 """

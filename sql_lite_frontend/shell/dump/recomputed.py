@@ -1,4 +1,4 @@
-"""The results that a load computes anew, and that an earlier release may have rounded differently."""
+"""The results that a load computes again, and that an earlier release may have rounded differently."""
 
 from collections import Counter
 from dataclasses import replace

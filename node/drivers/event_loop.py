@@ -29,6 +29,7 @@ POLLS_MAX = 8  # The limit of polls before a step. Polling stops earlier when a 
 REWATCH_SECONDS = 0.5
 PUMP_SECONDS = 0.025  # A busy loop pumps the state store this often even if it has no work, for its periodic checks.
 ACCEPT_SECONDS = 0.005  # Between its inline writes, a loop without connections polls this often for a first one.
+HANDOVER_SECONDS = 0.0005  # A busy loop loses about this much time when the log store's thread writes a record.
 UNINTERRUPTED_SECONDS = 0.5
 ALONE_PAUSE_SECONDS = 0.0005
 CLOSED_MESSAGE = "the database was closed"  # The `stop_reason` of a normal shutdown.
@@ -75,7 +76,8 @@ class EventLoop:
     2. An iteration handles every event that was notified before it started.
     3. An exception in an iteration stops the node as a power cut would, and sets `stop_reason`.
     4. The driver sets `write_inline` when a blocking write would delay no other work. The next iteration then writes
-       the log record itself, which saves two thread switches and waits for the GIL. `disk_seconds` sums that time.
+       the log record itself, which saves two thread switches and waits for the GIL. `disk_seconds` sums the time
+       that those writes take beyond this saving.
     5. A step's time is read after the network input, because the process may have been paused before. With an earlier
        time, the node could answer a new read under an expired lease (rule P4) or end its support too soon (rule P1).
     6. `busy_seconds` sums the time that `run_once` spends on anything but waiting for events. It is wall time, so it
@@ -193,7 +195,7 @@ class EventLoop:
         started_at = self.clock.now()
         written = self._log_store.write_staged()
         seconds = self.clock.now() - started_at
-        self.disk_seconds += seconds
+        self.disk_seconds += max(0.0, seconds - HANDOVER_SECONDS)
         self.busy_seconds += seconds
         if written is not None:
             self._events.append(written)

@@ -13,8 +13,8 @@ from argosy.node.drivers.gc_tuning import MallocTuner
 
 TIME_SLICE_SECONDS = 0.05  # The loop yields to other tasks after running for this long.
 DIRECT_WAIT_SECONDS = 0.05  # An exclusive loop blocks for this long before it lets trio wait.
-# The fraction of its time that an exclusive loop may wait for the disk. A slower disk is left to the log store's
-# thread.
+# The fraction of its time that an exclusive loop may lose to the disk (`EventLoop.disk_seconds`). A slower disk is left
+# to the log store's thread.
 DISK_WAIT_FRACTION = 0.25
 DISK_CREDIT_SECONDS = 0.25  # The limit of the unused disk time that can be saved up.
 # After two such waits within SLOW_REPEAT_SECONDS of inline writing, a thread writes the log. Late timers would make a

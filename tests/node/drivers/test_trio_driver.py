@@ -89,6 +89,24 @@ async def test_slow_disk_is_left_to_log_store_thread(node: FakeNode, monkeypatch
     assert len(inline_write_times) == 2, "the second slow write ends inline writes for much longer"
 
 
+@pytest.mark.parametrize(("sync_seconds", "stays_inline"), [(0.0006, True), (0.003, False)])
+def test_only_quick_syncs_stay_inline_when_they_take_most_of_the_time(node, monkeypatch, sync_seconds, stays_inline):
+    now = [100.0]
+
+    def write() -> None:
+        now[0] += sync_seconds
+
+    monkeypatch.setattr(node.log_store, "write_staged", write)
+    node.event_loop.clock = SimpleNamespace(now=lambda: now[0])
+    driver = TrioDriver(node.event_loop, exclusive=True)
+    choices = []
+    for _ in range(200):
+        for _ in range(10):
+            node.event_loop._write_staged()
+        choices.append(driver._may_write_inline(elapsed=12 * sync_seconds))
+    assert all(choices) == stays_inline
+
+
 async def test_busy_store_does_not_starve_other_tasks(node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(trio_driver, "TIME_SLICE_SECONDS", 0.0)
     monkeypatch.setattr(type(node.store), "wake_at", property(lambda _: 0.0, lambda _, __: None), raising=False)

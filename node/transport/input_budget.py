@@ -29,7 +29,7 @@ class InputBudget:
     def __init__(self, limit: int, is_busy: Callable[[], bool] = bool) -> None:
         self.is_busy = is_busy
         self.waiting: set[int] = set()
-        self._limit, self._total = limit, 0
+        self._limit, self.total = limit, 0
         self._sizes: dict[int, int] = {}
         self._progress_at = 0.0
 
@@ -38,17 +38,19 @@ class InputBudget:
 
     def fits(self, conn_id: int) -> bool:
         """Return whether a connection's message may grow."""
-        return self._total <= self._limit or conn_id not in self._sizes or conn_id == self._first()
+        return self.total <= self._limit or conn_id not in self._sizes or conn_id == self._first()
 
     def update(self, conn_id: int, size: int, now: float) -> None:
         """Record the bytes that a connection holds. A further message takes the last place."""
+        if not (size or self.total or self.waiting):
+            return
         previous = self._sizes.get(conn_id, 0)
         if size <= UNCOUNTED_BYTES_MAX or size < previous - HEADERS_BYTES:
             self.remove(conn_id, now)
             previous = 0
         if size > UNCOUNTED_BYTES_MAX:
             self._sizes[conn_id] = size
-            self._total += size - previous
+            self.total += size - previous
             if conn_id == self._first() and (not previous or size // PROGRESS_BYTES > previous // PROGRESS_BYTES):
                 self._progress_at = now
 
@@ -56,7 +58,7 @@ class InputBudget:
         """Forget a connection's message."""
         if conn_id == self._first():
             self._progress_at = now
-        self._total -= self._sizes.pop(conn_id, 0)
+        self.total -= self._sizes.pop(conn_id, 0)
         self.waiting.discard(conn_id)
 
     def take_resumed(self) -> list[int]:

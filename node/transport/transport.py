@@ -420,7 +420,7 @@ class Transport:
 
     def _receive(self, conn: Connection) -> None:
         budget = None if conn.node else self.input_budget
-        if budget is not None and not self._may_read(conn, budget):
+        if budget is not None and (budget.total or conn.decoder.fragments) and not self._may_read(conn, budget):
             budget.waiting.add(conn.conn_id)
             self._watch(conn, conn.write_events, True)
             return

@@ -67,7 +67,7 @@ def test_busy_node_skips_a_large_request_and_reads_the_next(network, request_id)
 def test_stalled_client_delays_no_small_request_and_is_then_disconnected(network):
     node, (stalled, medium, small, leaving) = connect(network, 4)
     send(stalled, 30 * MIB)
-    network.run_until(lambda: node.transport.input_budget._total > MIB)
+    network.run_until(lambda: node.transport.input_budget.total > MIB)
     network.endpoints.remove(stalled)
     try:
         for each in (medium, leaving):
@@ -80,6 +80,6 @@ def test_stalled_client_delays_no_small_request_and_is_then_disconnected(network
         network.now += SEND_STALL_SECONDS
         network.run_until(lambda: len(received_sizes(node)) == 2)
         assert received_sizes(node) == [10, MIB] and len(node.events_of(Disconnected)) == 2
-        assert node.transport.input_budget._total == 0
+        assert node.transport.input_budget.total == 0
     finally:
         network.endpoints.append(stalled)

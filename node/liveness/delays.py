@@ -1,6 +1,7 @@
 """The recent delays of a node's disk, links and event loop, from which the placement driver finds sick nodes."""
 
 from collections import deque
+from itertools import islice
 from math import inf
 from typing import Final, NamedTuple
 
@@ -48,6 +49,10 @@ class DelayMeter:
         if start >= self._last_end:
             self._last_end = end
             self.add(end - start)
+
+    def least_recent(self) -> int:
+        """Return the least sample of the last window, or 0 if there is none."""
+        return min(islice(reversed(self._samples), self._window), default=0)
 
     def summary(self) -> Delay:
         """Return the summary of the samples."""

@@ -32,7 +32,7 @@ from math import inf
 from argosy.node.base.codec import Message
 from argosy.node.base.config import NodeSettings
 from argosy.node.base.pauses import MARGIN_FACTOR, PauseMeter
-from argosy.node.liveness.delays import ROUND_TRIP_WINDOW, Delay, DelayMeter
+from argosy.node.liveness.delays import MICROSECONDS, ROUND_TRIP_WINDOW, Delay, DelayMeter
 from argosy.node.liveness.quiesced_set import QuiescedSet, checksum_of
 from argosy.node.protocol.tags import Tag
 from argosy.node.raft.config import HEARTBEAT_STRETCH_MAX
@@ -187,6 +187,11 @@ class SupportManager:
         partners = sorted(self._request_targets, key=lambda node: node < self.node)[:count]
         meters = [(node, self._peer(node).round_trips) for node in partners]
         return tuple([(node, meter.summary()) for node, meter in meters if meter is not None])
+
+    def distance(self) -> float:
+        """Return the quickest recent round trip to the farthest partner, in seconds. It leaves out most queueing."""
+        meters = [self._peer(node).round_trips for node in self._request_targets]
+        return max([each.least_recent() for each in meters if each is not None], default=0) / MICROSECONDS
 
     def finish_withdrawal(self, node: int) -> None:
         """Allow a new epoch for `node`, because all groups have seen the withdrawal (rule P2)."""

@@ -1,6 +1,7 @@
 """Batching of log writes into one record per step for all groups, and the messages that wait for its sync."""
 
 from collections.abc import Sequence
+from math import inf
 from typing import Final, NamedTuple
 
 from argosy.node.base.config import BATCH_WAIT_SECONDS
@@ -59,6 +60,7 @@ class LogWriteBatcher:
         self._sync_count = 0  # The syncs since the last `take_sync_time`, and their total time.
         self._sync_total = 0.0
         self._sync_mean = 0.0
+        self._quickest_sync = inf  # since the last `take_quickest_sync`
         self._explained_total = 0.0  # The parts of those two times that the written bytes explain.
         self._explained_mean = 0.0
         self._excess_seconds = 0.0  # The part of the last sync that further records of it could explain.
@@ -83,6 +85,11 @@ class LogWriteBatcher:
         allowance = sum([_write_seconds(each) for each in self._unsynced.values()])
         unexplained_stall = min(stall, max(LONG_SYNC_SECONDS, stall - allowance))
         return SyncTime(max(self._sync_mean, stall), max(self._sync_mean - self._explained_mean, unexplained_stall))
+
+    def take_quickest_sync(self) -> float:
+        """Return the time of the quickest sync since the last call, or inf if there was none."""
+        seconds, self._quickest_sync = self._quickest_sync, inf
+        return seconds
 
     def expect_entries(self) -> None:
         """Let an idle, slow disk wait briefly for entries that other leaders are about to send (rule C10)."""
@@ -133,6 +140,8 @@ class LogWriteBatcher:
             self._sync_count += 1
             seconds = store.now - self._last_progress_at
             self._sync_total += seconds
+            if seconds < self._quickest_sync:
+                self._quickest_sync = seconds
             self._excess_seconds = seconds - LONG_SYNC_SECONDS
         self._last_progress_at = now = store.now
         self.last_sync_step = store.steps

@@ -12,8 +12,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from argosy.bench.scenarios.cost.load import SpreadMeter
+from argosy.node.base.config import NodeSettings
+from argosy.node.liveness.delays import ROUND_TRIP_WINDOW
 from argosy.node.waves.first_followers import spared_nodes
 from argosy.node.waves.pacing import OFF
+from argosy.node.waves.saturation import SaturationMeter
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
 from tests.simulator.replication.waves_support import Load
@@ -87,6 +90,20 @@ def follower_reads(_seed):
     assert not load.world.run(0.2, lambda: leader.deferred is not None)
 
 
+def is_saturated(busy_share, fixed_delay):
+    """Sample a second in which 20 entries are in flight for 5 ms each."""
+    meter = SaturationMeter(NodeSettings(), lambda: busy_share, now=0.0)
+    meter.sample(1.0, steps=1_000, total_entries=4_000, total_seconds=20.0, fixed_delay=fixed_delay)
+    return meter.latency > 0
+
+
+def test_cheap_node_forms_waves_unless_they_wait_for_distance_or_a_disk():
+    assert is_saturated(0.3, fixed_delay=0.0005)
+    assert not is_saturated(0.3, fixed_delay=0.002)
+    assert is_saturated(0.6, fixed_delay=inf)
+    assert not is_saturated(0.15, fixed_delay=0.0)
+
+
 def slow_cluster(seconds_per_message=0.003):
     load = Load(leading=(1, 2, 3))
     for node in load.nodes.values():
@@ -108,6 +125,8 @@ def saturated_node_is_killed(_seed):
     load = slow_cluster()
     assert not load.world.run(1.0, lambda: any(raft.leader_state.deferred for raft in load.leaders().values()))
     load.nodes[3].crash()
+    # A step of this node can take half a second, so the clock starts with the one that sees the closed connection.
+    assert load.world.run(1.0, lambda: load.nodes[1].store.liveness.support._peer(3).has_disconnected)
     assert load.world.run(0.9, lambda: 3 not in load.nodes[1].store.liveness.table.supporting)
 
 
@@ -130,6 +149,20 @@ SCENARIOS = {
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_scenario(name):
     SCENARIOS[name](0)
+
+
+def test_fixed_delay_counts_the_farthest_partner_and_the_disk(monkeypatch):
+    load = Load(writers=1)
+    delays = []
+    monkeypatch.setattr(load.nodes[3].store.dispatcher.waves.meter, "sample", lambda *each: delays.append(each[-1]))
+    load.world.run(0.3)
+    assert delays[-1] < 0.005
+    load.nodes[3].extra_sync_seconds = 0.01
+    for _ in range(ROUND_TRIP_WINDOW):
+        load.nodes[3].store.liveness.support._peer(2).round_trips.add(0.02)
+    load.nodes[2].pause(0.45)  # No quicker round trip is added.
+    load.world.run(0.45)
+    assert 0.03 < delays[-1] < 0.035
 
 
 @pytest.mark.long

@@ -32,16 +32,17 @@ class WatchedClock:
         """Adopt the steps that a leader has stored, and add the known difference from its clock.
 
         A late log entry makes this clock seem ahead. That direction therefore counts only as far as steps explain it,
-        unless the previous entry showed the same difference some time ago.
+        unless the previous entry showed about the same difference some time ago. The smaller one then counts.
         """
         wall_time = self.read()
         ahead_seconds = wall_time - leader_time
         is_steady = abs(ahead_seconds - self._last_ahead_seconds) < STEP_SECONDS_MIN < wall_time - self._last_applied_at
+        least_seconds = min(ahead_seconds, self._last_ahead_seconds) if is_steady else ahead_seconds
         self._last_applied_at = wall_time
         self._last_ahead_seconds = ahead_seconds
         ahead_ms = 0
-        if self.is_watched and abs(ahead_seconds) > STEP_SECONDS_MIN:
-            ahead_ms = round(ahead_seconds * 1000)
+        if self.is_watched and abs(least_seconds) > STEP_SECONDS_MIN:
+            ahead_ms = round(least_seconds * 1000)
         if not is_steady:
             ahead_ms = min(ahead_ms, max(0, self.stepped_ms - stepped_ms))
         self.stepped_ms = stepped_ms + ahead_ms

@@ -391,6 +391,16 @@ def test_late_log_entries_are_no_difference_between_clocks():
         assert clock.stepped_ms == 0
 
 
+@pytest.mark.parametrize(("skew", "expected_ms"), [(0, 0), (40, 40_200)])
+def test_one_late_entry_after_a_prompt_one_adds_nothing_to_the_difference(skew, expected_ms):
+    clock = WatchedClock(Mock(return_value=100.0))
+    clock.latest(0.0)
+    for leader_time, lateness in ((100.0, 0.2), (105.0, 1.1)):
+        clock.read.return_value = leader_time + lateness + skew
+        clock.continue_from(0, leader_time)
+    assert clock.stepped_ms == expected_ms
+
+
 def test_a_stall_between_the_readings_of_the_two_clocks_is_no_step():
     clock = WatchedClock(Mock())
     for now, wall_time in ((0, 100), (1, 101), (2, 162), (2, 162), (63, 163), (64, 164)):

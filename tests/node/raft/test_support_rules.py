@@ -305,6 +305,15 @@ def test_z5_no_campaign_without_reachable_quorum() -> None:
     assert raft.role is Role.FOLLOWER and raft.deadline > 2.0
 
 
+def test_z5_newer_log_takes_the_turn_of_a_candidate() -> None:
+    raft = make_fortifying_follower()
+    raft.step(withdraw_support(raft, 2))
+    deliver(raft, 3, m.VoteRequest(2, raft.log.last, pre_vote=True))
+    assert raft.deadline > raft.now, "this candidate can win"
+    deliver(raft, 3, m.VoteRequest(2, EntryId(0, 0), pre_vote=True))
+    assert raft.deadline <= raft.now
+
+
 def test_z6_quiesced_leader_steps_down_if_support_stays_expired() -> None:
     """The leader stays quiesced while it waits, since heartbeats of 10,000 groups would delay support requests."""
     raft = make_quiesced_leader()

@@ -81,12 +81,16 @@ def follower_reads(_seed):
     follower = load.await_backlog()
     load._router.nearest_node = lambda *_: follower
     reader = load._client.open_core(nearest=True)
+    states = [each.leader_state for each in load.leaders().values()]
+    load._client.spawn(reader.get(load.keys(3)[0]))
+    assert load.world.run(0.015, lambda: any(each.follower_read_at > 0 for each in states))
+    (leader,) = [each for each in states if each.follower_read_at > 0]
+    assert leader.deferred is None, "the follower must not have to ask for its entries"
     for _ in range(20):
         started = load.world.now
         load._run(reader.get(load.keys(3)[0]))
         assert load.world.now - started < 0.015
         load.world.run(0.01)
-    (leader,) = [each.leader_state for each in load.leaders().values() if each.leader_state.follower_read_at > 0]
     assert not load.world.run(0.2, lambda: leader.deferred is not None)
 
 
@@ -116,7 +120,7 @@ def saturated_node_pauses(_seed):
     load = slow_cluster()
     assert all(node.store.liveness.table.heartbeat_stretch > 1 for node in load.nodes.values())
     elections = len(load._cluster.safety.leaders)
-    load.nodes[3].pause(0.9)
+    load.nodes[3].pause(1.6)
     load.world.run(3.0)
     assert len(load._cluster.safety.leaders) == elections
 

@@ -36,12 +36,15 @@ class RangeCommand(CommandRequest):
         raise NotImplementedError
 
     def apply(
-        self, machine: "RangeStateMachine", commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+        self, machine: "RangeStateMachine", commit_ts: int, request_ts: int, extras: Sequence[int]
     ) -> ApplyResult:
-        """Apply the command. Every replica must produce the same rows and the same reply."""
+        """Apply the command. Every replica must produce the same rows and the same reply.
+
+        `extras` has the further integers that `admit` has put into the entry's header. Their meaning is the command's.
+        """
         raise NotImplementedError
 
-    def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
+    def release(self, leader_state: RangeLeaderState, commit_ts: int, extras: Sequence[int]) -> Sequence[bytes]:
         """On the leader, undo what `admit` registered, after the entry was applied or rejected.
 
         Returns the keys whose waiters must be woken.

@@ -102,7 +102,7 @@ EMPTY_CONFIGURATION: Final = Configuration(0, 0, ())
 
 
 def pack_entry_header(range_version: int, commit_ts: int = 0, request_ts: int = 0, extra_count: int = 0) -> bytes:
-    """Encode the header that precedes the command in a log entry. `extra_count` per-key timestamps follow it."""
+    """Encode the header that precedes the command in a log entry. `extra_count` integers of the command follow it."""
     return _ENTRY_HEADER.pack(commit_ts, request_ts, range_version, extra_count)
 
 
@@ -499,10 +499,10 @@ class RangeStateMachine:
             (self.descriptor,) if self._split_sibling is None else (self.descriptor, self._split_sibling)
         )
 
-    def propose(self, request: Request, commit_ts: int = 0, key_commit_ts: Sequence[int] = ()) -> Proposal:
-        """Return the proposal for an admitted command, with its timestamps in the entry header."""
-        header = pack_entry_header(request.range_version, commit_ts, request.ts, len(key_commit_ts))
-        return Proposal(header + Struct(f">{len(key_commit_ts)}Q").pack(*key_commit_ts) if key_commit_ts else header)
+    def propose(self, request: Request, commit_ts: int = 0, extras: Sequence[int] = ()) -> Proposal:
+        """Return the proposal for an admitted command, with its timestamps and `extras` in the entry header."""
+        header = pack_entry_header(request.range_version, commit_ts, request.ts, len(extras))
+        return Proposal(header + Struct(f">{len(extras)}Q").pack(*extras) if extras else header)
 
     def wait_for_intent(self, intent: Intent, timeout: float = INTENT_WAIT_SECONDS) -> Wait:
         """Park the request until the intent is resolved, and resolve it in the background."""
@@ -581,19 +581,19 @@ class RangeStateMachine:
         follow it in the log (rule M3).
         """
         commit_ts, request_ts, range_version, count = _ENTRY_HEADER.unpack_from(body)
-        key_commit_ts = unpack_from(f">{count}Q", body, _ENTRY_HEADER.size) if count else ()
+        extras = unpack_from(f">{count}Q", body, _ENTRY_HEADER.size) if count else ()
         command: RangeCommand = (
             request.message  # type: ignore[assignment]
             if request is not None
             else decode_trusted(body[_ENTRY_HEADER.size + 8 * count :])
         )
         if range_version == self.range_version and command.within(self.start, self.end):
-            result = command.apply(self, commit_ts, request_ts, key_commit_ts)
+            result = command.apply(self, commit_ts, request_ts, extras)
         else:
             result = ApplyResult(self.routing_error(range_version))
         leader_state = self.leader_state
         if leader_state is not None:
-            keys_to_wake = command.release(leader_state, commit_ts, key_commit_ts)
+            keys_to_wake = command.release(leader_state, commit_ts, extras)
             if keys_to_wake:
                 tokens = [("key", key) for key in keys_to_wake]
                 result.wake_tokens = (*result.wake_tokens, *tokens)

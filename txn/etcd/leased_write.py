@@ -11,10 +11,11 @@ from argosy.node.protocol.versions import LEASED_WRITES_VERSION
 from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE, encode_key
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
+from argosy.txn.evaluation.admission import ATTACHMENT_TRIAL, admit_key
 from argosy.txn.evaluation.conditional import Writers
 from argosy.txn.evaluation.etcd import INT64_MAX, admit_etcd_write, apply_etcd_write
 from argosy.txn.leases.records import LEASE_ID_MAX, attachment_key, is_live, record_range_key
-from argosy.txn.protocol.replies import Committed, NeedsTransaction, OnePhaseRejected, ReadResponse, ScanResponse
+from argosy.txn.protocol.replies import Committed, NeedsTransaction, ReadResponse, ScanResponse
 from argosy.txn.protocol.validation import are_valid_spans, require
 from argosy.txn.requests.etcd import ETCD_SPACE_END, EtcdWrite
 from argosy.txn.requests.read import ReadRequest, ScanRequest
@@ -66,9 +67,9 @@ class LeasedEtcdWrite(EtcdWrite, Message, frozen=True, tag=Tag.LEASED_ETCD_WRITE
         obstacle = self._read_lease(machine, request, now) or self._read_span(machine, request, now)
         if obstacle is not None:
             return obstacle
-        latest_ts = machine.mvcc.intent_and_latest(encode_key(attachment))[1]
-        if leader_state.choose_commit_ts(attachment, request.ts, request.ts, latest_ts) != request.ts:
-            return Answer(OnePhaseRejected())
+        trial = admit_key(machine, request, now, ATTACHMENT_TRIAL, (attachment, self.key), self.created_ts)
+        if not isinstance(trial, int):
+            return trial
         outcome = admit_etcd_write(machine, request, self, now, None)
         if isinstance(outcome, Proposal):
             leader_state.register_write(attachment, request.ts)

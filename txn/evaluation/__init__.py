@@ -9,10 +9,11 @@ modules that define msgspec structs.
 - `stored`: the part of a long scan that reads the rows on disk in bulk.
 - `values`: scans that return only values.
 - `blocks`: such scans, and counts, through the block cache.
+- `admission`: the checks that every write passes at its leader.
 - `put`: autocommit puts.
 - `sorted_writes`: selects the keys of a large one-phase commit or prewrite that need a check.
 - `conditional`: conditional puts and adds.
 - `etcd`: the envelope of etcd values, comparisons, and the write of one such key.
-- `intents`: prewrites, waiting for intents, and intent resolution.
+- `intents`: prewrites and intent resolution.
 - `pauses`: the delay of commits by the pauses of etcd transactions.
 """

@@ -36,12 +36,13 @@ def parse_counter(value: bytes | None) -> int | None:
 def admit_conditional(
     machine: RangeStateMachine,
     request: Request,
+    now: float,
     created_ts: int,
     key: bytes,
     build_batch: Callable[[Sequence[Any]], tuple[bytes, Any]],
 ) -> Proposal | Answer | Wait:
     """Admit the command as a put, and record a read at its commit_ts, because a refusal leaves no version there."""
-    outcome = admit_put(machine, request, created_ts, key, build_batch)
+    outcome = admit_put(machine, request, now, created_ts, key, build_batch)
     if isinstance(outcome, Proposal):
         machine.active_leader_state.record_read(key, proposed_commit_ts(outcome))
     return outcome

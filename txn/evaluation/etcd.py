@@ -10,16 +10,14 @@ from typing import Any, Final
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.timestamp import LOGICAL_BITS
-from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
+from argosy.txn.evaluation.admission import ETCD_WRITE, admit_key
 from argosy.txn.evaluation.entry_bytes import (
     CUT_VALUE_BYTES_MIN,
     condition_failed,
 )
-from argosy.txn.evaluation.pauses import wait_for_pauses
 from argosy.txn.evaluation.put import evaluate_put
-from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS
-from argosy.txn.protocol.replies import Committed, OnePhaseRejected, StartTsTooOld
+from argosy.txn.protocol.replies import Committed, StartTsTooOld
 
 # The create revision or 0 for that of this version, the number of puts, the lease, and the revision of the replaced
 # value or 0. The value follows.
@@ -68,20 +66,9 @@ def admit_etcd_write(
 ) -> Proposal | Answer | Wait:
     """Admit the command like a conditional put, but only at exactly the request's timestamp (rule G1)."""
     request_ts, key, leader_state = request.ts, command.key, machine.active_leader_state
-    if command.created_ts <= machine.write_floor and machine.write_floor:
-        return Answer(StartTsTooOld(request_ts))
-    gate = leader_state.write_gate
-    if gate is not None and (delay := gate.delay(((key, b""),), request_ts, request.arrived_at, LOCKED_WRITE_SECONDS)):
-        return delay
-    if leader_state.write_pauses and (
-        wait := wait_for_pauses(leader_state, ((key,),), request_ts, request.arrived_at, now)
-    ):
-        return wait
-    row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
-    if row is not None:
-        return machine.wait_for_intent(decode_intent(key, row))
-    if leader_state.choose_commit_ts(key, request_ts, request_ts, latest_ts) != request_ts:
-        return Answer(OnePhaseRejected())
+    admitted = admit_key(machine, request, now, ETCD_WRITE, (key, b""), command.created_ts, priority=request_ts)
+    if not isinstance(admitted, int):
+        return admitted
     leader_state.register_write(key, request_ts)
     if command.conditions or command.value is None:  # A refusal is a read (rule K2).
         leader_state.record_read(key, request_ts)

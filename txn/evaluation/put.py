@@ -10,40 +10,25 @@ from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
-from argosy.txn.evaluation.intents import locked_result, pass_decided, refuse_timestamp
-from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS
+from argosy.txn.evaluation.admission import PUT, admit_key
+from argosy.txn.evaluation.intents import locked_result
 from argosy.txn.protocol.replies import Committed, StartTsTooOld, TimestampPushed, TxnAborted
 
 
 def admit_put(
     machine: RangeStateMachine,
     request: Request,
+    now: float,
     created_ts: int,
     key: bytes,
     build_batch: Callable[[Sequence[Any]], tuple[bytes, Any]],
 ) -> Proposal | Answer | Wait:
-    """Admit a put on the leader: check the GC bound (rule F4), wait for any intent or lock, and choose commit_ts.
-
-    The request's timestamp serves as both start_ts and min_commit_ts. The GC bound is compared with `created_ts`.
-    """
-    request_ts = request.ts
-    if created_ts <= machine.write_floor and machine.write_floor:
-        return Answer(StartTsTooOld(request_ts))
-    row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
-    if row is not None:
-        latest_ts = pass_decided(machine, key, row)
-        if not latest_ts:
-            return machine.wait_for_intent(decode_intent(key, row))
-    leader_state = machine.leader_state
-    assert leader_state is not None, "only a leader admits puts"
-    gate = leader_state.write_gate
-    if gate is not None and (delay := gate.delay(((key, None),), 0, request.arrived_at, LOCKED_WRITE_SECONDS)):
-        return delay
-    commit_ts = leader_state.choose_commit_ts(key, request_ts, request_ts, latest_ts)
-    if not commit_ts:
-        return refuse_timestamp(machine, key)
-    leader_state.register_write(key, commit_ts)
-    return Proposal(pack_entry_header(request.range_version, commit_ts, request_ts), build_batch)
+    """Admit a put on the leader. It meets locks as a delete would, because its value is not looked at."""
+    commit_ts = admit_key(machine, request, now, PUT, (key, None), created_ts)
+    if not isinstance(commit_ts, int):
+        return commit_ts
+    machine.active_leader_state.register_write(key, commit_ts)
+    return Proposal(pack_entry_header(request.range_version, commit_ts, request.ts), build_batch)
 
 
 def apply_put(

@@ -14,10 +14,10 @@ from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import DEADLINES_VERSION, LEASE_NAMES_VERSION
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.routing.router import write_timeout
-from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.requests import RangeCommand, RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine, entry_commit_ts
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
+from argosy.txn.evaluation.admission import LEASE_EXPIRY, admit_key
 from argosy.txn.evaluation.put import admit_put, apply_put
 from argosy.txn.leases.checkpoints import checkpoints_in, store_checkpoint
 from argosy.txn.leases.records import (
@@ -127,7 +127,7 @@ class GrantLease(RangeCommand, Message, frozen=True, tag=Tag.GRANT_LEASE):
         table = _active_table(machine)
         if len(table.entries) >= LEASES_PER_RANGE_MAX:
             return Answer(Refused(f"too many leases (the limit is {LEASES_PER_RANGE_MAX}); let more keys share one"))
-        outcome = admit_put(machine, request, self.created_ts, record_range_key(self.lease_id), batch_puts)
+        outcome = admit_put(machine, request, now, self.created_ts, record_range_key(self.lease_id), batch_puts)
         if not isinstance(outcome, Proposal):
             return outcome
         is_worth_storing = self.ttl_ms >= LONG_TTL_SECONDS * 1000 or len(machine.configuration.voters) == 1
@@ -137,9 +137,7 @@ class GrantLease(RangeCommand, Message, frozen=True, tag=Tag.GRANT_LEASE):
         checkpoint = *reading, reading.ms_until(now + self.ttl_ms / 1000)
         return machine.propose(request, entry_commit_ts(outcome.header), checkpoint)
 
-    def apply(
-        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
-    ) -> ApplyResult:
+    def apply(self, machine: RangeStateMachine, commit_ts: int, request_ts: int, extras: Sequence[int]) -> ApplyResult:
         """Write the record. A repeated attempt gets the same reply, and never revives the lease."""
         key, record = record_range_key(self.lease_id), LeaseRecord(False, self.ttl_ms)
         is_repeat = machine.mvcc.find_commit_ts(key, self.txn_id, self.created_ts) > 0
@@ -147,18 +145,18 @@ class GrantLease(RangeCommand, Message, frozen=True, tag=Tag.GRANT_LEASE):
             return ApplyResult(LeaseExists())
         result = apply_put(machine, self.txn_id, self.created_ts, key, record.pack(), commit_ts, request_ts)
         if type(result.reply) is Committed and not is_repeat:
-            store_checkpoint(machine, self.lease_id, checkpoints_in(key_commit_ts)[0] if key_commit_ts else None)
+            store_checkpoint(machine, self.lease_id, checkpoints_in(extras)[0] if extras else None)
         table = table_of(machine)
         if type(result.reply) is not Committed or table is None:  # Only the leader's reply is ever sent.
             return result
         if not is_repeat:
             entry = table.add(self.lease_id, record)
-            if key_commit_ts:
+            if extras:
                 entry.on_stored(table.now(), -inf)
             table.counters.granted += 1
         return ApplyResult(LeaseGranted(table.rate_error))
 
-    def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
+    def release(self, leader_state: RangeLeaderState, commit_ts: int, extras: Sequence[int]) -> Sequence[bytes]:
         """Unregister the in-flight write, and return its key if it has waiters."""
         key = record_range_key(self.lease_id)
         return (key,) if leader_state.release_write(key, commit_ts) else ()
@@ -265,10 +263,10 @@ class ExpireLeases(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.EXPIRE
             if entry is None or entry.expired or not (self.revoke or entry.deadline <= now):
                 key_commit_ts.append(0)
                 continue
-            row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
-            if row is not None:
-                return machine.wait_for_intent(decode_intent(key, row))
-            key_commit_ts.append(leader_state.choose_commit_ts(key, request.ts, request.ts, latest_ts))
+            admitted = admit_key(machine, request, now, LEASE_EXPIRY, (key, None), request.ts)
+            if isinstance(admitted, Wait):
+                return admitted
+            key_commit_ts.append(admitted if isinstance(admitted, int) else 0)
         if not any(key_commit_ts):
             return Answer(Done())
         for lease_id, commit_ts in zip(self.lease_ids, key_commit_ts, strict=True):
@@ -335,12 +333,10 @@ class StoreDeadlines(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.STOR
                 remaining_ms.append(reading.ms_until(entry.deadline))
         return machine.propose(request, 0, [*reading, *remaining_ms])
 
-    def apply(
-        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
-    ) -> ApplyResult:
+    def apply(self, machine: RangeStateMachine, commit_ts: int, request_ts: int, extras: Sequence[int]) -> ApplyResult:
         """Store the checkpoints of the leases that are still live."""
         table = table_of(machine)
-        for lease_id, checkpoint in zip(self.lease_ids, checkpoints_in(key_commit_ts), strict=True):
+        for lease_id, checkpoint in zip(self.lease_ids, checkpoints_in(extras), strict=True):
             record = stored_record(machine, lease_id)[0]
             if not checkpoint.remaining_ms or record is None or record.expired:
                 continue
@@ -362,9 +358,7 @@ class CheckpointLeases(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.CH
         """Do nothing."""
         return Answer(Done())
 
-    def apply(
-        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
-    ) -> ApplyResult:
+    def apply(self, machine: RangeStateMachine, commit_ts: int, request_ts: int, extras: Sequence[int]) -> ApplyResult:
         """Do nothing."""
         return ApplyResult(Done())
 
@@ -381,9 +375,7 @@ class ResumeLeases(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.RESUME
         """Propose the command."""
         return machine.propose(request)
 
-    def apply(
-        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
-    ) -> ApplyResult:
+    def apply(self, machine: RangeStateMachine, commit_ts: int, request_ts: int, extras: Sequence[int]) -> ApplyResult:
         """Erase the checkpoints."""
         table = table_of(machine)
         for lease_id in self.lease_ids:

@@ -57,7 +57,7 @@ class ConditionalCommand(KeyWrite):
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Check the GC bound, wait for any intent, choose the commit timestamp, and record a read at it."""
-        return admit_conditional(machine, request, self.created_ts, self.key, batch_conditionals)
+        return admit_conditional(machine, request, now, self.created_ts, self.key, batch_conditionals)
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]

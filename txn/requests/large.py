@@ -45,7 +45,7 @@ from argosy.txn.protocol.validation import are_valid_spans, is_valid_txn_id, req
 from argosy.txn.requests.read import Refresh
 from argosy.txn.requests.resolve import ResolutionCommand
 from argosy.txn.requests.shapes import AtSpanStart, serve_earlier_client
-from argosy.txn.requests.write import NamesLeases, Prewrite, prewrite_fields, to_prewrite_response
+from argosy.txn.requests.write import NamesLeases, Prewrite, to_prewrite_response
 
 Span = tuple[bytes, bytes]
 PREWRITE_KEYS_MAX: Final = 4_096  # in one LargePrewrite
@@ -168,13 +168,13 @@ class LargePrewrite(Prewrite, Message, frozen=True, tag=Tag.LARGE_PREWRITE):
         """Admit it like any prewrite, but with a log entry of its own."""
         if self.writes[-1][0] > ATTACHMENT_PREFIX and self.lacks_names(machine):
             return serve_earlier_client(machine, request, self)
-        return intents.admit_prewrite(machine, request, now, prewrite_fields(self), None)
+        return intents.admit_prewrite(machine, request, now, self, None)
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
         """Apply it like any prewrite, and mark its intents."""
-        applied = intents.apply_prewrite(machine, prewrite_fields(self), key_commit_ts, True)
+        applied = intents.apply_prewrite(machine, self, key_commit_ts, True)
         return ApplyResult(to_prewrite_response(applied.reply), wait=applied.wait)
 
 

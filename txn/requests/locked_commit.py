@@ -16,6 +16,7 @@ from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.txn.evaluation import intents
+from argosy.txn.evaluation.admission import ONE_PHASE_COMMIT, PREWRITE, Admitted, admit_transaction, wait_or_die
 from argosy.txn.evaluation.sorted_writes import keys_of
 from argosy.txn.protocol.commit_request import CommitRequest
 from argosy.txn.protocol.config import LOCKED_COMMIT_VERSION, SHARDED_COMMIT_VERSION
@@ -23,7 +24,7 @@ from argosy.txn.protocol.lease_names import leases_named_by
 from argosy.txn.protocol.replies import Committed, KeysChecked, OnePhaseRejected
 from argosy.txn.protocol.validation import are_valid_keys, is_valid_txn_id, require
 from argosy.txn.requests.check import MUST_EXIST, CheckKeys, dependency_holds
-from argosy.txn.requests.write import OnePhaseCommit, Prewrite, batch_intents, prewrite_fields
+from argosy.txn.requests.write import OnePhaseCommit, Prewrite, batch_intents
 
 
 class LockedCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.LOCKED_COMMIT):
@@ -82,11 +83,15 @@ class LockedCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.LOC
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Choose the commit timestamp, check the dependencies there, and propose the ordinary commit."""
         oldest_ts = min(self.dependencies.since_ts)
-        newest_versions = {key: oldest_ts for key, _ in self.commit.writes}  # The lookup corrects any that are newer.
-        min_commit_ts = max(request.ts, self.commit.min_commit_ts)
-        commit_ts = self.commit.choose_timestamp(machine, request, min_commit_ts, newest_versions, oldest_ts)
-        if not isinstance(commit_ts, int):
-            return commit_ts
+        commit = self.commit
+        min_commit_ts = max(request.ts, commit.min_commit_ts)
+        admitted = admit_transaction(
+            machine, request, now, ONE_PHASE_COMMIT, commit, commit.writes, min_commit_ts, oldest_ts
+        )
+        if not isinstance(admitted, Admitted):
+            return admitted
+        commit_ts = max(admitted.key_commit_ts)
+        newest_versions = dict.fromkeys(keys_of(commit.writes), oldest_ts) | admitted.newest_versions
         leader_state = machine.active_leader_state
         if commit_ts > self.max_commit_ts or not self._is_decidable(machine, leader_state):
             return Answer(OnePhaseRejected())
@@ -107,18 +112,18 @@ class LockedCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.LOC
         )
 
     def apply(
-        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, lease_ids: Sequence[int]
     ) -> ApplyResult:
         """Apply the logged commit on the leader that proposed it, and release the locks if it succeeds."""
-        result = self.commit.apply(machine, commit_ts, request_ts, key_commit_ts)
+        result = self.commit.apply(machine, commit_ts, request_ts, lease_ids)
         gate = None if machine.leader_state is None else machine.leader_state.write_gate
         if gate is not None and type(result.reply) is Committed:
             gate.release_locks(self.owner_id)
         return result
 
-    def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
+    def release(self, leader_state: RangeLeaderState, commit_ts: int, lease_ids: Sequence[int]) -> Sequence[bytes]:
         """Unregister the in-flight writes, and return the keys that have waiters."""
-        return self.commit.release(leader_state, commit_ts, key_commit_ts)
+        return self.commit.release(leader_state, commit_ts, lease_ids)
 
 
 class LockedCommitRequest(CommitRequest, Message, frozen=True, tag=Tag.LOCKED_COMMIT_REQUEST):
@@ -185,13 +190,13 @@ class CheckedPrewrite(Prewrite, Message, frozen=True, tag=Tag.CHECKED_PREWRITE):
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Choose the timestamps, check the dependencies, and propose the ordinary prewrite."""
-        fields = prewrite_fields(self)
         keys = keys_of(self.writes)
         oldest_ts = min(self.since_ts, default=TIMESTAMP_MAX)
-        newest_versions = dict.fromkeys(keys, oldest_ts)  # The lookup corrects any that are newer.
-        key_commit_ts = intents.choose_timestamps(machine, request, now, fields, newest_versions, oldest_ts)
-        if not isinstance(key_commit_ts, list):
-            return key_commit_ts
+        admitted = admit_transaction(machine, request, now, PREWRITE, self, self.writes, self.min_commit_ts, oldest_ts)
+        if not isinstance(admitted, Admitted):
+            return admitted
+        key_commit_ts = admitted.key_commit_ts
+        newest_versions = dict.fromkeys(keys, oldest_ts) | admitted.newest_versions
         if max(key_commit_ts) > self.max_commit_ts or oldest_ts < machine.read_floor:
             return Answer(OnePhaseRejected())
         leader_state = machine.active_leader_state
@@ -201,7 +206,7 @@ class CheckedPrewrite(Prewrite, Message, frozen=True, tag=Tag.CHECKED_PREWRITE):
         if leader_state.write_gate is not None:
             leader_state.write_gate.on_committing(self.owner_id)
         proposal = intents.propose_prewrite(machine, request, keys, key_commit_ts, batch_intents)
-        proposal.body = encode(Prewrite(*fields))
+        proposal.body = encode(self.plain())
         return proposal
 
     def _check_doubtful(
@@ -217,7 +222,7 @@ class CheckedPrewrite(Prewrite, Message, frozen=True, tag=Tag.CHECKED_PREWRITE):
             if intent.txn_id == self.txn_id:  # An earlier attempt has checked the key.
                 del doubtful[key]
             elif not intent.is_large:  # This transaction may have intents elsewhere (rule C6).
-                return intents.wait_or_die(machine, intent, self.priority, self.txn_id, request, now)
+                return wait_or_die(machine, intent, self.priority, self.txn_id, request, now)
         return _check(machine, request, now, doubtful, self.start_ts) if doubtful else None
 
 

@@ -66,7 +66,7 @@ class Put(KeyWrite, Message, frozen=True, tag=Tag.PUT):
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Check the GC bound, wait for any intent, and choose the commit timestamp."""
-        return admit_put(machine, request, self.created_ts, self.key, batch_puts)
+        return admit_put(machine, request, now, self.created_ts, self.key, batch_puts)
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]

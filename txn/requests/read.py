@@ -20,7 +20,7 @@ from argosy.ranges.state.mvcc import RefreshResult, decode_intent, intent_start_
 from argosy.ranges.state.requests import RangeQuery, RangeWide
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.txn.evaluation.intents import wait_or_die
+from argosy.txn.evaluation.admission import wait_or_die
 from argosy.txn.evaluation.read import ScanResult, evaluate_read, read_values, scan_span
 from argosy.txn.protocol.config import INTENT_SCAN_KEYS_MAX, REFRESH_SPAN_KEYS_MAX, TXN_LIVENESS_SECONDS_MAX
 from argosy.txn.protocol.replies import (

@@ -25,17 +25,15 @@ from argosy.ranges.base.keys import (
     encode_keys,
     is_valid_key,
 )
-from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import BLOCKED, RefreshResult, decode_intent
 from argosy.ranges.state.requests import RangeCommand
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.txn.evaluation import intents
+from argosy.txn.evaluation.admission import EXACT_TRIAL, ONE_PHASE_COMMIT, Admitted, admit_transaction
 from argosy.txn.evaluation.intents import locked_result
-from argosy.txn.evaluation.pauses import wait_for_pauses
-from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN, keys_of, keys_to_admit, keys_to_check
-from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS
+from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN, keys_of, keys_to_check
 from argosy.txn.protocol.lease_names import LEASE_ROWS_END, leases_named_by
 from argosy.txn.protocol.reclaiming import only_deletes
 from argosy.txn.protocol.replies import (
@@ -55,11 +53,12 @@ from argosy.txn.protocol.validation import (
     is_valid_txn_id,
     require,
 )
+from argosy.txn.protocol.writes import IntentWrite, TxnWrite
 
 # -- One-phase commit ------------------------------------------------------------------------------------------------
 
 
-class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.ONE_PHASE_COMMIT):
+class OnePhaseCommit(TxnWrite, RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.ONE_PHASE_COMMIT):
     """A command that commits a transaction whose writes are all in this range (rule C2).
 
     `reads` and `spans` are the read set. `writes` is in key order, and a value of None is a delete.
@@ -113,49 +112,14 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Choose one commit_ts for all writes, and record the reads at it."""
-        txn_commit_ts = self.choose_timestamp(machine, request, self.min_commit_ts, {})
-        if not isinstance(txn_commit_ts, int):
-            return txn_commit_ts
+        admitted = admit_transaction(machine, request, now, ONE_PHASE_COMMIT, self, self.writes, self.min_commit_ts)
+        if not isinstance(admitted, Admitted):
+            return admitted
+        txn_commit_ts = max(admitted.key_commit_ts)
         if txn_commit_ts > self.start_ts and not self._reads_within(machine.start, machine.end):
             return Answer(OnePhaseRejected())
         self._record_reads(machine, txn_commit_ts)
         return self.propose(machine, request, txn_commit_ts)
-
-    def choose_timestamp(
-        self,
-        machine: RangeStateMachine,
-        request: Request,
-        min_commit_ts: int,
-        newest_versions: dict[bytes, int],
-        since_ts: int = TIMESTAMP_MAX,
-    ) -> int | Answer | Wait:
-        """Check the GC bound, wait for locks and intents, and return the lowest timestamp that suits all writes.
-
-        `newest_versions` receives the timestamp of the newest version, or 0, of each key that had to be looked up.
-        Those include all keys with a version above `since_ts`.
-        """
-        if machine.write_floor >= self.start_ts:
-            return Answer(StartTsTooOld(0))
-        leader_state = machine.active_leader_state
-        gate = leader_state.write_gate
-        arrived_at = request.arrived_at
-        if gate is not None and (delay := gate.delay(self.writes, self.priority, arrived_at, LOCKED_WRITE_SECONDS)):
-            return delay
-        keys = keys_of(self.writes)
-        txn_commit_ts = min_commit_ts
-        selected = keys_to_admit(machine.mvcc, leader_state, keys, min_commit_ts, self.start_ts, since_ts)
-        for key, prefix in zip(selected, encode_keys(selected), strict=True):
-            row, latest_ts = machine.mvcc.intent_and_latest(prefix)
-            if row is not None and row[:TXN_ID_BYTES] != self.txn_id:
-                latest_ts = intents.pass_decided(machine, key, row)
-                if not latest_ts:  # This transaction holds no intents, so it can wait for any owner (rule C6).
-                    return machine.wait_for_intent(intents.blocking_intent(machine, key, row, keys))
-            commit_ts = leader_state.choose_commit_ts(key, min_commit_ts, self.start_ts, latest_ts)
-            if not commit_ts:
-                return intents.refuse_timestamp(machine, key)
-            txn_commit_ts = max(txn_commit_ts, commit_ts)
-            newest_versions[key] = latest_ts
-        return txn_commit_ts
 
     def propose(self, machine: RangeStateMachine, request: Request, commit_ts: int) -> Proposal:
         """Register the in-flight writes, and return the proposal. Its header may have each write's lease (E10)."""
@@ -180,9 +144,9 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
             leader_state.record_span_read(max(first, machine.start), min(last, machine.end), commit_ts)
 
     def apply(
-        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
+        self, machine: RangeStateMachine, commit_ts: int, request_ts: int, lease_ids: Sequence[int]
     ) -> ApplyResult:
-        """Run the checks of rule C2 in order, and write the versions if all of them pass."""
+        """Run the checks of rule C2 in order, and write the versions. `lease_ids` is as in `propose`, or empty."""
         if machine.min_start_ts >= self.start_ts:
             return ApplyResult(StartTsTooOld(0))
         mvcc = machine.mvcc
@@ -216,8 +180,8 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
         else:
             for (_, value), prefix, replaced in zip(self.writes, prefixes, replaced_bytes, strict=True):
                 mvcc.put_version(prefix, commit_ts, txn_id, value, replaced)
-        if key_commit_ts:
-            for (key, _), lease_id in zip(self.writes, key_commit_ts, strict=True):
+        if lease_ids:
+            for (key, _), lease_id in zip(self.writes, lease_ids, strict=True):
                 if lease_id:
                     mvcc.name_version(encode_key(key), commit_ts, lease_id)
         if machine.leader_state is not None and machine.leader_state.write_gate is not None:
@@ -235,7 +199,7 @@ class OnePhaseCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.O
             return ApplyResult(OnePhaseRejected()) if result.intent.is_large else locked_result(machine, result.intent)
         return None if result.changed_key is None else ApplyResult(ReadConflict(result.changed_key))
 
-    def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
+    def release(self, leader_state: RangeLeaderState, commit_ts: int, lease_ids: Sequence[int]) -> Sequence[bytes]:
         """Unregister the in-flight writes, and return the keys that have waiters."""
         return leader_state.release_writes(keys_of(self.writes), commit_ts)
 
@@ -251,25 +215,13 @@ class ExactCommit(OnePhaseCommit, Message, frozen=True, tag=Tag.EXACT_COMMIT):
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Admit the commit at the first of its two timestamps that no key pushes."""
-        leader_state = machine.active_leader_state
-        if leader_state.write_pauses and (
-            wait := wait_for_pauses(leader_state, self.writes, self.priority, request.arrived_at, now)
-        ):
-            return wait
         for commit_ts in (self.min_commit_ts, request.ts):
-            if self._can_commit_at(machine, commit_ts):
+            trial = admit_transaction(machine, request, now, EXACT_TRIAL, self, self.writes, commit_ts)
+            if isinstance(trial, Wait):
+                return trial
+            if isinstance(trial, Admitted):
                 return OnePhaseCommit.admit(self.replace(min_commit_ts=commit_ts), machine, request, now)
         return Answer(OnePhaseRejected())
-
-    def _can_commit_at(self, machine: RangeStateMachine, commit_ts: int) -> bool:
-        mvcc, leader_state = machine.mvcc, machine.active_leader_state
-        for key in keys_to_admit(mvcc, leader_state, keys_of(self.writes), commit_ts, self.start_ts):
-            row, latest_ts = mvcc.intent_and_latest(encode_key(key))
-            if row is not None:
-                latest_ts = max(latest_ts, intents.pass_decided(machine, key, row))
-            if leader_state.choose_commit_ts(key, commit_ts, self.start_ts, latest_ts) != commit_ts:
-                return False
-        return True
 
 
 def refresh_read_set(
@@ -304,7 +256,7 @@ def refresh_read_set(
 # -- Two-phase commit ------------------------------------------------------------------------------------------------
 
 
-class Prewrite(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PREWRITE):
+class Prewrite(IntentWrite, RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PREWRITE):
     """A command that writes intents on some keys of a transaction, either all of them or none (rule C3).
 
     Each of `writes` is (key, value or None, whether the key was read). `write_keys` is the whole write set if the
@@ -374,7 +326,12 @@ class Prewrite(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PREWRIT
         """Check the GC bound, apply wait-die to existing intents, and choose each key's commit timestamp."""
         if self.writes[-1][0] > ATTACHMENT_PREFIX and self.lacks_names(machine):
             return Answer(StartTsTooOld(0))  # The coordinator has yet to learn the cluster version.
-        return intents.admit_prewrite(machine, request, now, prewrite_fields(self), batch_intents)
+        return intents.admit_prewrite(machine, request, now, self, batch_intents)
+
+    def plain(self) -> "Prewrite":
+        """Return the prewrite without the fields of its subclass."""
+        header = self.txn_id, self.start_ts, self.priority, self.min_commit_ts
+        return Prewrite(*header, self.writes, self.primary, self.write_keys, self.reads_in_write_set)
 
     def lacks_names(self, machine: RangeStateMachine) -> bool:
         """Return whether only a `NamingPrewrite` may carry these writes (rule E10)."""
@@ -384,12 +341,12 @@ class Prewrite(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PREWRIT
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
         """Apply a prewrite that has its own log entry. `PrewriteBatch` applies batched prewrites."""
-        applied = intents.apply_prewrite(machine, prewrite_fields(self), key_commit_ts)
+        applied = intents.apply_prewrite(machine, self, key_commit_ts)
         return ApplyResult(to_prewrite_response(applied.reply), wait=applied.wait)
 
     def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
         """Unregister the in-flight writes, and return the keys that have waiters."""
-        return intents.release_prewrites(leader_state, (prewrite_fields(self),), key_commit_ts)
+        return intents.release_prewrites(leader_state, (self,), key_commit_ts)
 
 
 class NamesLeases:
@@ -425,7 +382,7 @@ class NamingPrewrite(NamesLeases, Prewrite, Message, frozen=True, tag=Tag.NAMING
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Admit it like any prewrite, but with a log entry of its own."""
-        return intents.admit_prewrite(machine, request, now, prewrite_fields(self), None)
+        return intents.admit_prewrite(machine, request, now, self, None)
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
@@ -434,9 +391,6 @@ class NamingPrewrite(NamesLeases, Prewrite, Message, frozen=True, tag=Tag.NAMING
         result = Prewrite.apply(self, machine, commit_ts, request_ts, key_commit_ts)
         self.name_intents(machine)
         return result
-
-
-prewrite_fields: Callable[[Prewrite], intents.PrewriteFields] = attrgetter(*Prewrite.__struct_fields__)
 
 
 def to_prewrite_response(reply: Any) -> Any:
@@ -466,7 +420,7 @@ class PrewriteBatch(Message, frozen=True, tag=Tag.PREWRITE_BATCH):
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
         """Apply each prewrite."""
-        return intents.apply_prewrites(machine, [prewrite_fields(each) for each in self.prewrites], self.key_commit_ts)
+        return intents.apply_prewrites(machine, self.prewrites, self.key_commit_ts)
 
     def split_results(self, applied: ApplyResult, batch: Sequence[Request]) -> Sequence[ApplyResult]:
         """Return each prewrite's result. If the whole entry was rejected (rule M1), all get that rejection."""
@@ -479,9 +433,7 @@ class PrewriteBatch(Message, frozen=True, tag=Tag.PREWRITE_BATCH):
 
     def release(self, leader_state: RangeLeaderState, commit_ts: int, key_commit_ts: Sequence[int]) -> Sequence[bytes]:
         """Unregister the in-flight writes, and return the keys that have waiters."""
-        return intents.release_prewrites(
-            leader_state, [prewrite_fields(each) for each in self.prewrites], self.key_commit_ts
-        )
+        return intents.release_prewrites(leader_state, self.prewrites, self.key_commit_ts)
 
 
 ResolutionFields = tuple[tuple[bytes, ...], bytes, tuple[int, ...], int]  # the fields of a `ResolveIntents`
@@ -506,7 +458,7 @@ class IntentBatch(PrewriteBatch, Message, frozen=True, tag=Tag.INTENT_BATCH):
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
     ) -> ApplyResult:
         """Apply each prewrite, and then each resolution whose transactions began above the safe point (rule F4)."""
-        result = intents.apply_prewrites(machine, list(map(prewrite_fields, self.prewrites)), self.key_commit_ts)
+        result = intents.apply_prewrites(machine, self.prewrites, self.key_commit_ts)
         wake_tokens: list[Hashable] = []
         for keys, txn_ids, final_timestamps, start_ts in self.resolutions:
             if machine.safe_point >= start_ts:
@@ -531,7 +483,7 @@ def batch_intents(admitted: Sequence[tuple[Proposal, Request]]) -> tuple[bytes, 
     packed = b"".join([proposal.header[len(header) :] for proposal, _ in admitted])
     key_commit_ts = unpack(f">{len(packed) // 8}Q", packed)
     messages = [request.message for _, request in admitted]
-    prewrites = tuple([Prewrite(*prewrite_fields(each)) for each in messages if isinstance(each, Prewrite)])
+    prewrites = tuple([each.plain() for each in messages if isinstance(each, Prewrite)])
     resolutions = tuple([resolution_fields(each) for each in messages if not isinstance(each, Prewrite)])
     batch = (
         IntentBatch(key_commit_ts, prewrites, resolutions) if resolutions else PrewriteBatch(key_commit_ts, prewrites)

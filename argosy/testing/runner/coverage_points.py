@@ -366,7 +366,7 @@ TXN_PROBES = (
     ),
     CoverageProbe(
         "txn: write passes a decided intent (X8)",
-        "argosy.txn.evaluation.intents:pass_decided",
+        "argosy.txn.evaluation.admission:pass_decided",
         lambda _, result: bool(result),
     ),
     CoverageProbe("txn: commit releases its locks (N13)", "argosy.txn.contention.range_gate:RangeGate.release_locks"),

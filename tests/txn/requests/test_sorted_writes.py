@@ -10,6 +10,7 @@ from argosy.ranges.state.mvcc import MvccStorage
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.txn.evaluation import intents
 from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN, keys_to_admit, keys_to_check
+from argosy.txn.requests.write import Prewrite
 from tests.ranges.support.fakes import FakeView, standalone_range
 
 TXN_ID, TS = bytes(16), 10
@@ -60,7 +61,7 @@ def test_old_versions_and_the_transactions_own_reads_select_no_key():
 def test_large_prewrite_and_its_resolution_equal_those_of_single_keys(monkeypatch, has_primary, obstacle):
     writes = tuple((key, (b"v", None, b"")[number % 3], True) for number, key in enumerate(KEYS))
     primary, write_keys = (KEYS[0], tuple(KEYS)) if has_primary else (b"\x10a", ())
-    prewrite, outcomes = (TXN_ID, TS, TS, TS, writes, primary, write_keys, True), []
+    prewrite, outcomes = Prewrite(TXN_ID, TS, TS, TS, writes, primary, write_keys, True), []
     for threshold in (SORTED_WRITES_MIN, 1_000):
         monkeypatch.setattr(intents, "SORTED_WRITES_MIN", threshold)
         machine = standalone_range(b"\x10", b"\x11")

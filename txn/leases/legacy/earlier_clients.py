@@ -10,8 +10,8 @@ from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_ROWS_MAX
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, write_timeout
 from argosy.txn.client.cluster_version import has_cluster_version
-from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.commit.committer import read_error
 from argosy.txn.evaluation.export import Version
 from argosy.txn.leases.cleanup import read_leases
 from argosy.txn.leases.legacy.commands import NameIntents
@@ -22,7 +22,6 @@ from argosy.txn.protocol.lease_names import leases_named_by, window_of_row
 from argosy.txn.protocol.replies import BelowSafePoint, PrewriteResponse, TimestampPushed
 from argosy.txn.requests.export import ExportResponse, ExportVersions, ExportWithLeases
 from argosy.txn.requests.large import LargeNamingPrewrite, LargePrewrite
-from argosy.txn.requests.write import prewrite_fields
 
 CONCURRENT_HISTORIES: Final = 64
 HISTORY_SECONDS: Final = RPC_TIMEOUT_SECONDS / 2  # A page should be complete before the client asks for it again.
@@ -53,7 +52,7 @@ def _prewrite_with_names(database: KvDatabase, prewrite: LargePrewrite) -> Coro[
     lease_ids = tuple([lease_by_key.pop(key, 0) for key, _, _ in prewrite.writes])
     result = yield from database.router.call(
         prewrite.writes[0][0],
-        LargeNamingPrewrite(*prewrite_fields(prewrite), lease_ids),
+        LargeNamingPrewrite(**prewrite.plain().as_dict(), lease_ids=lease_ids),
         database.timeout,
         follow_range_change=False,
         rpc_timeout=write_timeout(len(lease_ids)),

@@ -41,10 +41,10 @@ from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.ranges.state.version_rows import TOMBSTONE
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.evaluation.admission import admit_attached_deletes
 from argosy.txn.evaluation.entry_bytes import TOO_MANY_BYTES
-from argosy.txn.evaluation.intents import locked_result, refuse_timestamp
+from argosy.txn.evaluation.intents import locked_result
 from argosy.txn.leases.records import LEASE_ID_MAX
-from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS
 from argosy.txn.protocol.errors import Unavailable
 from argosy.txn.protocol.replies import Locked, StartTsTooOld, TimestampPushed
 from argosy.txn.protocol.validation import are_valid_keys, require
@@ -137,20 +137,11 @@ class DeleteAttached(AttachedCommand, Message, frozen=True, tag=Tag.DELETE_ATTAC
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Wait for the locks on attached keys, and choose a timestamp above all reads. Only `apply` needs the rows."""
         leader_state, keys = machine.active_leader_state, self.keys
-        if request.ts <= machine.write_floor:
-            return Answer(StartTsTooOld(request.ts))
-        if (gate := leader_state.write_gate) is not None:
-            attached = self.find_attached(machine.mvcc)
-            if isinstance(attached, Intent):
-                return machine.wait_for_intent(attached)
-            deletes = [(decode_key(prefix), None) for prefix in attached.head_by_prefix]
-            if deletes and (delay := gate.delay(deletes, 0, request.arrived_at, LOCKED_WRITE_SECONDS)):
-                return delay
-        commit_ts = request.ts
-        for key in sorted({keys[0], *leader_state.keys_in_use(keys, request.ts, request.ts)}):
-            commit_ts = leader_state.choose_commit_ts(key, commit_ts, request.ts, 0)
-            if not commit_ts:
-                return refuse_timestamp(machine, key)
+        found = _Attached({}, 0) if leader_state.write_gate is None else self.find_attached(machine.mvcc)
+        attached = found if isinstance(found, Intent) else [decode_key(prefix) for prefix in found.head_by_prefix]
+        commit_ts = admit_attached_deletes(machine, request, now, keys, attached)
+        if not isinstance(commit_ts, int):
+            return commit_ts
         leader_state.register_writes(keys, commit_ts)
         return machine.propose(request, commit_ts)
 

@@ -59,7 +59,7 @@ class UnfinishedCalls(CommitGuard):
 
 def unfinished_calls(transaction: KvTransaction) -> UnfinishedCalls:
     """Return the calls that the commit of `transaction` checks."""
-    for guard in transaction.state.guards:
+    for guard in transaction.state.terms.guards:
         if type(guard) is UnfinishedCalls:
             return guard
     calls = UnfinishedCalls()

@@ -22,8 +22,8 @@ from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.placement.protocol.admin import ListRanges
 from argosy.ranges.placement.protocol.backup import GetTimeline
 from argosy.txn.client.cluster_version import has_cluster_version
-from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.errors import read_error
 from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.evaluation.export import Version
 from argosy.txn.gc.holds import HOLDS_START, Hold

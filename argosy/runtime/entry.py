@@ -14,10 +14,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, get_args
 
-import argosy.api.decorator
-import argosy.txn.client.commit.large
-import argosy.txn.client.locks.barriers
-import argosy.txn.client.locks.committing  # noqa: F401
+import argosy.api.decorator  # noqa: F401
 from argosy.api.asynchronous import AsyncDatabase
 from argosy.node.base.clock import Duration, to_seconds
 from argosy.node.base.errors import DirectoryError

@@ -69,6 +69,13 @@ class RangeCache:
                 return descriptor
         return None
 
+    def find_leader(self, key: bytes) -> tuple[RangeDescriptor, int] | None:
+        """Return the descriptor of the key's range and the node of its leader, if both are cached."""
+        descriptor = self.find(key)
+        if descriptor is None or (node := self.leaders.get(descriptor.group_id)) is None:
+            return None
+        return descriptor, node
+
     def is_boundary(self, key: bytes) -> bool:
         """Return whether a cached range starts or ends at the key."""
         index = bisect_right(self.starts, key) - 1

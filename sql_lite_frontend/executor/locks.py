@@ -122,7 +122,7 @@ def lock_keys(
         yield from held.try_early({mode: range_keys, modes.KEY_SHARE: parents})
     acquired = yield from held.acquire(range_keys, mode, scope, will_write=will_write)
     is_after_snapshot = held.latest_ts > min(state.start_ts, catalog.version_ts)
-    if is_after_snapshot and state.is_read_committed and not held.is_committing:
+    if is_after_snapshot and state.is_read_committed and not state.is_committing:
         yield from _require_unchanged(transaction, table, held.latest_ts)
     if were_read and acquired.is_stale:
         raise Restart(StaleSnapshot())
@@ -154,7 +154,7 @@ def protect_large_write(transaction: KvTransaction, table: Table, only_adds_keys
     if state.is_read_committed or state.locker is None or not state.locker.is_firm:
         return
     storage = transaction.range_key(table_prefix(table.storage_id))
-    reads_rows = not only_adds_keys or state.has_scanned(storage)
+    reads_rows = not only_adds_keys or state.reads.has_scanned(storage)
     if reads_rows and not wants_barrier(transaction, transaction.range_key(table.prefix)):
         raise Restart(StaleSnapshot(table, modes.PREFIX_BARRIER))
 
@@ -292,7 +292,7 @@ def lock_written_descriptors(transaction: KvTransaction) -> Coro[None]:
 
     Two schema changes then follow each other if they create the same name, or rewrite a view over both of their tables.
     """
-    savepoint = transaction.state.savepoint
+    savepoint = transaction.state.writes.savepoint
     prefixes = tuple(map(transaction.range_key, DESCRIPTOR_PREFIXES))
     assert savepoint is not None, "a schema change runs inside a savepoint"
     keys = sorted(key for key in savepoint.changed_keys() if key.startswith(prefixes))

@@ -70,7 +70,7 @@ class Checkpoint(Position, dict=True):
         self._state = state
         self._writes = state.transaction.open_savepoint()
         attempt = state.transaction.state
-        self._reads = attempt.read_position() if attempt.reads or attempt.spans or attempt.key_spans else None
+        self._reads = attempt.reads.position() if attempt.reads else None
         self._table_count = len(state.catalog.handles)
         self._search_count = len(state.catalog.searches)
         self._command_number = state.numbers.latest
@@ -168,16 +168,18 @@ class TransactionState(codec.FastStruct, eq=False):
             self.session.described_schema = None
 
         self.catalog.presumed_until = until_ts
-        attempt.on_snapshot = confirm
+        attempt.call_on_snapshot(confirm)
 
     def start_statement(self) -> None:
         """Apply the settings for locks to the statement that follows. The first one fixes the isolation level."""
         locker, attempt = self.session.locker, self.transaction.state
         if self.isolation is None:
             self.isolation = self.session.settings.isolation if locker.is_firm else "serializable"
-            self.is_read_committed = attempt.is_read_committed = self.isolation in _READ_COMMITTED
+            self.is_read_committed = self.isolation in _READ_COMMITTED
+            if self.is_read_committed:
+                attempt.use_read_committed()
         self.statement.kept_reads = ()
-        attempt.locker = locker
+        attempt.use_locker(locker)
         attempt.activity.process_id = locker.process_id
         locker.patience = PATIENCE_SECONDS
         locker.rank = 0
@@ -190,15 +192,15 @@ class TransactionState(codec.FastStruct, eq=False):
         if self.session.settings.read_only or self.transaction.state.read_only:
             if self.session.locker.is_firm:
                 raise SqlError("25006", "cannot lock rows in a read-only transaction", hint="use BEGIN READ WRITE")
-            self.transaction.state.locker = None
+            self.transaction.state.use_locker(None)
 
     def reserve_writes(self, count: int, size: int) -> Coro[None]:
         """Reserve memory for the buffered writes and `count` more, of `size` bytes. May wait, and raise 53200."""
         transaction = self.transaction
         if loading := transaction.loading:
             size += loading.buffered_bytes
-        buffered = transaction.state
-        size += buffered.write_bytes + (count + len(buffered.recent_writes)) * WRITE_OVERHEAD_BYTES
+        buffered = transaction.state.writes
+        size += buffered.size + (count + len(buffered.recent)) * WRITE_OVERHEAD_BYTES
         if size > RESERVATION_BYTES_MIN:
             memory = self._write_memory = self._write_memory or self.workspace.hold("writes", transaction, maxsize)
             memory.add_bytes(size - memory.size)
@@ -235,7 +237,7 @@ class TransactionState(codec.FastStruct, eq=False):
         """Spare the commit of a single statement its fresh timestamp, unless it must follow something (rule C9)."""
         attempt = self.transaction.state
         if self.scope.autocommit and self.outbox is None and self._reserved_ts < attempt.start_ts:
-            attempt.statement_ts = attempt.start_ts
+            attempt.terms.offer_timestamp(attempt.start_ts)
 
     def prepare_commit(self) -> None:
         """Make the commit follow the reservations of the values that were drawn, and publish no outdated schema.

@@ -216,7 +216,7 @@ def _run_presumed(
         if not transaction.state.start_ts:
             yield from transaction.ensure_start_ts()
     finally:
-        transaction.state.on_snapshot = None
+        transaction.state.call_on_snapshot(None)
     if held is not None:
         raise held.take()
     return result or (yield from look_up())

@@ -158,7 +158,7 @@ class Session(Transactions):
         state = self.state
         if state is None or self.failed or state.transaction.has_writes or state.pending is not NO_WORK or state.outbox:
             return False
-        if state.transaction.state.guards:  # One of them may object that a write is missing.
+        if state.transaction.state.terms.guards:  # One of them may object that a write is missing.
             return False
         state.transaction.is_committed = True
         self.rollback()

@@ -50,14 +50,14 @@ def prepare_temporary_commit(state: TransactionState) -> Coro[None]:
     attempt = transaction.state
     schema = state.session.temporary_schema
     has_new_clauses = bool(state.session.on_commit) and state.catalog.key in attempt.writes
-    may_be_reader = bool(attempt.writes) and not (state.is_read_committed or attempt.fresh_commit or state.outbox)
+    may_be_reader = bool(attempt.writes) and not (state.is_read_committed or attempt.terms.is_fresh or state.outbox)
     if not (has_new_clauses or may_be_reader):
         return
     start, end = namespace_span(keys.TABLES_PREFIX, schema)
     tables = yield from find_in_catalog(transaction, start, lambda _, stored: decode_table(stored), end)
     _require_no_orphans(tables, state.session.on_commit)
     if may_be_reader and _writes_only_within(transaction, _temporary_spans(schema, tables)):
-        attempt.keep_reads_under(SQL_SPACE + keys.table_prefix(keys.CATALOG_TABLE_ID))
+        attempt.reads.add(attempt.take_reads().under((SQL_SPACE + keys.table_prefix(keys.CATALOG_TABLE_ID),)))
 
 
 def _require_no_orphans(tables: Sequence[Table], on_commit: Mapping[int, str]) -> None:

@@ -227,7 +227,7 @@ def _backfill_batches(
     def remove(transaction: KvTransaction) -> Coro[None]:
         pair = yield from load_building_index(transaction)
         if pair is not None:
-            transaction.state.locker = locker
+            transaction.state.use_locker(locker)
             yield from lock_between_writers(transaction, pair[0])
             _drop_index(*pair, transaction, rng)
 

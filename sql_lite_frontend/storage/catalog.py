@@ -96,7 +96,7 @@ class Schema:
     def _is_seen_by(self, transaction: KvTransaction) -> Coro[bool]:
         if self.is_private or not transaction.start_ts:  # Without a snapshot, nothing has been read.
             return True
-        reader = transaction.state.revalidation
+        reader = transaction.state.terms.revalidation
         if not isinstance(reader, VersionReader):
             return (yield from transaction.get(VERSION_KEY)) == self.version
         own_version = transaction.state.writes.get(reader.key)

@@ -33,11 +33,11 @@ from argosy.sql.storage.mirror.change_log import log_change, own_writes
 from argosy.sql.storage.mirror.refresh import Overlay
 from argosy.sql.storage.mirror.sections import Kind, Section, Terms
 from argosy.sql.storage.privileges import Access
+from argosy.txn.client.attempt.state import TxnState
 from argosy.txn.client.cluster_version import has_cluster_version
-from argosy.txn.client.commit.committer import conflict_error
+from argosy.txn.client.errors import conflict_error
 from argosy.txn.client.reads.pinned import PinnedKey
 from argosy.txn.client.transaction import KvTransaction, ScanPage
-from argosy.txn.client.txn_state import TxnState
 from argosy.txn.protocol.errors import Aborted
 
 ROWS_PER_DESCRIPTOR = 200  # Decoding a descriptor takes about as long as scanning this many rows.
@@ -171,7 +171,7 @@ class CatalogDependency(VersionReader):
         self.version_ts = state.start_ts
         self._used[schema] = None
         if not state.is_read_committed:  # That level checks the version when it commits.
-            state.reads[self.key] = None
+            state.reads.add_key(self.key)
 
     def reusable_snapshot(self, table: Table) -> int:
         """Return a snapshot that has had the `pinned_schema`, for a statement on a locked row of `table` (rule N14).
@@ -314,7 +314,7 @@ class CatalogDependency(VersionReader):
 
 def dependency_of(transaction: KvTransaction) -> CatalogDependency:
     """Return the dependency on the catalog of a statement's transaction."""
-    dependency = transaction.state.revalidation
+    dependency = transaction.state.terms.revalidation
     assert isinstance(dependency, CatalogDependency), "the transaction must belong to a SQL session"
     return dependency
 

@@ -444,7 +444,8 @@ class Counters:
 
         def attempt(transaction: KvTransaction) -> Coro[T]:
             nonlocal is_retry
-            transaction.state.aborts_at_lock = guard is not None and guard.is_firm
+            if guard is not None and guard.is_firm:
+                transaction.state.terms.abort_at_lock()
             result = yield from body(transaction)
             if guard is not None:
                 yield from guard.check(transaction.start_ts)

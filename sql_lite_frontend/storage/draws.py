@@ -6,8 +6,8 @@ from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.protocol.versions import WINDOWS_VERSION
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.txn.client.cluster_version import has_cluster_version
-from argosy.txn.client.commit.committer import blocked_error, is_last_chance, read_error
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.errors import blocked_error, is_last_chance, read_error
 from argosy.txn.protocol.replies import BelowSafePoint, Locked
 from argosy.txn.sequences.messages import CounterValue, DrawnValues, DrawValues, LateDraw, ReadCounter
 

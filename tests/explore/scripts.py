@@ -10,15 +10,16 @@ from argosy.node.base.coroutine import Coro
 from argosy.testing.checkers.history import Outcome
 from argosy.testing.checkers.serializability import Items, ListAppend, ListRead, TxnAttempt, TxnStep
 from argosy.testing.runner.simulation import SimClient
-from argosy.txn.client.commit.committer import conflict_error
+from argosy.txn.client.attempt.state import TxnState
+from argosy.txn.client.context import Revalidation
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.errors import conflict_error
 from argosy.txn.client.locks.held import locks_of
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.reads.pinned import PinnedKey
 from argosy.txn.client.reads.spans import scan_pages
 from argosy.txn.client.revalidation import next_snapshot
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.client.txn_state import Revalidation, TxnState
 from argosy.txn.contention.modes import NO_KEY_UPDATE, Mode
 from argosy.txn.protocol.errors import Aborted, LockTimeout, OutcomeUnknown, Unavailable
 from tests.explore.stage import CATALOG, LISTS
@@ -88,7 +89,7 @@ class Script:
 
     def as_one_statement(self) -> Self:
         """Let the commit use the timestamp of the locks that the transaction already has (rule C9)."""
-        self._transaction.state.statement_ts = locks_of(self._transaction).latest_ts
+        self._transaction.state.terms.offer_timestamp(locks_of(self._transaction).latest_ts)
         return self
 
     def update(self, *keys: bytes) -> Self:
@@ -179,8 +180,8 @@ class Script:
 
     def _lock(self, key: bytes, mode: Mode) -> Coro[None]:
         transaction = self._transaction
-        transaction.state.is_read_committed = True
-        transaction.state.locker = transaction.state.locker or Locker(self._database, is_firm=True)
+        transaction.state.use_read_committed()
+        transaction.state.use_locker(transaction.state.locker or Locker(self._database, is_firm=True))
         transaction.require_fresh_commit()
         next_snapshot(transaction)
         value = yield from locks_of(transaction).acquire_early(key, mode, b"", lambda: transaction.get(key[1:]))
@@ -189,22 +190,22 @@ class Script:
         next_snapshot(transaction)
 
     def _lock_serializably(self, keys: tuple[bytes, ...]) -> Coro[None]:
-        self._transaction.state.locker = Locker(self._database, is_firm=True)
+        self._transaction.state.use_locker(Locker(self._database, is_firm=True))
         yield from locks_of(self._transaction).acquire(keys, NO_KEY_UPDATE)
 
     def _spill(self) -> Coro[None]:
         yield from ()
-        self._transaction._spill({})
+        self._transaction.state.writes.spill({})
 
     def _lock_nowait(self, key: bytes) -> Coro[None]:
-        self._transaction.state.locker = Locker(self._database, is_firm=True)
+        self._transaction.state.use_locker(Locker(self._database, is_firm=True))
         yield from locks_of(self._transaction).acquire((key,), NO_KEY_UPDATE, wait=False)
 
     def _pin(self, covers_commit: bool) -> Coro[None]:
         pinned = PinnedKey(self._database, CATALOG)
         value = yield from pinned.read(self._transaction.state)
         self._note(CATALOG, value)
-        self._transaction.state.revalidation = _CatalogDependency(pinned, value, covers_commit)
+        self._transaction.state.terms.depend_on(_CatalogDependency(pinned, value, covers_commit))
 
     def _end(self, action: Coro[object]) -> Coro[None]:
         yield from action

@@ -25,8 +25,8 @@ def run_with_races(seed, seconds=20.0):
         counts[event] += 1
         if event == "abort":
             yield Spawn(commit._abort())
-        elif event == "crash" and not commit._may_commit:
-            commit._is_decided = True  # The client then sends neither an abort nor another heartbeat.
+        elif event == "crash" and not commit.submission.is_in_doubt:
+            commit._abort = lambda: iter(())  # The client then sends neither an abort nor another heartbeat.
             raise Unavailable("the client has crashed")
 
     with patch.object(large.LargeCommit, "_refresh", refresh_and_fail), patch.object(large, "FIRST_SEAL_SECONDS", 1e-6):

@@ -9,8 +9,9 @@ from typing import Any
 
 import pytest
 
-from argosy.txn.client.commit.committer import TxnCommitter
-from argosy.txn.client.txn_state import TxnState
+from argosy.txn.client.attempt.reads import TrackedReads
+from argosy.txn.client.commit.one_phase import OnePhaseSender
+from argosy.txn.client.commit.two_phase import TwoPhaseSender
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.protocol.errors import Unavailable
@@ -42,7 +43,7 @@ RULES = {
         "self._raise_min_start_ts, self._resolve_intents, ",
         "self._raise_min_start_ts, ",
     ),
-    "track the read set": (TxnState, "record_keys", "reads.update(dict.fromkeys(keys))", "pass"),
+    "track the read set": (TrackedReads, "record_keys", "self.keys.update(dict.fromkeys(keys))", "pass"),
     "C3: commit_ts is the highest key_commit_ts": (
         TxnCoordinator,
         "commit",
@@ -62,22 +63,22 @@ RULES = {
         "Done()",
     ),
     "F1: resend with the same txn_id": (
-        TxnCommitter,
-        "_commit_one_phase",
+        OnePhaseSender,
+        "send",
         "match reply:",
-        "txn_id = self._txn_ids.next()\n        match reply:",
+        "submission.txn_id = self._committer.txn_ids.next()\n    match reply:",
     ),
     "F2: a missing reply is not an abort": (
-        TxnCommitter,
-        "_commit_one_phase",
-        "raise write_error(result, contended, conflict_key)",
-        "raise Aborted('')",
+        OnePhaseSender,
+        "send",
+        "return submission.give_up()",
+        "submission.clear_doubt()\n    return Failed(abort_error(reply))",
     ),
     "an unresponsive coordinator is not an abort": (
-        TxnCommitter,
+        TwoPhaseSender,
         "_determine_outcome",
-        "if status is None:",
-        "if reply is None: raise Aborted('')\n    if status is None:",
+        "type(reply) in (ReadConflict,",
+        "reply is None or type(reply) in (ReadConflict,",
     ),
     "F3: an abort needs a transaction record": (
         TxnCoordinator,

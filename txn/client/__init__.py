@@ -4,14 +4,15 @@
 - `dropped_spans`: stops the late writers of a dropped table.
 - `range_delete`: deletion of a span, in one transaction or in batches.
 - `transaction`: `KvTransaction`, the operations of one attempt on one keyspace.
-- `txn_state`: an attempt's timestamps, read set and write buffer, and the queries that read its snapshot.
+- `attempt`: an attempt's phase, snapshot, read set and write buffer.
 - `context`: the hooks through which higher packages extend a connection and its transactions.
 - `savepoint`: the undo log of the write buffer.
 - `spill`: the temporary file and the spans of a large transaction.
 - `keyspace`: key prefixes, and the size limits of keys and values.
 - `commit`: commits, single-key writes and unknown outcomes.
+- `errors`: the errors that replies lead to.
 - `locks`: the locks that a transaction waits for, renews and releases.
-- `revalidation`: moves to a newer snapshot, and the commit of a transaction with locks or several snapshots.
+- `revalidation`: moves to a newer snapshot.
 - `retries`: the retry loop of aborted transactions, and its turns on contended keys.
 - `reads`: snapshot timestamps, follower reads, and scans that read ahead.
 - `sampling`: random samples of a span.

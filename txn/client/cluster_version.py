@@ -1,15 +1,19 @@
 """The cluster version, for clients that encode stored bytes themselves or choose between requests."""
 
+from typing import TYPE_CHECKING
+
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.placement.protocol.upgrade import GetClusterVersion, UpgradeStatus
-from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import QUORUM_HINT, Unavailable
+
+if TYPE_CHECKING:
+    from argosy.txn.client.database import KvDatabase
 
 RECHECK_SECONDS = 10.0
 OPTIONAL_WAIT_SECONDS = 1.0
 
 
-def fetch_cluster_version(database: KvDatabase, timeout: float | None = None) -> Coro[int]:
+def fetch_cluster_version(database: "KvDatabase", timeout: float | None = None) -> Coro[int]:
     """Ask the placement driver for the cluster version, which never decreases. Raises Unavailable."""
     reply = yield from database.router.call_pd(GetClusterVersion(), timeout or database.timeout)
     if not isinstance(reply, UpgradeStatus):
@@ -17,7 +21,7 @@ def fetch_cluster_version(database: KvDatabase, timeout: float | None = None) ->
     return reply.version
 
 
-def has_cluster_version(database: KvDatabase, needed: int, recheck_seconds: float = RECHECK_SECONDS) -> Coro[bool]:
+def has_cluster_version(database: "KvDatabase", needed: int, recheck_seconds: float = RECHECK_SECONDS) -> Coro[bool]:
     """Return whether the cluster is known to have reached a version. A negative answer may be `recheck_seconds` old."""
     context = database.context
     if context.cluster_version < needed and context.clock() >= context.version_known_at + recheck_seconds:
@@ -26,7 +30,7 @@ def has_cluster_version(database: KvDatabase, needed: int, recheck_seconds: floa
     return context.cluster_version >= needed
 
 
-def try_refresh_cluster_version(database: KvDatabase) -> Coro[None]:
+def try_refresh_cluster_version(database: "KvDatabase") -> Coro[None]:
     """Update the known version for a read that works with any, and so must not depend on the placement driver."""
     context = database.context
     if context.clock() < max(context.version_known_at, context.version_missed_at) + RECHECK_SECONDS:

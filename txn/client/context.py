@@ -10,8 +10,8 @@ from argosy.node.base.scratch import open_temporary_file
 from argosy.txn.protocol.config import TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX
 
 if TYPE_CHECKING:
+    from argosy.txn.client.attempt.state import TxnState
     from argosy.txn.client.transaction import KvTransaction
-    from argosy.txn.client.txn_state import TxnState
 
 
 def _do_nothing() -> None:

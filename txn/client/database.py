@@ -17,10 +17,13 @@ from argosy.node.protocol.versions import Unsupported
 from argosy.ranges.base.config import READ_KEYS_MAX
 from argosy.ranges.base.keys import USER_SPACE, total_weight
 from argosy.ranges.routing.router import LOOKUP_PREFETCH_RANGES, MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
+from argosy.txn.client.attempt.snapshot import SendQuery
+from argosy.txn.client.attempt.state import TxnState
 from argosy.txn.client.commit.autocommit import AutocommitWriter, check_amount, check_version
-from argosy.txn.client.commit.committer import TxnCommitter, TxnIdGenerator, read_error
+from argosy.txn.client.commit.committer import TxnCommitter, TxnIdGenerator
 from argosy.txn.client.commit.outcome import find_outcome, resolve_unknown
 from argosy.txn.client.context import DEFAULT_LIMITS, ConnectionContext
+from argosy.txn.client.errors import read_error
 from argosy.txn.client.keyspace import Keyspace, check_value
 from argosy.txn.client.reads.holds import HoldClient
 from argosy.txn.client.reads.replica_selector import ReplicaSelector
@@ -28,7 +31,6 @@ from argosy.txn.client.reads.snapshot_time import SnapshotTimestamps
 from argosy.txn.client.retries.hints import ContentionHints
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction, Row
-from argosy.txn.client.txn_state import SendQuery, TxnState
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, QUORUM_HINT, Aborted, BadInput, OutcomeUnknown, Unavailable
 from argosy.txn.protocol.replies import BelowSafePoint, Committed, ReadResponse, VersionedResponse
@@ -69,7 +71,7 @@ class KvDatabase:
         self.contention_hints = ContentionHints()
         self._txn_ids = TxnIdGenerator(router.rng)
         self._committer = TxnCommitter(router, self._txn_ids)
-        self._writer = AutocommitWriter(router, self._txn_ids, self._committer)
+        self._writer = AutocommitWriter(router, self._txn_ids)
         self._fresh_selector = ReplicaSelector(router, stale_read=False)
         self._stale_selector = ReplicaSelector(router, stale_read=True)
         self._snapshot_times = SnapshotTimestamps(router)
@@ -103,7 +105,7 @@ class KvDatabase:
     @property
     def is_committing(self) -> bool:
         """Whether a transaction's commit is in progress."""
-        return self._committer.in_flight > 0
+        return bool(self._committer.in_flight)
 
     # -- Autocommit operations ---------------------------------------------------------------------------------------
 
@@ -111,19 +113,17 @@ class KvDatabase:
         """Return the value of `key`, or None. Raises Unavailable."""
         range_key = self.keyspace.range_key(key)
         router = self.router
-        range_cache = router.range_cache
         message = GetRequest((range_key,)) if self._sends_gets() else ReadRequest((range_key,), 0)
-        descriptor = None if self._nearest else range_cache.find(range_key)
-        if descriptor is not None:
-            node = range_cache.leaders.get(descriptor.group_id)
-            if node is not None:
-                reply = yield Send(node, descriptor.group_id, descriptor.range_version, message, RPC_TIMEOUT_SECONDS)
-                if type(reply) is ReadResponse:
-                    if reply.read_ts:
-                        router.observe_timestamp(reply.read_ts)
-                    return reply.values[0]
-                if type(reply) is not Unsupported:
-                    router.record_failure(descriptor, node, reply)
+        route = None if self._nearest else router.range_cache.find_leader(range_key)
+        if route is not None:
+            descriptor, node = route
+            reply = yield Send(node, descriptor.group_id, descriptor.range_version, message, RPC_TIMEOUT_SECONDS)
+            if type(reply) is ReadResponse:
+                if reply.read_ts:
+                    router.observe_timestamp(reply.read_ts)
+                return reply.values[0]
+            if type(reply) is not Unsupported:
+                router.record_failure(descriptor, node, reply)
         response = yield from self._get_with_retry(message)
         if type(response) is ReadResponse:
             return response.values[0]
@@ -200,10 +200,10 @@ class KvDatabase:
             raise Unavailable(NO_TIMESTAMP_MESSAGE)
         txn_id, created_ts = self._txn_ids.next(), router.latest_ts
         message = Put(txn_id, created_ts, key, value)
-        descriptor = router.range_cache.find(key)
-        node = None if descriptor is None else router.range_cache.leaders.get(descriptor.group_id)
-        if descriptor is None or node is None:
+        route = router.range_cache.find_leader(key)
+        if route is None:
             return (yield from self._put_with_retry(message, SendResult()))
+        descriptor, node = route
         reply = yield Send(node, descriptor.group_id, descriptor.range_version, message, RPC_TIMEOUT_SECONDS)
         if type(reply) is Committed:
             router.observe_timestamp(reply.commit_ts)
@@ -277,7 +277,7 @@ class KvDatabase:
         """
         state = TxnState(self.router, self.holds, self.timeout, 0, read_ts)
         if part_of is not None:
-            state.activity = part_of.state.activity
+            state.share_hold(part_of.state)
         return KvTransaction(state, self._committer, self.keyspace, self)
 
     def get_many(self, keys: Iterable[bytes]) -> Coro[list[bytes | None]]:
@@ -320,7 +320,7 @@ class KvDatabase:
             commit_ts = yield from resolve_unknown(self.router, unknown, self.timeout)
             if commit_ts is None:
                 raise _aborted_after(unknown)
-            transaction.record_commit(commit_ts)
+            transaction.state.record_commit(commit_ts)
             return commit_ts
         finally:
             del unknown  # The error's traceback refers to this frame.

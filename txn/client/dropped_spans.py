@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 
 from argosy.node.base.coroutine import Coro
-from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.errors import read_error
 from argosy.txn.protocol.drop_markers import prefix_span
 from argosy.txn.protocol.replies import GcResponse
 from argosy.txn.requests.clear import PushWriters

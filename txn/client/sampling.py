@@ -16,8 +16,8 @@ from argosy.node.base.spans import Span
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.ranges.placement.protocol.config import RANGES_PER_LOOKUP_MAX
 from argosy.ranges.placement.protocol.messages import GetRoutes, RoutesResponse
-from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.errors import read_error
 from argosy.txn.client.spill.runs import Changes, RunSet
 from argosy.txn.protocol.errors import QUORUM_HINT, Unavailable
 from argosy.txn.requests.sample import (

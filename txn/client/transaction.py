@@ -9,22 +9,20 @@ from operator import index
 from typing import TYPE_CHECKING, Final, SupportsIndex, TypeVar
 
 from argosy.node.base.coroutine import Coro
-from argosy.ranges.base.config import KEY_BYTES_MAX, SCAN_BYTES_MAX
-from argosy.txn.client.commit.committer import CommitSet, KeyWrite, TxnCommitter
+from argosy.ranges.base.config import SCAN_BYTES_MAX
+from argosy.txn.client.attempt.state import TxnState
+from argosy.txn.client.commit.committer import TxnCommitter
+from argosy.txn.client.commit.run import commit
 from argosy.txn.client.context import CommitGuard, CommitHook
 from argosy.txn.client.keyspace import Keyspace, check_value, checked_size
 from argosy.txn.client.reads.count import SpanCount
 from argosy.txn.client.reads.earlier_writes import EarlierWrites
 from argosy.txn.client.reads.read_ahead import scan_of
-from argosy.txn.client.revalidation import ALL_KEYS, commit_revalidating, move_to_present, next_snapshot
+from argosy.txn.client.revalidation import ALL_KEYS, move_to_present, next_snapshot
 from argosy.txn.client.savepoint import Savepoint, SavepointFollower
-from argosy.txn.client.spill.reads import cover_unwritten, find_listed, listed_keys, unlisted_spans
-from argosy.txn.client.spill.runs import RunFile, RunSet
-from argosy.txn.client.spill.spans import coalesce_spans, condense_keys
-from argosy.txn.client.spill.writes import PagedWrites, SpilledWrites, spill
-from argosy.txn.client.txn_state import ReadSet, TxnState
-from argosy.txn.protocol.config import READ_SET_KEY_BYTES_MAX, TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
-from argosy.txn.protocol.errors import Aborted, BadInput
+from argosy.txn.client.spill.writes import PagedWrites
+from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
+from argosy.txn.protocol.errors import BadInput
 from argosy.txn.protocol.replies import ScanResponse
 from argosy.txn.requests.read import ReadRequest
 from argosy.txn.requests.versioned import VersionedRead
@@ -67,7 +65,7 @@ class KvTransaction:
     def _earlier_writes(self) -> EarlierWrites | None:
         """Return the writes that this view reads, or None if they are those of the present buffer."""
         savepoint = self.read_savepoint
-        if savepoint is None or savepoint.is_present_state(self.state.savepoint):
+        if savepoint is None or savepoint.is_present_state(self.state.writes.savepoint):
             return None
         if self._earlier is None:
             self._earlier = EarlierWrites(self.state, savepoint)
@@ -88,12 +86,11 @@ class KvTransaction:
     @property
     def commit_hook(self) -> CommitHook | None:
         """The work that the transaction has deferred until its commit, if any."""
-        return self.state.commit_hook
+        return self.state.terms.hook
 
     def set_commit_hook(self, hook: CommitHook) -> None:
         """Defer work until the commit. A transaction has at most one hook."""
-        assert self.state.commit_hook is None, "the transaction already has a commit hook"
-        self.state.commit_hook = hook
+        self.state.terms.set_hook(hook)
 
     @property
     def start_ts(self) -> int:
@@ -103,7 +100,7 @@ class KvTransaction:
     @property
     def timestamp(self) -> int:
         """`start_ts` until the commit, and then the commit timestamp."""
-        return self.state.timestamp
+        return self.state.commit_ts or self.state.start_ts
 
     @property
     def priority(self) -> int:
@@ -129,33 +126,25 @@ class KvTransaction:
     def write_many(self, changes: Mapping[bytes, bytes | None]) -> None:
         """Buffer several writes, where None means delete. If this raises like `put`, none of them is buffered."""
         state = self.state
-        writes = state.recent_writes
         new_writes = dict(zip(self.keyspace.range_keys(changes), changes.values(), strict=True))
         size = sum(map(len, new_writes)) + checked_size(new_writes.values())
-        overwritten = list(filter(writes.__contains__, new_writes))
-        for key in overwritten:
-            size -= len(key) + len(writes[key] or b"")
-        if self._reserve(len(writes) + len(new_writes) - len(overwritten), size, new_writes):
-            writes.update(new_writes)
-        else:
-            self._spill(new_writes)
-        if state.commit_hook is not None:
+        state.require_writable()
+        state.writes.put_many(new_writes, size)
+        if state.terms.hook is not None:
             for key in new_writes:
-                state.commit_hook.on_write(key)
+                state.terms.hook.on_write(key)
 
     @property
     def has_writes(self) -> bool:
         """Whether there is anything to commit. A read-only transaction needs no commit (rule C0)."""
-        return bool(self.state.writes) or self.state.fresh_commit
+        return bool(self.state.writes) or self.state.terms.is_fresh
 
     def rollback(self) -> None:
         """End the transaction without waiting. Any locks stay for another second, or until `release_locks`."""
         state = self.state
-        state.finish()
+        state.end()
         state.activity.end()
-        if type(state.writes) is SpilledWrites:  # The application may keep the transaction, but not its file.
-            state.replace_writes({})
-            state.savepoint = None
+        state.writes.drop_file()  # The application may keep the transaction, but not its file.
 
     @property
     def has_locks(self) -> bool:
@@ -181,11 +170,12 @@ class KvTransaction:
     def open_savepoint(self) -> Savepoint:
         """Push a savepoint onto the transaction's stack and return it."""
         state = self.state
-        lock_position = 0 if state.locks is None else state.locks.position
-        savepoint = state.savepoint = Savepoint(state.write_bytes, state.savepoint, lock_position)
-        savepoint.guard_count = len(state.guards)
-        if state.commit_hook is not None:
-            savepoint.hook_position = state.commit_hook.position()
+        savepoint = state.writes.open_savepoint()
+        savepoint.guard_count = len(state.terms.guards)
+        if state.locks is not None:
+            savepoint.lock_position = state.locks.position
+        if state.terms.hook is not None:
+            savepoint.hook_position = state.terms.hook.position()
         if self.follower is not None:
             self.follower.mark(savepoint)
         return savepoint
@@ -193,76 +183,27 @@ class KvTransaction:
     def rollback_to_savepoint(self, savepoint: Savepoint) -> None:
         """Undo the writes, locks and guards since `savepoint`, and remove all later savepoints. The read set stays."""
         state = self.state
-        state.guards = state.guards[: savepoint.guard_count]
-        if state.commit_hook is not None:
-            state.commit_hook.restore(savepoint.hook_position)
+        state.terms.keep_guards(savepoint.guard_count)
+        if state.terms.hook is not None:
+            state.terms.hook.restore(savepoint.hook_position)
         if state.locks is not None:
             state.locks.restore(savepoint.lock_position)
-        while (newest := state.savepoint) is not None:
-            if newest.saved is None:
-                newest.undo(state.recent_writes)
-            elif newest is savepoint or newest.parent is None:
-                state.replace_writes(newest.saved.load())
-            newest.forget_changes(None)
-            state.write_bytes = newest.size
-            if newest is savepoint:
-                break
-            state.savepoint = newest.parent
+        state.writes.roll_back_to(savepoint)
         if self.follower is not None:
             self.follower.restore(savepoint)
 
     def release_savepoint(self, savepoint: Savepoint) -> None:
         """Remove `savepoint` and all later ones. Their writes stay."""
-        state = self.state
-        while state.savepoint is not None and state.savepoint is not savepoint.parent:
-            if state.savepoint.parent is not None:
-                state.savepoint.merge_into(state.savepoint.parent)
-            state.savepoint = state.savepoint.parent
+        self.state.writes.release(savepoint)
         if self.follower is not None:
             self.follower.release(savepoint)
 
     def _write(self, key: bytes, value: bytes | None) -> None:
         state = self.state
-        writes = state.recent_writes
-        if key in writes:
-            fits = self._reserve(len(writes), len(value or b"") - len(writes[key] or b""), (key,))
-        else:
-            fits = self._reserve(len(writes) + 1, len(key) + len(value or b""), (key,))
-        if fits:
-            writes[key] = value
-        else:
-            self._spill({key: value})
-        if state.commit_hook is not None:
-            state.commit_hook.on_write(key)
-
-    def _reserve(self, key_count: int, size: int, keys: Iterable[bytes]) -> bool:
-        """Prepare for writes of `keys` that leave `key_count` keys and `size` more bytes in memory, if those fit."""
-        state = self.state
-        if state.finished or state.read_only:
-            self._require_writable()
-        state.activity.note()
-        if key_count > state.keys_max or state.write_bytes + size > self.database.limits.size:
-            return False
-        state.write_bytes += size
-        writes = state.writes
-        if type(writes) is SpilledWrites:
-            writes.on_change(keys)
-            writes = writes.recent
-        if state.savepoint is not None:
-            state.savepoint.record(keys, writes)
-        return True
-
-    def _require_writable(self) -> None:
-        self.state.require_open()
-        if self.state.read_only:
-            raise BadInput("a snapshot is read-only; write through the database or a transaction")
-
-    def _spill(self, new_writes: Mapping[bytes, bytes | None]) -> None:
-        """Move the writes in memory to the temporary file, together with new ones. Raises BadInput or Unavailable."""
-        state = self.state
-        stored = state.writes.stored if state.is_large else RunSet(RunFile(self.database.limits.open_file))
-        state.replace_writes(spill(stored, state.recent_writes, new_writes, state.savepoint))
-        state.write_bytes = 0
+        state.require_writable()
+        state.writes.put(key, value)
+        if state.terms.hook is not None:
+            state.terms.hook.on_write(key)
 
     # -- Reads -------------------------------------------------------------------------------------------------------
 
@@ -287,7 +228,7 @@ class KvTransaction:
 
     def forget_read(self, key: bytes) -> None:
         """Remove a point read from the read set. The caller must have another reason why its commit is valid."""
-        self.state.reads.pop(self.keyspace.range_key(key), None)
+        self.state.reads.forget_key(self.keyspace.range_key(key))
 
     def get_versioned(self, key: bytes) -> Coro[tuple[bytes | None, int]]:
         """Return the value of `key` and its version, or (None, 0) if it does not exist (rule K1).
@@ -297,11 +238,10 @@ class KvTransaction:
         state, range_key = self.state, self.keyspace.range_key(key)
         state.require_open()
         if range_key in state.writes:
-            value: bytes | None = state.writes[range_key]
+            value = state.writes[range_key]
             return value, 0 if value is None else UNCOMMITTED_VERSION
         reply = yield from state.query(range_key, lambda read_ts: VersionedRead(ReadRequest((range_key,), read_ts)))
-        if not state.read_only:
-            state.reads[range_key] = None
+        state.reads.add_key(range_key)
         return reply.response.values[0], reply.versions[0]
 
     def scan(
@@ -367,7 +307,7 @@ class KvTransaction:
         if first >= last:
             return ScanPage([], None)
         backwards = bool(reverse)
-        max_rows = max(wanted, 2 * state.masked_rows) if wanted else 0
+        max_rows = max(wanted, 2 * state.writes.masked_rows) if wanted else 0
         reply = yield from state.scan(first, last, max_rows, backwards, None if versions is None else VersionedRead)
         if isinstance(reply, ScanResponse):
             return self.accept_page(reply, (first, last), wanted, backwards, tracked)
@@ -397,12 +337,12 @@ class KvTransaction:
         rows, resume_key = self._visible_rows(reply.rows, reply.resume_key, span, reverse, limit)
         if tracked:
             first, last = _split_span(span, resume_key, reverse)[0]
-            self.state.record_span(first, last, len(reply.rows))
+            self.state.reads.record_span(first, last, len(reply.rows))
         return ScanPage([(key[1:], value) for key, value in rows], None if resume_key is None else resume_key[1:])
 
     def _stored_versions(self, rows: Sequence[Row], versions: Sequence[int]) -> dict[bytes, int]:
         """Return the version of each scanned key that is not in the write buffer."""
-        writes = self.state.find_writes([key for key, _ in rows])
+        writes = self.state.writes.find([key for key, _ in rows])
         return {key[1:]: version for (key, _), version in zip(rows, versions, strict=True) if key not in writes}
 
     def _visible_rows(
@@ -418,7 +358,7 @@ class KvTransaction:
             rows = _merge_rows(scanned, page.changes, reverse)
         else:
             rows = self._overlay_writes(scanned, first, last, reverse, limit or TRANSACTION_KEYS_MAX)
-        self.state.masked_rows = len(scanned) if len(rows) < min(limit or 0, len(scanned)) else 0
+        self.state.writes.note_masked_rows(len(scanned) if len(rows) < min(limit or 0, len(scanned)) else 0)
         if limit is not None and len(rows) > limit:
             del rows[limit:]
             resume_key = rows[-1][0] + (b"" if reverse else b"\x00")
@@ -443,7 +383,7 @@ class KvTransaction:
             if (writes := self._paged_writes()) is not None:
                 written, _, end = writes.page(first, last)
             elif state.writes:
-                written = state.find_writes(state.written_keys(first, last))
+                written = state.writes.find(state.writes.keys_between(first, last))
             total += len(written) - list(written.values()).count(None)
             total += yield from SpanCount(state, sorted(written)).run(self.database.router, first, end)
             first = end
@@ -453,14 +393,12 @@ class KvTransaction:
         """Return the first or last range key in [first, last) that has a buffered write or delete, if any."""
         if (writes := self._paged_writes()) is not None:
             return writes.first_key(first, last, reverse)
-        return next(self.state.written_keys(first, last, reverse), None)
+        return next(self.state.writes.keys_between(first, last, reverse), None)
 
     def _paged_writes(self) -> PagedWrites | None:
         """Return the writes that this view reads, unless those are the plain mapping in the state."""
-        if (earlier := self._earlier_writes()) is not None:
-            return earlier
-        writes = self.state.writes
-        return writes if type(writes) is SpilledWrites else None
+        earlier = self._earlier_writes()
+        return self.state.writes.spilled if earlier is None else earlier
 
     def _overlay_writes(
         self, rows: Sequence[Row], first: bytes, last: bytes, reverse: bool, max_rows: int
@@ -468,9 +406,10 @@ class KvTransaction:
         """Merge the buffered writes into scanned rows. Only the first `max_rows` + 1 results are reliable."""
         if not self.state.writes:
             return list(rows)
-        writes = self.state.writes
+        in_order = self.state.writes.keys_between(first, last, reverse)
+        writes = self.state.writes.recent
         keys = []
-        for key in self.state.written_keys(first, last, reverse):
+        for key in in_order:
             keys.append(key)
             max_rows -= writes[key] is not None
             if max_rows < 0:
@@ -484,13 +423,12 @@ class KvTransaction:
 
         The commit then fails if anything that was read had changed before it began, even if nothing is written.
         """
-        self._require_writable()
-        self.state.fresh_commit = True
-        self.state.statement_ts = 0
+        self.state.require_writable()
+        self.state.terms.require_fresh()
 
     def add_guard(self, guard: CommitGuard) -> None:
         """Make the commit depend on a condition."""
-        self.state.guards += (guard,)
+        self.state.terms.add_guard(guard)
 
     def commit(self, find_conflict: bool = False) -> Coro[int]:
         """Commit and return the commit timestamp, or `start_ts` if nothing was written (rule C0).
@@ -498,115 +436,15 @@ class KvTransaction:
         Raises Aborted, OutcomeUnknown, Unavailable or BadInput. A caller that shows `Aborted.key` to an application
         sets `find_conflict`, because the key of an abort by wait-die (rule C6) takes another request.
         """
-        state = self.state
-        state.require_open()
-        if state.guards:
-            return (yield from self._commit_guarded(find_conflict))
-        if state.commit_hook is not None:
-            yield from state.commit_hook.before_commit(self)
-        if (state.locks is not None or state.revalidation is not None) and self.has_writes:
-            commit_ts = yield from commit_revalidating(self, find_conflict)
-        else:
-            commit_ts = yield from self.commit_once(find_conflict)
-        state.activity.end()
-        return commit_ts
-
-    def commit_once(self, find_conflict: bool) -> Coro[int]:
-        """Commit the write buffer with the read set of the present snapshot. Only `commit` leads here."""
-        state = self.state
-        state.finish()
-        if state.write_bytes > WRITE_SET_KEY_BYTES_MAX and sum(map(len, state.recent_writes)) > WRITE_SET_KEY_BYTES_MAX:
-            self._spill({})
-        writes = state.writes
-        if not writes and not state.fresh_commit:
-            return state.start_ts
-        yield from self.ensure_start_ts()
-        reads = state.read_set()
-        if reads.key_spans or len(reads.keys) * KEY_BYTES_MAX > READ_SET_KEY_BYTES_MAX:
-            reads = yield from self._bounded(reads)
-        if type(writes) is SpilledWrites:
-            return (yield from self._commit_large(reads, writes))
-        in_order = tuple(sorted(dict.items(writes)))  # The view of a SortedDict makes a call for each item.
-        commit_set = self._commit_set(reads, in_order, find_conflict)
-        commit_set.copied_bytes = state.copied_bytes
-        commit = self.committer.commit_fresh if state.fresh_commit else self.committer.commit
-        state.timestamp = yield from commit(commit_set, state.timeout)
-        return state.timestamp
-
-    def _bounded(self, reads: ReadSet) -> Coro[ReadSet]:
-        """Return a read set that fits into a commit, in which spans replace only keys that are not written (rule B8).
-
-        It leaves out the spilled keys that a large transaction writes, because its prewrites look those up themselves.
-        """
-        state = self.state
-        unwritten, spans = yield from cover_unwritten(reads.key_spans, state.find_writes, state.keys_max)
-        written = state.find_writes(reads.keys)
-        unwritten.update({key: None for key in reads.keys if key not in written})
-        if not state.is_large:
-            written.update(find_listed(reads.key_spans, sorted(state.writes)))
-        count = len(unwritten)
-        if count > TRANSACTION_KEYS_MAX or sum(map(len, unwritten)) > READ_SET_KEY_BYTES_MAX:
-            spans += condense_keys(unwritten, READ_SET_KEY_BYTES_MAX // KEY_BYTES_MAX)
-        spans += reads.spans + unlisted_spans(reads.key_spans)
-        return ReadSet(reads.ts, unwritten | dict.fromkeys(written), spans, reads.rows + count - len(unwritten))
-
-    def _commit_large(self, reads: ReadSet, writes: SpilledWrites) -> Coro[int]:
-        from argosy.txn.client.commit import large  # It depends on this module.
-
-        state = self.state
-        assert not state.copied_bytes, "only a coordinator can fill in a value"
-        commit_set = self._commit_set(reads, (), False)
-        on_cancellable = None if state.locker is None else state.locker.on_commit_wait
-        commit = large.LargeCommit(
-            self.database, self.committer, commit_set, writes, on_cancellable, state.activity, state.key_spans
-        )
-        state.timestamp = yield from commit.run()
-        return state.timestamp
-
-    def _commit_set(self, reads: ReadSet, writes: tuple[KeyWrite, ...], find_conflict: bool) -> CommitSet:
-        (start_ts, keys, spans, rows, _), state = reads, self.state
-        coalesced = coalesce_spans(spans) if spans else ()
-        waits = state.waits_for_locks or state.aborts_at_lock
-        return CommitSet(start_ts, state.priority, tuple(sorted(keys)), coalesced, writes, rows, find_conflict, waits)
-
-    def validate(self, reads: ReadSet) -> Coro[None]:
-        """Raise Aborted unless what was read at an earlier snapshot is unchanged at the present one."""
-        if reads.key_spans:
-            for keys in listed_keys(reads.key_spans):
-                self.state.activity.note()
-                yield from self.validate(ReadSet(reads.ts, dict.fromkeys(keys), []))
-            reads = ReadSet(reads.ts, reads.keys, reads.spans + unlisted_spans(reads.key_spans), reads.rows)
-        commit_set = self._commit_set(reads, (), False)
-        commit_set.min_commit_ts = self.state.start_ts
-        yield from self.committer.validate_reads(commit_set, self.state.timeout + commit_set.refresh_seconds)
+        return commit(self, find_conflict)
 
     def refresh(self) -> Coro[None]:
         """Move the snapshot to the present. Raises Aborted if anything in the read set has changed (rule C8)."""
-        self._require_writable()  # A snapshot has no read set.
+        self.state.require_writable()  # A snapshot has no read set.
         if self.state.is_read_committed:
             next_snapshot(self, ALL_KEYS)
         elif self.state.start_ts:
             yield from move_to_present(self)
-
-    def _commit_guarded(self, find_conflict: bool) -> Coro[int]:
-        guards = self.state.guards
-        for guard in guards:
-            yield from guard.verify(self)
-        self.state.guards = ()
-        try:
-            return (yield from self.commit(find_conflict))
-        except Aborted as error:
-            aborted = error
-        try:
-            for guard in guards:
-                yield from guard.explain_abort(self.database.begin())
-            raise aborted
-        finally:
-            del aborted  # The error's traceback refers to this frame.
-
-    def record_commit(self, commit_ts: int) -> None:
-        """Set `timestamp` after a commit whose outcome was unknown has turned out to be a success."""
-        self.state.timestamp = commit_ts
 
 
 def _merge_rows(rows: Sequence[Row], changes: dict[bytes, bytes | None], reverse: bool) -> list[Row]:

@@ -7,11 +7,11 @@ from typing import Final, cast
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import LEASED_WRITES_VERSION
 from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE
+from argosy.txn.client.attempt.state import TxnState
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.retries.pauses import pause_writers
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.client.txn_state import TxnState
 from argosy.txn.etcd.counts import RemainingCounts
 from argosy.txn.etcd.errors import Compacted, FutureRevision, TimedOut
 from argosy.txn.etcd.execution import Execution, condition_of, read_range, stamp

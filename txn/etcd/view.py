@@ -108,7 +108,7 @@ class Cursor:
         assert isinstance(reply, VersionedResponse), "the scan is versioned"
         stored = scan_of(reply)
         rows, resume_key = stored.rows, None if stored.resume_key == last else stored.resume_key
-        transaction.state.record_span(first, resume_key or last, len(rows))
+        transaction.state.reads.record_span(first, resume_key or last, len(rows))
         if not self.with_values:
             self.row_sizes = reply.sizes or [len(row) for _, row in rows]
         page = [unpack(key[1:], row, commit_ts) for (key, row), commit_ts in zip(rows, reply.versions, strict=True)]

@@ -67,8 +67,7 @@ def read_leases(transaction: KvTransaction, range_keys: Sequence[bytes]) -> Coro
     while part := range_keys[len(found) : len(found) + PAGE_ROWS]:
         keys = tuple(part[: count_fitting(part, PAGE_ROWS)])
         found += (yield from state.query(keys[0], partial(_lease_query, keys))).found
-    if not state.read_only:
-        state.reads.update(dict.fromkeys(range_keys))
+    state.reads.add_keys(range_keys)
     return found
 
 

@@ -16,8 +16,9 @@ from argosy.ranges.base.keys import COORDINATION_SPACE
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.routing.router import SendResult
 from argosy.txn.client.cluster_version import has_cluster_version
-from argosy.txn.client.commit.committer import TxnIdGenerator, read_error
+from argosy.txn.client.commit.committer import TxnIdGenerator
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.errors import read_error
 from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.leases.cleanup import attached_keys, clean_up, prune
 from argosy.txn.leases.records import (

@@ -96,12 +96,12 @@ def set_lifetime_last(
     state = transaction.state
     range_key = transaction.range_key(key)
     reply = yield from state.query(range_key, partial(_head_query, range_key, carried_bytes_max))
-    state.reads[range_key] = None
+    state.reads.add_key(range_key)
     if not reply.sizes:
         return False
     if reply.sizes[0] > carried_bytes_max:
-        state.copied_bytes = reply.sizes[0]
-    _put(transaction, key, b"" if state.copied_bytes else reply.response.rows[0][1], lifetime)
+        state.terms.copy_first_value(reply.sizes[0])
+    _put(transaction, key, b"" if state.terms.copied_bytes else reply.response.rows[0][1], lifetime)
     return True
 
 

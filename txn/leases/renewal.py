@@ -7,8 +7,8 @@ from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather, Sleep, Spawn, report_error
 from argosy.ranges.routing.router import MOVED, Router, SendResult, unit_size
-from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.errors import read_error
 from argosy.txn.leases.records import LEASES_PER_MESSAGE_MAX, record_range_key
 from argosy.txn.leases.requests import KeepLeasesAlive, LeaseStatus
 from argosy.txn.protocol.errors import LeaseExpired, PermissionDenied, Unavailable

@@ -332,8 +332,8 @@ TXN_PROBES = (
     ),
     CoverageProbe(
         "txn: one-phase commit (C2)",
-        "argosy.txn.client.commit.committer:TxnCommitter._commit_one_phase",
-        lambda _, result: bool(result[1]),
+        "argosy.txn.client.commit.one_phase:OnePhaseSender.send",
+        lambda _, result: type(result) is Committed,
     ),
     CoverageProbe(
         "txn: retried one-phase commit was already applied (C2)",
@@ -382,7 +382,7 @@ TXN_PROBES = (
     ),
     CoverageProbe("txn: locks are granted in a page (N10)", "argosy.txn.contention.lock_table:LockTable.grant_packed"),
     CoverageProbe("txn: a barrier is raised (N16)", "argosy.txn.client.locks.held:HeldLocks.want_barrier"),
-    CoverageProbe("txn: two-phase commit (C3)", "argosy.txn.client.commit.committer:TxnCommitter._commit_two_phase"),
+    CoverageProbe("txn: two-phase commit (C3)", "argosy.txn.client.commit.two_phase:TwoPhaseSender.send"),
     CoverageProbe(
         "txn: prewrite gets ReadConflict",
         "argosy.txn.evaluation.intents:apply_prewrite",
@@ -430,29 +430,28 @@ TXN_PROBES = (
     ),
     CoverageProbe(
         "txn: abort by a rollback record (F3)",
-        "argosy.txn.client.commit.committer:TxnCommitter.rollback_key",
-        lambda _, result: result == 0,
+        "argosy.txn.client.commit.submission:Submission._write_rollback_record",
+        lambda _, result: result is None,
     ),
     CoverageProbe(
         "txn: rollback comes after the commit (F3)",
-        "argosy.txn.client.commit.committer:TxnCommitter.rollback_key",
-        _result_is_true,
+        "argosy.txn.client.commit.submission:Submission._write_rollback_record",
+        lambda _, result: type(result) is Committed,
         hours=RARE_PROBE_HOURS,
     ),
     CoverageProbe(
         "txn: range changes during a one-phase commit (M4)",
-        "argosy.txn.client.commit.committer:TxnCommitter._query_after_range_change",
+        "argosy.txn.client.commit.one_phase:OnePhaseSender._query_after_range_change",
     ),
     CoverageProbe(
         "txn: commit found after a range change (M4)",
-        "argosy.txn.client.commit.committer:TxnCommitter._query_after_range_change",
-        _result_is_true,
+        "argosy.txn.client.commit.one_phase:OnePhaseSender._query_after_range_change",
+        lambda _, result: type(result) is Committed,
         hours=RARE_PROBE_HOURS,
     ),
     CoverageProbe(
         "txn: client queries the transaction status",
-        "argosy.txn.client.commit.committer:TxnCommitter._determine_outcome",
-        lambda args, _: type(args[3]) not in (Committed, ReadConflict, TxnAborted),
+        "argosy.txn.client.commit.two_phase:TwoPhaseSender._look_up_status",
     ),
     CoverageProbe(
         "txn: intent resolved by a conflicting request", "argosy.txn.coordinator.intent_resolver:IntentResolver.resolve"

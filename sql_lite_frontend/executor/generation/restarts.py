@@ -24,7 +24,7 @@ def lock_restarted_counters(transaction: KvTransaction) -> Coro[None]:
 
     A schema change does this last, because the writers that it waits for may still need values.
     """
-    savepoint = transaction.state.savepoint
+    savepoint = transaction.state.writes.savepoint
     assert savepoint is not None, "a schema change runs inside a savepoint"
     prefix = transaction.range_key(COUNTERS_PREFIX)
     for key in sorted(each for each in savepoint.changed_keys() if each.startswith(prefix)):

@@ -336,7 +336,7 @@ def _scan_across(spans: list[Span], transaction: KvTransaction) -> Coro[tuple[Ke
 def _unwritten(keys: Iterable[bytes], transaction: KvTransaction) -> list[bytes]:
     """Return, in order and once each, those keys for which the transaction has no write."""
     by_range_key = {transaction.range_key(key): key for key in keys}
-    written = transaction.state.find_writes(by_range_key)
+    written = transaction.state.writes.find(by_range_key)
     return sorted([key for range_key, key in by_range_key.items() if range_key not in written])
 
 

@@ -41,7 +41,7 @@ class Command:
     def __enter__(self) -> "Command":
         state = self.state
         transaction = state.transaction
-        savepoint = transaction.state.savepoint
+        savepoint = transaction.state.writes.savepoint
         if savepoint is None or transaction.loading or not savepoint.is_present_state(savepoint):
             savepoint = self._savepoint = transaction.open_savepoint()
         self._outer_trackers = len(state.numbers.trackers)

@@ -175,7 +175,8 @@ class RowStore:
         transaction = self._transaction
         if not transaction.state.start_ts:  # The snapshot must confirm the schema while the write can be undone.
             yield from transaction.ensure_start_ts()
-        if transaction.state.is_large and is_lockable(transaction, self._table):  # The commit would fail much later.
+        # The commit would fail much later.
+        if transaction.state.writes.is_large and is_lockable(transaction, self._table):
             yield from require_large_transactions(transaction.database)
         if transaction.loading is None:
             transaction.published.write_many(changes)
@@ -242,7 +243,7 @@ class RowStore:
                 part = new_keys[start : start + WORK_PER_STEP]
                 pairs = zip(transaction.keyspace.range_keys(part), part, strict=True)
                 absent = {each: key for each, key in pairs if acquired.exists.get(each) is False}
-                written = transaction.state.find_writes(absent)
+                written = transaction.state.writes.find(absent)
                 self.known_absent.update(map(absent.__getitem__, absent.keys() - written.keys()))
 
     def _resolve_conditional_deletes(self) -> Coro[None]:

@@ -60,7 +60,7 @@ class Transaction:
         schemas = SchemaCache() if attempt.state.read_only else engine.schemas  # No plan of the past is kept.
         catalog = CatalogDependency(schemas, engine.catalog_version, engine.workspace.pace, without_own_checks)
         self.attempt = attempt
-        attempt.state.revalidation = catalog
+        attempt.state.terms.depend_on(catalog)
         start_time = None if self.scope.autocommit else engine.sources.clock()
         lasting = engine.sources, engine.workspace, engine.statistics, engine.checks, session, session.undo
         self.state = TransactionState(*lasting, self.scope, SqlTransaction(attempt), catalog, start_time)
@@ -189,7 +189,7 @@ class Transaction:
         assert self.failure is None, "a failed attempt cannot commit"
         attempt = self.attempt
         if state.outbox is not None and not self.scope.commits:  # The notifications of a query cannot conflict.
-            attempt.state.forget_reads()
+            attempt.state.reads.clear()
             self.scope.commits = True
         if self.scope.commits:
             if self._began_as_query:

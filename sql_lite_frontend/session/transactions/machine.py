@@ -255,7 +255,7 @@ class Transactions:
         state = self.phase.transaction.state
         attempt = state.transaction.state
         has_work = state.outbox or attempt.writes or attempt.locks or state.pending is not NO_WORK
-        if not (has_work or attempt.is_read_committed) and attempt.has_read_nothing_but(state.catalog.key):
+        if not (has_work or attempt.is_read_committed) and attempt.reads.has_nothing_but(state.catalog.key):
             self.phase.transaction.renew(self._engine.database.begin())
 
     # -- Errors and savepoints ---------------------------------------------------------------------------------------

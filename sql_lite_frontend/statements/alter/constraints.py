@@ -205,7 +205,7 @@ def _beside_writers(
         if committed is None or own is None or not keeps_writes_valid(committed, own):
             yield from validate(context)
             return
-    position = transaction.state.read_position()
+    position = transaction.state.reads.position()
     yield from validate(replace(context, depends_on_rows=False))
     transaction.state.restore_reads(position)
 
@@ -263,16 +263,16 @@ def validate_foreign_key(context: SchemaContext, child: Table, key: ForeignKey, 
     if parent is not None:
         context.will_read_all(parent)
     inner = context.transaction.published
-    position = inner.state.read_position()
+    position = inner.state.reads.position()
     has_span = False
 
     def check(batch: Rows) -> Coro[None]:
         nonlocal has_span
         yield from check_references(child, key, batch, context.transaction)
-        if prefix and not has_span and inner.state.read_position().key_count > position.key_count + PARENT_READS_MAX:
+        if prefix and not has_span and inner.state.reads.position().key_count > position.key_count + PARENT_READS_MAX:
             yield from inner.count(prefix, prefix_end(prefix))
             has_span = True
         if has_span:
-            inner.state.forget_keys_since(position, inner.range_key(prefix))
+            inner.state.reads.forget_keys_since(position, inner.range_key(prefix))
 
     yield from context.for_each_batch(child, table_fields(child), check)

@@ -30,6 +30,7 @@ def read_log(database: KvDatabase) -> Coro[list[Change]]:
 def log_change(transaction: KvTransaction, parent: bytes | None, log: Sequence[Change]) -> None:
     """Record the writes of a transaction that is about to replace the version `parent`, in front of `log`."""
     version = transaction.state.writes[transaction.range_key(VERSION_KEY)]
+    assert version is not None, "a schema change writes a new catalog version"
     change = Change(version, parent, tuple(key for kind in KINDS for key in own_writes(transaction, kind.prefix)))
     if _size(change) > RECORD_BYTES_MAX:
         return
@@ -48,10 +49,10 @@ def own_writes(transaction: KvTransaction, prefix: bytes) -> dict[bytes, bytes |
     state = transaction.state
     start = transaction.range_key(prefix)
     end = prefix_end(start)
-    if state.is_large:
+    if state.writes.is_large:
         written: list[bytes] = []
         while key := transaction.first_write(written[-1] + b"\x00" if written else start, end):
             written.append(key)
     else:
-        written = list(state.written_keys(start, end))
+        written = list(state.writes.keys_between(start, end))
     return {prefix + key[len(start) :]: state.writes[key] for key in written}

@@ -10,7 +10,6 @@ from argosy.sql.storage.transaction import loading_of
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.sampling import Effort, Sample, SpanSampler, sample_spilled, sample_writes
-from argosy.txn.client.spill.writes import SpilledWrites
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.drop_markers import prefix_span
 
@@ -64,9 +63,9 @@ class TableSampler:
             own = sample_writes(loading.buffered_writes, (prefix, prefix_end(prefix)), effort)
             self.has_own_rows = True
         else:
-            own = sample_writes(state.recent_writes, self._span, effort)
-            if type(state.writes) is SpilledWrites:
-                own.add(sample_spilled(state.writes.stored, self._span, effort))
+            own = sample_writes(state.writes.recent, self._span, effort)
+            if state.writes.spilled is not None:
+                own.add(sample_spilled(state.writes.spilled.stored, self._span, effort))
             self.has_own_rows = own.rows > 1.25 * sample.rows  # Fewer writes may all be updates.
         if self.has_own_rows:
             sample.add(own)
@@ -82,7 +81,7 @@ def has_more_rows(table: Table, transaction: KvTransaction, count: int) -> Coro[
     """Estimate whether a table has more than `count` rows. One with far too few blocks is not read."""
     database = transaction.database
     loading = loading_of(transaction)
-    has_own_rows = transaction.state.is_large or (loading and loading.is_unpublished(table.prefix))
+    has_own_rows = transaction.state.writes.is_large or (loading and loading.is_unpublished(table.prefix))
     if not has_own_rows and (yield from has_cluster_version(database, PLANS_VERSION)):
         blocks = yield from SpanSampler(database, prefix_span(table.prefix), COUNTING).count_blocks()
         if 2 * blocks * BLOCK_ROWS <= count:

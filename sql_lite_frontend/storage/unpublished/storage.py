@@ -270,7 +270,7 @@ class UnpublishedStorage:
     def _snapshot(self) -> Coro[KvTransaction]:
         """Return a snapshot with all spilled rows. Raises Aborted if some may have been reclaimed."""
         snapshot = self.database.begin()
-        snapshot.state.activity = self._inner.state.activity
+        snapshot.state.share_hold(self._inner.state)
         yield from snapshot.ensure_start_ts()
         if not (yield from holds_leases(self._prefixes, snapshot)):
             raise Aborted(REVOKED_MESSAGE)
@@ -287,7 +287,7 @@ class UnpublishedStorage:
         is_large = self._leased or self._buffer.size > self.limits.inline_bytes
         is_pinned = self.must_spill and self._prefixes and not self._leased
         if is_pinned and self._inner.state.locker is not None:  # Any write during the delay would abort a rewrite.
-            self._inner.state.is_delayed = True
+            self._inner.state.terms.note_delay()
             for prefix in sorted(self.scanned_tables):
                 yield from raise_barrier(self._inner, self._inner.range_key(prefix))
         if is_large or is_pinned or not self._write_inline():

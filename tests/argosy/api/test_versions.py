@@ -85,7 +85,7 @@ def test_delete_range(db, monkeypatch):
     with db.transaction() as tx:
         tx["own"] = ""
         with monkeypatch.context() as patch, pytest.raises(argosy.BadInput, match="too large"):
-            limit_writes(patch, db._core, 2)
+            limit_writes(patch, db._core, 2, tx._txn)
             tx.delete_range(prefix="")
         assert (tx.count(), tx.delete_range("b"), db.count()) == (3, 2, 2)
     assert list(db.scan()) == [(b"a", b"")]

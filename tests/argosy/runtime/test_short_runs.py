@@ -126,7 +126,7 @@ def test_a_close_waits_while_intents_are_resolved(monkeypatch, is_shared, left):
 
 def test_a_close_does_not_wait_for_the_timer_of_a_held_resolution(next_run, monkeypatch):
     monkeypatch.setattr("argosy.txn.coordinator.ending.HOLD_SECONDS", HOUR)
-    monkeypatch.setattr("argosy.txn.client.commit.committer.ONE_PHASE_KEYS_MAX", 0)
+    monkeypatch.setattr("argosy.txn.client.commit.plan.ONE_PHASE_KEYS_MAX", 0)
     monkeypatch.setattr(housekeeping, "CLOSE_SECONDS_MAX", 20.0)
     with next_run() as db, db.transaction() as tx:
         statistics = machines(db)[0].mvcc.statistics

@@ -16,7 +16,9 @@ from tests.shortcuts.hooks import (
 )
 
 DATABASE = "txn.client.database:KvDatabase"
-STATE = "txn.client.txn_state:TxnState"
+STATE = "txn.client.attempt.state:TxnState"
+SNAPSHOT = "txn.client.attempt.snapshot:Snapshot"
+PLAN = "txn.client.commit.plan"
 PINNED = "txn.client.reads.pinned:PinnedKey"
 INTENTS = "txn.evaluation.intents"
 AUTHORITY = "txn.access.authority:NodeAuthority"
@@ -103,7 +105,7 @@ SHORTCUTS = (
         "direct-gets",
         "A request to a stale leader fails, and the router then repeats it.",
         "remote-gets",
-        never(f"{DATABASE}.get", "node is not None"),
+        never(f"{DATABASE}.get", "route is not None"),
     ),
     Shortcut(
         "untimed-gets",
@@ -118,13 +120,13 @@ SHORTCUTS = (
         "direct-puts",
         "The router's retry knows whether the first request may have applied.",
         "concurrent-puts",
-        always(f"{DATABASE}._put", "node is None"),
+        always(f"{DATABASE}._put", "route is None"),
     ),
     Shortcut(
         "direct-reads",
         "A request to a stale leader fails, and the router then repeats it.",
         "transaction-reads",
-        together(never(f"{STATE}.get", "node is not None"), never(f"{STATE}.query", "node is not None")),
+        together(never(f"{STATE}.get", "route is not None"), never(f"{SNAPSHOT}.query", "route is not None")),
     ),
     Shortcut(
         "direct-timestamps",
@@ -136,7 +138,7 @@ SHORTCUTS = (
         "one-phase-commits",
         "One range can check and write the whole transaction (rule C2).",
         "transfer",
-        never("txn.client.commit.committer:TxnCommitter.commit", "small"),
+        declining(f"{PLAN}:_is_small", False),
     ),
     Shortcut(
         "replicated-commits",
@@ -152,7 +154,7 @@ SHORTCUTS = (
         "locked-commits",
         "One leader can check, commit and unlock (rule N13).",
         "tpcb-like",
-        declining("txn.client.locks.committing:commit_in_one_request", 0),
+        declining(f"{PLAN}:_leaders_can_check", False),
     ),
     Shortcut(
         "early-values",

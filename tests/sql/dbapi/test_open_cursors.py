@@ -64,7 +64,7 @@ def test_rollback_to_a_savepoint_changes_no_row(connection, monkeypatch, table, 
 def test_dropped_cursors_leave_no_savepoints_behind(connection):
     for _ in range(3):
         connection.execute("SELECT k FROM t")
-    assert connection.session.transaction.state.savepoint.parent is None
+    assert connection.session.transaction.state.writes.savepoint.parent is None
 
 
 @pytest.mark.parametrize("in_savepoints", [False, True])
@@ -81,7 +81,7 @@ def test_a_loop_of_unfinished_queries_piles_up_no_savepoints(connection, monkeyp
         assert cursor.fetchmany(2) == [(0,), (k,)]
         if in_savepoints:
             run("RELEASE a")
-    savepoints = [connection.session.transaction.state.savepoint]
+    savepoints = [connection.session.transaction.state.writes.savepoint]
     while savepoints[-1] is not None:
         savepoints.append(savepoints[-1].parent)
     assert len(savepoints) < 12

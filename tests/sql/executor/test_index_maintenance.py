@@ -107,7 +107,7 @@ def test_index_entry_follows_a_change_of_numeric_scale(table):
 def test_update_writes_only_indexes_on_changed_columns(table):
     table("BEGIN")
     table("UPDATE t SET n = 3 WHERE k = 2")
-    written = len(table.session.transaction.state.writes)
+    written = len(table.session.transaction.state.writes.recent)
     table("COMMIT")
     assert written == 3  # The row, and the old and new entries of the index on (b, n).
     table.verify_indexes("t")
@@ -142,7 +142,7 @@ def test_ddl_over_the_write_limit_leaves_catalog_unchanged(table, monkeypatch, t
     table("BEGIN")
     with monkeypatch.context() as patched:
         for limit in (1, 2, 3):
-            limit_writes(patched, table.engine.database, limit)
+            limit_writes(patched, table.engine.database, limit, table.session.transaction)
             assert expect_error(table, text).state == "54000"
             assert not table.session.transaction.has_writes
     table("COMMIT")

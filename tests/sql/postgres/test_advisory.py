@@ -4,7 +4,7 @@ import pytest
 
 from argosy.node.base.coroutine import Gather, Wait
 from argosy.sql.session import planned
-from argosy.txn.client.commit.committer import TxnCommitter
+from argosy.txn.client.commit.run import CommitLoop
 from tests.sql.support.postgres_client import simple_query
 
 
@@ -74,15 +74,15 @@ def test_each_call_sleeps_and_leaves_the_event_loop_free(pg):
 
 def test_retried_statement_locks_the_keys_of_the_rows_that_it_then_reads(pg, monkeypatch):
     pg("CREATE TABLE jobs (k integer PRIMARY KEY, taken boolean); INSERT INTO jobs VALUES (1, false), (2, false)")
-    other, commit = pg.connect(), TxnCommitter.commit
+    other, commit = pg.connect(), CommitLoop._send
 
-    def after_the_other(committer, *arguments):
+    def after_the_other(loop, *arguments):
         if pg.session.committing:
             monkeypatch.undo()
             yield from simple_query(other.session, "UPDATE jobs SET taken = true WHERE k = 1")
-        return (yield from commit(committer, *arguments))
+        return (yield from commit(loop, *arguments))
 
-    monkeypatch.setattr(TxnCommitter, "commit", after_the_other)
+    monkeypatch.setattr(CommitLoop, "_send", after_the_other)
     first = "SELECT min(k) FROM jobs WHERE NOT taken"
     assert pg(f"UPDATE jobs SET taken = true WHERE k = ({first}) RETURNING k, pg_try_advisory_lock(k)") == [(2, True)]
     assert (is_free(pg, 1), is_free(pg, 2)) == (True, False)

@@ -66,8 +66,8 @@ def outcomes(run, session):
 
 @pytest.fixture
 def large_commits(monkeypatch):
-    commits, commit = [], LargeCommit.run
-    monkeypatch.setattr(LargeCommit, "run", lambda self: commits.append(self) or commit(self))
+    commits, commit = [], LargeCommit.send
+    monkeypatch.setattr(LargeCommit, "send", lambda self: commits.append(self) or commit(self))
     return commits
 
 

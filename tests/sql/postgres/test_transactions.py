@@ -5,7 +5,7 @@ import pytest
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
 from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, table_prefix
-from argosy.txn.client.commit.committer import TxnCommitter
+from argosy.txn.client.commit.run import CommitLoop
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 from tests.sql.support.postgres_client import exchange, run_portal, simple_query
 
@@ -107,7 +107,7 @@ def test_outage_is_a_serialization_failure_only_if_nothing_was_written(pg, monke
         yield from ()
         raise failure
 
-    monkeypatch.setattr(TxnCommitter, "commit", fail)
+    monkeypatch.setattr(CommitLoop, "_send", fail)
     monkeypatch.setattr("argosy.txn.client.database.resolve_unknown", fail)
     assert (pg.error(text).state, pg.session.status) == (state, "I")
 
@@ -163,15 +163,15 @@ def test_cancelled_statement_fails_its_block_but_not_its_savepoints(pg):
 )
 def test_retry_does_not_see_the_ids_of_the_aborted_attempt(pg, request, monkeypatch, dialect, text):
     pg("CREATE SEQUENCE ids; CREATE TABLE child (parent integer, k integer PRIMARY KEY DEFAULT nextval('ids'))")
-    query, commit = request.getfixturevalue(dialect), TxnCommitter.commit
+    query, commit = request.getfixturevalue(dialect), CommitLoop._send
     query("INSERT INTO child (parent) VALUES (NULL)")
 
-    def abort_once(committer, commit_set, *arguments):
-        if any(key.startswith(SQL_SPACE + table_prefix(CATALOG_TABLE_ID)) for key, _ in commit_set.writes):
-            return (yield from commit(committer, commit_set, *arguments))  # This reserves an id.
+    def abort_once(loop, sender):
+        if any(key.startswith(SQL_SPACE + table_prefix(CATALOG_TABLE_ID)) for key, _ in sender.commit_set.writes):
+            return (yield from commit(loop, sender))  # This reserves an id.
         monkeypatch.undo()
         raise Aborted("conflict")
 
-    monkeypatch.setattr(TxnCommitter, "commit", abort_once)
+    monkeypatch.setattr(CommitLoop, "_send", abort_once)
     query(text)
     assert pg("SELECT k, parent FROM child") == [(1, None), (3, 1)]

@@ -147,7 +147,7 @@ def test_new_foreign_key_depends_on_many_parents_through_one_span(run, monkeypat
     run("COMMIT")
     run("BEGIN")
     run("ALTER TABLE child ADD FOREIGN KEY (k) REFERENCES t")
-    assert len(run.session.state.transaction.state.reads) < 50
+    assert len(run.session.state.transaction.state.reads.keys) < 50
     if is_disturbed:
         run.new_session()("DELETE FROM t WHERE k = 7")
         assert expect_error(run, "COMMIT").state == "40001"

@@ -9,9 +9,9 @@ from argosy.node.protocol.messages import GroupNotFound, NotLeader
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.base.messages import EpochNotMatch
-from argosy.txn.client import transaction as transaction_module
-from argosy.txn.client.commit import committer
+from argosy.txn.client.commit import plan, prepare
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.commit_request import CommitRequest
 from argosy.txn.protocol.errors import Aborted, BadInput, Unavailable
 from argosy.txn.protocol.replies import BelowSafePoint, Committed, ReadResponse, ScanResponse
@@ -24,7 +24,7 @@ from tests.txn.support.write_limit import limit_writes
 START_TS = 30 << 16
 
 
-def begin(*replies) -> tuple[RouterHarness, transaction_module.KvTransaction]:
+def begin(*replies) -> tuple[RouterHarness, KvTransaction]:
     harness = RouterHarness(scripted_responder(*replies))
     return harness, KvDatabase(harness.router).begin()
 
@@ -257,7 +257,7 @@ def test_ended_transaction_rejects_all_operations():
 
 def test_limit_errors_state_the_limit(monkeypatch):
     _, transaction = begin()
-    limit_writes(monkeypatch, transaction.database, 2)
+    limit_writes(monkeypatch, transaction.database, 2, transaction)
     transaction.put(b"a", b"1")
     transaction.put(b"b", b"1")
     with pytest.raises(BadInput, match="at most 2 keys and 16 GiB"):
@@ -290,8 +290,8 @@ def test_partial_read_response_is_completed_by_another_request():
 
 
 def test_oversized_read_set_is_condensed_into_spans(monkeypatch):
-    monkeypatch.setattr(transaction_module, "READ_SET_KEY_BYTES_MAX", 3 * transaction_module.KEY_BYTES_MAX)
-    monkeypatch.setattr(transaction_module, "TRANSACTION_KEYS_MAX", 3)
+    monkeypatch.setattr(prepare, "READ_SET_KEY_BYTES_MAX", 3 * prepare.KEY_BYTES_MAX)
+    monkeypatch.setattr(prepare, "TRANSACTION_KEYS_MAX", 3)
     harness, transaction = begin(ReadResponse(START_TS, (None,) * 4), Committed(START_TS))
     harness.run(transaction.get_many([b"a", b"b", b"c", b"d"]))
     transaction.put(b"w", b"")
@@ -305,7 +305,7 @@ def test_oversized_read_set_is_condensed_into_spans(monkeypatch):
 @pytest.mark.parametrize(("keys_max", "request_type"), [(3, OnePhaseCommit), (2, CommitRequest)])
 def test_large_read_set_uses_two_phase_commit(monkeypatch, keys_max, request_type):
     """All replicas apply a one-phase commit in a single step, so they would stall together and lose their leases."""
-    monkeypatch.setattr(committer, "REFRESH_SPAN_KEYS_MAX", keys_max)
+    monkeypatch.setattr(plan, "REFRESH_SPAN_KEYS_MAX", keys_max)
     rows = tuple((b"\x10" + name.encode(), b"v") for name in "ab")
     harness, transaction = begin(
         ScanResponse(START_TS, rows, None), ReadResponse(START_TS, (None,)), Committed(START_TS)
@@ -318,8 +318,8 @@ def test_large_read_set_uses_two_phase_commit(monkeypatch, keys_max, request_typ
 
 
 def test_condensed_reads_count_toward_the_one_phase_limit(monkeypatch):
-    monkeypatch.setattr(transaction_module, "TRANSACTION_KEYS_MAX", 3)
-    monkeypatch.setattr(committer, "REFRESH_SPAN_KEYS_MAX", 3)
+    monkeypatch.setattr(prepare, "TRANSACTION_KEYS_MAX", 3)
+    monkeypatch.setattr(plan, "REFRESH_SPAN_KEYS_MAX", 3)
     harness, transaction = begin(ReadResponse(START_TS, (None,) * 4), Committed(START_TS))
     harness.run(transaction.get_many([b"a", b"b", b"c", b"d"]))
     transaction.put(b"w", b"")

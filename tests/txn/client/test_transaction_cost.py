@@ -73,8 +73,8 @@ def test_savepoint_logs_only_its_own_changes_and_is_released() -> None:
 
     def body():
         transaction.write_many({b"000001": b"new", b"a": b""})
-        return len(transaction.state.savepoint._undo_log)
+        return len(transaction.state.writes.savepoint._undo_log)
         yield
 
     assert harness.run(transaction.with_savepoint(body())) == 2
-    assert transaction.state.savepoint is None
+    assert transaction.state.writes.savepoint is None

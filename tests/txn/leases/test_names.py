@@ -21,7 +21,7 @@ from argosy.runtime import wiring
 from argosy.testing.runner import simulation
 from argosy.testing.sim import cluster as sim_cluster
 from argosy.txn.client.commit import large
-from argosy.txn.client.commit.committer import TxnCommitter
+from argosy.txn.client.commit.run import CommitLoop
 from argosy.txn.client.context import MemoryLimits
 from argosy.txn.coordinator import chunk_buffer
 from argosy.txn.coordinator.coordinator import TxnCoordinator
@@ -112,13 +112,13 @@ def test_a_long_value_stays_in_the_cluster_when_its_ttl_changes(db, monkeypatch,
     value = Random(1).randbytes(size)
     db.put(key, value)
     sent = []
-    commit = TxnCommitter.commit
+    commit = CommitLoop._send
 
-    def note_values(committer, commit_set, timeout):
-        sent.append(commit_set.writes[0][1])
-        return commit(committer, commit_set, timeout)
+    def note_values(loop, sender):
+        sent.append(sender.commit_set.writes[0][1])
+        return commit(loop, sender)
 
-    monkeypatch.setattr(TxnCommitter, "commit", note_values)
+    monkeypatch.setattr(CommitLoop, "_send", note_values)
     assert (db.expire(key, 100), db.ttl(key), db[key]) == (True, pytest.approx(100, abs=6), value)
     assert (db.persist(key), db.ttl(key), db[key]) == (True, inf, value)
     assert not db.expire("missing", 100)

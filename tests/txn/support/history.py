@@ -193,7 +193,7 @@ def start_operation(cluster: InMemoryCluster, client: InMemoryClient, operation:
     router = Router(shared.range_cache, shared.rng, shared.now)
     database = KvDatabase(router, timeout=4.0)
     txn_ids = TxnIdGenerator(cluster.rng.random)
-    database._txn_ids = database._committer._txn_ids = database._writer._txn_ids = txn_ids
+    database._txn_ids = database._committer.txn_ids = database._writer._txn_ids = txn_ids
     operation.txn_id_prefix = txn_ids.next()[:10]
 
     def run() -> Coro[None]:

@@ -7,8 +7,10 @@ from typing import Any
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router, SendResult
-from argosy.txn.client.commit.committer import TxnCommitter, TxnIdGenerator, denial_error, is_last_chance, write_error
+from argosy.txn.client.commit.committer import TxnIdGenerator
 from argosy.txn.client.commit.outcome import resolve_unknown
+from argosy.txn.client.commit.submission import Failed, Next, Submission, failed_by
+from argosy.txn.client.errors import contention_error, is_last_chance
 from argosy.txn.evaluation.conditional import COUNTER_MAX, COUNTER_MIN, parse_counter
 from argosy.txn.protocol.errors import (
     NO_TIMESTAMP_MESSAGE,
@@ -32,7 +34,6 @@ from argosy.txn.protocol.replies import (
     StartTsTooOld,
     TxnAborted,
 )
-from argosy.txn.protocol.ticket import Ticket
 from argosy.txn.requests.conditional import Add, ConditionalPut
 from argosy.txn.requests.read import ReadRequest
 
@@ -47,10 +48,9 @@ class AutocommitWriter:
     A write gets a new transaction id only when no attempt with the old one can still be applied.
     """
 
-    def __init__(self, router: Router, txn_ids: TxnIdGenerator, committer: TxnCommitter) -> None:
+    def __init__(self, router: Router, txn_ids: TxnIdGenerator) -> None:
         self._router = router
         self._txn_ids = txn_ids
-        self._committer = committer
 
     def put_if(self, key: bytes, value: bytes | None, version: int, timeout: float) -> Coro[int]:
         """Write or delete a key if it has `version`, and return the commit timestamp. Raises VersionMismatch."""
@@ -91,9 +91,8 @@ class AutocommitWriter:
     def _send(self, message: Any, timeout: float) -> Coro[Any]:
         """Try the cached leader with a single Send, and fall back to `send_with_retry`."""
         router, result = self._router, SendResult()
-        descriptor = router.range_cache.find(message.key)
-        node = None if descriptor is None else router.range_cache.leaders.get(descriptor.group_id)
-        if descriptor is not None and node is not None:
+        if (route := router.range_cache.find_leader(message.key)) is not None:
+            descriptor, node = route
             reply = yield Send(node, descriptor.group_id, descriptor.range_version, message, RPC_TIMEOUT_SECONDS)
             if type(reply) in _FINAL_REPLIES:
                 self._observe(reply)
@@ -108,57 +107,52 @@ class AutocommitWriter:
         `result` counts the attempts that the caller has made. Raises Aborted, OutcomeUnknown or Unavailable.
         """
         router = self._router
-        deadline = router.now() + timeout
+        submission = Submission(router, message.txn_id, message.key, message.created_ts, timeout, result)
+        submission.conflict_key = message.key
         while True:
             try:
+                reply = yield from self._send_once(submission, message, timeout)
+            except RequestRejected as denial:
+                reply = failed_by(denial)
+            if type(reply) is Failed:
                 try:
-                    reply = yield from self._send_with_one_id(message, result, deadline, timeout)
-                except RequestRejected as denial:
-                    raise denial_error(denial, result.ambiguous > 0) from None
-            except OutcomeUnknown as error:
-                error.ticket = Ticket(router.cluster, message.txn_id, message.key, message.created_ts).pack()
-                raise
-            if type(reply) is not StartTsTooOld:
+                    raise submission.error_for(reply)
+                finally:
+                    del reply  # The error's traceback refers to this frame.
+            if type(reply) is StartTsTooOld:  # The id is below the GC bound (rule F4).
+                router.observe_timestamp(reply.request_ts)
+                submission.renew(self._txn_ids.next(), router.latest_ts)
+                message = message.replace(txn_id=submission.txn_id, created_ts=submission.start_ts)
+            elif reply is not Next.SEND:
                 self._observe(reply)
                 return reply
-            # The id is below the GC bound (rule F4).
-            router.observe_timestamp(reply.request_ts)
-            message, result = message.replace(txn_id=self._txn_ids.next(), created_ts=router.latest_ts), SendResult()
 
-    def _send_with_one_id(self, message: Any, result: SendResult, deadline: float, timeout: float) -> Coro[Any]:
-        """Return a final reply or StartTsTooOld. After either, no attempt can change the data any more."""
-        router, contended = self._router, False
-        while True:
-            result = yield from router.call(message.key, message, deadline - router.now(), result=result)
-            match result.reply:
-                case Committed() | Added():
-                    return result.reply
-                case ConditionFailed() | OnePhaseRejected() | NeedsTransaction() | StartTsTooOld():
-                    # An unanswered attempt may have been applied, or could still be (rules F3 and K3).
-                    if result.ambiguous:
-                        return (yield from self._roll_back(message, timeout)) or result.reply
-                    return result.reply
-                case TxnAborted():
-                    raise Aborted("the write was rolled back and not applied; retry it")
-                case None | DiskFull():
-                    raise write_error(result, contended, message.key)
-                case Locked(intent) if is_last_chance(intent, deadline - router.now()):
-                    if result.ambiguous and (reply := (yield from self._roll_back(message, timeout))):
-                        return reply
-                    raise write_error(SendResult(), True, message.key)
-                case _:
-                    # Locked and TimestampPushed changed nothing, so resend the same message (rule F1).
-                    contended = True
+    def _send_once(self, submission: Submission, message: Any, timeout: float) -> Coro[Any]:
+        """Return Failed, SEND, or a final reply or StartTsTooOld, after which no attempt can change the data."""
+        result = yield from self._router.call(message.key, message, submission.seconds_left(), result=submission.result)
+        match result.reply:
+            case Committed() | Added():
+                return result.reply
+            case ConditionFailed() | OnePhaseRejected() | NeedsTransaction() | StartTsTooOld():
+                return (yield from self._roll_back(submission, message, timeout)) or result.reply
+            case TxnAborted():
+                submission.clear_doubt()
+                return Failed(Aborted("the write was rolled back and not applied; retry it"))
+            case None | DiskFull():
+                return submission.give_up()
+            case Locked(intent) if is_last_chance(intent, submission.seconds_left()):
+                outcome = yield from self._roll_back(submission, message, timeout)
+                return outcome or Failed(contention_error(message.key))
+        submission.is_contended = True
+        return Next.SEND  # Locked and TimestampPushed changed nothing (rule F1).
 
-    def _roll_back(self, message: Any, timeout: float) -> Coro[Any]:
-        """Prevent all late attempts and return None, or return the reply of the attempt that was applied."""
-        commit_ts = yield from self._committer.rollback_key(message.key, message.txn_id, message.created_ts)
-        if not commit_ts:
-            return None
-        reply = yield from self._rebuild_reply(message, commit_ts, timeout)
-        if reply is None:
-            raise OutcomeUnknown("the add was applied, but the counter's new value could not be read")
-        return reply
+    def _roll_back(self, submission: Submission, message: Any, timeout: float) -> Coro[Any]:
+        """Prevent all late attempts and return None, or return Failed or the reply of the one applied (rule K3)."""
+        outcome = yield from submission.roll_back()
+        if not isinstance(outcome, Committed):
+            return outcome
+        reply = yield from self._rebuild_reply(message, outcome.commit_ts, timeout)
+        return reply or Failed(None, "the add was applied, but the counter's new value could not be read")
 
     def _rebuild_reply(self, message: Any, commit_ts: int, timeout: float) -> Coro[Any]:
         """Return the lost reply to a write that committed, or None if an add's total cannot be read."""

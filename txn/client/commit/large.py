@@ -5,32 +5,22 @@ coroutine may be closed. The primary's leader resolves the intents in either cas
 """
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterator
-from typing import Final
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Final
 
 from argosy.node.base.codec import Message
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
-from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.config import SIZES_VERSION
 from argosy.ranges.base.keys import ATTACHMENT_PREFIX, ETCD_SPACE, MAX_KEY, MIN_KEY
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
-from argosy.ranges.routing.router import SendResult
 from argosy.txn.client.cluster_version import fetch_cluster_version, has_cluster_version
-from argosy.txn.client.commit.committer import (
-    CommitSet,
-    TxnCommitter,
-    abort_error,
-    blocked_error,
-    denial_error,
-    write_error,
-)
-from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.reads.activity import Activity
-from argosy.txn.client.spill.reads import KeySpans, find_listed
+from argosy.txn.client.commit.commit_set import CommitSet
+from argosy.txn.client.commit.submission import Failed, Submission, failed_by
+from argosy.txn.client.errors import abort_error, blocked_error, write_error
+from argosy.txn.client.spill.reads import find_listed
 from argosy.txn.client.spill.spans import Span, coalesce_spans
-from argosy.txn.client.spill.writes import SpilledWrites
 from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.coordinator.commit_state import CommitState, PrewriteItems
 from argosy.txn.coordinator.coordinator import TxnCoordinator
@@ -44,15 +34,10 @@ from argosy.txn.protocol.config import (
     WRITE_SET_KEY_BYTES_MAX,
     WRITE_SPANS_MAX,
 )
-from argosy.txn.protocol.errors import (
-    Aborted,
-    ArgosyError,
-    BadInput,
-    OutcomeUnknown,
-    RequestRejected,
-)
+from argosy.txn.protocol.errors import Aborted, ArgosyError, BadInput, RequestRejected
 from argosy.txn.protocol.lease_names import LEASE_ROWS_END, leases_named_by
 from argosy.txn.protocol.replies import (
+    Committed,
     IntentMissing,
     Locked,
     ReadConflict,
@@ -62,9 +47,12 @@ from argosy.txn.protocol.replies import (
     TxnRecordResponse,
     TxnStatusResponse,
 )
-from argosy.txn.protocol.ticket import Ticket
 from argosy.txn.requests.large import BeginLargeTxn, CommitLargeTxn, HeartbeatTxn
 from argosy.txn.requests.resolve import PutTxnRecord
+
+if TYPE_CHECKING:
+    from argosy.txn.client.database import KvDatabase
+    from argosy.txn.client.transaction import KvTransaction
 
 FIRST_SEAL_SECONDS: Final = 0.5
 COMMIT_ATTEMPTS: Final = 8
@@ -75,7 +63,7 @@ _ORDINARY_LIMITS: Final = (
 )
 
 
-def require_large_transactions(database: KvDatabase) -> Coro[None]:
+def require_large_transactions(database: "KvDatabase") -> Coro[None]:
     """Raise BadInput unless the cluster's version has large transactions. Raises Unavailable."""
     context = database.context
     if context.cluster_version < SIZES_VERSION:
@@ -88,41 +76,32 @@ def require_large_transactions(database: KvDatabase) -> Coro[None]:
 
 
 class LargeCommit:
-    """One commit of `writes`, with the read set of `commit_set` and those `spilled_reads` that it writes.
+    """The sender of a commit whose writes have spilled. It looks up the spilled reads of the keys that it writes.
 
-    1. `on_cancellable` is called with True when the commit begins, and with False before it may take effect. It may
-       raise an ArgosyError to end the commit.
-    2. `_may_commit` is set once a committed record was requested. Only the stored record then tells the outcome.
+    1. The session's `on_commit_wait` is called with True when the commit begins, and with False before it may take
+       effect. It may raise an ArgosyError to end the commit.
+    2. The submission is in doubt once a committed record was requested. Only the stored record then tells the outcome.
     3. `_failure` is a heartbeat's reply that has shown that the transaction cannot commit.
     4. `_is_decided` means that a transaction record is known to exist.
     """
 
-    def __init__(
-        self,
-        database: KvDatabase,
-        committer: TxnCommitter,
-        commit_set: CommitSet,
-        writes: SpilledWrites,
-        on_cancellable: Callable[[bool], None] | None,
-        activity: Activity,
-        spilled_reads: tuple[KeySpans, ...],
-    ) -> None:
-        self._spilled_reads = spilled_reads
-        self._activity = activity
-        self._database, self._router, self._committer = database, database.router, committer
-        self._set, self._writes = commit_set, writes
-        self._on_cancellable = on_cancellable or (lambda _: None)
+    def __init__(self, transaction: "KvTransaction", submission: Submission, commit_set: CommitSet) -> None:
+        assert commit_set.spilled is not None, "the writes of a large transaction have spilled"
+        self.submission = submission
+        self.commit_set = commit_set
+        self._writes = commit_set.spilled
+        self._attempt = transaction.state
+        self._database, self._router, self._committer = transaction.database, submission.router, transaction.committer
         self._coordinator = TxnCoordinator(self._router, IntentResolver(self._router))
-        self._timeout = STEP_TIMEOUTS * database.timeout
-        self._txn_id, self._start_ts = committer.next_txn_id(), commit_set.start_ts
-        self._primary = writes.first_key(MIN_KEY, MAX_KEY) or b""
+        self._timeout = STEP_TIMEOUTS * self._database.timeout
+        self._txn_id, self._primary, self._start_ts = submission.txn_id, submission.primary, submission.start_ts
         self._unwritten_reads = set(commit_set.reads)
         self._failure: Message | None = None
-        self._may_commit = self._is_decided = self._has_ended = False
+        self._is_decided = self._has_ended = False
 
-    def run(self) -> Coro[int]:
-        """Commit and return the commit timestamp. Raises Aborted, OutcomeUnknown, Unavailable or BadInput."""
-        self._on_cancellable(True)
+    def send(self) -> Coro[Committed | Failed]:
+        """Run the whole protocol. Raises BadInput or Unavailable before it has sent anything."""
+        self._set_cancellable(True)
         if self._writes.first_key(ETCD_SPACE, MAX_KEY) is not None:
             raise BadInput(f"transaction too large: one that changes etcd's keys can write {_ORDINARY_LIMITS}")
         yield from require_large_transactions(self._database)
@@ -138,7 +117,10 @@ class LargeCommit:
             return (yield from self._give_up(error))
         finally:
             self._has_ended = True
-            self._committer.in_flight -= self._may_commit
+
+    def _set_cancellable(self, is_cancellable: bool) -> None:
+        if self._attempt.locker is not None:
+            self._attempt.locker.on_commit_wait(is_cancellable)
 
     # -- Prewrites ---------------------------------------------------------------------------------------------------
 
@@ -149,10 +131,10 @@ class LargeCommit:
         while key is not None:
             descriptor = router.range_cache.find(key) or (yield from router.locate(key, self._timeout))
             if descriptor is None:
-                raise write_error(SendResult(), False, None)
+                raise write_error()
             spans.append((key, (self._writes.first_key(key, descriptor.end, reverse=True) or key) + b"\x00"))
             key = self._writes.first_key(descriptor.end, MAX_KEY)
-            self._activity.note()
+            self._attempt.activity.note()
             yield Sleep(0.0)
         return coalesce_spans(spans, WRITE_SPANS_MAX)
 
@@ -181,11 +163,11 @@ class LargeCommit:
 
     def _batches(self) -> Iterator[PrewriteItems]:
         """Yield the writes in key order, each with whether the transaction has read its key."""
-        spans, batch_keys = self._set.spans, self._database.limits.batch_keys
+        spans, batch_keys = self.commit_set.spans, self._database.limits.batch_keys
         for changes, first, last in self._writes.pages(MIN_KEY, MAX_KEY):
             keys, read = sorted(changes), self._unwritten_reads.intersection(changes)
             self._unwritten_reads -= read
-            read.update(find_listed(self._spilled_reads, keys))
+            read.update(find_listed(self._attempt.reads.key_spans, keys))
             for start, end in spans[max(bisect_left(spans, (first,)) - 1, 0) : bisect_left(spans, (last,))]:
                 read.update(keys[bisect_left(keys, start) : bisect_left(keys, end)])
             for index in range(0, len(keys), batch_keys):
@@ -193,15 +175,18 @@ class LargeCommit:
 
     def _state(self, items: PrewriteItems, reads: frozenset[bytes], spans: tuple[Span, ...]) -> CommitState:
         keys, deadline = tuple([item[0] for item in items]), self._router.now() + self._timeout
-        txn = CommitState(self._txn_id, self._start_ts, self._set.priority, deadline, keys, items, reads, spans, False)
+        txn = CommitState(
+            self._txn_id, self._start_ts, self.commit_set.priority, deadline, keys, items, reads, spans, False
+        )
         txn.large_primary = self._primary
         return txn
 
     # -- Commit point ------------------------------------------------------------------------------------------------
 
-    def _refresh_and_commit(self, lowest_ts: int) -> Coro[int]:
+    def _refresh_and_commit(self, lowest_ts: int) -> Coro[Committed | Failed]:
         """Hold readers back, refresh the reads at a fresh timestamp, and commit there (rule B5)."""
-        if self._set.scanned_rows > REFRESH_SPAN_KEYS_MAX:  # The ranges remember this pass, so the next one is short.
+        if self.commit_set.scanned_rows > REFRESH_SPAN_KEYS_MAX:
+            # The ranges remember this pass, so the next one is short.
             yield from self._refresh((yield from fresh_timestamp(self._router, self._timeout)), frozenset())
         for attempt in range(COMMIT_ATTEMPTS):
             yield from self._heartbeat(min(FIRST_SEAL_SECONDS * 2**attempt, SEAL_SECONDS_MAX))
@@ -209,9 +194,10 @@ class LargeCommit:
             if commit_ts < lowest_ts:  # A client has forged a future timestamp.
                 break
             yield from self._refresh(commit_ts, frozenset(self._unwritten_reads))
-            if not self._may_commit:
-                self._on_cancellable(False)
-                self._may_commit, self._committer.in_flight = True, self._committer.in_flight + 1
+            if not self.submission.is_in_doubt:
+                self._set_cancellable(False)
+                self.submission.raise_doubt()
+                self._committer.in_flight.add(self._attempt)
             message = CommitLargeTxn(self._primary, self._txn_id, self._start_ts, commit_ts)
             result = yield from self._router.call(self._primary, message, self._timeout)
             if type(result.reply) is TxnRecordResponse:
@@ -222,39 +208,24 @@ class LargeCommit:
         raise Aborted("transaction aborted because readers kept overtaking its commit; retry the transaction")
 
     def _refresh(self, read_ts: int, reads: frozenset[bytes]) -> Coro[None]:
-        reply = yield from self._coordinator.validate_reads(self._state((), reads, self._set.spans), read_ts)
+        reply = yield from self._coordinator.validate_reads(self._state((), reads, self.commit_set.spans), read_ts)
         if type(reply) is not Done:
             raise _error_of(reply)
 
-    def _give_up(self, error: ArgosyError) -> Coro[int]:
-        """Write an aborted record and raise `error`. If an earlier attempt has committed, return its timestamp."""
-        reply = None if self._is_decided else (yield from self._abort())
-        try:
-            if type(reply) is TxnRecordResponse:
-                return self._outcome(reply, error)
-            if self._is_decided or not self._may_commit:
-                raise error
-            raise self._unknown_outcome(error)
-        finally:
-            del error  # The error's traceback refers to this frame.
+    def _give_up(self, error: ArgosyError) -> Coro[Committed | Failed]:
+        """Write an aborted record, and return the outcome. An earlier attempt may have committed."""
+        reply = yield from self._abort()
+        if type(reply) is TxnRecordResponse:
+            return self._outcome(reply, error)
+        return failed_by(error)
 
-    def _unknown_outcome(self, error: ArgosyError) -> OutcomeUnknown:
-        unknown = denial_error(error, True) if isinstance(error, RequestRejected) else None
-        unknown = unknown or write_error(SendResult(ambiguous=1), False, None)
-        assert isinstance(unknown, OutcomeUnknown), "a write with an unanswered attempt has an unknown outcome"
-        unknown.ticket = Ticket(self._router.cluster, self._txn_id, self._primary, self._start_ts).pack()
-        return unknown
-
-    def _outcome(self, record: TxnRecordResponse, error: Exception) -> int:
-        """Return the timestamp in the transaction record, or raise `error` if that says aborted."""
+    def _outcome(self, record: TxnRecordResponse, error: ArgosyError) -> Committed | Failed:
+        """Return the outcome in the transaction record, with `error` if that says aborted."""
         self._is_decided = True
-        if not record.commit_ts:
-            try:
-                raise error
-            finally:
-                del error  # The error's traceback refers to this frame.
-        self._router.observe_timestamp(record.commit_ts)
-        return record.commit_ts
+        if record.commit_ts:
+            return Committed(record.commit_ts)
+        self.submission.clear_doubt()
+        return Failed(error)
 
     def _abort(self) -> Coro[object]:
         message = PutTxnRecord(self._primary, self._txn_id, self._start_ts, 0, False)
@@ -272,7 +243,7 @@ class LargeCommit:
         while not self._has_ended:
             yield Sleep(HEARTBEAT_SECONDS)
             if not self._has_ended:
-                self._activity.note()
+                self._attempt.activity.note()
                 reply = (yield from self._router.call(self._primary, heartbeat, RPC_TIMEOUT_SECONDS_MAX)).reply
                 if type(reply) is StartTsTooOld or (type(reply) is TxnStatusResponse and reply.commit_ts == 0):
                     self._failure = reply if type(reply) is StartTsTooOld else TxnAborted()
@@ -289,10 +260,10 @@ class LargeCommit:
             raise _error_of(result.reply, result.reason)
 
 
-def _error_of(reply: object, reason: str = "") -> Exception:
+def _error_of(reply: object, reason: str = "") -> ArgosyError:
     """Return the error for a reply that prevents the commit, or for a missing one."""
     if type(reply) is Locked:
         return blocked_error(reply.intent.key)
     if type(reply) in (ReadConflict, StartTsTooOld, TxnAborted, IntentMissing):
         return abort_error(reply)
-    return write_error(SendResult(reply if type(reply) is DiskFull else None, reason=reason), False, None)
+    return write_error(reply, reason)

@@ -5,7 +5,7 @@
 - `key_log`: the locks that are taken in bulk, and have no record each.
 - `held`: the locks of one attempt.
 - `barriers`: the locks that keep new writers away from a large transaction, and give way.
-- `committing`: the check of locked keys, their marks, and the commit in one request.
+- `committing`: the check of locked keys, and their marks.
 - `requests`: the requests that take, renew and release them.
 - `prefixes`: the lock on a prefix that spans several ranges.
 - `user_keys`: the locking read of the key-value API.

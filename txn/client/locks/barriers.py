@@ -2,14 +2,13 @@
 
 from contextlib import suppress
 from math import ceil
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import ClusterTooOld, PermissionDenied
 from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.locks.held import locks_of
-from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention.modes import (
     EXCLUSIVE_MODES,
     NO_MODES,
@@ -18,10 +17,13 @@ from argosy.txn.contention.modes import (
     PREFIX_SHARE_ROW_EXCLUSIVE,
 )
 
+if TYPE_CHECKING:
+    from argosy.txn.client.transaction import KvTransaction
+
 BRIEF_WAIT_SECONDS: Final = 0.4  # So short a wait is never reported, and cannot complete a deadlock (rule N6).
 
 
-def raise_barrier(transaction: KvTransaction, prefix: bytes) -> Coro[None]:
+def raise_barrier(transaction: "KvTransaction", prefix: bytes) -> Coro[None]:
     """Keep new writers out of a prefix of range keys, and give the open ones some time to end.
 
     The attempt wants the barrier afterwards, even if it could not get one. Raises like `HeldLocks.acquire`.
@@ -29,13 +31,13 @@ def raise_barrier(transaction: KvTransaction, prefix: bytes) -> Coro[None]:
     state = transaction.state
     held = locks_of(transaction)
     held.is_firm = True
-    can_repeat = state.is_read_committed or held.is_committing  # An open writer then costs only another run.
+    can_repeat = state.is_read_committed or state.is_committing  # An open writer then costs only another run.
     has_barriers = yield from has_cluster_version(transaction.database, PLANES_VERSION)
     with suppress(ClusterTooOld, PermissionDenied):
         if has_barriers:  # As an open writer, the request passes other barriers.
             yield from held.acquire_prefix(prefix, PREFIX_BARRIER, inside=EXCLUSIVE_MODES if can_repeat else NO_MODES)
         position = held.position
-        mode = PREFIX_SHARE if held.is_committing else PREFIX_SHARE_ROW_EXCLUSIVE
+        mode = PREFIX_SHARE if state.is_committing else PREFIX_SHARE_ROW_EXCLUSIVE
         for _ in range(1 if can_repeat and has_barriers else ceil(state.timeout / BRIEF_WAIT_SECONDS)):
             if (yield from held.try_acquire_prefix(prefix, mode, BRIEF_WAIT_SECONDS)) is not None:
                 break
@@ -45,7 +47,7 @@ def raise_barrier(transaction: KvTransaction, prefix: bytes) -> Coro[None]:
     held.want_barrier(prefix)
 
 
-def wants_barrier(transaction: KvTransaction, prefix: bytes) -> bool:
+def wants_barrier(transaction: "KvTransaction", prefix: bytes) -> bool:
     """Return whether `raise_barrier` was called for a prefix, and not undone. The barrier may have given way since."""
     lock = locks_of(transaction).wanted.get(prefix)
     return lock is not None and bool(lock.wanted & PREFIX_BARRIER)

@@ -7,7 +7,7 @@ from functools import partial
 from itertools import chain
 from math import inf
 from operator import attrgetter
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.base.spans import Span
@@ -15,6 +15,7 @@ from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_MAX
 from argosy.ranges.routing.router import MOVED
+from argosy.txn.client.attempt.state import ENDED, TxnState
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.locks import requests
 from argosy.txn.client.locks.key_log import KeyLog
@@ -22,8 +23,6 @@ from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.locks.prefixes import poll_prefix
 from argosy.txn.client.locks.records import Acquired, Answer, Demand, EarlierModes, Lock, Scope
 from argosy.txn.client.spill.spans import coalesce_spans
-from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.client.txn_state import TxnState
 from argosy.txn.contention.lock_messages import (
     NO_ROOM,
     SKIPPED,
@@ -51,6 +50,9 @@ from argosy.txn.protocol.errors import LockTimeout, Unavailable
 from argosy.txn.protocol.replies import CHANGED, PRESENT
 from argosy.txn.requests.check import MUST_EXIST
 
+if TYPE_CHECKING:
+    from argosy.txn.client.transaction import KvTransaction
+
 BULK_KEYS_MIN: Final = 32  # So many keys get no records, unless the attempt can still commit in one request.
 RECORDS_MAX: Final = 16_384  # An attempt with this many records treats all further keys in that way.
 LOGGED_SPANS_MAX: Final = 64
@@ -75,7 +77,6 @@ class HeldLocks:
         self._router = locker.database.router
         self.owner_id = locker.owner_id(locker.next_number())
         self.is_firm = locker.is_firm  # whether the locks refuse other writers, or only delay them (rule N3)
-        self.is_committing = False
         self._locks: defaultdict[bytes, Lock] = defaultdict(Lock)
         self.wanted: dict[bytes, Lock] = {}  # exactly the locks that have a wanted mode
         self.prefixes: dict[bytes, Lock] = {}  # the locks on prefixes
@@ -83,7 +84,7 @@ class HeldLocks:
         self.scopes: defaultdict[bytes, Scope] = defaultdict(Scope)
         self.log: KeyLog | None = None
         self.logged_spans: tuple[Span, ...] = ()
-        self._records_max = min(RECORDS_MAX, state.keys_max)
+        self._records_max = min(RECORDS_MAX, state.limits.keys)
         self.latest_ts = 0  # It is at or above every write of a key before the key was locked.
         self._undo_log: list[EarlierModes] = []
         self.position = 0  # the lengths of the undo log and of `log` together, as the argument for a later `restore`
@@ -141,11 +142,11 @@ class HeldLocks:
 
         The `scope` can be left out if the attempt has named it before.
         """
-        was_read = key in self._state.reads
+        was_read = key in self._state.reads.keys
         scope = scope or max([each for each in self.scopes if key.startswith(each)], default=b"")
         yield from self.acquire((key,), mode, scope, wait, needs_record=True)
         if not was_read:
-            self._state.reads.pop(key, None)
+            self._state.reads.forget_key(key)
 
     def acquire_early(
         self, key: bytes, mode: Mode, scope: bytes, read: Callable[[], Coro[bytes | None]]
@@ -170,7 +171,7 @@ class HeldLocks:
             lock.value = reply.value
             lock.is_value_known = True
         if reply.value is None or self.prefixes:  # Otherwise the key's own lock becomes the dependency.
-            state.reads[key] = None
+            state.reads.add_key(key)
         return reply.value
 
     def acquire_free(self, keys: Iterable[bytes], mode: Mode, scope: bytes, limit: int) -> Coro[Acquired]:
@@ -273,7 +274,7 @@ class HeldLocks:
     def _lock_in_order(self, keys: list[bytes], demand: Demand, result: Acquired) -> Coro[None]:
         """Lock and want keys. During a wait, the attempt holds no later key, and none that is unwanted (rule N17)."""
         assert not demand.modes & ~KEY_MODES, "keys cannot be locked in a mode of a prefix"
-        has_leftovers = self._locker.has_unwanted and not self.is_committing
+        has_leftovers = self._locker.has_unwanted and not self._state.is_committing
         is_blocked = False
         width = TRIED_KEYS_MAX
         position = 0
@@ -388,7 +389,7 @@ class HeldLocks:
         log.extend([(key, demand.modes, ts, may_need_mark) for key, ts in since_ts.items()])
         self.position += len(since_ts)
         if not self._state.is_read_committed:
-            self._state.record_keys(since_ts)
+            self._state.reads.record_keys(since_ts)
 
     def _drop(self, log: KeyLog, keys: list[bytes]) -> None:
         if keys:
@@ -399,7 +400,7 @@ class HeldLocks:
         state = self._state
         router = self._router
         if not state.priority:  # It tells the holder's writes from others. No `start_ts` has such a logical part.
-            state.priority = (router.latest_ts | LOGICAL_MAX) - 1 - int(router.rng() * (LOGICAL_MAX // 2))
+            state.assign_priority((router.latest_ts | LOGICAL_MAX) - 1 - int(router.rng() * (LOGICAL_MAX // 2)))
         return kind(
             owner_id=self.owner_id,
             priority=state.priority,
@@ -428,7 +429,7 @@ class HeldLocks:
             for key in message.keys:
                 self._unwanted[key] = self._locks[key]
             locker.has_unwanted = True
-        timeout = min(locker.timeout, self._state.timeout if self.is_committing else inf) if demand.wait else 0.0
+        timeout = min(locker.timeout, self._state.timeout if self._state.is_committing else inf) if demand.wait else 0.0
         send = requests.lock_batch if locker.is_firm else requests.lock_or_give_up
         return send(locker, message, timeout, poll_prefix if message.modes & PREFIX_MODES else requests.poll_range)
 
@@ -481,7 +482,7 @@ class HeldLocks:
             result.is_stale |= lock.valid_from > state.start_ts > 0
         result.keys += keys
         if modes & KEY_MODES and not state.is_read_committed:
-            state.reads.update(dict.fromkeys(keys))
+            state.reads.add_keys(keys)
         if not self._unwanted and self.log is None and not state.finished and self._locker.attempts.keys() <= {self}:
             self._locker.has_unwanted = False
 
@@ -547,7 +548,7 @@ class HeldLocks:
 
     def on_finished(self) -> None:
         """Note that the attempt has ended, so that it wants none of its locks."""
-        if self in self._locker.attempts and not self.is_committing:
+        if self in self._locker.attempts:
             self._locker.has_unwanted = True
 
     def on_released_by_commit(self) -> None:
@@ -560,7 +561,7 @@ class HeldLocks:
             self._forget()
 
     def _forget(self) -> None:
-        self._state.locks = None
+        self._state.track_locks(None)
         self._locker.remove(self)
         self._locks.clear()  # A renewal that is under way must not take a lock again.
         self._unwanted = {}
@@ -568,7 +569,7 @@ class HeldLocks:
 
     def release_unwanted(self) -> Coro[None]:
         """Release what the attempt no longer wants, which is everything once it has ended. This never raises."""
-        if self._state.finished and not self.is_committing:
+        if self._state.phase is ENDED:
             asked_for = list(self._locks)
             self._forget()
             if asked_for or self.logged_spans:
@@ -585,7 +586,7 @@ class HeldLocks:
         with suppress(Unavailable):  # If the log cannot be read, the locks stay until the attempt ends.
             if keys:
                 yield from self.reduce(keys)
-            while self.log is not None and (keys := self.log.take_dropped(self._state.keys_max)):
+            while self.log is not None and (keys := self.log.take_dropped(self._state.limits.keys)):
                 yield from self.reduce(keys)
 
     def reduce(self, keys: list[bytes]) -> Coro[None]:
@@ -618,7 +619,7 @@ class HeldLocks:
 
     def keep_alive(self) -> Coro[None]:
         """Renew the locks, or release them if the attempt has ended without doing so, as after a cancellation."""
-        if self._state.finished and not self.is_committing:
+        if self._state.phase is ENDED:
             return self.release_unwanted()
         template = self._message(LockKeys, (b"",), Demand(NO_MODES, self.scopes[b""], wait=False))
         return requests.renew(self._router, template, self._locks, self.prefixes, self.logged_spans, self._note_loss)
@@ -627,16 +628,17 @@ class HeldLocks:
         self._has_locked_again = True
 
 
-def locks_of(transaction: KvTransaction, fences: bool = True) -> HeldLocks:
+def locks_of(transaction: "KvTransaction", fences: bool = True) -> HeldLocks:
     """Return the locks of a transaction that has a locker. Raises BadInput for a snapshot.
 
     A lock that `fences` its holder needs a fresh commit (rule C7). Any other only makes transactions wait.
     """
     state = transaction.state
-    is_committing = state.locks is not None and state.locks.is_committing
-    if fences and not is_committing and (state.finished or not state.fresh_commit):
+    if fences and not state.is_committing and (state.finished or not state.terms.is_fresh):
         transaction.require_fresh_commit()
-    if state.locks is None:
+    locks = state.locks
+    if locks is None:
         assert state.locker is not None, "a transaction needs a locker before it takes a lock"
-        state.locks = HeldLocks(state.locker, state)
-    return state.locks
+        locks = HeldLocks(state.locker, state)
+        state.track_locks(locks)
+    return locks

@@ -1,5 +1,7 @@
 """The requests for a lock on a prefix that spans several ranges (rule N18)."""
 
+from typing import TYPE_CHECKING
+
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.spans import after_prefix
 from argosy.node.protocol.versions import CLAIMS_VERSION
@@ -7,13 +9,15 @@ from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.routing.fanout import for_spans
 from argosy.ranges.routing.router import MOVED, SendResult
 from argosy.txn.client.cluster_version import has_cluster_version
-from argosy.txn.client.commit.committer import read_error
-from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.errors import read_error
 from argosy.txn.client.locks.requests import find_range, poll_range
 from argosy.txn.contention.lock_messages import ClaimPrefix, KeysLocked, LockBlocked, LockKeys
 
+if TYPE_CHECKING:
+    from argosy.txn.client.database import KvDatabase
 
-def poll_prefix(database: KvDatabase, message: LockKeys) -> Coro[KeysLocked | LockBlocked]:
+
+def poll_prefix(database: "KvDatabase", message: LockKeys) -> Coro[KeysLocked | LockBlocked]:
     """Ask for a prefix in all its ranges, as a `Poll`. A change of those counts as a wait without blockers."""
     (prefix,) = message.keys
     deadline = database.context.clock() + message.wait_seconds
@@ -39,7 +43,7 @@ def poll_prefix(database: KvDatabase, message: LockKeys) -> Coro[KeysLocked | Lo
 
 
 def _try_ranges(
-    database: KvDatabase, message: LockKeys, claim: LockKeys
+    database: "KvDatabase", message: LockKeys, claim: LockKeys
 ) -> Coro[dict[bytes, KeysLocked | LockBlocked]]:
     """Return the reply of each range by its first key. A range that is not free is closed to new writers."""
     (prefix,) = message.keys

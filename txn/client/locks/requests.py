@@ -4,7 +4,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Collection, Container, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Final, TypeVar
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import ClusterTooOld, PermissionDenied, RequestRejected
@@ -15,12 +15,11 @@ from argosy.ranges.base.keys import count_fitting, key_weight
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.routing.fanout import for_keys, for_spans
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
+from argosy.txn.client.attempt.state import TxnState
 from argosy.txn.client.cluster_version import has_cluster_version
-from argosy.txn.client.commit.committer import read_error
-from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.errors import read_error
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.locks.records import Answer, Lock
-from argosy.txn.client.txn_state import TxnState
 from argosy.txn.contention.lock_messages import (
     LOCK_SECONDS,
     NO_ROOM,
@@ -40,13 +39,16 @@ from argosy.txn.protocol.errors import SNAPSHOT_TOO_OLD_MESSAGE, Aborted, Deadlo
 from argosy.txn.protocol.replies import BelowSafePoint, KeysChecked
 from argosy.txn.requests.check import CheckKeys
 
+if TYPE_CHECKING:
+    from argosy.txn.client.database import KvDatabase
+
 # A request may wait for the locks of the previous leader, then for a lock, and then for an intent.
 LOCK_RPC_SECONDS: Final = 3 * POLL_SECONDS + RPC_TIMEOUT_SECONDS
 BRIEF_SECONDS: Final = 2.0  # The timeout of a renewal or a release. A lock that a release misses expires.
 
 R = TypeVar("R")
 # One step of a wait, which lasts for about the message's `wait_seconds`. It returns None if the range has changed.
-Poll = Callable[[KvDatabase, LockKeys], Coro[KeysLocked | LockBlocked | None]]
+Poll = Callable[["KvDatabase", LockKeys], Coro[KeysLocked | LockBlocked | None]]
 
 
 class GaveUp(Exception):
@@ -83,7 +85,7 @@ def in_batches(
     return for_keys(router, sorted(keys), bytes, key_weight, process, CHECK_KEYS_MAX)
 
 
-def poll_range(database: KvDatabase, message: LockKeys) -> Coro[KeysLocked | LockBlocked | None]:
+def poll_range(database: "KvDatabase", message: LockKeys) -> Coro[KeysLocked | LockBlocked | None]:
     """Send a request to its range, as a `Poll`. Raises Aborted or Unavailable."""
     result = yield from database.router.call(
         message.at, message, database.timeout, follow_range_change=False, rpc_timeout=LOCK_RPC_SECONDS
@@ -152,7 +154,7 @@ def lock_or_give_up(locker: Locker, message: LockKeys, wait_seconds: float, poll
         locker.patience = patience - (clock() - started_at)
 
 
-def free_keys(database: KvDatabase, message: LockKeys) -> Coro[list[bytes]]:
+def free_keys(database: "KvDatabase", message: LockKeys) -> Coro[list[bytes]]:
     """Return the keys of a request, without those that are known to be locked. They may lie in any ranges."""
     taken: set[bytes] = set()
 

@@ -26,10 +26,11 @@ def get_for_update(transaction: KvTransaction, key: bytes) -> Coro[bytes | None]
     range_key = transaction.range_key(key)
     state.require_open()
     if state.locker is None:
-        state.locker = Locker(transaction.database, is_firm=True)
-        state.locker.timeout = state.timeout
+        locker = Locker(transaction.database, is_firm=True)
+        locker.timeout = state.timeout
+        state.use_locker(locker)
     mark = LOCK_MARKS + key[:MARK_KEY_BYTES] + blake2b(key, digest_size=16).digest()
-    unread = [each for each in (range_key, mark) if each not in state.reads]
+    unread = [each for each in (range_key, mark) if each not in state.reads.keys]
     locks = locks_of(transaction)
     if len(locks.wanted) >= 2 * TRANSACTION_KEYS_MAX and range_key not in locks.wanted:
         raise BadInput(f"transaction too large: it can lock at most {TRANSACTION_KEYS_MAX} keys")
@@ -40,9 +41,9 @@ def get_for_update(transaction: KvTransaction, key: bytes) -> Coro[bytes | None]
         raise Unavailable(f"{NO_ROOM_MESSAGE}; lock fewer keys in one transaction")
     if acquired.is_stale:
         for each in unread:
-            del state.reads[each]
+            state.reads.forget_key(each)
         try:
             yield from transaction.refresh()
         finally:
-            state.reads.update(dict.fromkeys(unread))
+            state.reads.add_keys(unread)
     return (yield from transaction.get(key))

@@ -66,13 +66,13 @@ class SpanComputation:
         if reply is None:
             reply = yield from transaction.state.query(first, partial(self._request, first, last), optional=True)
         if isinstance(reply, ScanResponse):  # The ranges are nearly empty, so a probe has read this one.
-            transaction.state.record_span(first, reply.resume_key or last, len(reply.rows))
+            transaction.state.reads.record_span(first, reply.resume_key or last, len(reply.rows))
             yield from self._advance(reply, reply.resume_key or last, last)
             return [(key[1:], value) for key, value in reply.rows]
         if not isinstance(reply, ComputeResponse) or reply.result is None:
             self.is_pushed = False
             return (yield from self._read_rows(limit))
-        transaction.state.record_span(first, reply.covered_end, reply.row_count)
+        transaction.state.reads.record_span(first, reply.covered_end, reply.row_count)
         yield from self._advance(reply, reply.covered_end, last)
         return reply
 

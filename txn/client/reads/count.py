@@ -6,9 +6,9 @@ from functools import partial
 from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.ranges.routing.fanout import Resume, for_spans
 from argosy.ranges.routing.router import Router, SendResult
-from argosy.txn.client.commit.committer import read_error
+from argosy.txn.client.attempt.state import TxnState
+from argosy.txn.client.errors import read_error
 from argosy.txn.client.reads.read_ahead import PROBE_ROWS_MAX, REQUESTS_MAX, WIDENING
-from argosy.txn.client.txn_state import TxnState
 from argosy.txn.protocol.config import COUNT_EXCLUDED_KEYS_MAX
 from argosy.txn.requests.count import CountRequest
 
@@ -63,7 +63,7 @@ class SpanCount:
         reply = yield from self._state.query(start, partial(CountRequest, start, stop, tuple(excluded[low:high])))
         if reply.resume_key is not None:
             stop = reply.resume_key
-        self._state.record_span(start, stop, reply.count + bisect_left(excluded, stop) - low)
+        self._state.reads.record_span(start, stop, reply.count + bisect_left(excluded, stop) - low)
         self._total += reply.count
         is_sparse = stop == end and reply.count < PROBE_ROWS_MAX
         self._width = self._width + WIDENING if is_sparse else REQUESTS_MAX

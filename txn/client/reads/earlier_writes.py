@@ -8,7 +8,7 @@ from argosy.txn.client.spill.runs import PAGE_BLOCKS, Changes, Page, RunFile, Ru
 from argosy.txn.client.spill.writes import PagedWrites, SpilledWrites, first_keys
 
 if TYPE_CHECKING:
-    from argosy.txn.client.txn_state import TxnState
+    from argosy.txn.client.attempt.state import TxnState
 
 
 class EarlierWrites(PagedWrites):
@@ -26,29 +26,29 @@ class EarlierWrites(PagedWrites):
     def find(self, keys: Iterable[bytes]) -> Changes:
         """Return the writes of those `keys` that have one."""
         saved = self._saved()
-        return self._undone(self._state.find_writes(keys)) if saved is None else saved.find(keys)
+        return self._undone(self._state.writes.find(keys)) if saved is None else saved.find(keys)
 
     def page(self, first: bytes, last: bytes, reverse: bool = False, blocks: int = PAGE_BLOCKS) -> Page:
         """Return the writes at the start of [first, last), or at its end, in a page of bounded size."""
         state = self._state
         if (saved := self._saved()) is not None:
             return saved.page(first, last, reverse, blocks)
-        if state.is_large:
-            changes, first, last = state.writes.page(first, last, reverse, blocks)
+        if state.writes.spilled is not None:
+            changes, first, last = state.writes.spilled.page(first, last, reverse, blocks)
             return Page(self._undone(changes), first, last)
         if not self._savepoint.size:  # The buffer was empty, so it need not be sorted.
             return Page({}, first, last)
-        keys, first, last = first_keys(state.written_keys(first, last, reverse), first, last, reverse, blocks)
+        keys, first, last = first_keys(state.writes.keys_between(first, last, reverse), first, last, reverse, blocks)
         return Page(self.find(keys), first, last)
 
     def outlast_savepoint(self, empty_file: RunFile) -> None:
         """Copy the writes that are in memory, so that they remain readable after the savepoint has been removed."""
         state = self._state
-        assert state.savepoint is self._savepoint, "savepoints are removed newest first"
+        assert state.writes.savepoint is self._savepoint, "savepoints are removed newest first"
         if self._saved() is None:
-            recent = dict(state.recent_writes)
+            recent = dict(state.writes.recent)
             self._savepoint.undo(recent)
-            stored = state.writes.stored if state.is_large else RunSet(empty_file)
+            stored = RunSet(empty_file) if state.writes.spilled is None else state.writes.spilled.stored
             self._loaded = SpilledWrites(RunSet(stored.file, stored.runs), recent)
 
     def _saved(self) -> SpilledWrites | None:
@@ -61,12 +61,13 @@ class EarlierWrites(PagedWrites):
     def _undone(self, changes: Changes) -> Changes:
         """Return what some of the present writes were at the savepoint."""
         earlier = dict(changes)
-        newest = self._state.savepoint
+        newest = self._state.writes.savepoint
         while newest is not self._savepoint:
             assert newest is not None, "the savepoint must be open while it is read"
             newest.undo_in_part(earlier)
             newest = newest.parent
         self._savepoint.undo_in_part(earlier)
-        if self._state.is_large and len(earlier) < len(changes):  # An undo log describes only what is in memory.
-            earlier.update(self._state.writes.stored.find(sorted(changes.keys() - earlier.keys())))
+        spilled = self._state.writes.spilled
+        if spilled is not None and len(earlier) < len(changes):  # An undo log describes only what is in memory.
+            earlier.update(spilled.stored.find(sorted(changes.keys() - earlier.keys())))
         return earlier

@@ -10,8 +10,8 @@ from typing import Final, TypeVar
 
 from argosy.node.base.coroutine import Coro, Gather, Send, Spawn, Wait
 from argosy.node.base.spans import Span
-from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.errors import read_error
 from argosy.txn.protocol.replies import ComputeResponse, ReadResponse, ScanResponse, SpansResponse
 from argosy.txn.requests.compute import ComputeRequest
 from argosy.txn.requests.follower_read import FollowerQuery

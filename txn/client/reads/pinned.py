@@ -5,10 +5,10 @@ from typing import Final
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import PIN_TIMESTAMPS
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
+from argosy.txn.client.attempt.state import TxnState
 from argosy.txn.client.cluster_version import has_cluster_version
-from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.txn_state import TxnState
+from argosy.txn.client.errors import read_error
 from argosy.txn.protocol.config import PINS_VERSION
 from argosy.txn.protocol.replies import BelowSafePoint
 from argosy.txn.requests.pin import Pin, PinKey
@@ -44,7 +44,7 @@ class PinnedKey:
             value = yield from self._renew(state)
         else:
             value = (yield from state.query(self.key, lambda read_ts: ReadRequest((self.key,), read_ts))).values[0]
-        state.reads[self.key] = None
+        state.reads.add_key(self.key)
         return value
 
     def _renew(self, state: TxnState) -> Coro[bytes | None]:

@@ -25,7 +25,7 @@ def scan_pages(
     state.require_open()
     bounds = [(transaction.range_bound(start), transaction.range_bound(end)) for start, end in spans]
     first_keys = {(start, end): key_before(end) if reverse else start for start, end in bounds if start < end}
-    max_rows = min(max(limit, 2 * state.masked_rows), SCAN_ROWS_MAX) if limit else 0
+    max_rows = min(max(limit, 2 * state.writes.masked_rows), SCAN_ROWS_MAX) if limit else 0
     pages: dict[Span, ScanPage] = {}
 
     def read(batch: tuple[Span, ...]) -> Coro[None]:

@@ -55,7 +55,7 @@ def note_commit(attempt: KvTransaction, function: object = None) -> None:
         name = frame.f_code.co_qualname
     else:
         name = function_name(function)
-    if keys := frozenset(islice(attempt.state.recent_writes, COMMIT_KEYS_MAX)):
+    if keys := frozenset(islice(attempt.state.writes.recent, COMMIT_KEYS_MAX)):
         _shared_commits().append(_Commit(attempt.database.router.cluster, attempt.timestamp, keys, name))
 
 
@@ -99,11 +99,11 @@ class ReadTrace:
             return (yield from call)
         finally:
             state = self.attempt.state
-            for key in islice(reversed(state.reads), SITES_MAX - len(self._keys)):
+            for key in islice(reversed(state.reads.keys), SITES_MAX - len(self._keys)):
                 if key in self._keys:
                     break
                 self._keys[key] = site
-            for span in islice(reversed(state.spans), SITES_MAX - len(self._spans)):
+            for span in islice(reversed(state.reads.spans), SITES_MAX - len(self._spans)):
                 if span in self._spans:
                     break
                 self._spans[span] = site

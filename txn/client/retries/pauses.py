@@ -9,8 +9,8 @@ from argosy.node.base.coroutine import Coro, Gather
 from argosy.node.base.errors import RequestRejected
 from argosy.ranges.base.keys import ETCD_SPACE
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router
+from argosy.txn.client.attempt.state import TxnState
 from argosy.txn.client.spill.spans import coalesce_spans
-from argosy.txn.client.txn_state import TxnState
 from argosy.txn.evaluation.pauses import PAUSE_SECONDS_MAX
 from argosy.txn.requests.etcd import PauseWrites
 
@@ -22,13 +22,11 @@ PAUSED_RANGES_MAX: Final = 16  # for each span
 
 def pause_writers(router: Router, failed: TxnState, retry: TxnState, failures: int) -> Coro[None]:
     """Delay the writes in what the failed attempt has read, unless turns on single keys are enough for that."""
-    spans = [span for span in failed.spans if span[0][:1] == ETCD_SPACE]
-    keys = [key for key in failed.reads if key[:1] == ETCD_SPACE]
+    spans = [span for span in failed.reads.spans if span[0][:1] == ETCD_SPACE]
+    keys = [key for key in failed.reads.keys if key[:1] == ETCD_SPACE]
     if failures < FAILURES_BEFORE_PAUSE or not (spans or len(keys) > PAUSED_SPANS_MAX):
         return
-    take_turns, retry.before_snapshot = retry.before_snapshot, None
-    if take_turns is not None:  # The wait for turns must not use up the pause.
-        yield from take_turns(None)
+    yield from retry.run_before_snapshot(None)  # The wait for turns must not use up the pause.
     seconds = min(FIRST_PAUSE_SECONDS * 2.0 ** min(failures - FAILURES_BEFORE_PAUSE, 16), PAUSE_SECONDS_MAX)
     paused = coalesce_spans(spans + [(key, key + b"\x00") for key in keys], PAUSED_SPANS_MAX)
     yield from Gather(tuple([_pause(router, PauseWrites(*span, failed.priority, seconds)) for span in paused]))

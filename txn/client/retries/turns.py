@@ -10,9 +10,9 @@ from argosy.node.base.coroutine import Coro, Gather, Send
 from argosy.node.base.errors import RequestRejected
 from argosy.ranges.base.keys import SPACE_NAMES, is_valid_key
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router
+from argosy.txn.client.attempt.state import TxnState
 from argosy.txn.client.retries.hints import ContentionHints
 from argosy.txn.client.spill.spans import coalesce_spans
-from argosy.txn.client.txn_state import TxnState
 from argosy.txn.contention.messages import (
     POLL_SECONDS,
     TURN_SECONDS_MAX,
@@ -58,7 +58,7 @@ class Turns:
 
     def attach(self, state: TxnState) -> None:
         """Make a new attempt take its turns before its first read."""
-        state.before_snapshot = partial(self._take_all, state)
+        state.call_before_snapshot(partial(self._take_all, state))
 
     # -- Choosing keys -----------------------------------------------------------------------------------------------
 
@@ -68,10 +68,12 @@ class Turns:
         if queue_key is None:
             return False
         self._protect = self._protect or queue_key in self._joined
-        kept = [each for each in self._keys if each in state.writes or each in state.reads]
+        kept = [each for each in self._keys if each in state.writes or each in state.reads.keys]
         # A second failure suggests several contended keys, which would otherwise each take a failure to find.
-        is_small = not state.is_large and len(state.writes) <= TURN_KEYS_MAX
-        updated = [each for each in state.writes if each in state.reads] if failures > 1 and is_small else []
+        is_small = not state.writes.is_large and len(state.writes.recent) <= TURN_KEYS_MAX
+        updated = (
+            [each for each in state.writes.recent if each in state.reads.keys] if failures > 1 and is_small else []
+        )
         self._set_keys([queue_key, *kept, *self._hinted_keys(state), *updated])
         return self._has_all_turns
 
@@ -88,7 +90,9 @@ class Turns:
     def _hinted_keys(self, state: TxnState) -> list[bytes]:
         """Return the contended keys that the attempt has written, and may have read."""
         self._hints.expire(self._router.now())
-        return [key for key in self._hints.by_key if key in state.writes and (key in state.reads or state.spans)]
+        return [
+            key for key in self._hints.by_key if key in state.writes and (key in state.reads.keys or state.reads.spans)
+        ]
 
     def _set_keys(self, keys: list[bytes]) -> None:
         self._keys = sorted(list(dict.fromkeys(keys))[:TURN_KEYS_MAX])
@@ -126,7 +130,7 @@ class Turns:
         hint = self._hints.by_key.get(key)
         if hint is not None and self._function in hint.functions:
             self._keys, self._seconds = [key], hint.turn_seconds
-            state.priority = self._router.latest_ts  # The attempt has no `start_ts` yet.
+            state.assign_priority(self._router.latest_ts)  # The attempt has no `start_ts` yet.
 
     def _poll(self, position: int, first_read: bytes | None, waited: bool) -> Coro[TurnResponse | None]:
         """Ask once for the turn on one of the keys. Returns None if its queue is full or unreachable."""
@@ -185,9 +189,9 @@ def _queue_key(state: TxnState, key: bytes, failures: int) -> bytes | None:
     if failures < 2:
         return None
     for each in candidates:
-        if each in state.reads:
+        if each in state.reads.keys:
             return each
-        for start, end in coalesce_spans(state.spans):
+        for start, end in coalesce_spans(state.reads.spans):
             if start <= each < end and is_valid_key(start):
                 return start
     return None

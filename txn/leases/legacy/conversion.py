@@ -19,8 +19,8 @@ from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS
 from argosy.ranges.state.mvcc import decode_intent, intent_lease
 from argosy.ranges.state.requests import RangeCommand, RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.txn.client.commit.committer import read_error
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.errors import read_error
 from argosy.txn.leases.legacy.commands import NameAttached
 from argosy.txn.leases.naming.batches import BATCH_KEYS, Attachment, send_batches
 from argosy.txn.leases.records import CONVERSION_KEY, CONVERTED, attachment_lease_id, is_attachable

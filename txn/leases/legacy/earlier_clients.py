@@ -11,7 +11,7 @@ from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, write_timeout
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.commit.committer import read_error
+from argosy.txn.client.errors import read_error
 from argosy.txn.evaluation.export import Version
 from argosy.txn.leases.cleanup import read_leases
 from argosy.txn.leases.legacy.commands import NameIntents

@@ -13,7 +13,7 @@ from argosy.ranges.base.config import SCAN_BYTES_MAX
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.client.cluster_version import has_cluster_version
-from argosy.txn.client.commit.committer import read_error
+from argosy.txn.client.errors import read_error
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.evaluation.read import scan_span
 from argosy.txn.leases.naming.batches import BATCH_KEYS

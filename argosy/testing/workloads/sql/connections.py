@@ -41,7 +41,7 @@ class SimulatedSession(PostgresSession):
         """Scan the descriptors as the last statement saw them, without adding a dependency to its transaction."""
         transaction = self._transactions.transaction
         assert transaction is not None, "a transaction is open"
-        position = transaction.state.read_position()
+        position = transaction.state.reads.position()
         tables = yield from all_tables(transaction)
         transaction.state.restore_reads(position)
         return tables

@@ -8,8 +8,8 @@ from argosy.node.base.coroutine import Gather, Sleep
 from argosy.node.protocol.versions import VERSION_MAX
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.sql.base.errors import SqlError
-from argosy.txn.client.commit.committer import conflict_error
-from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.client.commit import prepare
+from argosy.txn.client.errors import conflict_error
 from tests.sql.support.interleavings import run_script
 from tests.sql.support.postgres_client import simple_query
 
@@ -28,13 +28,13 @@ def race(cluster, monkeypatch):
     """Return a function that runs `large`, whose commit is slow, while another connection keeps running `small`."""
 
     def race(both, large, small, seconds=3.0, small_errors=()):
-        commit_once = KvTransaction.commit_once
+        assemble = prepare._assemble
         is_running = True
 
-        def commit_slowly(transaction, find_conflict):
+        def commit_slowly(transaction, *arguments):
             if transaction.state.locker is both.session("a").locker:
                 yield Sleep(seconds)
-            return (yield from commit_once(transaction, find_conflict))
+            return (yield from assemble(transaction, *arguments))
 
         def run_large():
             nonlocal is_running
@@ -57,7 +57,7 @@ def race(cluster, monkeypatch):
             return (yield from Gather((run_large(), run_small())))[0]
 
         assert both.send("a", FILL, 10.0) == "INSERT 0 30"
-        monkeypatch.setattr(KvTransaction, "commit_once", commit_slowly)
+        monkeypatch.setattr(prepare, "_assemble", commit_slowly)
         return cluster.run(run_both())
 
     return race
@@ -159,11 +159,11 @@ def test_conflicts_on_joined_keys_name_no_table_and_do_not_prolong_a_commit(limi
     run_script(both, f"-\na: {FILL}\na: {SERIALIZABLE}; {ADD_CHILDREN}")
     numbers = iter(range(100))
 
-    def meet_another_new_key(transaction, _):
+    def meet_another_new_key(transaction, *_):
         yield Sleep(1.0)
-        transaction.state.finished = True
+        transaction.state.begin_sending()
         raise conflict_error(USER_SPACE + b"user%d" % next(numbers))
 
-    monkeypatch.setattr(KvTransaction, "commit_once", meet_another_new_key)
+    monkeypatch.setattr(prepare, "_assemble", meet_another_new_key)
     assert both.send("a", "COMMIT", 30.0) == "40001"
     assert not both.session("a").locker.contested

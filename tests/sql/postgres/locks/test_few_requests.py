@@ -5,8 +5,8 @@ import pytest
 from argosy.node.base.codec import encode
 from argosy.node.replica.proposal_batch import build_entries
 from argosy.sql.storage import counters
-from argosy.txn.client.commit.committer import TxnCommitter
-from argosy.txn.client.locks import committing
+from argosy.txn.client.commit import prepare
+from argosy.txn.client.commit.one_phase import OnePhaseSender
 from argosy.txn.requests.locked_commit import LockedCommit
 from tests.sql.support.interleavings import lock_table, traced
 from tests.sql.support.postgres_client import simple_query
@@ -66,7 +66,7 @@ def test_commit_of_many_rows_finds_the_one_that_changed_while_its_lock_was_lost(
 
 
 def test_older_cluster_gets_separate_requests(both, monkeypatch):
-    monkeypatch.setattr(committing, "LOCKED_COMMIT_VERSION", 1_000)
+    monkeypatch.setattr(prepare, "LOCKED_COMMIT_VERSION", 1_000)
     both.send("a", f"BEGIN; {INCREMENT}")
     assert traced(both, "COMMIT")[1][-3:] == ["CheckKeys", "OnePhaseCommit", "UnlockKeys"]
 
@@ -167,17 +167,18 @@ def test_commit_waits_for_a_release_only_if_a_renewal_has_locked_again(both, clu
 def test_renewal_between_a_commit_and_its_reply_leaves_no_lock(both, cluster, monkeypatch):
     both.send("a", f"BEGIN; {INCREMENT}")
     (locks,) = both.session("a").locker.attempts
-    commit = TxnCommitter.commit
+    commit = OnePhaseSender.send
 
-    def commit_and_renew(*arguments):
-        commit_ts = yield from commit(*arguments)
+    def commit_and_renew(sender):
+        outcome = yield from commit(sender)
+        sender.submission.router.observe_timestamp(outcome.commit_ts)
         yield from locks.keep_alive()
         assert lock_table(cluster).queues
-        return commit_ts
+        return outcome
 
     def locked_after_commit():
         yield from simple_query(both.session("a"), "COMMIT")
         return list(lock_table(cluster).queues)
 
-    monkeypatch.setattr(TxnCommitter, "commit", commit_and_renew)
+    monkeypatch.setattr(OnePhaseSender, "send", commit_and_renew)
     assert cluster.run(locked_after_commit()) == []

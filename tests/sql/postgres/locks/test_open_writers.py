@@ -2,7 +2,7 @@
 
 import pytest
 
-from argosy.txn.client.commit.committer import TxnCommitter
+from argosy.txn.client.commit.run import CommitLoop
 from argosy.txn.protocol.errors import Aborted
 from tests.sql.support.interleavings import run_script
 from tests.sql.support.postgres_client import simple_query
@@ -158,6 +158,6 @@ def test_a_writer_repeats_a_commit_that_was_aborted_without_a_key(connect, monke
 
     both = connect()
     both.send("a", f"BEGIN ISOLATION LEVEL {level}; UPDATE t SET v = v + 1")
-    monkeypatch.setattr(TxnCommitter, "commit", abort_once)
+    monkeypatch.setattr(CommitLoop, "_new_sender", abort_once)
     assert both.send("a", "COMMIT") == "COMMIT"
     assert both.send("b", "SELECT sum(v) FROM t") == "32"

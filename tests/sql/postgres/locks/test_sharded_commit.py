@@ -8,7 +8,7 @@ from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.sql_layout import CATALOG_END
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.sql.storage.key_encoding import COUNTERS_PREFIX, prefix_end
-from argosy.txn.client.locks import committing
+from argosy.txn.client.commit import prepare
 from argosy.txn.coordinator.ending import TxnEnder
 from argosy.txn.sequences.model import Position
 from tests.sql.support.interleavings import lock_table, run_script, traced
@@ -41,7 +41,7 @@ def test_single_statement_needs_no_further_timestamp(both):
 
 
 def test_older_cluster_gets_separate_requests(both, monkeypatch):
-    monkeypatch.setattr(committing, "SHARDED_COMMIT_VERSION", 1_000)
+    monkeypatch.setattr(prepare, "SHARDED_COMMIT_VERSION", 1_000)
     both.send("a", f"BEGIN; {BOTH_ROWS}")
     assert {"CheckKeys", "CommitRequest", "UnlockKeys"} <= set(traced(both, "COMMIT")[1])
 

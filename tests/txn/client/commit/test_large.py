@@ -185,7 +185,7 @@ def test_spilled_reads_do_not_cover_the_gaps_between_written_keys(db, written, k
 
 def test_long_read_keys_do_not_overflow_the_buffer_of_the_coordinator(monkeypatch):
     monkeypatch.setattr("argosy.txn.coordinator.chunk_buffer.BUFFER_BYTES_MAX", 1 << 20)
-    monkeypatch.setattr("argosy.txn.client.transaction.READ_SET_KEY_BYTES_MAX", 128 << 10)
+    monkeypatch.setattr("argosy.txn.client.commit.prepare.READ_SET_KEY_BYTES_MAX", 128 << 10)
     with argosy.open(":memory:") as db:
         with db.transaction() as transaction:
             transaction.get_many([b"%04d" % number * 1_000 for number in range(1_000)])

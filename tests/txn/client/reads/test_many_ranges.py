@@ -111,7 +111,7 @@ def test_ranges_beyond_the_limit_neither_delay_a_scan_nor_join_its_read_set(shar
     transaction = sharded.core.begin()
     rows, trips = sharded.trips(transaction.scan(limit=2))
     assert rows == [(b"k10", b"a"), (b"k11", b"b")] and trips < 7 and beyond
-    assert max(end for _, end in transaction.state.spans) == b"\x10k11\x00"
+    assert max(end for _, end in transaction.state.reads.spans) == b"\x10k11\x00"
 
 
 def test_a_poll_fetches_no_large_value_beyond_its_limit(sharded, monkeypatch):

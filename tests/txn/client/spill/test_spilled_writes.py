@@ -54,8 +54,8 @@ def test_reads_savepoints_and_commit_agree_with_a_dict(db, monkeypatch, seed):
         assert run(transaction.scan(first, last, limit, reverse)) == rows[:limit]
         assert run(transaction.count(first, last)) == len(rows)
         assert run(transaction.get_many((first, last))) == [run(transaction.get(first)), model.get(last)]
-        if transaction.state.is_large:
-            levels.update(each.level for each in transaction.state.writes.stored.runs)
+        if transaction.state.writes.is_large:
+            levels.update(each.level for each in transaction.state.writes.spilled.stored.runs)
     assert max(levels) > 0
     run(transaction.commit())
     assert dict(db.scan()) == model

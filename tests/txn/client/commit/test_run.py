@@ -5,15 +5,12 @@ import pytest
 from argosy.node.protocol.messages import Busy, Done, NotLeader, Refused
 from argosy.ranges.base.messages import EpochNotMatch, Intent
 from argosy.ranges.placement.protocol.messages import GetRoutes
-from argosy.txn.client.commit import committer as committer_module
-from argosy.txn.client.commit.committer import (
-    AVOID_COORDINATOR_SECONDS,
-    ONE_PHASE_KEYS_MAX,
-    CommitSet,
-    TxnCommitter,
-    TxnIdGenerator,
-    split_into_chunks,
-)
+from argosy.txn.client.attempt.reads import ReadSet
+from argosy.txn.client.commit import plan, two_phase
+from argosy.txn.client.commit.commit_set import CommitSet, split_into_chunks
+from argosy.txn.client.commit.committer import AVOID_COORDINATOR_SECONDS, TxnIdGenerator
+from argosy.txn.client.commit.plan import ONE_PHASE_KEYS_MAX
+from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.spill.spans import coalesce_spans
 from argosy.txn.protocol.commit_request import (
     CHUNK_BYTES_MAX,
@@ -53,8 +50,18 @@ def commit_set(*keys: bytes, reads: tuple[bytes, ...] = ()) -> CommitSet:
     return CommitSet(START_TS, START_TS, reads, (), tuple((key, b"v") for key in keys))
 
 
+def commit_on(database: KvDatabase, to_commit: CommitSet):
+    """Return the commit of a transaction that has made these reads and writes."""
+    transaction = database.begin()
+    transaction.state.accept_read_ts(to_commit.start_ts)
+    reads = ReadSet(to_commit.start_ts, dict.fromkeys(to_commit.reads), list(to_commit.spans), to_commit.scanned_rows)
+    transaction.state.reads.add(reads)
+    transaction.write_many({key[1:]: value for key, value in to_commit.writes})
+    return transaction.commit(to_commit.find_conflict)
+
+
 def run_commit(harness: RouterHarness, to_commit: CommitSet, seconds: float = 10.0):
-    return harness.run(TxnCommitter(harness.router, TxnIdGenerator(lambda: 0.5)).commit(to_commit, seconds))
+    return harness.run(commit_on(KvDatabase(harness.router, timeout=seconds), to_commit))
 
 
 def one_range(*replies, keys=(A, B), seconds: float = 10.0):
@@ -270,10 +277,10 @@ def test_commit_that_was_not_started_is_resent():
     assert count_txn_ids(harness) == 1
 
 
-@pytest.mark.parametrize("chunk_bytes", [40, committer_module.CHUNK_BYTES_MAX])
+@pytest.mark.parametrize("chunk_bytes", [40, CHUNK_BYTES_MAX])
 def test_unreachable_coordinator_is_replaced_for_commits_and_chunks(monkeypatch, chunk_bytes):
     """The first voter's node is dead, and a client that only writes never learns of another leader."""
-    monkeypatch.setattr(committer_module, "CHUNK_BYTES_MAX", chunk_bytes)
+    monkeypatch.setattr("argosy.txn.client.commit.commit_set.CHUNK_BYTES_MAX", chunk_bytes)
     replies = {CommitChunk: Done(), CommitRequest: Committed(COMMIT_TS)}
     harness = RouterHarness(
         lambda send: NotLeader(0, 0) if send.node == 1 else replies.get(type(send.message)), LEFT, RIGHT
@@ -328,9 +335,9 @@ def test_slow_but_live_coordinator_is_allowed_to_finish():
 
     harness = RouterHarness(respond, LEFT, RIGHT)
     harness.range_cache.set_leader(1, 2)
-    committer = TxnCommitter(harness.router, TxnIdGenerator(lambda: 0.5))
+    database = KvDatabase(harness.router, timeout=10.0)
     for _ in range(2):
-        assert harness.run(committer.commit(commit_set(A, Z), 10.0)) == COMMIT_TS
+        assert harness.run(commit_on(database, commit_set(A, Z))) == COMMIT_TS
     assert {send.node for send in harness.sent if type(send.message) is CommitRequest} == {2} and not harness.messages(
         RollbackKey
     )
@@ -346,11 +353,11 @@ def test_coordinator_that_timed_out_is_temporarily_avoided():
         return TxnAborted()
 
     harness = RouterHarness(respond, LEFT, RIGHT)
-    committer = TxnCommitter(harness.router, TxnIdGenerator(lambda: 0.5))
+    database = KvDatabase(harness.router, timeout=10.0)
     for _ in range(2):
         with pytest.raises(Aborted):
-            harness.run(committer.commit(commit_set(A, Z), 10.0))
-        assert harness.run(committer.commit(commit_set(A, Z), 10.0)) == COMMIT_TS
+            harness.run(commit_on(database, commit_set(A, Z)))
+        assert harness.run(commit_on(database, commit_set(A, Z))) == COMMIT_TS
         harness.coroutines.now += AVOID_COORDINATOR_SECONDS
 
 
@@ -370,12 +377,12 @@ def test_dead_node_does_not_replace_an_avoided_coordinator():
 
     harness = RouterHarness(respond, LEFT, RIGHT)
     harness.range_cache.set_leader(1, 2)
-    committer = TxnCommitter(harness.router, TxnIdGenerator(lambda: 0.5))
+    database = KvDatabase(harness.router, timeout=10.0)
     for _ in range(2):
         with pytest.raises(Aborted):
-            harness.run(committer.commit(commit_set(A, Z), 10.0))
+            harness.run(commit_on(database, commit_set(A, Z)))
         harness.range_cache.set_leader(1, 2)
-    assert harness.run(committer.commit(commit_set(A, Z), 10.0)) == COMMIT_TS
+    assert harness.run(commit_on(database, commit_set(A, Z))) == COMMIT_TS
 
 
 def test_unreachable_node_is_not_chosen_as_coordinator_again():
@@ -385,10 +392,10 @@ def test_unreachable_node_is_not_chosen_as_coordinator_again():
         return NotLeader(0, 0) if send.node == 1 else Committed(COMMIT_TS)
 
     harness = RouterHarness(respond, LEFT, RIGHT)
-    committer = TxnCommitter(harness.router, TxnIdGenerator(lambda: 0.5))
+    database = KvDatabase(harness.router, timeout=10.0)
     for _ in range(2):
         harness.range_cache.set_leader(1, 1)
-        assert harness.run(committer.commit(commit_set(A, Z), 10.0)) == COMMIT_TS
+        assert harness.run(commit_on(database, commit_set(A, Z))) == COMMIT_TS
     assert [each.node for each in harness.sent if type(each.message) is CommitRequest].count(1) == 1
 
 
@@ -410,8 +417,8 @@ def test_commit_after_a_long_scan_has_time_to_refresh_it(rows):
 
 
 def test_large_commit_is_sent_in_chunks(monkeypatch):
-    monkeypatch.setattr(committer_module, "ONE_PHASE_BYTES_MAX", 50)
-    monkeypatch.setattr(committer_module, "CHUNK_BYTES_MAX", 60)
+    monkeypatch.setattr(plan, "ONE_PHASE_BYTES_MAX", 50)
+    monkeypatch.setattr("argosy.txn.client.commit.commit_set.CHUNK_BYTES_MAX", 60)
     keys = tuple(b"\x10%02d" % number for number in range(10))
     harness = RouterHarness(
         lambda send: {CommitChunk: Done(), CommitRequest: Committed(COMMIT_TS)}.get(type(send.message))
@@ -435,15 +442,15 @@ def test_timeout_of_a_commit_grows_with_its_number_of_writes():
 def test_timeout_of_the_largest_commit_is_within_the_protocol_limit():
     longest = (
         OPERATION_TIMEOUT_SECONDS
-        + committer_module.LARGE_COMMIT_EXTRA_SECONDS
-        + (CHUNKS_MAX + 1) * committer_module.CHUNK_EXTRA_SECONDS
+        + two_phase.LARGE_COMMIT_EXTRA_SECONDS
+        + (CHUNKS_MAX + 1) * two_phase.CHUNK_EXTRA_SECONDS
     )
     assert longest <= COMMIT_SECONDS_MAX
 
 
 def test_chunks_are_resent_after_a_busy_reply(monkeypatch):
-    monkeypatch.setattr(committer_module, "ONE_PHASE_BYTES_MAX", 50)
-    monkeypatch.setattr(committer_module, "CHUNK_BYTES_MAX", 40)
+    monkeypatch.setattr(plan, "ONE_PHASE_BYTES_MAX", 50)
+    monkeypatch.setattr("argosy.txn.client.commit.commit_set.CHUNK_BYTES_MAX", 40)
     harness, commit = one_range(
         Done(), Busy(), Done(), Done(), Committed(COMMIT_TS), keys=(A, B, Z, b"\x10zz", b"\x10zzz")
     )

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from types import FrameType
 from typing import Any, TypeVar, TypeVarTuple
 
-from argosy.node.base.fork import fork_registry, holds_fork_lock, notice_fork
+from argosy.node.base.fork import fork_registry, holds_fork_lock, notice_fork, unforked
 from argosy.node.base.interrupts import deferred_errors, find_frame, raise_deferred
 from argosy.node.base.threads import in_own_thread
 from argosy.node.drivers.blocking import REENTRANT_CALL_MESSAGE, NestedCall
@@ -35,7 +35,8 @@ class CallLock:
 
         Raises RuntimeError, without calling it, if waiting for the lock could deadlock.
         """
-        notice_fork()
+        if not unforked[0]:
+            notice_fork()
         lock = self._lock
         if lock._is_owned():
             raise NestedCall(REENTRANT_CALL_MESSAGE)

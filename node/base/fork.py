@@ -4,11 +4,13 @@ A forked child shares its parent's sockets, files and locks, but has only the th
 such resources add themselves to `fork_registry`.
 
 A fork from C, as in uWSGI, runs none of Python's handlers. Every entry into a database therefore calls `notice_fork`.
+That needs no system call where the kernel can wipe a page in the child. Elsewhere it compares the process id.
 """
 
 import _thread
 import gc
 import logging  # noqa: F401  (a fork must wait for `fork_lock` before the handler of logging takes that module's lock)
+import mmap
 import os
 import sys
 import threading
@@ -22,6 +24,8 @@ from argosy.node.base.threads import own_threads
 
 POLL_SECONDS = 0.001
 POLLS_MAX = 1_000
+MADV_WIPEONFORK = 18  # Linux has it since 4.14, but Python's `mmap` lacks the name.
+INVALID_ADVICE = -1
 
 
 class ForkAware(Protocol):
@@ -52,6 +56,27 @@ class _Registry(WeakSet[ForkAware]):
         super().add(item)
 
 
+def _accepts(page: mmap.mmap, advice: int) -> bool:
+    try:
+        page.madvise(advice)
+    except OSError:
+        return False
+    return True
+
+
+def _page_wiped_on_fork() -> mmap.mmap | None:
+    """Return a page that the kernel fills with zeros in a forked child, or None if it cannot do that."""
+    if sys.platform != "linux":
+        return None
+    page = mmap.mmap(-1, mmap.PAGESIZE, flags=mmap.MAP_PRIVATE)
+    # An emulator may accept all advice and follow none, so it must refuse an invalid one.
+    return page if not _accepts(page, INVALID_ADVICE) and _accepts(page, MADV_WIPEONFORK) else None
+
+
+_wiped_page = _page_wiped_on_fork()
+# Its first byte is 1 only while `notice_fork` has nothing to do. The hottest paths test it to save that call.
+unforked = bytearray(1) if _wiped_page is None else _wiped_page
+unforked[0] = _wiped_page is not None
 fork_registry = _Registry()
 pause_registry: WeakSet[Pausable] = WeakSet()  # Change it only under `fork_lock`.
 # A fork waits for this lock. A background thread holds it while it has descriptors that are not registered yet.
@@ -66,8 +91,7 @@ def notice_fork() -> None:
 
     Other threads wait for that. A finalizer or signal handler that interrupts it does the rest of the work itself.
     """
-    pid = os.getpid()
-    if pid != _released_pid:
+    if not unforked[0] and (pid := os.getpid()) != _released_pid:
         with _release_locks.setdefault(pid, threading.RLock()):
             if fork_registry.pid != pid:
                 _disown_all()
@@ -131,6 +155,7 @@ def _release_inherited() -> None:
     while _inherited:
         _inherited.pop().release_after_fork()
     _released_pid = os.getpid()
+    unforked[0] = _wiped_page is not None
 
 
 def _release_all() -> None:

@@ -101,6 +101,7 @@ class Hosts:
         if host == "uwsgi":
             self._check_uwsgi()
             self._check_uwsgi("--threads=4")
+            self._check_uwsgi("--threads=4", "--env=FORK_BY_PID=1")
             self._check_uwsgi("--threads=4", FORK_HOOKS)
             return
         if host == "frozen":

@@ -1,6 +1,5 @@
 """The database that `argosy.open` and `argosy.connect` return."""
 
-import os
 import sys
 import threading
 from collections.abc import Callable
@@ -10,7 +9,7 @@ from typing import TYPE_CHECKING, NoReturn, Self
 
 from argosy.api.sync import Database
 from argosy.node.base.errors import DirectoryInUse, NodeError
-from argosy.node.base.fork import fork_registry, notice_fork
+from argosy.node.base.fork import fork_registry, notice_fork, unforked
 from argosy.node.base.interrupts import defer_signals, raise_deferred, restore_signals, uninterruptible
 from argosy.node.base.threads import in_own_thread
 from argosy.node.drivers.blocking import OWN_THREAD_MESSAGE, NestedCall
@@ -40,11 +39,11 @@ class DatabaseHandle(Database):
 
         @property
         def _core(self):
-            return (self._bound if self._bound_pid == os.getpid() else self._bind())._core
+            return (self._bound if unforked[0] and self._is_bound else self._bind())._core
 
         @property
         def _runner(self):
-            return (self._bound if self._bound_pid == os.getpid() else self._bind())._runner
+            return (self._bound if unforked[0] and self._is_bound else self._bind())._runner
 
         _reader = _core
 
@@ -56,7 +55,7 @@ class DatabaseHandle(Database):
         self._opened: tuple[Resources, Database] | None = None
         self._async_manager: AbstractAsyncContextManager[AsyncDatabase] | None = None
         self._bound: Database | None = None  # It is set once the sync API has been used.
-        self._bound_pid = 0
+        self._is_bound = False  # whether `_bound` belongs to this process, as of the last fork that was noticed
         self._entered = self._closed = False
         fork_registry.add(self)
         if eager:
@@ -89,10 +88,12 @@ class DatabaseHandle(Database):
     def _bind(self) -> Database:
         """Open the sync API if necessary, and return its database for this process."""
         notice_fork()
+        if self._is_bound and self._bound is not None:
+            return self._bound
         _refuse_own_thread()
         with self._state_lock:
             self._bound = self._ensure_open()
-            self._bound_pid = os.getpid()
+            self._is_bound = True
             return self._bound
 
     @uninterruptible
@@ -118,9 +119,9 @@ class DatabaseHandle(Database):
         """Forget the parent's connection in a forked child, so that the next use makes a new one."""
         self._state_lock = threading.RLock()
         fork_registry.add(self)
+        self._is_bound = False
         if self._reconnects:
             self._opened = None
-            self._bound_pid = 0
 
     def __reduce__(self) -> NoReturn:
         raise TypeError(

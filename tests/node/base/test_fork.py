@@ -3,6 +3,7 @@
 import gc
 import os
 import signal
+import subprocess
 import sys
 import threading
 import warnings
@@ -65,3 +66,48 @@ def test_no_collection_can_start_while_other_threads_are_inspected(monkeypatch):
     was_enabled = gc.isenabled()
     _wait_for_hidden_locks()
     assert set(could_collect) == {False} and gc.isenabled() == was_enabled
+
+
+# The fork runs none of Python's handlers. The program prints its system calls for the process id, and who has released.
+RAW_FORK = """
+import ctypes, mmap, os, sys
+
+class Emulated(mmap.mmap):
+    def madvise(self, advice):
+        if sys.argv[1] == "refused":
+            raise OSError("unknown advice")
+
+if sys.argv[1] != "wiped":
+    mmap.mmap = Emulated
+from argosy.node.base import fork
+
+class Resource:
+    releases = 0
+
+    def release_after_fork(self):
+        self.releases += 1
+
+def report():
+    fork.notice_fork()
+    calls.clear()
+    fork.notice_fork()
+    print(resource.releases, len(calls), flush=True)
+
+resource, calls, getpid = Resource(), [], os.getpid
+fork.fork_registry.add(resource)
+os.getpid = lambda: calls.append(None) or getpid()
+if not ctypes.PyDLL(None).fork():
+    report()
+    os._exit(0)
+os.wait()
+report()
+"""
+
+
+@pytest.mark.linux
+@pytest.mark.parametrize(("advice", "calls"), [("wiped", 0), ("refused", 1), ("ignored", 1)])
+def test_fork_from_c_is_noticed_with_and_without_a_wiped_page(advice, calls):
+    if advice == "wiped" and fork._wiped_page is None:
+        pytest.skip("this kernel cannot wipe a page")
+    output = subprocess.check_output([sys.executable, "-c", RAW_FORK, advice], text=True)
+    assert output.splitlines() == [f"1 {calls}", f"0 {calls}"]

@@ -35,9 +35,9 @@ class Memtable:
        smaller suffix, so it is appended.
     3. Each prefix occurs once, either in `unsorted` (in order of arrival) or in one of `runs`. Each run is sorted and
        at most half as long as the one before it, so there are few runs.
-    4. `first_suffix_below` maps some prefixes to their first suffix in older memtables and on disk, or to SUFFIX_END if
-       there is none. Those layers do not change while this memtable is active, so a read before that suffix can skip
-       them.
+    4. `first_suffix_below` maps some prefixes to a suffix before which older memtables and the disk have no row that
+       this memtable does not shadow, or to SUFFIX_END if they have none at all. The rows of those layers do not change,
+       so a read before that suffix can skip them.
     """
 
     __slots__ = ("applied_indexes", "first_suffix_below", "rows", "runs", "suffixes", "unsorted")

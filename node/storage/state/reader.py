@@ -410,7 +410,10 @@ class StateReader(MemtableStack):
             suffix = suffixes if isinstance(suffixes, bytes) else suffixes[-1]
             value = memtable.rows[prefix + suffix]
             if value is None or suffix >= memtable.first_suffix_below.get(prefix, b""):
-                return next(self.rows(prefix, b"", cut), None)
+                merged = next(self.rows(prefix, b"", cut), None)
+                if merged is not None and merged[0] == suffix:  # The next lookup need not merge the layers again.
+                    memtable.first_suffix_below[prefix] = suffix + b"\x00"
+                return merged
             row: tuple[bytes, bytes] | None = (suffix, value)
             break
         else:

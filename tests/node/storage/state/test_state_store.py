@@ -453,3 +453,16 @@ def test_committed_rows_are_freed_as_fast_as_new_ones_are_written(state: StateSt
         state.commit_batch(1, index, b"state")
         state.wait_flushed()
         assert sum(map(len, state._retired)) <= state_module.CONTAINERS_PER_ROW * rows
+
+
+def test_first_row_of_a_bulk_write_is_merged_with_the_disk_only_once(state: StateStore, monkeypatch) -> None:
+    state.bootstrap([(b"a", b"2", b"old"), (b"a", b"3", b"older"), (b"b", b"1", b"first")], {1: (1, b"state")})
+    state.put_many([b"a", b"b"], b"2", [b"new", b"second"])
+    for _ in range(2):
+        assert [state.first_row(b"a"), state.first_row(b"b")] == [(b"2", b"new"), (b"1", b"first")]
+    assert list(state.rows(b"a")) == [(b"2", b"new"), (b"3", b"older")]
+    with monkeypatch.context() as patch:
+        patch.setattr(state, "_cursor", "unusable")
+        assert state.first_row(b"a") == (b"2", b"new")
+    state.delete(b"a", b"2")
+    assert state.first_row(b"a") == (b"3", b"older")

@@ -56,7 +56,7 @@ class Compressor:
 def decompress_at_most(frame: bytes | memoryview, size_max: int) -> bytes:
     """Return the content of a frame, in any thread. Raises `Malformed` if it is damaged or exceeds `size_max` bytes."""
     try:
-        context = zstd.ZstdDecompressor(options=_LIMITS)
+        context = zstd.ZstdDecompressor(options=_LIMITS)  # It serves one frame, and the library cannot reset it.
         data = context.decompress(frame, size_max + 1)
     except zstd.ZstdError as error:
         _raise_if_shortage(error)

@@ -7,13 +7,16 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
-from argosy.node.base.coroutine import Coro, DoneCallback, Send
+from argosy.node.base.coroutine import Coro, DoneCallback
 from argosy.node.base.footprint import Footprint
 from argosy.node.protocol.access import Authority
 from argosy.node.protocol.events import Effects, LogRecord, RecoveredLog
 from argosy.node.protocol.messages import Incarnations
 from argosy.node.protocol.state_machine import Request, StateMachine, StateView
 from argosy.node.protocol.versions import VersionGate
+
+# The result of a read that needed no request: its timestamp, or 0 if it took none, and the key's value.
+DirectRead = tuple[int, bytes | None]
 
 
 class LogStorePort(Protocol):
@@ -44,11 +47,16 @@ class StateStorePort(StateView, Protocol):
         """Return whether the rows of a footprint can be read without waiting for the disk."""
         ...
 
-    def fetch(self, footprint: Footprint) -> int:
+    def fetch(self, footprint: Footprint, is_background: bool = False) -> int:
         """Start fetching missing pages of a footprint, or return 0 if there are none.
 
-        `PagesFetched` follows with the returned id. These pages may point to further ones, so ask again then.
+        `PagesFetched` follows with the returned id. These pages may point to further ones, so ask again then. A fetch
+        that `is_background` counts as no miss, and so does not keep the store cold.
         """
+        ...
+
+    def miss_count(self) -> int:
+        """Return how often a read has needed the disk so far."""
         ...
 
     def replica_states(self) -> dict[int, tuple[int, bytes]]:
@@ -166,8 +174,8 @@ class LocalStorePort(StorePort, Protocol):
         """
         ...
 
-    def try_read(self, now: float, instruction: Send) -> Any:
-        """Return the reply to a local caller's query, between two steps, or None if that needs further work."""
+    def try_read(self, now: float, key: bytes, /) -> DirectRead | None:
+        """Read a key for a local caller, between two steps. Returns None if that needs a request."""
         ...
 
 

@@ -41,11 +41,18 @@ class PageWaits:
         self._probes_left = 0
         self._budget_step = -1
 
-    def until_cached(self, footprint: Footprint) -> Coro[None]:
-        """Wait until a footprint is in memory, for background work that reads the rows itself."""
-        fetched = Signal()
-        if self._wait(footprint, fetched.set):
+    def until_cached(self, footprint: Footprint) -> Coro[bool]:
+        """Wait until a footprint is in memory, for background work that reads the rows itself.
+
+        Returns whether pages were missing.
+        """
+        fetches = 0
+        while fetches < FETCHES_MAX and (fetch_id := self._store.state.fetch(footprint, is_background=True)):
+            fetches += 1
+            fetched = Signal()
+            self._retries.setdefault(fetch_id, []).append(fetched.set)
             yield from Wait(fetched)
+        return fetches > 0
 
     def is_known_cached(self, footprint: Footprint) -> bool:
         """Return whether this step may still probe a footprint, and finds it in memory."""

@@ -175,6 +175,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/base/optional_calls.py",
         "node/base/clock.py",
         "node/storage/state/cold/clean_stop.py",
+        "node/storage/state/cold/first_pass.py",
         "argosy/gateway/postgres/housekeeping.py",
         "argosy/gateway/backups/child.py",
         "argosy/cli/status.py",

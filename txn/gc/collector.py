@@ -26,6 +26,8 @@ DEFERRED_SAFE_POINTS_MAX: Final = 144  # a day, at the default interval
 REMOVED_ROWS_MAX: Final = 500  # by one command
 PAUSE_SECONDS: Final = 0.004  # about as long as a page or a command takes
 BUSY_PAUSES: Final = 8  # the pauses after each of them while the node has other work
+DISK_PAUSE_SECONDS: Final = 0.05
+DISK_PAUSES: Final = 10  # the pauses before each page while other reads need the disk
 BUSY_ATTEMPTS: Final = 8
 # An open waits for the ranges of which this share is dead. It stops once it has removed both so many rows and this
 # share of their dead bytes, and begins no range after the time.
@@ -79,6 +81,7 @@ class NodeCollector:
         self._estimates: dict[int, RangeSummary] = {}  # as of the last check, by group
         self.removed_rows = 0
         self._ended_rows = 0
+        self._miss_count = 0  # that of the state store, as of the last look
         self.surveys = 0
 
     def on_safe_point(self, safe_point: int) -> None:
@@ -238,12 +241,14 @@ class NodeCollector:
         waiting = self._backlog.get(machine.group_id) or _Backlog()
         survey = Survey(machine, begun.newest_write, first)
         ended_before = self._ended_rows
+        was_on_disk = False
         while not survey.is_done:
             if should_stop():
                 return
+            yield from self._leave_disk(waiting)
             yield from self._pause(waiting)
-            if self._store().state.is_cold:
-                yield from self._store().page_waits.until_cached(survey.next_footprint())
+            if was_on_disk or self._store().state.is_cold:
+                was_on_disk = yield from self._store().page_waits.until_cached(survey.next_footprint())
             replica = self._store().replicas.by_group.get(machine.group_id)
             is_leader = replica is not None and replica.machine is machine and machine.leader_state is not None
             if not is_leader or machine.mvcc.statistics is not statistics:
@@ -280,14 +285,27 @@ class NodeCollector:
             yield from self._pause(waiting)
         return True
 
-    def _pause(self, waiting: _Backlog) -> Coro[None]:
-        """Leave time to other work, and more of it if the node uses that time."""
+    def _is_urgent(self, waiting: _Backlog) -> bool:
         store = self._store()
         is_behind = waiting.due_since is not None and store.now - waiting.due_since > self._interval_seconds
+        return is_behind or store.dispatcher.disk.active
+
+    def _leave_disk(self, waiting: _Backlog) -> Coro[None]:
+        """Wait while other reads miss the page cache, so that a scan leaves them the disk and the cache (rule IO5)."""
+        state = self._store().state
+        for _ in range(0 if self.is_held or self._is_urgent(waiting) else DISK_PAUSES):
+            earlier_count = self._miss_count
+            self._miss_count = state.miss_count()
+            if self._miss_count == earlier_count and not state.is_verifying():
+                return
+            yield Sleep(DISK_PAUSE_SECONDS)
+
+    def _pause(self, waiting: _Backlog) -> Coro[None]:
+        """Leave time to other work, and more of it if the node uses that time."""
         yield Sleep(0.0)  # The clock stands still during a step, so end the step before timing the pause.
         if self.is_held:
             return
-        for _ in range(1 if is_behind or store.dispatcher.disk.active else BUSY_PAUSES):
+        for _ in range(1 if self._is_urgent(waiting) else BUSY_PAUSES):
             busy_before = self._busy_seconds()
             yield Sleep(PAUSE_SECONDS)
             if self._busy_seconds() - busy_before < PAUSE_SECONDS / 4:

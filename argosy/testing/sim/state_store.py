@@ -88,6 +88,7 @@ class MemoryStateStore:
         self.largest_read = 0
         self.failed = False
         self.page_cache = SimPageCache(schedule)
+        self._fetches = 0
         self.is_cold = False
         self.first_pass_steps = 0  # the calls of `advance_first_pass` that remain
 
@@ -109,9 +110,15 @@ class MemoryStateStore:
         """Return whether no key of a footprint is evicted."""
         return self.page_cache.evicted.isdisjoint(self._prefixes_of(footprint))
 
-    def fetch(self, footprint: Footprint) -> int:
+    def fetch(self, footprint: Footprint, is_background: bool = False) -> int:
         """Start reading the evicted keys of a footprint. `PagesFetched` follows, unless the result is 0."""
-        return self.page_cache.fetch(self._prefixes_of(footprint))
+        fetch_id = self.page_cache.fetch(self._prefixes_of(footprint))
+        self._fetches += fetch_id > 0 and not is_background
+        return fetch_id
+
+    def miss_count(self) -> int:
+        """Return the number of faults, and of fetches for requests and entries."""
+        return self.page_cache.faults + self._fetches
 
     def _prefixes_of(self, footprint: Footprint) -> Iterator[bytes]:
         yield from footprint.keys

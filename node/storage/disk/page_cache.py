@@ -7,6 +7,7 @@ import os
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from argosy.node.base.clock import Clock
 from argosy.node.base.optional_calls import NOWAIT_UNSUPPORTED, read_without_waiting
 from argosy.node.storage.disk.lmdb_btree import Extent
 
@@ -35,12 +36,13 @@ def disable_read_ahead(fd: int) -> None:
 
 
 class CachedFile:
-    """A file that is open as `fd`. `waits` counts the extents for which reads have waited."""
+    """A file that is open as `fd`. Its reads have waited for `waits` extents, which took `waited_seconds`."""
 
     def __init__(self, fd: int) -> None:
         self.fd = fd
         self.may_wait = True
         self.waits = 0
+        self.waited_seconds = 0.0
         self.bytes_asked = 0
         self._can_probe = True
         self._buffer = memoryview(bytearray(REQUEST_BYTES_MAX))
@@ -62,8 +64,11 @@ class CachedFile:
         if not self.may_wait:
             raise NotCached(missing)
         self.waits += len(missing)
+        started = Clock.now()
         request_pages(self.fd, missing)
-        return [part or os.pread(self.fd, size, offset) for (offset, size), part in zip(extents, parts, strict=True)]
+        parts = [part or os.pread(self.fd, size, offset) for (offset, size), part in zip(extents, parts, strict=True)]
+        self.waited_seconds += Clock.now() - started
+        return parts
 
     def _read_cached(self, offset: int, size: int) -> bytes:
         """Return an extent, or empty bytes if a part of it is not in memory."""

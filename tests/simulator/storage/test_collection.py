@@ -1,5 +1,7 @@
 """Garbage collection by the nodes, and the work that the summaries of ranges save (rules GC1 to GC5)."""
 
+from itertools import count, pairwise
+
 import pytest
 
 from argosy.backup.export import SpanReader
@@ -224,6 +226,33 @@ def race_prewrite_with_bound(seed):
 
 def test_prewrite_is_refused_by_a_bound_that_was_still_in_the_log():
     race_prewrite_with_bound(1)
+
+
+@pytest.mark.parametrize(
+    ("rival", "is_behind", "pauses"),
+    [
+        ("", False, 0),
+        ("misses", False, collector.DISK_PAUSES),
+        ("first pass", False, collector.DISK_PAUSES),
+        ("misses", True, 0),
+    ],
+)
+def test_survey_leaves_the_disk_to_others_for_a_bounded_time(harness, monkeypatch, rival, is_behind, pauses):
+    (replica,) = [each for each in harness.replicas(b"a") if each.leader_term]
+    store = harness.leader(replica.group_id).store
+    surveyor = collector.NodeCollector(lambda: store, lambda: 0.5, float, 600.0, 600.0)
+    surveyor._backlog[replica.group_id] = collector._Backlog(due_since=store.now - 601.0 * is_behind)
+    monkeypatch.setattr(collector, "SMALL_RANGE_BYTES", 1 << 20)  # The nodes' own collectors then scan nothing.
+    monkeypatch.setattr(survey, "PAGE_BYTES", 25 * survey.ROW_COST_BYTES)
+    monkeypatch.setattr(store.state, "miss_count", count(1).__next__ if rival == "misses" else int)
+    monkeypatch.setattr(store.state, "is_verifying", lambda: rival == "first pass")
+    times, next_page = [], survey.Survey.next_page
+    monkeypatch.setattr(survey.Survey, "next_page", lambda *given: times.append(store.now) or next_page(*given))
+    store.start_task(surveyor._collect(replica.machine))
+    harness.world.run(10.0)
+    assert len(times) > 3
+    for earlier, later in pairwise(times):
+        assert later - earlier == pytest.approx(pauses * collector.DISK_PAUSE_SECONDS, abs=collector.DISK_PAUSE_SECONDS)
 
 
 def run_with_slow_surveys(seed):

@@ -8,7 +8,8 @@ on the newer commit. The process only ever reports intact spans: at anything els
 import gc
 import os
 import sys
-from collections.abc import Sequence
+import time
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
 from typing import Final
@@ -17,7 +18,7 @@ from argosy.node.base.child_process import exit_with_parent, private_pipe, start
 from argosy.node.base.pinned_path import DataPath, PinnedPath, for_child
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
 from argosy.node.storage.disk.lmdb_pages import read_metas
-from argosy.node.storage.disk.page_cache import CachedFile
+from argosy.node.storage.disk.page_cache import CachedFile, disable_read_ahead
 from argosy.node.storage.state.cold.quick_verify import DOUBTS, IntactSpan, QuickVerifier
 from argosy.node.storage.state.cold.read_ahead import HUGE_ROW_BYTES
 from argosy.node.storage.state.verify import StateVerifier
@@ -27,6 +28,7 @@ STEP_BYTES: Final = 1 << 20  # The rows whose pages are requested from the disk 
 STRICT_SEGMENTS: Final = 16
 HEAP_BYTES: Final = 16 << 20
 NICENESS: Final = 10
+DISK_SHARE_MAX: Final = 1 / 3  # The process pauses so that it waits for the disk for at most this share of its time.
 
 
 class FirstPass:
@@ -64,6 +66,18 @@ class FirstPass:
         os.close(self._pipe)
 
 
+def verify_paced(path: DataPath, file: CachedFile, key: bytes) -> Iterator[IntactSpan]:
+    """Yield the intact spans from a key on, with pauses that leave most of the disk to the node (rule IO5)."""
+    while key < KEYS_END:
+        started = time.monotonic()
+        file.waited_seconds = 0.0
+        if (span := verify_step(path, file, key)) is None:
+            return
+        yield span
+        key = span.end
+        time.sleep(max(0.0, started + file.waited_seconds / DISK_SHARE_MAX - time.monotonic()))
+
+
 def verify_step(path: DataPath, file: CachedFile, key: bytes) -> IntactSpan | None:
     """Verify some segments from a key on. Returns None if the first one fails although no commit has interfered."""
     while True:
@@ -96,13 +110,12 @@ def main(arguments: Sequence[str]) -> None:
     bytes(HEAP_BYTES)  # After freeing so large a block, glibc stops returning each step's memory to the system.
     with suppress(OSError):
         os.nice(NICENESS)
-    key = bytes.fromhex(start)
     with suppress(*DOUBTS), open(path / "data.mdb", "rb") as data, open(int(descriptor), "wb") as pipe:
         file = CachedFile(data.fileno())
-        while key < KEYS_END and (span := verify_step(path, file, key)) is not None:
+        disable_read_ahead(file.fd)
+        for span in verify_paced(path, file, bytes.fromhex(start)):
             pipe.write(encode_pipe_frame(tuple(span)))
             pipe.flush()
-            key = span.end
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ from itertools import islice, takewhile
 from typing import Final
 
 from argosy.node.base.footprint import ScanWindow
+from argosy.node.base.spans import Span
 from argosy.node.storage.disk.lmdb_btree import KEYS_END, Extent
 from argosy.node.storage.disk.lmdb_pages import LEAF
 from argosy.node.storage.disk.lmdb_search import RawPage, TreeSearch, join_extents
@@ -16,17 +17,17 @@ from argosy.node.storage.state.format import ROWS_TREE
 LEAVES_PER_READ_MAX: Final = 1024
 
 
-def touch_key(search: TreeSearch, key: bytes, is_last: bool) -> bytes:
-    """Touch the rows on both sides of a key. Returns the key up to which later ones need no other pages."""
+def touch_key(search: TreeSearch, key: bytes) -> Span:
+    """Touch the rows on both sides of a key. Returns a span around it whose keys need no other pages."""
     tree = search.tree(ROWS_TREE)
     nodes = search.nodes_around(tree, key)
-    if tree.overflow_pages:
+    (left, before), (right, after) = nodes[0], nodes[-1]
+    if tree.overflow_pages and any(page.has_large_values() for page in {left, right}):
         search.file.read([extent for page, offset in nodes if (extent := search.large_value(page.data, offset))])
-    page, offset = nodes[-1]
-    if not is_last and not (tree.overflow_pages and page.has_large_values()):
-        offset = page.offsets[-1]
-    following = page.key(offset)
-    return following if following >= key else KEYS_END
+    else:
+        before, after = left.offsets[0], right.offsets[-1]
+    following = right.key(after)
+    return min(key, left.key(before) + b"\x00"), following + b"\x00" if following >= key else KEYS_END
 
 
 def leaf_end(search: TreeSearch, key: bytes) -> bytes:

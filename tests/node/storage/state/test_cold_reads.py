@@ -25,7 +25,7 @@ from argosy.node.storage.integrity.inspection import open_data_file
 from argosy.node.storage.state import store
 from argosy.node.storage.state.cold import clean_stop, first_pass
 from argosy.node.storage.state.cold.fetcher import COLD_MISSES, COLD_SECONDS, PROBES_PER_MISS, MissRate
-from argosy.node.storage.state.cold.quick_verify import QuickVerifier
+from argosy.node.storage.state.cold.quick_verify import IntactSpan, QuickVerifier
 from argosy.node.storage.state.store import StateStore
 from argosy.node.storage.state.verify import StateVerifier
 from tests.node.support import corruption
@@ -227,6 +227,7 @@ def test_fetches_bring_in_a_footprint_and_little_else(state, events, monkeypatch
     for _ in ("unverified", "verified"):
         for footprint, numbers in cases:
             cached.clear()
+            state._forget_present()
             assert not state.is_cached(footprint)
             while fetch_id := state.fetch(footprint):
                 assert events.get(timeout=60) == PagesFetched(fetch_id)
@@ -252,6 +253,76 @@ def test_dense_keys_are_probed_by_the_leaf(state, monkeypatch, is_cached):
     monkeypatch.setattr(CachedFile, "_read_cached", cached_read)
     assert state.is_cached(Footprint([prefix(each) for each in range(2_000)])) == is_cached
     assert len(reads) <= 3 * len(set(reads)) < 1_000
+
+
+@pytest.fixture
+def probed_offsets(state, monkeypatch):
+    """Verify the store, let only a test cause page faults, and return the list of the offsets that probes read."""
+    offsets = []
+    monkeypatch.setattr(store, "major_faults", lambda: 0)
+    state.verify(b"", KEYS_END, 1_000)
+    state.enable_fetching()
+    monkeypatch.setattr(
+        CachedFile, "_read_cached", lambda file, offset, size: offsets.append(offset) or os.pread(file.fd, size, offset)
+    )
+    return offsets
+
+
+def test_keys_whose_pages_were_present_are_probed_again_only_after_a_fault(state, probed_offsets, monkeypatch):
+    def pages_of(number):
+        probed_offsets.clear()
+        assert state.is_cached(Footprint([prefix(number)]))
+        return set(probed_offsets)
+
+    numbers = Random(1).sample([*range(2_900, 3_100), *range(5_900, 6_100)], 400)
+    pages_of(0)
+    needed = {number: state._forget_present() or pages_of(number) for number in numbers * 2}
+    state._forget_present()
+    seen, skipped = set(), 0
+    for number in numbers:
+        probed = pages_of(number)
+        seen |= probed
+        skipped += not probed
+        assert needed[number] <= seen, "a key was skipped although one of its pages was never probed"
+    assert skipped > 200
+    state.pump()
+    assert not any(map(pages_of, numbers))
+    monkeypatch.setattr(store, "major_faults", lambda: 1)
+    state.pump()
+    assert pages_of(numbers[0])
+
+
+def test_present_spans_are_bounded(state, probed_offsets, monkeypatch):
+    monkeypatch.setattr(store, "PRESENT_SPANS_MAX", 4)
+    state._forget_present()
+    for number in range(0, 6_000, 200):
+        state.is_cached(Footprint([prefix(number)]))
+    assert 0 < len(state._present.intersection(b"", KEYS_END)) <= 4
+
+
+@pytest.mark.parametrize("is_background", [False, True])
+def test_background_fetches_do_not_keep_a_store_cold(state, probed_offsets, events, monkeypatch, is_background):
+    monkeypatch.setattr(CachedFile, "_read_cached", lambda *_: b"")
+    state.is_cold = True
+    before = state.miss_count()
+    assert state.fetch(Footprint([prefix(1)]), is_background)
+    assert (state.miss_count() == before) is is_background
+
+
+@pytest.mark.parametrize(("waited", "pause"), [(0.0, 0.0), (0.25, 0.0), (1.0, 2.0)])
+def test_first_pass_leaves_two_thirds_of_the_disk(path, monkeypatch, waited, pause):
+    clock, pauses = [0.0], []
+
+    def step_of_a_second(_, file, key):
+        clock[0] += 1
+        file.waited_seconds += waited
+        return IntactSpan(key, KEYS_END if key else b"k", [])
+
+    monkeypatch.setattr(first_pass, "verify_step", step_of_a_second)
+    monkeypatch.setattr(first_pass, "time", SimpleNamespace(monotonic=lambda: clock[0], sleep=pauses.append))
+    with open_data_file(path) as fd:
+        assert len(list(first_pass.verify_paced(path, CachedFile(fd), b""))) == 2
+    assert pauses == pytest.approx([pause, pause])
 
 
 def test_only_frequent_misses_make_a_store_cold():

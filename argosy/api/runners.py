@@ -3,7 +3,8 @@
 from collections.abc import Callable
 from typing import Any, Protocol, TypeVar, cast
 
-from argosy.node.base.coroutine import Coro, Send
+from argosy.node.base.coroutine import Coro
+from argosy.node.protocol.ports import DirectRead
 from argosy.txn.client.retries.explaining import ReadTrace
 
 T = TypeVar("T")
@@ -13,8 +14,8 @@ R = TypeVar("R", "Runner", "AsyncRunner")
 class Runner(Protocol):
     """An executor that runs coroutines to completion in the calling thread."""
 
-    def try_read(self, instruction: Send) -> Any:
-        """Return the reply to a query if it can be answered locally without waiting, otherwise None."""
+    def try_read(self, key: bytes) -> DirectRead | None:
+        """Read a range key if a node in this process can do so without waiting, otherwise return None."""
         ...
 
     def run(self, coroutine: Coro[T]) -> T:
@@ -25,8 +26,8 @@ class Runner(Protocol):
 class AsyncRunner(Protocol):
     """An executor that runs coroutines to completion while the calling task waits."""
 
-    def try_read(self, instruction: Send) -> Any:
-        """Return the reply to a query if it can be answered locally without waiting, otherwise None."""
+    def try_read(self, key: bytes) -> DirectRead | None:
+        """Read a range key if a node in this process can do so without waiting, otherwise return None."""
         ...
 
     async def run(self, coroutine: Coro[T]) -> T:

@@ -49,7 +49,6 @@ from argosy.txn.client.retries.explaining import note_commit, watched_commits
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
-from argosy.txn.protocol.replies import ReadResponse
 
 if TYPE_CHECKING:
     from argosy.api.coordination.table_watch import TableWatch
@@ -284,9 +283,9 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
             key = as_bytes(key)
         core = self._core
         # An embedded node usually answers at once, and then needs no coroutine and no timestamp.
-        instruction = core.point_read(key) if core.router.local_node and len(key) <= KEY_BYTES_MAX else None
-        reply = None if instruction is None else self._runner.try_read(instruction)
-        value = reply.values[0] if type(reply) is ReadResponse else self._runner.run(core.get(key))
+        is_direct = core.router.local_node and len(key) <= KEY_BYTES_MAX
+        read = self._runner.try_read(core.keyspace.prefix + key) if is_direct else None
+        value = self._runner.run(core.get(key)) if read is None else read[1]
         return default if value is None else value
 
     def put(

@@ -17,9 +17,11 @@ from argosy.sql.base.types import TypesWithArrays
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import Parameters
 from argosy.sql.session.joining import joined_transaction
+from argosy.sql.session.point_query import PointQuery
 from argosy.sql.session.query_view import QueryView
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import Session, SqlEngine
+from argosy.sql.session.transactions.machine import IDLE
 from argosy.sql.statements.settings import concerns_connection
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.retries.explaining import ReadTrace
@@ -128,14 +130,20 @@ class ConnectionBase:
         if self._closed:
             raise InterfaceError("the connection is closed", "08003")
 
-    def execute_nowait(self, operation: str, parameters: Parameters) -> Result | None:
-        """Return a statement's result if it needs neither waiting nor a new transaction, otherwise None."""
-        if not self._autocommit or self._postgres is not None:
+    def execute_nowait(self, operation: str, parameters: Parameters) -> tuple[Result, list[Row]] | None:
+        """Repeat a query by key that needs neither waiting nor a transaction, and return its columns and all its rows.
+
+        Returns None, with no side effects, for any other statement.
+        """
+        point: PointQuery | None = self._engine.schemas.latest.point_queries.get(operation)
+        session = self.session
+        if point is None or not self._autocommit or self._postgres is not None or session.phase is not IDLE:
             return None
         try:
-            return call_in_own_context(self.session.execute_nowait, operation, parameters, self._runner.try_read)
+            rows = point.read_nowait(parameters, session.session_state.settings, self._runner.try_read)
         except SqlError as error:
-            raise translate_error(error) from error
+            raise translate_error(error.with_text(operation)) from error
+        return None if rows is None else (point.header, python_rows(rows, point.header))
 
     def _statement(self, execute: Callable[[str, Any], Coro[T]], operation: str, parameters: Any) -> Coro[T]:
         """Return the coroutine of the session method `execute`. Without autocommit, make sure of a transaction."""

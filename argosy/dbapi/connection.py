@@ -19,9 +19,9 @@ from argosy.dbapi.base import ConnectionBase, CursorBase, ErrorWrapper, Row, pyt
 from argosy.dbapi.errors import InternalError, translate_error
 from argosy.dbapi.habits import script_statements
 from argosy.dbapi.lock import CallLock
-from argosy.node.base.coroutine import Coro, Send
+from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import ArgosyError, NodeError
-from argosy.node.base.fork import notice_fork
+from argosy.node.base.fork import notice_fork, unforked
 from argosy.node.base.interrupts import like_finalizer, raise_deferred
 from argosy.node.drivers.blocking import NestedCall
 from argosy.ranges.base.keys import USER_SPACE
@@ -101,7 +101,9 @@ class Connection(ConnectionBase):
 
     def execute(self, operation: str, parameters: Parameters = ()) -> "Cursor":
         """Execute a statement on a new cursor and return the cursor, as sqlite3 does."""
-        return Cursor(self).execute(operation, parameters)
+        cursor = Cursor(self)
+        self._lock.call(cursor._execute, operation, parameters)
+        return cursor
 
     def executemany(self, operation: str, rows: Iterable[Parameters]) -> "Cursor":
         """Call `executemany` on a new cursor and return the cursor, as sqlite3 does."""
@@ -284,7 +286,7 @@ class _JoinedRunner:
     def __init__(self, connection: Connection, transaction: KvTransaction, wrap: ErrorWrapper | None) -> None:
         self._connection, self._transaction, self._wrap = connection, transaction, wrap
 
-    def try_read(self, _: Send) -> Any:
+    def try_read(self, _: bytes) -> None:
         return None
 
     def run(self, coroutine: Coro[T]) -> T:
@@ -342,6 +344,9 @@ class Cursor(CursorBase):
 
     def fetchone(self) -> Row | None:
         """Return the next row, or None if there are no more rows."""
+        if self._transaction is None and self.row_factory is None and unforked[0] and self._forks == self._lock.forks:
+            for row in () if self._closed or self.connection._closed else self._rows:
+                return row
         return next(self, None)
 
     def fetchmany(self, size: int | None = None) -> list[Row]:
@@ -391,12 +396,15 @@ class Cursor(CursorBase):
 
     def _execute(self, operation: str, parameters: Parameters) -> None:
         connection = self.connection
-        self._start_statement(operation)
-        result = connection.execute_nowait(operation, parameters)
-        if result is None:
-            result = connection.run_statement(connection._statements.execute, operation, parameters)
+        is_new = self._result is None and self.rowcount < 0 and type(operation) is str and not self._closed
+        if not is_new or connection._closed or connection._rollback_pending or connection._forks != self._lock.forks:
+            self._start_statement(operation)
         self._forks = connection._forks
-        self._set_result(result)
+        found = connection.execute_nowait(operation, parameters)
+        if found is None:
+            self._set_result(connection.run_statement(connection._statements.execute, operation, parameters))
+        else:
+            self._result, self._rows = found[0], iter(found[1])
 
     def _execute_script(self, script: str) -> None:
         connection = self.connection

@@ -6,6 +6,7 @@
 - `offline`: restore into a new data directory, and compaction of a stopped one.
 - `attach`: access to the node that already runs on a data directory.
 - `embedded`: the synchronous API over a node in the caller's process.
+- `direct_reads`: the read of one key by such a caller, without a request.
 - `remote`: a client's connection to a cluster, and the synchronous API over it.
 - `closing`: the last work of a sync database before its driver stops.
 - `seeds`: the check that all of a client's addresses lead to one cluster.

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from argosy.api.sync import Database
 from argosy.node.base.clock import Clock
-from argosy.node.base.coroutine import Coro, DoneCallback, Send
+from argosy.node.base.coroutine import Coro, DoneCallback
 from argosy.node.base.errors import AddressError, NodeError
 from argosy.node.base.fork import fork_registry
 from argosy.node.drivers.blocking import BlockingDriver
@@ -168,8 +168,8 @@ class ClusterConnection:
         self.client.start_task(coroutine, done)
         return True
 
-    def try_read(self, now: float, instruction: Send) -> Any:
-        """Return None, because a remote client cannot answer a query locally."""
+    def try_read(self, now: float, key: bytes) -> None:
+        """Return None, because a remote client has no rows."""
 
     def run_once(self, timeout: float = 0.0) -> bool:
         """Wait up to `timeout` seconds for events, then step. Raises `AddressError` if no node can be reached."""

@@ -34,6 +34,7 @@ from argosy.ranges.state.blocks import BlockCache
 from argosy.ranges.state.state_machine import ClusterKnowledge, RangeState, RangeStateMachine
 from argosy.ranges.state.statistics import EMPTY_SUMMARY
 from argosy.runtime.addresses import SavedAddresses
+from argosy.runtime.direct_reads import DirectReader
 from argosy.runtime.housekeeping import Housekeeping
 from argosy.runtime.memory.timestamp_caches import limit_timestamp_caches
 from argosy.runtime.services import NodeServices
@@ -159,6 +160,7 @@ def build_store(
     parts.store = store
     router.now = partial(getattr, store, "now")
     hooks.try_timestamps = partial(_local_timestamps, store, router)
+    store.try_read = DirectReader(store, router.range_cache).try_read
     _start_tasks(parts, addresses, silent_seconds)
     hooks.housekeeping = Housekeeping(store, router, parts.lease_keeper, parts.tracker, parts.collector)
     return store

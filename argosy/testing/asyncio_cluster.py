@@ -8,7 +8,7 @@ from functools import partial
 from typing import NoReturn, TypeVar
 
 from argosy.api.asynchronous import AsyncDatabase
-from argosy.node.base.coroutine import Coro, Send
+from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import NodeError
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
 from argosy.node.protocol.recorder import RECORDERS
@@ -46,7 +46,7 @@ class ClientRunner:
             self._waiters.pop(waiter, None)
             coroutine.close()
 
-    def try_read(self, _: Send) -> None:
+    def try_read(self, _: bytes) -> None:
         """Return None, because no read completes without simulated time passing."""
 
     async def run_in_thread(self, function: Callable[[], T]) -> T:

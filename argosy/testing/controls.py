@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 
 from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.node.base.clock import Duration, to_seconds
-from argosy.node.base.coroutine import Coro, Send, Sleep
+from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.recorder import RECORDERS
 from argosy.node.raft.messages import Role
@@ -117,7 +117,7 @@ class ReadyCluster:
         finally:
             self._advancing = False
 
-    def try_read(self, _: Send) -> None:
+    def try_read(self, _: bytes) -> None:
         """Return None, because no read completes without simulated time passing."""
 
     def run(self, coroutine: Coro[T]) -> T:

@@ -12,7 +12,7 @@ import trio
 import trio.testing
 from trio.lowlevel import enable_ki_protection
 
-from argosy.node.base.coroutine import Coro, Send
+from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.recorder import RECORDERS
 from argosy.runtime.aio.trio import TrioFuture
 from argosy.testing.async_cluster import AsyncSimulatedCluster
@@ -60,7 +60,7 @@ class TimeDriver:
         finally:
             coroutine.close()
 
-    def try_read(self, _: Send) -> None:
+    def try_read(self, _: bytes) -> None:
         """Return None, because no read completes without simulated time passing."""
 
     async def run_in_thread(self, function: Callable[[], T]) -> T:

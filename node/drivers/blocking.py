@@ -22,9 +22,9 @@ from typing import Any, Protocol, TypeVar
 from argosy.node.base import green
 from argosy.node.base.clock import ClockPort
 from argosy.node.base.codec import FastStruct
-from argosy.node.base.coroutine import Coro, DoneCallback, Send
+from argosy.node.base.coroutine import Coro, DoneCallback
 from argosy.node.base.errors import NodeError
-from argosy.node.base.fork import fork_registry, notice_fork
+from argosy.node.base.fork import fork_registry, notice_fork, unforked
 from argosy.node.base.interrupts import (
     cancel_call,
     defer_signals,
@@ -36,6 +36,7 @@ from argosy.node.base.interrupts import (
 )
 from argosy.node.base.threads import new_thread, own_threads
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
+from argosy.node.protocol.ports import DirectRead
 from argosy.node.protocol.recorder import RECORDERS
 from argosy.node.transport.transport import Transport
 
@@ -141,8 +142,8 @@ class Drivable(Protocol):
         """Run a coroutine until it has to wait. Returns whether it left work for the loop."""
         ...
 
-    def try_read(self, now: float, instruction: Send) -> Any:
-        """Return the reply to a query if it is available at once, or None."""
+    def try_read(self, now: float, key: bytes) -> DirectRead | None:
+        """Read a key if that is possible at once, or return None."""
         ...
 
     def run_once(self, timeout: float = 0.0) -> bool:
@@ -231,18 +232,19 @@ class BlockingDriver:
         return value
 
     @uninterruptible
-    def try_read(self, instruction: Send) -> Any:
-        """Return the reply to a query if it is available at once, or None if the caller must use `run`."""
-        notice_fork()
+    def try_read(self, key: bytes) -> DirectRead | None:
+        """Read a key if that is possible at once. Returns None if the caller must use `run`, as a traced one does."""
+        if not unforked[0]:
+            notice_fork()
         defer_signals()
         _check_stack_headroom()
-        if threading.get_ident() != self._last_caller or self._incoming or not self._lock.acquire(blocking=False):
+        if threading.get_ident() != self._last_caller or self._incoming or RECORDERS.get():
+            return None
+        if not self._lock.acquire(False):
             return None
         try:
             now = self.loop.clock.now()
-            reply = self.loop.try_read(now, instruction) if now < self._next_poll_at else None
-            if reply is not None and (recorder := RECORDERS.get().get(self.run)):
-                recorder.note_local_read(instruction, now, reply)
+            reply = self.loop.try_read(now, key) if now < self._next_poll_at else None
         except BaseException:
             self._release_lock()
             raise

@@ -16,11 +16,11 @@ from threading import Event
 from typing import Any, Protocol
 
 from argosy.node.base.clock import ClockPort
-from argosy.node.base.coroutine import Coro, DoneCallback, Send
+from argosy.node.base.coroutine import Coro, DoneCallback
 from argosy.node.base.errors import CorruptionError, NodeError, UnknownMessage
 from argosy.node.base.interrupts import raise_deferred_interrupt
 from argosy.node.protocol.events import DiskFailed, Effects, LogRecord, LogSynced
-from argosy.node.protocol.ports import LocalStorePort, LogStorePort, StateStorePort
+from argosy.node.protocol.ports import DirectRead, LocalStorePort, LogStorePort, StateStorePort
 from argosy.node.transport.readiness import READ, WRITE
 from argosy.node.transport.transport import Transport
 
@@ -140,13 +140,13 @@ class EventLoop:
         self._is_step_due |= has_work
         return has_work
 
-    def try_read(self, now: float, instruction: Send) -> Any:
-        """Return the reply to a local caller's query if it is available at once, or None. An error stops the node."""
+    def try_read(self, now: float, key: bytes) -> DirectRead | None:
+        """Read a key for a local caller if that is possible at once, or return None. An error stops the node."""
         assert self._store is not None, "event loop is not attached"
         if self.stop_reason is not None:
             return None
         try:
-            return self._store.try_read(now, instruction)
+            return self._store.try_read(now, key)
         except BaseException as error:
             self._record_failure(error)
             raise

@@ -175,14 +175,6 @@ class Recorder:
             if not self.is_closed:
                 self._end(attempt, send, reply, timings[-1] if timings else None)
 
-    def note_local_read(self, send: Send, sent_at: float, reply: object) -> None:
-        """Record a query that an embedded node has answered without a coroutine."""
-        if not self.is_closed:
-            attempt = self._begin(send, sent_at)
-            outer_cause, self.cause = self.cause, self.working_cause
-            self._end(attempt, send, reply, None)
-            self.cause = outer_cause
-
     def _begin(self, send: Send, now: float) -> Attempt:
         self._advance(now)
         self._in_flight += 1

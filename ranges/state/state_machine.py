@@ -474,6 +474,16 @@ class RangeStateMachine:
             self.keys_read += request.keys_scanned
         return outcome
 
+    def accept_direct_read(self, key: bytes, range_version: int) -> bool:
+        """Check and count the read of a key that has no request, as `read` would. Returns whether it may be served."""
+        if range_version != self.range_version or self.frozen_merge_id or not self.start <= key < self.end:
+            return False
+        if self._load_finder is not None:
+            self._load_finder.record((key, key))
+        self.request_count += 1
+        self.keys_read += 1
+        return True
+
     def _is_passed_by(self, query: RangeQuery) -> bool:
         """Return whether the range is nearly empty, and a query covers all of it."""
         access = query.key_access() if self.mvcc.statistics.size < EMPTY_RANGE_BYTES else None

@@ -62,6 +62,7 @@ class PostgresEngine(SqlEngine):
         """Drop the trees and plans of very long statements."""
         self._scripts.trim()
         self.schemas.latest.plans.trim()
+        self.schemas.latest.point_queries.trim()
 
     def parse_ahead(self, text: str) -> None:
         """Parse a long text, so that a `parse_script` that follows at once is quick. Raises SqlError."""

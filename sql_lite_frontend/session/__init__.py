@@ -6,6 +6,7 @@ resources.py     the database, clocks and caches that the sessions of an engine 
 sources.py       the system's and the simulator's clock and randomness for SQL functions
 planning.py      the plans of queries, INSERT, UPDATE and DELETE, and their cache
 planned.py       the execution of those plans
+point_query.py   queries by key outside a transaction, which are one read
 statement_runs.py  the snapshots and locks around one statement
 literal_insert.py  INSERTs of plain literals, which share one plan
 explain.py       EXPLAIN and EXPLAIN ANALYZE

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, Final, NamedTuple, TypeVar
 
-from argosy.node.base.coroutine import Coro, Send
+from argosy.node.base.coroutine import Coro
 from argosy.node.base.decimals import call_in_own_context
 from argosy.ranges.routing.router import REJECTIONS
 from argosy.sql.base.datatypes.parameters import check_parameter
@@ -16,7 +16,6 @@ from argosy.sql.base.datatypes.registry import SQL_TYPES
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row
 from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.session_state import SessionState
 from argosy.sql.executor.transaction_state import NO_WORK, TransactionState
 from argosy.sql.parser import ast
@@ -29,7 +28,7 @@ from argosy.sql.session.loading import (
     prepare_load,
 )
 from argosy.sql.session.planned import execute_batches, execute_planned
-from argosy.sql.session.planning import plan_key
+from argosy.sql.session.point_query import find_point_query
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, translate_errors
 from argosy.sql.session.routines.runner import Runner
@@ -44,7 +43,7 @@ from argosy.txn.protocol.replies import ReadResponse
 
 T = TypeVar("T")
 Check = Callable[[Result], None]
-PointQuery = tuple[Executable, bytes, int, Send]  # the plan, the row's key, the end of the pin, and the read
+AsWritten = Callable[[], CachedStatement]
 
 
 class SqlEngine(EngineResources):
@@ -75,9 +74,16 @@ class Session(Transactions):
         parsed: CachedStatement,
         params: Row,
         check: Check | None = None,
-        as_written: Callable[[], CachedStatement] | None = None,
+        as_written: AsWritten | None = None,
     ) -> Coro[Result]:
         """Return the coroutine that executes a statement with valid parameter values. `check` can refuse its result."""
+        if parsed.kind is Kind.QUERY and self.phase is IDLE:
+            return self._query(parsed, params, check, as_written)
+        return self._execute_in_transaction(parsed, params, check, as_written)
+
+    def _execute_in_transaction(
+        self, parsed: CachedStatement, params: Row, check: Check | None, as_written: AsWritten | None
+    ) -> Coro[Result]:
         kind = parsed.kind
         if kind is Kind.CONTROL:
             return translate_errors(self._control(parsed.statement), parsed.text)
@@ -91,7 +97,7 @@ class Session(Transactions):
             work.body = partial(_write_checking_targets, parsed, body)
             work.writes = False
             work.commits = True
-        return self._query(parsed, params, work) if kind is Kind.QUERY and self.phase is IDLE else self.run(work)
+        return self.run(work)
 
     def within(self, body: Body[T], writes: bool = False) -> Coro[T]:
         """Run `body` in the open transaction, or else in one of its own."""
@@ -100,17 +106,6 @@ class Session(Transactions):
     def change_schema(self, body: Body[T]) -> Coro[T]:
         """Like `within`, for a `body` that may create storage."""
         return self.run(Work(body, writes=True, storage=StorageAttempts(self._engine)))
-
-    def execute_nowait(self, text: str, parameters: Parameters, send_nowait: Callable[[Send], Any]) -> Result | None:
-        """Execute a point query outside a transaction, if `send_nowait` can answer it without waiting.
-
-        Returns None, with no side effects, if that is not possible. Raises SqlError.
-        """
-        if self.phase is not IDLE:
-            return None
-        parsed, params = self._parse_and_bind(text, parameters)
-        point = self._cached_point_query(parsed, params)
-        return None if point is None else self._point_result(parsed, params, point, send_nowait(point[3]))
 
     def _parse_and_bind(self, text: str, parameters: Parameters) -> tuple[CachedStatement, tuple[Any, ...]]:
         """Return the parsed statement and its validated parameters in positional order."""
@@ -212,52 +207,31 @@ class Session(Transactions):
 
     # -- Queries by key ----------------------------------------------------------------------------------------------
 
-    def _query(self, parsed: CachedStatement, params: Row, work: Work[Result]) -> Coro[Result]:
+    def _query(
+        self, parsed: CachedStatement, params: Row, check: Check | None, as_written: AsWritten | None
+    ) -> Coro[Result]:
         """Execute a query. Outside a transaction, a point query is a single read.
 
         The DB-API begins its transaction only after `execute` has returned this coroutine.
         """
-        point = self._cached_point_query(parsed, params) if self.phase is IDLE else None
-        if point is not None:
-            reply = yield point[3]
-            if (result := self._point_result(parsed, params, point, reply)) is not None:
-                if work.check is not None:
-                    work.check(result)
-                return result
-            # The ordinary path reports a rejection, as a SQL error and under the present grants.
-            if type(reply) is not ReadResponse and type(reply) not in REJECTIONS:
-                self._engine.database.record_failure(point[3], reply)
-        return (yield from self.run(work))
-
-    def _cached_point_query(self, parsed: CachedStatement, params: tuple[Any, ...]) -> PointQuery | None:
-        """Return how to read the row if this is a point query with a plan for the pinned catalog version."""
-        engine = self._engine
-        schema, pin = engine.schemas.latest, engine.catalog_version.current
-        compiled: Executable | None = schema.plans.get(plan_key(parsed, params, self.session_state.settings))
-        if compiled is None or compiled.point_plan is None or pin is None or pin.value != schema.version:
-            return None
-        if self.session_state.described_schema not in (None, schema):
-            return None
-        key = compiled.first_key(params)
-        read = None if key is None else engine.database.point_read(key)
-        return None if key is None or read is None else (compiled, key, pin.until_ts, read)
-
-    def _point_result(
-        self, parsed: CachedStatement, params: tuple[Any, ...], point: PointQuery, reply: object
-    ) -> Result | None:
-        """Return the result of a point query, or None if the read failed or came after the end of the pin."""
-        compiled, key, until_ts, _ = point
-        if type(reply) is not ReadResponse or compiled.point_plan is None:
-            return None
-        self._engine.database.router.observe_timestamp(reply.read_ts)
-        if reply.read_ts > until_ts:
-            return None
-        self.session_state.described_schema = None  # The read has confirmed it.
-        try:
-            rows = compiled.point_plan.decode_row(key, reply.values[0], params)
-        except SqlError as error:
-            raise error.with_text(parsed.text) from None
-        return Result(compiled.prepared.columns, first_batch=rows, column_types=compiled.column_types)
+        engine, state, database = self._engine, self.session_state, self._engine.database
+        is_alone = self.phase is IDLE and state.described_schema in (None, engine.schemas.latest)
+        found = find_point_query(engine, parsed, params, state.settings) if is_alone else None
+        if found is not None and (request := database.point_read(found[1])) is not None:
+            point, key = found
+            until_ts = point.until_ts  # A pin that arrives during the read may begin after its timestamp.
+            reply = yield request
+            if type(reply) is ReadResponse:
+                database.router.observe_timestamp(reply.read_ts)
+                if reply.read_ts <= until_ts:
+                    state.described_schema = None  # The read has confirmed it.
+                    result = point.result(key, reply.values[0], params)
+                    if check is not None:
+                        check(result)
+                    return result
+            elif type(reply) not in REJECTIONS:  # The ordinary path reports those, under the present grants.
+                database.record_failure(request, reply)
+        return (yield from self._execute_in_transaction(parsed, params, check, as_written))
 
 
 def _write_checking_targets(parsed: CachedStatement, body: Body[Result], state: TransactionState) -> Coro[Result]:

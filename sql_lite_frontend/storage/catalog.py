@@ -79,6 +79,7 @@ class Schema:
     system_catalog: object = None  # the cache of PostgreSQL's system tables, once a statement has read them
     access: Access | None = None  # the rights under which `plans` were checked, if the engine's user has limited ones
     plans: StatementCache = field(default_factory=StatementCache)
+    point_queries: StatementCache = field(default_factory=StatementCache)  # plans of reads by key, bound for a text
     sites: StatementCache = field(default_factory=StatementCache)  # the expressions and statements of stored code
     _derived: dict[Hashable, object] = field(default_factory=dict)
 

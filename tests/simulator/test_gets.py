@@ -9,6 +9,7 @@ import argosy
 import argosy.testing
 from argosy.bench.scenarios.planes.outages import move_range_apart
 from argosy.node.base.coroutine import Sleep
+from argosy.node.raftstore.dispatcher import Dispatcher
 from argosy.ranges.base.config import OWED_KEYS_MAX
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
@@ -16,7 +17,8 @@ from argosy.ranges.state import owed_reads
 from argosy.testing.runner.simulation import Simulation
 from argosy.testing.workloads.base import Workload
 from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN
-from argosy.txn.protocol.replies import PrewriteResponse
+from argosy.txn.protocol.replies import PrewriteResponse, ReadResponse
+from argosy.txn.requests.get import GetRequest
 from argosy.txn.requests.write import Prewrite
 
 
@@ -70,6 +72,35 @@ def test_gets_agree_with_real_time_under_faults():
         simulation = run_gets(seed)
         totals.update(simulation.totals(), untimed=simulation.cluster.safety.mvcc_model.gets.count)
     assert totals["untimed"] > 100 and totals["faults"]
+
+
+def run_direct_reads(seed):
+    """Run the workload while the nodes answer all the reads of one key that they can as an embedded node would."""
+    dispatch, served = Dispatcher.dispatch_to_replica, Counter()
+
+    def dispatch_directly(dispatcher, request):
+        store, message = dispatcher._store, request.message
+        replica = store.replicas.by_group.get(request.group_id)
+        is_single = type(message) is GetRequest and len(message.keys) == 1 and not (message.is_versioned or request.ts)
+        if is_single and replica is not None and replica.machine is not None:
+            store.hooks.routes.update([replica.machine.descriptor])
+            descriptor = store.hooks.routes.find(message.keys[0])
+            if descriptor is not None and descriptor.group_id == request.group_id:
+                read = store.try_read(store.now, message.keys[0])
+                served[read is not None] += 1
+                if read is not None:
+                    return store.reply(request, ReadResponse(read[0], (read[1],)))
+        return dispatch(dispatcher, request)
+
+    with patch.object(Dispatcher, "dispatch_to_replica", dispatch_directly):
+        run_gets(seed)
+    return served
+
+
+@pytest.mark.long
+def test_direct_reads_agree_with_real_time_under_faults():
+    served = sum(map(run_direct_reads, range(3)), Counter())
+    assert served[True] > 100 and served[False] > 10
 
 
 @pytest.fixture

@@ -169,14 +169,14 @@ class KvDatabase:
     def point_read(self, key: bytes) -> Send | None:
         """Return the instruction that reads a key's newest value, or None if its leader is not cached.
 
-        Only a user key is read without a timestamp (rule R7). The caller must have checked the key size limit.
+        The read takes a timestamp. The caller must have checked the key size limit.
         """
         range_key, range_cache = self.keyspace.prefix + key, self.router.range_cache
         descriptor = None if self._nearest else range_cache.find(range_key)
         node = None if descriptor is None else range_cache.leaders.get(descriptor.group_id)
         if descriptor is None or node is None:
             return None
-        message = GetRequest((range_key,)) if self.keyspace.prefix == USER_SPACE else ReadRequest((range_key,), 0)
+        message = ReadRequest((range_key,), 0)
         return Send(node, descriptor.group_id, descriptor.range_version, message, RPC_TIMEOUT_SECONDS)
 
     def record_failure(self, point_read: Send, reply: object) -> None:

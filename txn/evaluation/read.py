@@ -37,24 +37,34 @@ from argosy.ranges.state.version_rows import (
 from argosy.txn.protocol.replies import BelowSafePoint, ReadResponse
 
 HEAD_ROWS: Final = 64  # A forward scan reads in bulk once it has found this many rows, if it may return many more.
+Values = tuple[bytes | None, ...]
 
 
 def evaluate_read(machine: RangeStateMachine, request: Request, keys: tuple[bytes, ...], read_ts: int) -> Answer | Wait:
-    """Read keys on the leader: wait for in-flight writes and intents, and update the timestamp cache.
-
-    Rules R1 to R4 can be applied in any order here, because the function runs in one step (rule L4).
-    """
-    leader_state = machine.active_leader_state
+    """Read keys on the leader, or wait for the in-flight write or the intent that is in the way."""
     request.keys_scanned = len(keys)
-    result = read_values(machine, keys, read_ts)
-    keys_read = keys.index(result.key) + 1 if isinstance(result, Intent) else len(result)
-    for key in keys[:keys_read]:
-        if leader_state.in_flight and leader_state.is_blocked(key, read_ts):
-            return machine.wait_for_write(key)
-        leader_state.record_read(key, read_ts)
+    result = read_at(machine, keys, read_ts)
+    if isinstance(result, bytes):
+        return machine.wait_for_write(result)
     if isinstance(result, Intent):
         return machine.wait_to_read(result, read_ts)
     return Answer(ReadResponse(read_ts, result))
+
+
+def read_at(machine: RangeStateMachine, keys: tuple[bytes, ...], read_ts: int) -> Values | Intent | bytes:
+    """Return the result of `read_values`, or a key with an in-flight write, and update the timestamp cache.
+
+    Rules R1 to R4 can be applied in any order here, because the function runs in one step (rule L4).
+    """
+    leader_state = machine.leader_state
+    assert leader_state is not None, "only a leader records reads"
+    result = read_values(machine, keys, read_ts)
+    keys_read = len(result) if isinstance(result, tuple) else keys.index(result.key) + 1
+    for key in keys[:keys_read]:
+        if leader_state.in_flight and leader_state.is_blocked(key, read_ts):
+            return key
+        leader_state.record_read(key, read_ts)
+    return result
 
 
 def evaluate_get(machine: RangeStateMachine, request: Request, keys: tuple[bytes, ...], now: float) -> Answer | Wait:
@@ -63,33 +73,49 @@ def evaluate_get(machine: RangeStateMachine, request: Request, keys: tuple[bytes
         if request.ts < machine.read_floor:
             return Answer(BelowSafePoint(machine.read_floor))
         return evaluate_read(machine, request, keys, request.ts)
-    leader_state = machine.leader_state
-    assert leader_state is not None, "only a leader serves gets"
-    owed = leader_state.owed_reads
-    if owed is None:
-        owed = leader_state.owed_reads = OwedReads()
-    if now < owed.diverted_until:
-        return WAIT_FOR_TIMESTAMP
-    if leader_state.in_flight and not leader_state.in_flight.keys().isdisjoint(keys):
+    newest = read_newest(machine, keys, now)
+    if newest is None:
         return WAIT_FOR_TIMESTAMP
     request.keys_scanned = len(keys)
-    newest = read_values(machine, keys, TIMESTAMP_MAX)
     if isinstance(newest, Intent):
         # An intent is resolved without the oracle, but only a timestamp lets a get pass a series of them.
         if newest.is_large or request.progress is not None:
             return WAIT_FOR_TIMESTAMP
         request.progress = newest
         return machine.wait_for_intent(newest)
-    owed.add(keys, now)
-    machine.owing_leaders[machine.group_id] = leader_state
     return Answer(ReadResponse(0, newest))
 
 
-def read_values(machine: RangeStateMachine, keys: tuple[bytes, ...], read_ts: int) -> tuple[bytes | None, ...] | Intent:
+def read_newest(machine: RangeStateMachine, keys: tuple[bytes, ...], now: float) -> Values | Intent | None:
+    """Return the newest values and owe their entries in the timestamp cache (rules R7 and R8).
+
+    Returns an intent that is in the way, or None if the get needs a timestamp.
+    """
+    leader_state = machine.leader_state
+    assert leader_state is not None, "only a leader serves gets"
+    owed = leader_state.owed_reads
+    if owed is None:
+        owed = leader_state.owed_reads = OwedReads()
+    if now < owed.diverted_until:
+        return None
+    if leader_state.in_flight and not leader_state.in_flight.keys().isdisjoint(keys):
+        return None
+    newest = read_values(machine, keys, TIMESTAMP_MAX)
+    if not isinstance(newest, tuple):
+        return newest
+    owed.add(keys, now)
+    machine.owing_leaders[machine.group_id] = leader_state
+    return newest
+
+
+def read_values(machine: RangeStateMachine, keys: tuple[bytes, ...], read_ts: int) -> Values | Intent:
     """Return the values at `read_ts` (rule R4), or an intent that must be resolved first (rule R3).
 
     The result covers only a prefix of `keys` if the values reach the size limit of a reply.
     """
+    if len(keys) == 1:
+        row, value = machine.mvcc.get(encode_key(keys[0]), read_ts)
+        return (value,) if row is None else decode_intent(keys[0], row)
     result: list[bytes | None] = []
     bytes_left = READ_BYTES_MAX
     for key in keys:

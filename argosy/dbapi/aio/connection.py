@@ -15,7 +15,7 @@ from argosy.dbapi.aio.lock import TaskLock
 from argosy.dbapi.base import ConnectionBase, CursorBase, ErrorWrapper, Row
 from argosy.dbapi.errors import Error, translate_error
 from argosy.dbapi.habits import script_statements
-from argosy.node.base.coroutine import Coro, Send
+from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import ArgosyError, NodeError
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.runtime.sql_target import DEFAULT_TARGET, SqlTarget
@@ -209,7 +209,7 @@ class _JoinedRunner:
         self._connection, self._transaction, self._wrap = connection, transaction, wrap
         self.run_in_thread, self.spawn = connection._runner.run_in_thread, connection._runner.spawn
 
-    def try_read(self, _: Send) -> Any:
+    def try_read(self, _: bytes) -> None:
         return None
 
     async def run(self, coroutine: Coro[T]) -> T:
@@ -236,13 +236,13 @@ class AsyncCursor(CursorBase):
         """Execute a statement and return the cursor. `parameters` is a sequence for `?` or a mapping for `:name`."""
         connection = self.connection
         self._start(operation)
-        result = None if connection._lock.held else connection.execute_nowait(operation, parameters)
-        if result is None:
-            async with connection._lock:
-                connection.require_open(self._closed)
-                result = await connection._run(
-                    connection._statement(connection._statements.execute, operation, parameters)
-                )
+        found = None if connection._lock.held else connection.execute_nowait(operation, parameters)
+        if found is not None:
+            self._result, self._rows = found[0], iter(found[1])
+            return self
+        async with connection._lock:
+            connection.require_open(self._closed)
+            result = await connection._run(connection._statement(connection._statements.execute, operation, parameters))
         self._set_result(result)
         return self
 

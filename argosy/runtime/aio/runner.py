@@ -4,13 +4,14 @@ import logging
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from argosy.node.base.coroutine import Coro, DoneCallback, Send
+from argosy.node.base.coroutine import Coro, DoneCallback
 from argosy.node.base.errors import AddressError, NodeError
 from argosy.node.base.fork import fork_registry, notice_fork
 from argosy.node.base.interrupts import deferred_errors, raise_deferred, uninterruptible
 from argosy.node.base.terminal import escape_control_chars
 from argosy.node.drivers.blocking import FORKED_MESSAGE, Drivable
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
+from argosy.node.protocol.ports import DirectRead
 from argosy.node.protocol.recorder import RECORDERS
 from argosy.runtime.aio.host import Host, Waiter
 
@@ -68,8 +69,8 @@ class TaskRunner:
             coroutine.close()
 
     @uninterruptible
-    def try_read(self, instruction: Send) -> Any:
-        """Return the reply to a query if it is available at once, or None if the caller must use `run`.
+    def try_read(self, key: bytes) -> DirectRead | None:
+        """Read a key if that is possible at once. Returns None if the caller must use `run`, as a traced one does.
 
         A pass of the host's loop costs more than a local read, so a series of them makes one only now and then.
         """
@@ -77,11 +78,9 @@ class TaskRunner:
         now = self._loop.clock.now()
         if not self._checkpoint_at:
             self._checkpoint_at = now + LOCAL_READS_SECONDS
-        if now >= self._checkpoint_at or not self._host.is_current():
+        if now >= self._checkpoint_at or not self._host.is_current() or RECORDERS.get():
             return None
-        reply = self._loop.try_read(now, instruction)
-        if reply is not None and (recorder := RECORDERS.get().get(self.run)):
-            recorder.note_local_read(instruction, now, reply)
+        reply = self._loop.try_read(now, key)
         if deferred_errors:
             raise_deferred()
         return reply

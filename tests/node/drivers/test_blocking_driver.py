@@ -99,8 +99,8 @@ def test_non_waiting_coroutine_runs_loop_only_when_poll_is_due(callers: CallerTh
     assert 100 in callers.node.replies and callers.driver._next_poll_at > 0.0
 
 
-def try_read(callers: CallerThreads, instruction: bytes = PLAIN) -> Any:
-    return callers.driver.try_read(instruction)  # type: ignore[arg-type]
+def try_read(callers: CallerThreads, key: bytes = PLAIN) -> Any:
+    return callers.driver.try_read(key)
 
 
 def test_try_read_answers_sole_caller_until_poll_is_due(callers: CallerThreads) -> None:

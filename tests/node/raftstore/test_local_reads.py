@@ -127,17 +127,6 @@ def test_get_that_meets_a_writer_takes_a_local_timestamp(monkeypatch: pytest.Mon
     assert store.try_read(get) is None
 
 
-def test_try_read_answers_unless_a_step_is_needed() -> None:
-    node = SingleNode()
-    node.elect()
-    node.now += 0.001
-    assert node.store.try_read(node.now, send(UNTIMED_READ)) == Done() and node.store.now == node.now
-    assert node.store.try_read(node.now, send(COMMAND)) is None
-    node.machine.tasks = [_get_timestamps(1)]
-    assert node.store.try_read(node.now, send(UNTIMED_READ)) is None
-    assert node.store.wake_at == node.now, "a background task is waiting"
-
-
 def test_spawn_reports_whether_a_step_is_needed() -> None:
     node = SingleNode()
     node.elect()

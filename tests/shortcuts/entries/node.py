@@ -72,7 +72,10 @@ SHORTCUTS = (
         "local-reads",
         "The lease check, the timestamp and the read happen in one step.",
         "gets",
-        declining("node.raftstore.local_reads:LocalReader.try_read"),
+        together(
+            declining("node.raftstore.local_reads:LocalReader.try_read"),
+            declining("runtime.direct_reads:DirectReader.try_read"),
+        ),
     ),
     Shortcut(
         "inline-calls",

@@ -14,7 +14,8 @@ from tests.shortcuts.hooks import Shortcut, always, around, checked, declining, 
 SCHEMA = "sql.storage.catalog:Schema"
 EVALUATOR = "sql.session.routines.evaluation:Evaluator"
 EXECUTE = "sql.session.planned:execute_planned"
-POINT_QUERY = "sql.session.session:Session._cached_point_query"
+POINT_QUERY = "sql.session.point_query:find_point_query"
+REPEATED_POINT_QUERY = "dbapi.base:ConnectionBase.execute_nowait"
 PARSE_SCRIPT = "sql.postgres.engine:PostgresEngine.parse_script"
 MIRROR = "sql.storage.mirror.refresh:CatalogMirror"
 SECTIONS = "sql.storage.mirror.sections"
@@ -283,7 +284,9 @@ SHORTCUTS = (
         together(
             never(EXECUTE, "pinned[0].plans.get(cache_key)"),
             never("sql.session.planned:_look_up_and_run", "schema.plans.get(cache_key)"),
-            always(POINT_QUERY, "compiled is None"),
+            never(POINT_QUERY, "schema.plans.get(plan_key(parsed, params, settings))"),
+            never(POINT_QUERY, "schema.point_queries.get(parsed.text)"),
+            declining(REPEATED_POINT_QUERY),
             never("sql.session.planning:plan_ahead", "schema.plans.get(key)"),
             never("sql.session.planning:bulk_plan", "schema.plans.get(key)"),
         ),
@@ -292,8 +295,9 @@ SHORTCUTS = (
             around(EXECUTE, _audit_plan),
             around("sql.session.planning:bulk_plan", _audit_bulk_plan),
             declining(POINT_QUERY),  # A point query has no transaction in which to plan it again.
+            declining(REPEATED_POINT_QUERY),
         ),
-        (f"{SCHEMA}.plans",),
+        (f"{SCHEMA}.plans", f"{SCHEMA}.point_queries"),
     ),
     Shortcut(
         "presumed-plans",
@@ -314,7 +318,10 @@ SHORTCUTS = (
         declining("sql.session.planned:_constant_plan"),
     ),
     Shortcut(
-        "point-queries", "One read under a pin is a whole transaction.", "embedded-selects", declining(POINT_QUERY)
+        "point-queries",
+        "One read under a pin is a whole transaction.",
+        "embedded-selects",
+        together(declining(POINT_QUERY), declining(REPEATED_POINT_QUERY)),
     ),
     Shortcut(
         "sites",

@@ -113,7 +113,7 @@ SHORTCUTS = (
         "remote-gets",
         together(
             never(f"{DATABASE}._sends_gets", "self.keyspace.prefix == USER_SPACE"),
-            never(f"{DATABASE}.point_read", "self.keyspace.prefix == USER_SPACE"),
+            never("runtime.direct_reads:DirectReader.try_read", "key[:1] == USER_SPACE"),
         ),
     ),
     Shortcut(

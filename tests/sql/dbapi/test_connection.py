@@ -113,6 +113,78 @@ def test_point_read_fast_path_returns_the_current_row(connect, monkeypatch):
     connection.execute("COMMIT")
 
 
+def repeated(connection, text, parameters):
+    """Repeat a query until it is served without a coroutine, and return its rows."""
+    while (found := connection.execute_nowait(text, parameters)) is None:
+        connection.execute(text, parameters)
+    return found[1]
+
+
+def test_repeated_point_query_checks_each_set_of_parameters(connect):
+    connection = connect(autocommit=True)
+    connection.execute("INSERT INTO t VALUES (1, 'a')")
+    text = "SELECT v FROM t WHERE k = ?"
+    for parameters, rows in (
+        ((None,), []),
+        ((1.0,), [("a",)]),
+        ((1.5,), []),
+        ([1], [("a",)]),
+        ((Decimal(1),), [("a",)]),
+    ):
+        assert repeated(connection, text, (1,)) == [("a",)]
+        assert connection.execute(text, parameters).fetchall() == rows
+    for parameters, message in (((1 << 63,), "out of range"), ((1, 2), "wrong number"), ((object(),), "unsupported")):
+        repeated(connection, text, (1,))
+        with pytest.raises(dbapi.Error, match=message):
+            connection.execute(text, parameters)
+    text = "SELECT v FROM t WHERE k = :k"
+    assert repeated(connection, text, {"k": 1}) == [("a",)]
+    with pytest.raises(dbapi.Error, match="mapping"):
+        connection.execute(text, (1,))
+
+
+@pytest.mark.parametrize("parameters", [(1,), [1]], ids=["plain", "converted"])
+def test_repeated_point_query_is_not_served_after_a_schema_change(connect, monkeypatch, parameters):
+    connection, other = connect(autocommit=True), connect(autocommit=True)
+    text = "SELECT v FROM t WHERE k = ?"
+    repeated(connection, text, parameters)
+    other.execute("DROP TABLE t")
+    reads, try_read = [], connection._runner.try_read
+    monkeypatch.setattr(connection._runner, "try_read", lambda key: reads.append(try_read(key)) or reads[-1])
+    while not any(reads):
+        other.execute("SELECT 1")  # This does the node's other work, during which it declines the read.
+        assert connection.execute_nowait(text, parameters) is None
+
+
+def test_only_a_point_query_that_computes_nothing_skips_the_decimal_context(connect):
+    connection = connect(autocommit=True)
+    connection.execute("INSERT INTO t VALUES (1, 'a')")
+    text = "SELECT v FROM t WHERE k = ?"
+    repeated(connection, text, (1,))
+    assert connection._engine.schemas.latest.point_queries[text]._plain_classes == [int]
+    for other in (f"{text} AND v || '1' = 'a1'", "SELECT CAST(k AS NUMERIC) / 3 > 0 FROM t WHERE k = ?"):
+        assert repeated(connection, other, (1,))
+        assert connection._engine.schemas.latest.point_queries[other]._plain_classes is None
+
+
+def test_rows_of_a_repeated_point_query_belong_to_their_cursor(connect):
+    connection = connect(autocommit=True)
+    connection.execute("INSERT INTO t VALUES (1, 'a'), (2, 'b')")
+    text = "SELECT v FROM t WHERE k = ?"
+    repeated(connection, text, (1,))
+    first, second, closed = (connection.execute(text, (key,)) for key in (1, 2, 1))
+    second.row_factory = lambda _, row: list(row)
+    assert (first.description[0][0], first.rowcount) == ("v", -1)
+    assert [second.fetchone(), first.fetchone(), first.fetchone(), second.fetchall()] == [["b"], ("a",), None, []]
+    unread = connection.execute(text, (1,))
+    closed.close()
+    with pytest.raises(dbapi.InterfaceError):
+        closed.fetchone()
+    connection.close()
+    with pytest.raises(dbapi.InterfaceError):
+        unread.fetchone()
+
+
 def test_autocommit_commits_each_statement_outside_begin(connect):
     connection, other = connect(autocommit=True), connect(autocommit=True)
     connection.execute("INSERT INTO t VALUES (1, 'a')")

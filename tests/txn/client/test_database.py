@@ -68,7 +68,6 @@ def test_point_read_needs_a_cached_leader():
     assert database.point_read(b"a") is None
     with_leader(harness)
     assert KvDatabase(harness.router, nearest=True).point_read(b"a") is None
-    assert database.point_read(b"a").message == GetRequest((b"\x10a",))
     assert database.with_keyspace(b"\x20").point_read(b"a").message == ReadRequest((b"\x20a",), 0)
 
 

@@ -89,13 +89,24 @@ def backup(mib: int, seconds: float, runs: int, as_json: bool) -> None:
 @click.option("--case", "cases", multiple=True, type=click.Choice(LARGE_CASES), help="Run only this case. Repeatable.")
 @click.option("--seconds", default=15.0, type=SECONDS_TYPE, help="Make each measurement this long.")
 @click.option("--data", type=click.Path(file_okay=False, path_type=Path), help="Keep the rows here for later runs.")
+@click.option("--beside-sqlite", is_flag=True, help="Compare gets and puts with SQLite, in place of the cases.")
 @json_option
-def large(mib: int, value_bytes: int, cases: tuple[str, ...], seconds: float, data: Path | None, as_json: bool) -> None:
+def large(
+    mib: int, value_bytes: int, cases: tuple[str, ...], seconds: float, data: Path | None, beside_sqlite: bool,
+    as_json: bool,
+) -> None:  # fmt: skip
     """Load one node, and measure restarts, reads from the disk, backups, old versions, DROP TABLE and idleness.
 
     Larger values load much faster. A backup is cut off after --seconds or 1 GiB, so the disk needs no room for a second
     copy. After each restart, the benchmark waits up to two minutes for the node to verify its rows.
-    """
-    from argosy.bench.scenarios.large.run import run
 
-    run_and_print(as_json, lambda progress: run(mib, value_bytes, cases or LARGE_CASES, seconds, data, progress))
+    To measure data that is larger than the memory, run --beside-sqlite in a container or a control group with a limit.
+    """
+    from argosy.bench.scenarios.large.run import run, run_beside_sqlite
+
+    if beside_sqlite and cases:
+        raise click.UsageError("--beside-sqlite runs in place of the cases; leave out --case")
+    if beside_sqlite:
+        run_and_print(as_json, lambda progress: run_beside_sqlite(mib, value_bytes, seconds, data, progress))
+    else:
+        run_and_print(as_json, lambda progress: run(mib, value_bytes, cases or LARGE_CASES, seconds, data, progress))

@@ -12,7 +12,10 @@ from argosy.bench.commands.output import run_and_print
 @seed_option
 @json_option
 def embedded(seconds: float, runs: int, seed: int, as_json: bool) -> None:
-    """Compare point gets and durable puts of an embedded database with SQLite and LMDB, in alternating runs."""
+    """Compare gets, durable puts and SELECT by key of an embedded database with SQLite and LMDB, in alternating runs.
+
+    `embedded-get` reads a store that was opened again, and `embedded-get-after-load` one that was just loaded.
+    """
     from argosy.bench.scenarios.local.embedded import run
 
     run_and_print(as_json, lambda progress: run(seconds, runs, seed, progress))

@@ -38,6 +38,15 @@ def cpu_seconds(pid: int) -> float:
             return own + sum(cpu_seconds(child) for child in child_pids(pid))
 
 
+def disk_read_bytes(pid: int) -> int:
+    """Return the bytes that a process and its descendants, living or not, have read from disks."""
+    try:
+        own = int(Path(f"/proc/{pid}/io").read_text().partition("read_bytes:")[2].split()[0])
+    except OSError:
+        return 0
+    return own + sum(map(disk_read_bytes, child_pids(pid)))
+
+
 def resident_bytes(pid: int) -> int:
     """Return the resident memory of a process."""
     pages = int(Path(f"/proc/{pid}/statm").read_text().split()[1])

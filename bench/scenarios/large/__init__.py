@@ -4,5 +4,6 @@
 - `reads`: gets after a restart, cold gets, and cached gets beside a cold scan.
 - `upkeep`: backups, old versions, DROP TABLE and an idle node.
 - `search`: full-text search for a rare word.
+- `beside_sqlite`: gets and puts under a memory limit, and the bytes that they read.
 - `run`: loads the data and runs the chosen cases.
 """

@@ -6,8 +6,9 @@ from pathlib import Path
 
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.statistics import ResultRow
-from argosy.bench.scenarios.large import reads, search, upkeep
+from argosy.bench.scenarios.large import beside_sqlite, reads, search, upkeep
 from argosy.bench.scenarios.large.store import KEY_BYTES, LargeStore, Shape
+from argosy.runtime.memory.limits import cgroup_limit, machine_memory
 
 # The cases that want a full page cache come first, and the one that shortens the retention period comes last.
 CASES: dict[str, Callable[[LargeStore], ResultRow]] = {
@@ -38,3 +39,15 @@ def run(
         for name, measure in CASES.items():
             if name in cases:
                 yield {**common, "operation": name, **measure(store)}
+
+
+def run_beside_sqlite(
+    mib: int, value_bytes: int, seconds: float, data: Path | None, progress: ProgressFn
+) -> Iterator[ResultRow]:
+    """Yield the rows of the comparison with SQLite, which begins right after the load."""
+    shape = Shape(max(1, (mib << 20) // (KEY_BYTES + value_bytes)), value_bytes)
+    described = {"mib": mib, **asdict(shape), "memory_mib": (cgroup_limit() or machine_memory()) >> 20}
+    with LargeStore(shape, seconds, progress) as store:
+        store.open(data)
+        for row in beside_sqlite.compare(store):
+            yield row | {"shape": described}

@@ -60,7 +60,7 @@ class LargeStore(ProcessCluster):
         self.seconds = seconds
         self.progress = progress
         self._pool = Random(1).randbytes(POOL_BYTES + shape.value_bytes)
-        self._data = self.directory / "n1"
+        self.data = self.directory / "n1"
         self._started_at = 0.0
 
     def row(self, number: int) -> tuple[bytes, bytes]:
@@ -80,7 +80,7 @@ class LargeStore(ProcessCluster):
         started = time.monotonic()
         with argosy.connect(self.address(), timeout=TIMEOUT_SECONDS) as db:
             db.batch(map(self.row, range(self.shape.rows)), self._report_load)
-        (self._data / SHAPE_FILE).write_text(str(self.shape))
+        (self.data / SHAPE_FILE).write_text(str(self.shape))
         return time.monotonic() - started
 
     def _use_directory(self, kept: Path) -> bool:
@@ -93,11 +93,11 @@ class LargeStore(ProcessCluster):
             raise BenchFailed(f"cannot use the directory {kept}: {error.strerror}") from error
         if is_used and found != str(self.shape):
             raise BenchFailed(f"{kept} holds {found}, and this run needs {self.shape}; use an empty directory")
-        self._data.symlink_to(kept.absolute())
+        self.data.symlink_to(kept.absolute())
         return is_used
 
     def _check_space(self) -> None:
-        place = self._data.resolve() if self._data.exists() else self.directory.parent
+        place = self.data.resolve() if self.data.exists() else self.directory.parent
         free = shutil.disk_usage(place).free
         needed = self.shape.disk_bytes() + SPARE_BYTES
         if free < needed:
@@ -130,12 +130,12 @@ class LargeStore(ProcessCluster):
 
     def evict(self) -> None:
         """Drop the rows from the page cache, except those that the running node has mapped."""
-        with open(self._data / "state" / "data.mdb", "rb") as file:
+        with open(self.data / "state" / "data.mdb", "rb") as file:
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
     def file_bytes(self) -> int:
         """Return the size of the file that has the rows."""
-        return (self._data / "state" / "data.mdb").stat().st_size
+        return (self.data / "state" / "data.mdb").stat().st_size
 
     def cores_used(self, seconds: float) -> float:
         """Wait, and return the CPU use of the node and its children meanwhile."""

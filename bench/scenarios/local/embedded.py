@@ -1,8 +1,10 @@
 """`argosy bench embedded`: an embedded database compared with SQLite and LMDB, all in the same directory.
 
-One thread runs point gets of existing keys, and then single durable puts. SQLite runs in WAL mode with synchronous=FULL
-and LMDB syncs each transaction, so all three sync every commit. Argosy's state store is built on LMDB, so that baseline
-shows the added cost of MVCC, the Raft log and the event loop.
+One thread runs point gets of existing keys: just after a load, when Argosy has the rows in its memtable, and later, in
+a store that was opened again. It then runs single durable puts, and SELECT by primary key.
+
+SQLite runs in WAL mode with synchronous=FULL and LMDB syncs each transaction, so all three sync every commit. Argosy's
+state store is built on LMDB, so that baseline shows the added cost of MVCC, the Raft log and the event loop.
 """
 
 import os
@@ -10,8 +12,9 @@ import random
 import sqlite3
 import tempfile
 import time
-from collections.abc import Callable
-from contextlib import ExitStack
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack, closing
+from functools import partial
 from pathlib import Path
 from statistics import median
 from typing import Protocol
@@ -19,6 +22,7 @@ from typing import Protocol
 import lmdb
 
 import argosy
+from argosy import dbapi
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.statistics import ResultRow, ratio_row, round_rate
 from argosy.bench.workloads.keys import numeric_key
@@ -27,10 +31,15 @@ KEYS = 10_000
 OPS_PER_CLOCK_CHECK = 64
 MAP_BYTES = 1 << 30
 VALUE = b"v" * 100
+SqlConnection = dbapi.Connection | sqlite3.Connection
 
 
 class KvBackend(Protocol):
     """A key-value store under test."""
+
+    def load(self) -> None:
+        """Write all keys."""
+        ...
 
     def get(self, number: int) -> None:
         """Read one key and verify its value."""
@@ -68,6 +77,9 @@ class ArgosyBackend:
     def __init__(self, directory: Path) -> None:
         self._context = argosy.open(directory / "argosy")
         self._db = self._context.__enter__()
+
+    def load(self) -> None:
+        """Write all keys."""
         self._db.batch((numeric_key(number), VALUE) for number in range(KEYS))
 
     def get(self, number: int) -> None:
@@ -90,6 +102,9 @@ class SqliteBackend:
         self._connection = sqlite3.connect(directory / "peer.sqlite3", isolation_level=None)
         self._connection.execute("pragma journal_mode=wal")
         self._connection.execute("pragma synchronous=full")
+
+    def load(self) -> None:
+        """Write all keys."""
         self._connection.execute("create table rows (key blob primary key, value blob) without rowid")
         rows = [(numeric_key(number), VALUE) for number in range(KEYS)]
         self._connection.execute("begin")
@@ -115,6 +130,9 @@ class LmdbBackend:
 
     def __init__(self, directory: Path) -> None:
         self._environment = lmdb.open(str(directory / "lmdb"), map_size=MAP_BYTES)
+
+    def load(self) -> None:
+        """Write all keys."""
         with self._environment.begin(write=True) as transaction:
             for number in range(KEYS):
                 transaction.put(numeric_key(number), VALUE)
@@ -141,25 +159,58 @@ BACKENDS: dict[str, Callable[[Path], KvBackend]] = {
 }
 
 
+def _open_table(connect: Callable[[], SqlConnection]) -> SqlConnection:
+    """Fill a table, and open its database again."""
+    with closing(connect()) as connection:
+        connection.executescript("create table numbered (id integer primary key, value blob)")
+        connection.execute("begin")
+        connection.executemany("insert into numbered values (?, ?)", [(number, VALUE) for number in range(KEYS)])
+        connection.execute("commit")
+    return connect()
+
+
+def _select(connection: SqlConnection, number: int) -> None:
+    row = connection.execute("select value from numbered where id = ?", (number,)).fetchone()
+    _check_value(row and row[0])
+
+
 def run(seconds: float, runs: int, seed: int, progress: ProgressFn) -> list[ResultRow]:
     """Measure the stores in alternating runs. Returns their rows and the ratios of Argosy to each baseline."""
-    rows: list[ResultRow] = []
+    rate_of = partial(measure_rate, seconds=seconds, seed=seed)
+
+    def compare(operation: str, measures: Mapping[str, Callable[[], float]]) -> list[ResultRow]:
+        rates: dict[str, list[float]] = {name: [] for name in measures}
+        for number in range(runs):
+            for name, measure in measures.items():
+                progress(f"embedded: {operation}, run {number + 1} of {runs}: {name}")
+                rates[name].append(measure())
+        ours, *theirs = (rate_row(name, f"embedded-{operation}", {"keys": KEYS}, each) for name, each in rates.items())
+        return [ours, *theirs, *(ratio_row(ours, other) for other in theirs)]
+
+    def rate_after_load(make: Callable[[Path], KvBackend]) -> float:
+        with closing(make(Path(tempfile.mkdtemp(dir=directory)))) as backend:
+            backend.load()
+            return rate_of(backend.get)
+
     with ExitStack() as stack:
         base = os.environ.get("ARGOSY_BENCH_DIR")
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="argosy-", dir=base)))
-        backends = {name: make(directory) for name, make in BACKENDS.items()}
-        for backend in backends.values():
-            stack.callback(backend.close)
-        for operation in ("get", "put"):
-            rates: dict[str, list[float]] = {name: [] for name in backends}
-            for number in range(runs):
-                for name, backend in backends.items():
-                    progress(f"embedded: {operation}, run {number + 1} of {runs}: {name}")
-                    rates[name].append(measure_rate(getattr(backend, operation), seconds, seed))
-            shape = {"keys": KEYS}
-            ours, *theirs = (rate_row(name, f"embedded-{operation}", shape, values) for name, values in rates.items())
-            rows += [ours, *theirs, *(ratio_row(ours, other) for other in theirs)]
-    return rows
+        after_load = compare(
+            "get-after-load", {name: partial(rate_after_load, make) for name, make in BACKENDS.items()}
+        )
+        for make in BACKENDS.values():
+            with closing(make(directory)) as backend:
+                backend.load()
+        backends = {name: stack.enter_context(closing(make(directory))) for name, make in BACKENDS.items()}
+        gets = compare("get", {name: partial(rate_of, each.get) for name, each in backends.items()})
+        puts = compare("put", {name: partial(rate_of, each.put) for name, each in backends.items()})
+        connectors: dict[str, Callable[[], SqlConnection]] = {
+            "argosy": partial(dbapi.connect, directory / "argosy-sql", autocommit=True),
+            "sqlite3": partial(sqlite3.connect, directory / "peer.sqlite3", isolation_level=None),
+        }
+        tables = {name: stack.enter_context(closing(_open_table(each))) for name, each in connectors.items()}
+        selects = compare("select", {name: partial(rate_of, partial(_select, each)) for name, each in tables.items()})
+    return [*gets, *puts, *after_load, *selects]
 
 
 def rate_row(name: str, operation: str, shape: ResultRow, rates: list[float]) -> ResultRow:

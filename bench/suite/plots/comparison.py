@@ -17,7 +17,10 @@ from argosy.bench.suite.plots.style import (
     use_plain_tick_labels,
 )
 
-EMBEDDED_LABELS = {"embedded-get": "point gets", "embedded-put": "durable puts", "sql-load": "load (rows)"}
+EMBEDDED_LABELS = {
+    "embedded-get": "point gets", "embedded-put": "durable puts", "embedded-get-after-load": "gets after a load",
+    "embedded-select": "SELECT by key", "sql-load": "load (rows)",
+}  # fmt: skip
 
 
 def _series_by_system(rows: Sequence[ResultRow]) -> tuple[list[str], dict[str, list[ResultRow | None]]]:

@@ -34,7 +34,7 @@ SECTIONS = (
             "log and transactions.",
         ),
         ID_COLUMNS | THROUGHPUT_COLUMNS | {"us": "µs per operation"},
-        15.0,
+        25.0,
         _run_embedded,
         "embedded",
     ),

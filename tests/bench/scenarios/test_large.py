@@ -7,7 +7,7 @@ import pytest
 from argosy.bench.commands.bulk import LARGE_CASES
 from argosy.bench.results.console import print_rows
 from argosy.bench.results.errors import BenchFailed
-from argosy.bench.scenarios.large.run import CASES, run
+from argosy.bench.scenarios.large.run import CASES, run, run_beside_sqlite
 from argosy.bench.scenarios.large.store import LargeStore
 
 
@@ -47,3 +47,10 @@ def test_text_search_compares_two_tables(monkeypatch):
     _, row = run(1, 1000, ("text-search",), 0.1, None, print)
     assert row["documents"] == row["shape"]["rows"]
     assert row["rare_ratio"] > 0 and row["rare_and_common_ratio"] > 0
+
+
+@pytest.mark.long
+def test_comparison_with_sqlite_reports_the_memory_and_the_bytes_read():
+    rows = list(run_beside_sqlite(1, 1000, 0.05, None, print))
+    assert [row["peer"] for row in rows] == ["argosy"] * 5 + ["sqlite3"] * 2
+    assert all(row["per_second"] > 0 and row["read_kb"] >= 0 and row["shape"]["memory_mib"] for row in rows)

@@ -171,11 +171,11 @@ class KvDatabase:
 
         The read takes a timestamp. The caller must have checked the key size limit.
         """
-        range_key, range_cache = self.keyspace.prefix + key, self.router.range_cache
-        descriptor = None if self._nearest else range_cache.find(range_key)
-        node = None if descriptor is None else range_cache.leaders.get(descriptor.group_id)
-        if descriptor is None or node is None:
+        range_key = self.keyspace.prefix + key
+        route = None if self._nearest else self.router.range_cache.find_leader(range_key)
+        if route is None:
             return None
+        descriptor, node = route
         message = ReadRequest((range_key,), 0)
         return Send(node, descriptor.group_id, descriptor.range_version, message, RPC_TIMEOUT_SECONDS)
 

@@ -170,6 +170,7 @@ class CoroutineRunner:
        which gets the id to pass to `resume_woken` once no coroutine is running.
     7. `margin(node)` extends the timeouts of the requests to a node that is short of CPU (node/base/pauses.py).
        Otherwise its replies would keep arriving just after their callers have given up.
+    8. The owner records in `answered_at` when each node last sent a reply. A disconnect removes the node's entry.
     """
 
     def __init__(self, send: Callable[[int, Send], None], answer_locally: Callable[[Send], Any] | None = None) -> None:
@@ -185,6 +186,7 @@ class CoroutineRunner:
         self._busy_until: dict[int, float] = {}  # The estimated end of each node's large transfers.
         self._timeout_starts: dict[int, float] = {}  # The start of the timeout, for requests that were queued.
         self.traced: dict[int, Callable[..., None]] = {}  # The `on_timing` of the traced requests in flight.
+        self.answered_at: dict[int, float] = {}
         self.on_no_reply: Callable[[int], None] = lambda request_id: None
         self.on_woken: Callable[[int], None] = lambda wait_id: None
         self.on_background_done: DoneCallback = _raise_on_error  # for a coroutine that has no `done` of its own
@@ -328,6 +330,7 @@ class CoroutineRunner:
 
     def on_disconnect(self, node: int) -> None:
         """End all requests in flight to a disconnected node without a reply."""
+        self.answered_at.pop(node, None)
         for request_id in [request_id for request_id, row in self._waiting.items() if row[2] == node]:
             if self._timeout_starts.get(request_id, 0.0) > self.now:
                 continue

@@ -31,6 +31,7 @@ def make_core(node: LocalNode, nearest: bool, timeout: float = OPERATION_TIMEOUT
     assert isinstance(routes, RangeCache), "a node's route table must be a RangeCache"
     router = Router(routes, random.Random(os.urandom(16)).random, node.event_loop.clock.now)
     router.cluster, router.local_node = node.identity.cluster, local_id
+    router.answered_at = node.store.coroutines.answered_at
     locality = locality_of(node.identity.labels)
 
     def nearest_node(nodes: Sequence[int]) -> int:

@@ -223,6 +223,7 @@ def _start_tasks(parts: NodeParts, addresses: SavedAddresses, silent_seconds: di
     update_routes = partial(addresses.update, store.identity.node, router.range_cache)
     replicas = LocalReplicas(store, update_routes, silent_seconds)
     router.is_reachable = lambda node: store.outbox.is_reachable(node, store.now)
+    router.answered_at = store.coroutines.answered_at
 
     def on_response(response: NodeHeartbeatResponse) -> None:
         parts.is_confirmed_member = True

@@ -76,14 +76,18 @@ class RetryState(FastStruct):
         return hint or (nodes[self.cursor % len(nodes)] if nodes else LOCAL_NODE)
 
     def record_timeout(self, node: int) -> bool:
-        """Record a timeout, and double the next one so that a slow leader is not mistaken for a dead one.
+        """Record a timeout after which the next attempt goes to another node.
 
         Returns True every second time, when the route should be looked up again.
         """
         self.unresponsive.add(node)
+        self.extend_timeout()
+        return self.timeout_count % 2 == 0
+
+    def extend_timeout(self) -> None:
+        """Count a timeout, and double the next one so that a slow leader is not mistaken for a dead one."""
         self.timeout_count += 1
         self.timeout = min(self.timeout * 2, max(self.timeout, RPC_TIMEOUT_SECONDS_MAX))
-        return self.timeout_count % 2 == 0
 
     def record_redirect(self) -> bool:
         """Record a redirect. Returns True every `REDIRECTS_MAX` times, when the route should be looked up again.

@@ -43,6 +43,9 @@ RPC_TIMEOUT_SECONDS = 0.8
 PROCESS_STALL_SECONDS = BUSY_SECONDS_MAX + 1.0
 WRITES_PER_SECOND = 10_000  # the lowest write rate assumed when a timeout is scaled
 LOOKUP_PREFETCH_RANGES = 64  # descriptors fetched per lookup
+# A node counts as slow, and not as failed, if it has answered this recently. This is less than a timeout, because a
+# node can answer earlier requests just before it fails.
+ANSWERING_SECONDS = 0.75 * RPC_TIMEOUT_SECONDS
 UNRESPONSIVE_SECONDS = 10.0  # a node that timed out is tried last for this long, or until it answers
 TIMESTAMP_STALE_SECONDS = 5.0  # `latest_ts` is stale if it has not risen for this long
 PD_REFRESH_TIMEOUT_SECONDS = 3_600.0  # a sync client reads the reply only during its next operation
@@ -116,8 +119,10 @@ class Router:
       nodes set the two (rule O4).
     - `raises_internal_errors` is False for a node's own work. That is prepared for a timeout everywhere, but not for an
       exception, so it sees an internal error as a missing reply.
-    - After one timeout, a node is forgotten as the leader of all groups. It is tried last until it answers or
-      `UNRESPONSIVE_SECONDS` have passed. Otherwise each of its ranges would cost another timeout.
+    - `answered_at` has the time of each node's last reply. The router's owner sets it.
+    - After one timeout, a silent node is forgotten as the leader of all groups. It is tried last until it answers or
+      `UNRESPONSIVE_SECONDS` have passed. Otherwise each of its ranges would cost another timeout (rule RT1).
+    - A node that answers other requests keeps its routes, and gets the request once more (rule RT2).
     """
 
     __slots__ = (
@@ -127,6 +132,7 @@ class Router:
         "_pd_failed_at",
         "_relay_bypassed_until",
         "_unresponsive_until",
+        "answered_at",
         "background",
         "cluster",
         "is_reachable",
@@ -157,6 +163,7 @@ class Router:
         self.last_fetched_ts = 0  # the highest one in any batch from the oracle; `latest_ts` sees only the first
         self._latest_ts_at = -inf  # when `latest_ts` last rose
         self._unresponsive_until: dict[int, float] = {}  # node -> time until which it is tried last
+        self.answered_at: dict[int, float] = {}
         self.nearest_node: Callable[[Sequence[int]], int] = _no_nearest
         self.sick_until: dict[int, float] = {}  # node -> time until which it gets no follower reads
         self.timestamp_relay = 0
@@ -187,7 +194,8 @@ class Router:
         return self.now() - self._pd_failed_at < 2 * PD_BYPASS_SECONDS
 
     def _unresponsive_nodes(self) -> set[int]:
-        return {node for node, deadline in self._unresponsive_until.items() if deadline > self.now()}
+        suspects = [node for node, deadline in self._unresponsive_until.items() if deadline > self.now()]
+        return {node for node in suspects if not self._is_answering(node)}
 
     def _record_success(self, group_id: int, node: int) -> None:
         self._unresponsive_until.pop(node, None)
@@ -197,14 +205,26 @@ class Router:
         if node != LOCAL_NODE and self.range_cache.leaders.get(group_id) != node:
             self.range_cache.set_leader(group_id, node)
 
+    def _is_answering(self, node: int) -> bool:
+        return self.now() - self.answered_at.get(node, -inf) < ANSWERING_SECONDS
+
+    def _is_slow_leader(self, group_id: int, node: int, earlier_timeouts: int = 0) -> bool:
+        """Return whether a request that has timed out should go to the same node again (rule RT2)."""
+        return not earlier_timeouts and self.range_cache.leaders.get(group_id) == node and self._is_answering(node)
+
     def _record_timeout(self, group_id: int, node: int) -> None:
+        """Forget the routes to a node, unless it answers other requests (rule RT1)."""
+        if self._is_answering(node):
+            return
         self._unresponsive_until[node] = self.now() + UNRESPONSIVE_SECONDS
         if self.range_cache.leaders.get(group_id) == node:
             self.range_cache.evict_leader(node)
 
     def record_failure(self, descriptor: RangeDescriptor, node: int, reply: Any) -> None:
-        """Update the cache after a failed attempt that the caller sent itself, so that the next one goes elsewhere."""
+        """Update the cache after a failed attempt that the caller sent itself."""
         group_id = descriptor.group_id
+        if reply is None and self._is_answering(node):
+            return
         if reply is None:
             self._record_timeout(group_id, node)
         if reply is None or type(reply) is GroupNotFound:
@@ -289,6 +309,8 @@ class Router:
         """Update the cache after a timeout or routing error, and return whether to back off before retrying."""
         group_id, range_cache = descriptor.group_id, self.range_cache
         match reply:
+            case None if self._is_slow_leader(group_id, node, retry.timeout_count):
+                retry.extend_timeout()
             case None:
                 self._record_timeout(group_id, node)
                 if retry.record_timeout(node):
@@ -516,7 +538,8 @@ class Router:
             first_timeout = min(RPC_TIMEOUT_SECONDS, timeout)
             reply = yield Send(node, PD_GROUP_ID, 0, message, first_timeout)
             if type(reply) is not TimestampsResponse:
-                self._update_leader(PD_GROUP_ID, node, reply)
+                if reply is not None or not self._is_slow_leader(PD_GROUP_ID, node):
+                    self._update_leader(PD_GROUP_ID, node, reply)
                 timeout -= first_timeout if reply is None else 0.0
         if type(reply) is not TimestampsResponse:
             reply = yield from self._call_with_retry(PD_GROUP_ID, 0, None, message, timeout)
@@ -571,10 +594,13 @@ class Router:
                 return reply
             if reply is None and at_most_once:
                 return None
+            if reply is None and result is not None:
+                result.ambiguous += 1
+            if reply is None and self._is_slow_leader(group_id, node, retry.timeout_count):
+                retry.extend_timeout()
+                continue
             if reply is None:
                 retry.record_timeout(node)
-                if result is not None:
-                    result.ambiguous += 1
             elif kind is NotLeader and not reply.node:
                 retry.unresponsive.add(node)  # it knows no leader, or was not reached at all
             self._update_leader(group_id, node, reply)

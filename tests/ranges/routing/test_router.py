@@ -78,6 +78,58 @@ def test_stalled_node_costs_one_timeout_for_all_its_groups():
     assert harness.coroutines.now < RPC_TIMEOUT_SECONDS + 0.2
 
 
+def loaded_leader(*replies, answered_at: float) -> RouterHarness:
+    """Return a router for which node 1 leads groups 0 to 2, and will have answered other requests at that time."""
+    harness = RouterHarness(scripted_responder(*replies))
+    for group in range(3):
+        harness.range_cache.set_leader(group, 1)
+    harness.router.answered_at[1] = answered_at
+    return harness
+
+
+@pytest.mark.parametrize("to_pd", [False, True])
+def test_slow_leader_keeps_its_routes_and_gets_the_request_again(to_pd):
+    harness, result = loaded_leader(None, Done(), answered_at=RPC_TIMEOUT_SECONDS / 2), SendResult()
+    router = harness.router
+    harness.run(router.call_pd(READ, 5.0, result) if to_pd else router.call(KEY, READ, 5.0, result=result))
+    assert [(each.node, each.timeout) for each in harness.sent] == [(1, 0.8), (1, 1.6)]
+    assert result.ambiguous == 1
+    assert harness.range_cache.leaders == {0: 1, 1: 1, 2: 1}
+
+
+def test_second_timeout_goes_to_another_replica_although_the_node_answers():
+    harness = loaded_leader(None, None, Done(), answered_at=3 * RPC_TIMEOUT_SECONDS)
+    harness.run(harness.router.call(KEY, READ, 5.0))
+    assert contacted_nodes(harness) == [1, 1, 2]
+    assert harness.range_cache.leaders[2] == 1
+
+
+def test_node_that_fails_just_after_an_answer_costs_one_timeout():
+    harness = loaded_leader(None, Done(), answered_at=0.05)
+    harness.run(harness.router.call(KEY, READ, 5.0))
+    assert contacted_nodes(harness) == [1, 2]
+    assert harness.range_cache.leaders == {1: 2}
+
+
+@pytest.mark.parametrize("is_connected", [False, True])
+def test_missing_reply_erases_the_routes_to_an_answering_node_only_after_a_disconnect(is_connected):
+    harness = loaded_leader(answered_at=0.0)
+    harness.coroutines.answered_at = harness.router.answered_at
+    if not is_connected:
+        harness.coroutines.on_disconnect(1)
+    harness.router.record_failure(make_range(), 1, None)
+    assert (1 in harness.range_cache.leaders.values()) == is_connected
+
+
+def test_node_is_no_longer_avoided_once_it_has_answered_any_request():
+    harness = loaded_leader(Done(), answered_at=-10.0)
+    harness.router.record_failure(make_range(), 1, None)
+    harness.range_cache.set_leader(1, 1)
+    harness.router.answered_at[1] = 0.0
+    harness.run(harness.router.call(KEY, READ, 5.0))
+    assert contacted_nodes(harness) == [1]
+
+
 @pytest.mark.parametrize("to_pd", [False, True])
 def test_silent_leader_that_answers_again_is_tried_first(to_pd):
     silence = [None]

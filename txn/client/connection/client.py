@@ -103,6 +103,7 @@ class Client:
         self.router = Router(self.range_cache, rng, partial(getattr, self.coroutines, "now"))
         self.router.cluster = cluster
         self.router.nearest_node = self._nearest_node
+        self.router.answered_at = self.coroutines.answered_at
         self._seeds = tuple(seeds)
         self._next_seed = 0
         self._seed_dials = 0  # the number of dials to seeds in progress
@@ -350,6 +351,7 @@ class Client:
         except Malformed:
             effects.disconnects.append(conn_id)
             return
+        self.coroutines.answered_at[self._node_by_connection.get(conn_id, LOCAL_NODE)] = self.coroutines.now
         size = 0
         for _, body in payload:
             size += len(body)

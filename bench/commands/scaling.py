@@ -1,5 +1,6 @@
 """Commands that measure throughput and cost by cluster size, and the balancing of load."""
 
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -16,6 +17,7 @@ from argosy.bench.commands.options import (
     seed_option,
 )
 from argosy.bench.commands.output import plot_option, rows_of, run_and_print
+from argosy.bench.results.statistics import ResultRow
 from argosy.cli.support.options import StrictFloatRange, TimeSpan, WholeTimeSpan
 
 if TYPE_CHECKING:
@@ -125,18 +127,27 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
         for name in SQL_WORKLOAD_NAMES:
             if name in options["workloads"]:
                 raise click.UsageError(f"--workload {name} cannot be used with --connect")
+    _run_scaling(_scaling_params(peer, **options), connect, tls_dir, as_json)
+
+
+def _run_scaling(params: "ScalingParams", connect: str | None, tls_dir: str | None, as_json: bool) -> None:
+    """Announce how long the benchmark will take, and run it."""
     from argosy.bench.harness.admin import ExistingCluster
     from argosy.bench.results.console import print_notice
-    from argosy.bench.scenarios.scaling import existing, throughput
+    from argosy.bench.scenarios.scaling import duration, existing, throughput
     from argosy.bench.scenarios.scaling.summary import scaling_tables
 
-    params = _scaling_params(peer, **options)
-    if connect is None:
-        run_and_print(as_json, lambda progress: rows_of(throughput.run(params, progress)), scaling_tables)
-    else:
-        run_and_print(
-            as_json, partial(existing.run, ExistingCluster(connect, tls_dir), params, print_notice), scaling_tables
-        )
+    stages = duration.stages(params) if connect is None else [duration.existing_cluster_stage(params)]
+    countdown = duration.Countdown(stages)
+    print_notice(f"This will take {countdown.remaining()}, or longer on a slow machine.")
+
+    def measure(progress: Callable[[str], None]) -> Iterable[ResultRow]:
+        progress = countdown.added_to(progress)
+        if connect is None:
+            return rows_of(throughput.run(params, progress, countdown.end_stage))
+        return existing.run(ExistingCluster(connect, tls_dir), params, print_notice, progress)
+
+    run_and_print(as_json, measure, scaling_tables)
 
 
 def _scaling_params(peer: str | None, **options: Any) -> "ScalingParams":

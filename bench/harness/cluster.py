@@ -94,7 +94,9 @@ class ProcessCluster(Launcher, ClusterAdmin):
         self.wait_settled(len(keys) + 1)
         self.wait_healthy(count)
 
-    def wait_settled(self, ranges: int, timeout: float = SETTLE_SECONDS_MAX) -> None:
+    def wait_settled(
+        self, ranges: int, timeout: float = SETTLE_SECONDS_MAX, on_move: Callable[[], None] = lambda: None
+    ) -> None:
         """Wait until there are `ranges` user ranges, all have leaders, and no leader or replica moves any more."""
 
         def placements() -> list[tuple[int, object]]:
@@ -108,6 +110,7 @@ class ProcessCluster(Launcher, ClusterAdmin):
             current = placements()
             if current != last:
                 last, since = current, time.monotonic()
+                on_move()
             stable = ranges == 1 or time.monotonic() - since >= STABLE_SECONDS
             return len(current) == ranges and all(leader for leader, _ in current) and stable
 

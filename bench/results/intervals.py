@@ -1,4 +1,4 @@
-"""The confidence interval of the ratio between two rates that were measured in the same rounds."""
+"""The confidence intervals of a rate, and of the ratio between two rates that were measured in the same rounds."""
 
 from collections.abc import Sequence
 from math import inf, sqrt
@@ -25,12 +25,16 @@ class Interval(NamedTuple):
         return f"{self.ratio:.2f}" if self.margin == inf else f"{self.ratio:.2f} ± {self.margin:.2f}"
 
 
+def mean_margin(values: Sequence[float]) -> float:
+    """Return half the width of the 95% confidence interval of the mean. It is infinite for a single value."""
+    count = len(values)
+    if count == 1:
+        return inf
+    return _QUANTILES[max(degrees for degrees in _QUANTILES if degrees < count)] * stdev(values) / sqrt(count)
+
+
 def ratio_interval(over: Sequence[float], under: Sequence[float]) -> Interval:
     """Return the ratio of the means. A change of speed that affects both sides of a round does not widen it."""
     ratio = mean(over) / mean(under)
-    rounds = len(over)
-    if rounds == 1:
-        return Interval(ratio, inf)
     residuals = [one - ratio * other for one, other in zip(over, under, strict=True)]
-    quantile = _QUANTILES[max(degrees for degrees in _QUANTILES if degrees < rounds)]
-    return Interval(ratio, quantile * stdev(residuals) / sqrt(rounds) / mean(under))
+    return Interval(ratio, mean_margin(residuals) / mean(under))

@@ -29,7 +29,8 @@ CURVE = [scaling_row(1, 900), scaling_row(3, 1000), scaling_row(9, 2700)]
 def run_scaling(monkeypatch, *options, is_terminal=False, error=None):
     """Run the command on a measurement that yields CURVE."""
 
-    def measure(params, progress):
+    def measure(params, progress, end_stage):
+        progress("starting")
         yield CURVE + throughput.ratio_rows(CURVE)
         if error:
             raise error
@@ -102,6 +103,12 @@ def test_realistic_output_has_the_latency_at_half_load_and_the_retries():
 def test_realistic_changes_only_defaults(monkeypatch, options, expected):
     parameters = json.loads(run_scaling(monkeypatch, "--json", *options).stdout.splitlines()[0])["about"]["parameters"]
     assert (parameters["ranges"], parameters["inflight"]) == expected
+
+
+def test_duration_is_announced_first_and_remains_in_the_progress(monkeypatch):
+    first, second = run_scaling(monkeypatch, "--workload", "put", "--nodes", "3", "--runs", 60).stderr.splitlines()
+    assert first.startswith("This will take about 4 min")
+    assert second.endswith("starting (about 4 min left)")
 
 
 def test_json_of_one_benchmark_gives_a_report_with_the_same_plot(monkeypatch, tmp_path):

@@ -14,6 +14,11 @@ from argosy.bench.results.console import ProgressFn
 WARMUP_SECONDS = 1.0
 
 
+def warm_up_seconds(run_seconds: float) -> float:
+    """Return for how long a load runs before a sample of this length."""
+    return max(run_seconds / 4, min(run_seconds, WARMUP_SECONDS))
+
+
 @dataclass(slots=True)
 class Trial:
     """A load on running servers, and its results: one sample per round, and the totals that its workload keeps.
@@ -50,7 +55,7 @@ class Trial:
                 load.sample(0, until_success=True)
             with CpuCap(share, self.servers) if share else nullcontext():
                 load.sample(0)
-                load.sample(max(self.seconds / 4, min(self.seconds, WARMUP_SECONDS)))
+                load.sample(warm_up_seconds(self.seconds))
                 self.samples.append(load.sample(self.seconds, until_success=True))
             self.counts += load.stop()
 

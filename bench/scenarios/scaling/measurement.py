@@ -24,6 +24,7 @@ MACHINE_FRACTION = 0.85  # Processes that depend on each other wait for a core b
 REALISTIC_RANGES = 32
 REALISTIC_INFLIGHT = 48
 SLOW_SECONDS_FACTOR = 4  # The runs of workloads whose steps take seconds on capped nodes are this much longer.
+ETCD_INFLIGHT_DIVISORS = (1, 4)  # Too many requests in flight slow a capped etcd down.
 LIMITS = {
     "cap": "the nodes use their CPU shares, as the method intends",
     "one node": "the busiest node uses its whole share, and the others wait for it",
@@ -65,6 +66,11 @@ class ScalingParams:
         """Return the length of one run. It must span several steps, which tend to end in groups."""
         is_slow = workload in ("tpcc", "tpcc-auto") or (self.realistic and workload == "transfer")
         return self.seconds * (SLOW_SECONDS_FACTOR if is_slow else 1)
+
+    @property
+    def etcd_seconds(self) -> float:
+        """The length of one of etcd's runs. It has two for each of Argosy's."""
+        return max(self.seconds / 2, min(self.seconds, 1.0))
 
     def layout(self, nodes: int, prefix: str = "") -> KeyLayout:
         """Return the key layout for a cluster of `nodes` nodes. A transfer needs two ranges."""

@@ -7,7 +7,7 @@ machine can change by a third within minutes.
 
 import time
 from collections import Counter
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from functools import partial
@@ -28,6 +28,7 @@ from argosy.bench.scenarios.kv import with_routes
 from argosy.bench.scenarios.scaling import realistic, sql
 from argosy.bench.scenarios.scaling.measurement import (
     BASE_NODES,
+    ETCD_INFLIGHT_DIVISORS,
     ScalingParams,
     load_rows,
     result_row,
@@ -41,12 +42,16 @@ from argosy.node.storage.state.writer_process import COMMIT_DUE_SECONDS
 WIRE_WORKLOADS = ("put", "get")
 # Go's advice for a CPU limit below one core. More threads would spend the share on spinning.
 ETCD_ENVIRONMENT = {"GOMAXPROCS": "1"}
-ETCD_INFLIGHT_DIVISORS = (1, 4)  # Too many requests in flight slow a capped etcd down.
 PLACEMENT_SECONDS_MAX = 600.0
 
 
-def run(params: ScalingParams, progress: ProgressFn) -> Generator[list[ResultRow], None, None]:
-    """Yield, for each workload, a row for each size, then those of etcd, then the ratios."""
+def run(
+    params: ScalingParams, progress: ProgressFn, end_stage: Callable[[], None] = lambda: None
+) -> Generator[list[ResultRow], None, None]:
+    """Yield, for each workload, a row for each size, then those of etcd, then the ratios.
+
+    `end_stage` is called after each of `duration.stages`.
+    """
     params = replace(params, share=params.share or default_share())
     workloads = [each for each in params.workloads if each not in sql.WORKLOADS]
     sql_workloads = [each for each in params.workloads if each in sql.WORKLOADS]
@@ -58,10 +63,13 @@ def run(params: ScalingParams, progress: ProgressFn) -> Generator[list[ResultRow
     with ExitStack() as stack:
         ours = [stack.enter_context(split_cluster(params, nodes, progress)) for nodes in params.sizes if workloads]
         theirs = [stack.enter_context(_etcd_cluster(params, members, progress)) for members in etcd_sizes]
+        end_stage()
         for workload in workloads:
             rows = _measure(params, workload, ours, theirs if workload in params.etcd_workloads else [], progress)
+            end_stage()
             yield rows + ratio_rows(rows)
     for rows in sql.run(params, progress):
+        end_stage()
         yield rows + ratio_rows(rows)
 
 
@@ -77,8 +85,9 @@ def split_cluster(params: ScalingParams, nodes: int, progress: ProgressFn) -> It
             cluster.add_node()
         cluster.wait_healthy(nodes, PLACEMENT_SECONDS_MAX)
         if params.realistic:
-            progress(f"scaling: waiting until {nodes} nodes have placed their ranges")
-            cluster.wait_settled(layout.ranges, PLACEMENT_SECONDS_MAX)
+            report = partial(progress, f"scaling: waiting until {nodes} nodes have placed their ranges")
+            report()
+            cluster.wait_settled(layout.ranges, PLACEMENT_SECONDS_MAX, report)
         yield cluster
 
 
@@ -149,7 +158,7 @@ def _etcd_trials(params: ScalingParams, workload: str, cluster: etcd.EtcdCluster
 
     The requests go to all members. That is faster than using only the leader, because the members share the gRPC work.
     """
-    members, seconds = len(cluster.processes), max(params.seconds / 2, min(params.seconds, 1.0))
+    members, seconds = len(cluster.processes), params.etcd_seconds
     ranges, addresses = params.layout(members).ranges, ",".join(cluster.addresses)
     specs = (
         LoadSpec("etcd", workload, addresses, max(1, params.inflight // divisor) * members, ranges, seed=params.seed)

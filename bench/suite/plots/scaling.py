@@ -5,7 +5,9 @@ from collections.abc import Sequence
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
+from argosy.bench.results.intervals import mean_margin
 from argosy.bench.results.statistics import ResultRow
+from argosy.bench.scenarios.scaling.measurement import BASE_NODES
 from argosy.bench.suite.plots.style import COLOURS, DARK, HEIGHT, LIGHT, MIDDLE, format_number, new_figure, set_labels
 
 WORKLOAD_TITLES = {
@@ -45,7 +47,9 @@ def plot_throughput(rows: Sequence[ResultRow]) -> Figure:
     counts = {len(row["runs"]["per_second"]) for row in measured}
     runs = f"{min(counts)} to {max(counts)}" if len(counts) > 1 else str(min(counts))
     setting = f"with {share:g} of a core per node" if share else "of a running cluster"
-    title = f"Throughput {setting}: the mean and the spread of {runs} {'alternating ' if share else ''}runs"
+    title = f"Throughput {setting}: the mean of {runs} {'alternating ' if share else ''}runs"
+    if max(counts) > 1:
+        title += "\nThe bars are 95% confidence intervals, and the dots single runs"
     if any(row.get("best_case") for row in measured):
         title += "\nThe best case, with ranges that are placed by hand"
     figure.suptitle(title, fontsize=11)
@@ -55,14 +59,14 @@ def plot_throughput(rows: Sequence[ResultRow]) -> Figure:
 
 
 def _draw_series(axes: Axes, rows: Sequence[ResultRow], label: str) -> None:
-    """Draw one system's line, with the spread of its runs. A hollow point is only a lower bound."""
+    """Draw one system's line, with the interval of each point. A hollow point is only a lower bound."""
     is_ours, colour = rows[0]["peer"] == "argosy", COLOURS[rows[0]["peer"]]
     sizes, rates = [row["shape"]["nodes"] for row in rows], [row["per_second"] for row in rows]
     axes.plot(sizes, rates, marker="o", markersize=5, color=colour, label=label)
-    lows, highs = ([row[name] for row in rows] for name in ("per_second_min", "per_second_max"))
-    axes.fill_between(sizes, lows, highs, color=colour, alpha=0.15, linewidth=0)
     for size, rate, row in zip(sizes, rates, rows, strict=True):
         runs = row["runs"]["per_second"]
+        if len(runs) > 1:
+            axes.errorbar(size, rate, mean_margin(runs), color=colour, capsize=3, linewidth=1)
         axes.scatter([size] * len(runs), runs, s=7, color=colour, alpha=0.6, linewidths=0)
         is_below = not is_ours and rate > 0.12 * axes.dataLim.ymax  # Any lower, the label would touch the axis.
         offset = (5, -13) if is_below else (-13, 6) if is_ours and size > 1 else (0, 7)
@@ -71,9 +75,11 @@ def _draw_series(axes: Axes, rows: Sequence[ResultRow], label: str) -> None:
         )
         if row["limited_by_load"]:
             axes.plot(size, rate, "o", color="white", markeredgecolor="#222222", label="limited by the test machine")
-    if is_ours and 3 in sizes[:-1]:
-        base = rates[sizes.index(3)]
-        axes.plot([3, sizes[-1]], [base, base * sizes[-1] / 3], ":", color="#7a8b99", label="linear from 3 nodes")
+    replicating = [(size, rate) for size, rate in zip(sizes, rates, strict=True) if size >= BASE_NODES]
+    if is_ours and len(replicating) > 1:
+        first, base = replicating[0]
+        linear = [base, base * sizes[-1] / first]
+        axes.plot([first, sizes[-1]], linear, "--", color="#7a8b99", label=f"linear growth from {first} nodes")
 
 
 def plot_simulated(rows: Sequence[ResultRow]) -> Figure:

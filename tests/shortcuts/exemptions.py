@@ -33,6 +33,8 @@ EXEMPTIONS = {
         backup.repository:Repository.storage dbapi.aio.databases:_directories
         gateway.etcd.accounts:Accounts._by_user node.liveness.support:SupportManager._peers
         node.storage.log.index:LogIndex.logs ranges.state.timestamp_cache:SpanTimestampCache
+        ranges.placement.scheduler.teams.formation:Teams._copysets
+        ranges.placement.scheduler.teams.formation:Teams._divisions
         runtime.sql_workspace:_process_pool sql.base.cache:_ALL_CACHES
         sql.executor.generation.session_functions:SessionCalls._drawn
         sql.executor.generation.session_functions:SessionCalls.system sql.executor.writes.queue:EventRunner._finders

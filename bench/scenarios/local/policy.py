@@ -26,7 +26,7 @@ from argosy.ranges.placement.scheduler.policy import schedule
 from argosy.ranges.placement.scheduler.range_info import RangeStats
 
 REPLICAS = 3
-PERMUTATIONS = 4  # Each permutation gives a node two partners; four reach the total that the policy aims for.
+PERMUTATIONS = 4  # Each permutation gives a node two partners.
 RANGE_BYTES = 12 << 20  # Two ranges of this size are too large to merge.
 NODES_PER_HOST = 2  # Applies to the half of the nodes that have a host label.
 CHANGE_ROUNDS = 4  # Rounds to add a learner, catch it up and promote it.
@@ -121,7 +121,7 @@ class PlacementModel:
         self.cluster_view.update_nodes(self.node_views, self.now)
 
     def _copyset_placements(self) -> Iterator[tuple[int, ...]]:
-        """Yield placements from a few copysets, which give each node few partners, as the policy prefers."""
+        """Yield placements from a few copysets, which give each node few partners."""
         copysets: list[tuple[int, ...]] = []
         while len(copysets) < PERMUTATIONS * (len(self.node_views) // REPLICAS):
             permutation = self._rng.sample(sorted(self.node_views), len(self.node_views))
@@ -159,7 +159,8 @@ class PlacementModel:
         if isinstance(operator, ChangeReplicas) and placement is not None:
             self.cluster_view.set_members(operator.group_id, operator.voters)
             if placement.leader not in operator.voters:
-                self._set_leader(operator.group_id, next(node for node in operator.voters if node in placement.voters))
+                staying = [node for node in operator.voters if node in placement.voters]
+                self._set_leader(operator.group_id, (staying or operator.voters)[0])
         elif isinstance(operator, MoveLeader):
             self._set_leader(operator.group_id, operator.node)
         self.cluster_view.end_operator(operator.group_id, done=True)

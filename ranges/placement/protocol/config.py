@@ -56,7 +56,6 @@ LIGHT_RANGE_BYTES = 256 << 10  # a range up to this size costs 1, because its sn
 HEAVY_RANGE_COST = 4  # the cost of any other range
 LIGHT_REPAIRS_MAX = 8  # These can run even while heavy ranges take the whole budget.
 SUSPECT_SECONDS = 3.0  # nothing is moved to a node that has been silent for this long
-SCATTER_WIDTH = 8  # soft limit on the other nodes with which a node shares groups (copysets)
 PAIRS_COMPARED_MAX = 32  # pairs of nodes or failure domains examined before a scheduling round stops balancing
 FUTILE_COMPARISONS_MAX = 1_000  # After these, a rule searches only where a range of ordinary size could move.
 SOURCES_COMPARED_MAX = 3  # machines of one domain that try to move a replica to another domain
@@ -71,6 +70,16 @@ UNSPLITTABLE_RECHECK_FRACTION = 0.5
 MERGE_IDLE_SECONDS = 600.0  # a range may merge after this long without splits, writes or load
 MERGE_BUDGET = 1
 LOAD_SPLIT_BUDGET = 2  # per scheduling round; small, because each load split first samples for seconds
+
+# Teams
+TEAM_BUDGET = 2 * HEAVY_RANGE_COST
+TEAM_TOLERANCE_MIN = 2  # in replicas. One move changes the difference between two nodes by this much.
+TEAM_MOVES_PER_RANGE_MAX = 3  # until the teams change
+TEAM_WAIT_SECONDS = 3600.0  # for the return or the replacement of a dead node
+TEAM_SEARCH_COST = 10  # The search for a move from one placement counts as this many comparisons.
+TEAM_RECEIVERS_COMPARED = 8  # the emptiest nodes, whose teams may take a range that has no replica there
+TEAM_PLACEMENTS_COMPARED_MAX = 200  # before balancing considers moves across teams
+COPYSETS_COMPARED_PER_NODE = 8  # Only the most common copysets can become teams.
 
 # Space. The fill of a node is the share of its usable space that it will soon have filled.
 LOW_FILL = 0.7  # Balancing fills a node only this far,
@@ -111,6 +120,11 @@ WORK_CHANGE_FRACTION = 0.0625  # a range's work is reported again after changing
 WARM_WORK_MIN = 5  # A range is warm if it has this much work,
 WARM_WORK_FRACTION = 0.01  # and this fraction of the work that its node leads.
 PD_REQUEST_WORK = 1.0  # the work of one query to the placement driver
+# The timestamp oracle counts as a share of the mean leaderships, which grows with the nodes that ask it (rule LB10).
+ORACLE_FREE_NODES = 3  # Up to this size it counts as none, because the leaders on its node save a round trip.
+ORACLE_PERCENT_PER_NODE = 15
+ORACLE_PERCENT_MAX = 100
+ORACLE_EXCUSED_FRACTION = 0.15  # This much of the oracle's work does not count towards an overload (rule LB11).
 BUSY_PERCENT = 60  # a node that is busy for less of its time is never relieved
 OVERLOAD_FACTOR = 1.15  # a busy node is overloaded above this pressure
 TOO_HOT_FACTOR = 1.5  # a range with this much work is split rather than moved a second time

@@ -8,6 +8,7 @@
 - `obstacles`: the changes that are needed and impossible, and warnings about room.
 - `rules`: the placement rules of each key, and the reports on them.
 - `load`: balancing by load.
+- `teams`: the sets of nodes within which ranges keep their replicas.
 - `operators`: the changes that the scheduler can request.
 - `cluster_view`: the scheduler's input, which is updated incrementally.
 - `topology`: the nodes' failure domains, and the measure of a group's spread over them.

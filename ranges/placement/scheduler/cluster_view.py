@@ -39,6 +39,7 @@ from argosy.ranges.placement.scheduler.nodes.view import NodeView
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MoveByLoad, Operator
 from argosy.ranges.placement.scheduler.placement_index import Placement, PlacementIndex
 from argosy.ranges.placement.scheduler.range_info import UNKNOWN_STATS, RangeInfo, RangeStats
+from argosy.ranges.placement.scheduler.teams.formation import Teams
 from argosy.ranges.placement.scheduler.topology import DEFAULT_POLICY, Policy, Topology
 
 
@@ -64,6 +65,7 @@ class ClusterView:
         self.now = 0.0
         self.merge_idle_seconds = MERGE_IDLE_SECONDS
         self._index = PlacementIndex()
+        self._teams: Teams | None = None
         self._ranges: dict[int, RangeInfo] = {}
         self.merge_candidates = MergeCandidates(self._ranges)
         self.policies: dict[int, Policy] = {}  # of the ranges that do not follow the default rule
@@ -116,6 +118,12 @@ class ClusterView:
     def node_count(self) -> int:
         """The number of nodes that are not decommissioning or removed. The stores of a machine count as one."""
         return len({view.machine for view in self.nodes.values() if view.state not in ("leaving", "removed")})
+
+    def teams(self, nodes: set[int]) -> Teams:
+        """Return the teams of these nodes. They stay the same until the nodes or their topology change."""
+        if self._teams is None or self._teams.nodes != nodes or self._teams.topology is not self.topology:
+            self._teams = Teams(nodes, self.index)
+        return self._teams
 
     def machine(self, node: int) -> int:
         """Return `NodeView.machine`, also for an unknown node."""
@@ -379,6 +387,7 @@ class ClusterView:
         ):
             table.clear()
         self.merge_candidates.clear()
+        self._teams = None
         self.load = LoadView()
         self.space = SpaceView()
         for group_id, info in self._ranges.items():

@@ -12,6 +12,7 @@ class Goal(IntEnum):
     HEALTH = auto()
     PREFERENCES = auto()
     BALANCE = auto()
+    TEAMS = auto()
 
 
 class Reason(Enum):
@@ -41,6 +42,7 @@ class Reason(Enum):
     LEADERS = "balance leaders", Goal.BALANCE
     NEIGHBORS = "spread the leaders of a split", Goal.BALANCE
     MERGE = "small and idle", Goal.BALANCE
+    TEAMS = "share ranges with fewer nodes", Goal.TEAMS
 
     def __init__(self, text: str, goal: Goal, is_pressing: bool = False) -> None:
         self.text = text

@@ -6,7 +6,6 @@ and spread, so that the scheduler visits only those that need attention.
 
 from collections import Counter
 from collections.abc import Container
-from itertools import combinations
 from typing import NamedTuple, TypeVar
 
 from argosy.node.base.config import PD_GROUP_ID
@@ -42,40 +41,27 @@ class Placement(NamedTuple):
 
 
 class NodeCounts:
-    """The number of replicas, leaders and partners of each node, and of groups shared by each pair of nodes.
+    """The number of replicas and leaders of each node.
 
-    A node's partners are the other nodes that share a group with it. The placement driver's group is not counted,
-    because it says nothing about how full a node is.
+    The placement driver's group is not counted, because it says nothing about how full a node is.
     """
 
-    __slots__ = ("leaders", "pairs", "partners", "replicas")
+    __slots__ = ("leaders", "replicas")
 
     def __init__(self) -> None:
         self.replicas: Counter[int] = Counter()
         self.leaders: Counter[int] = Counter()
-        self.partners: Counter[int] = Counter()
-        self.pairs: Counter[tuple[int, int]] = Counter()
 
     def copy(self) -> "NodeCounts":
         """Return an independent copy."""
         result = NodeCounts()
         result.replicas, result.leaders = self.replicas.copy(), self.leaders.copy()
-        result.partners, result.pairs = self.partners.copy(), self.pairs.copy()
         return result
 
     def add(self, placement: Placement, group_count: int) -> None:
         """Count `group_count` more groups with this placement. The count may be negative."""
-        replicas, pairs, partners = self.replicas, self.pairs, self.partners
-        nodes = placement.nodes
-        for node in nodes:
-            replicas[node] += group_count
-        for pair in combinations(sorted(nodes), 2):
-            before = pairs[pair]
-            pairs[pair] = before + group_count
-            partner_delta = (before + group_count > 0) - (before > 0)
-            if partner_delta:
-                for node in pair:
-                    partners[node] += partner_delta
+        for node in placement.nodes:
+            self.replicas[node] += group_count
         if placement.leader:
             self.leaders[placement.leader] += group_count
 
@@ -205,7 +191,7 @@ class PlacementIndex:
         rebuilt.refresh()
         for name in ("by_node", "by_leader", "by_shape", "by_penalty", "outranked"):
             assert getattr(self, name) == getattr(rebuilt, name), f"the index {name} must match the placements"
-        for name in ("replicas", "leaders", "partners", "pairs"):
+        for name in ("replicas", "leaders"):
             assert getattr(self.counts, name) == getattr(rebuilt.counts, name), (
                 f"the counts of {name} must match the placements"
             )

@@ -8,8 +8,9 @@ A round costs time in proportion to the work to do: about 1 ms for an idle clust
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
-from itertools import chain, islice, product
+from itertools import chain, groupby, islice, product
 from math import inf
+from operator import itemgetter
 from typing import NamedTuple
 
 from argosy.node.base.config import PD_GROUP_ID
@@ -23,6 +24,7 @@ from argosy.ranges.placement.protocol.config import (
     PAIRS_COMPARED_MAX,
     SETTLED_SECONDS,
     SPREAD_ATTEMPTS_MAX,
+    TEAM_BUDGET,
 )
 from argosy.ranges.placement.scheduler.budget import Budget
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
@@ -38,9 +40,12 @@ from argosy.ranges.placement.scheduler.replica_balance import (
     count_tolerance,
     make_room,
 )
+from argosy.ranges.placement.scheduler.teams.rule import gather_in_teams
 from argosy.ranges.placement.scheduler.topology import Penalty
 
 Rule = Callable[[ProjectedView], Iterator[Operator]]
+# The last arguments say whether the group is the placement driver, and give the group's size.
+ChooseVoters = Callable[[ProjectedView, Placement, bool, int], tuple[int, ...] | None]
 
 
 class Explanation(NamedTuple):
@@ -154,16 +159,20 @@ def remove_damaged(projection: ProjectedView) -> Iterator[Operator]:
 def repair(projection: ProjectedView) -> Iterator[Operator]:
     """Restore the desired number of voters, replace those on dead or leaving nodes, and remove leftover learners.
 
-    The groups that are closest to losing their majority come first.
+    The groups that are closest to losing their majority come first. Among those, the leaders take turns, because a lost
+    node has few partners to send its ranges (rule TM4).
     """
-    return _change_voters(
-        projection,
-        sorted(
-            projection.unhealthy_placements(),
-            key=lambda placement: (placement.spare_voters(projection.staying), placement),
-        ),
-        repaired_voters,
-    )
+    yield from _change_pd_voters(projection, repaired_voters)
+    queues: dict[tuple[int, int], list[Placement]] = {}
+    for placement in sorted(projection.unhealthy_placements()):
+        queues.setdefault((placement.spare_voters(projection.staying), placement.leader), []).append(placement)
+    repairs = {key: _change_range_voters(projection, queue, repaired_voters) for key, queue in queues.items()}
+    while repairs:
+        key = min(repairs, key=lambda each: (each[0], projection.sending[each[1]]))
+        if (operator := next(repairs[key], None)) is None:
+            del repairs[key]
+        else:
+            yield operator
 
 
 def _repair_light(projection: ProjectedView) -> Iterator[Operator]:
@@ -247,7 +256,9 @@ def diversify(projection: ProjectedView, goal: Goal = Goal.FAULT_TOLERANCE) -> I
     # A full domain can block thousands of placements. Only a few of those are searched for ranges that still fit.
     first = projection.misplaced_placements(0, goal)[: FUTILE_COMPARISONS_MAX // max(1, len(projection.targets))]
     with_room = projection.misplaced_placements(projection.cluster_view.usual_size(), goal) if first else []
-    return _change_voters(projection, dict.fromkeys(first + with_room), partial(diversified_voters, goal=goal))
+    choose_voters = partial(diversified_voters, goal=goal)
+    yield from _change_pd_voters(projection, choose_voters)
+    yield from _change_range_voters(projection, dict.fromkeys(first + with_room), choose_voters)
 
 
 def prefer_voters(projection: ProjectedView) -> Iterator[Operator]:
@@ -351,7 +362,7 @@ def balance_leaders(projection: ProjectedView) -> Iterator[Operator]:
 # - A large range is slow to move, so it is split before it is moved.
 # - A load split first samples for some seconds and may find no key, so these get only a small budget.
 # - Load comes before bytes and counts, which only stand in for it. Their rules never undo its moves.
-# - Merges wait until everything else is in order.
+# - Merges wait until everything else is in order, and teams also wait for the merges.
 #
 # Leadership transfers follow the replicas and copy no data, so `schedule` adds them last, with a separate limit.
 SCHEDULING_RULES: tuple[tuple[Rule, int, Reason], ...] = (
@@ -367,6 +378,7 @@ SCHEDULING_RULES: tuple[tuple[Rule, int, Reason], ...] = (
     (balance_bytes, OPERATOR_BUDGET // 2, Reason.BYTES),
     (balance_replicas, OPERATOR_BUDGET // 2, Reason.REPLICAS),
     (merge_idle, MERGE_BUDGET, Reason.MERGE),
+    (gather_in_teams, TEAM_BUDGET, Reason.TEAMS),
 )
 # Placement rules can keep the nodes uneven for good. These would then search in vain in every round.
 SEARCHING_RULES: tuple[Rule, ...] = (diversify, prefer_voters, balance_bytes, balance_replicas, balance_leaders)
@@ -379,18 +391,17 @@ LEADER_RULES: tuple[tuple[Rule, Reason], ...] = (
 )
 
 
-def _change_voters(
-    projection: ProjectedView,
-    placements: Iterable[Placement],
-    choose_voters: Callable[[ProjectedView, Placement, bool, int], tuple[int, ...] | None],
-) -> Iterator[Operator]:
-    """Yield operators for as long as `choose_voters` finds better voters, starting with the placement driver.
-
-    The last arguments of `choose_voters` say whether the group is the placement driver, and give the group's size.
-    """
+def _change_pd_voters(projection: ProjectedView, choose_voters: ChooseVoters) -> Iterator[Operator]:
+    """Yield an operator if `choose_voters` finds better voters for the placement driver."""
     pd_placement = projection.free_pd_placement()
     if pd_placement is not None and (new_voters := choose_voters(projection, pd_placement, True, 0)) is not None:
         yield projection.plan_replicas(PD_GROUP_ID, pd_placement, new_voters)
+
+
+def _change_range_voters(
+    projection: ProjectedView, placements: Iterable[Placement], choose_voters: ChooseVoters
+) -> Iterator[Operator]:
+    """Yield operators for as long as `choose_voters` finds better voters for the ranges with these placements."""
     for placement in placements:
         too_large = inf
         for group_id in projection.free_groups(placement):
@@ -588,15 +599,15 @@ def _relay_leaders(projection: ProjectedView, tolerance: int) -> Iterator[Operat
         for source, target in product(sources, targets)
         if counts[source] - counts[target] > tolerance and projection.may_hand_over_any(source, target)
     )
-    for source, target in islice(pairs, PAIRS_COMPARED_MAX):
-        for relay in nodes:
-            if (source, relay) not in by_leader or (relay, target) not in by_leader:
-                continue
-            first = _transferable_range(projection, source, relay)
-            if first is not None and (second := _transferable_range(projection, relay, target)) is not None:
-                yield projection.plan_leader(*first, relay)
-                yield projection.plan_leader(*second, target)
-                break
+    for source, its_pairs in groupby(islice(pairs, PAIRS_COMPARED_MAX), itemgetter(0)):
+        relays = [node for node in nodes if (source, node) in by_leader]
+        for _, target in its_pairs:
+            for relay in relays:
+                first = _transferable_range(projection, source, relay) if (relay, target) in by_leader else None
+                if first is not None and (second := _transferable_range(projection, relay, target)) is not None:
+                    yield projection.plan_leader(*first, relay)
+                    yield projection.plan_leader(*second, target)
+                    break
 
 
 def _transferable_range(projection: ProjectedView, leader: int, node: int) -> tuple[int, Placement] | None:

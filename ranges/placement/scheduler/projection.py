@@ -1,5 +1,6 @@
 """The working state of one scheduling round, and the queries that the scheduling rules make on it."""
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
 from itertools import chain
@@ -11,8 +12,10 @@ from argosy.ranges.placement.protocol.config import (
     COUNT_MOVE_BUSY_PERCENT,
     LEADER_CANDIDATES,
     LOW_FILL,
+    ORACLE_FREE_NODES,
+    ORACLE_PERCENT_MAX,
+    ORACLE_PERCENT_PER_NODE,
     PD_VOTERS_FROM_MACHINES,
-    SCATTER_WIDTH,
 )
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.goals import Goal
@@ -44,6 +47,8 @@ class ProjectedView:
 
     `reserved` holds the groups that get no further operator in this round. `staying`, `targets`, `steady` and
     `yielding` list the nodes whose `Condition` has `may_keep`, `may_receive`, `is_steady` and `must_yield`.
+    `leaders` includes the leaderships that the timestamp oracle counts as. `sending` counts the ranges with a new
+    replica by their leader, which sends the snapshot.
     """
 
     def __init__(self, cluster_view: ClusterView) -> None:
@@ -66,10 +71,20 @@ class ProjectedView:
         self.index, self.topology = cluster_view.index, cluster_view.topology
         self._counts = self.index.counts.copy()
         self.replicas, self.leaders = self._counts.replicas, self._counts.leaders
+        self.leaders[cluster_view.stats(PD_GROUP_ID).leader] += self._oracle_leaderships()
+        self.teams = cluster_view.teams(self.staying)
         self.pressure = ProjectedPressure(cluster_view.load, sorted(set(self.targets) - set(self.yielding)))
-        self._senders: set[int] = set()  # the nodes that lead a group with a new replica, and so send a snapshot
-        for group_id in cluster_view.operator_costs:
+        self.sending: Counter[int] = Counter()
+        for group_id in cluster_view.operator_costs.keys() - {PD_GROUP_ID}:
             self._note_sender(cluster_view.placement(group_id), cluster_view.target_placements[group_id])
+
+    def _oracle_leaderships(self) -> int:
+        """Return the number of leaderships that cost a node as much as the timestamp oracle does (rule LB10)."""
+        view, nodes = self.cluster_view, len(self.staying)
+        if nodes <= ORACLE_FREE_NODES or not view.settings.balance_load:
+            return 0
+        percent = min(ORACLE_PERCENT_MAX, ORACLE_PERCENT_PER_NODE * (nodes - ORACLE_FREE_NODES))
+        return max(0, len(view) - 1) * percent // (100 * nodes)
 
     # -- queries -----------------------------------------------------------------------------------------------------
 
@@ -158,32 +173,24 @@ class ProjectedView:
             self._permitted[policy] = self.topology.under(policy).permitted(self.targets)
         return [node for node in self._permitted[policy] if not size or self.rooms[node].fits(size)]
 
-    def new_partners(self, node: int, others: tuple[int, ...]) -> tuple[int, int]:
-        """Count the partnerships that placing `node` with `others` would create (copysets).
-
-        Returns (those that exceed `SCATTER_WIDTH` for either side, all new ones).
-        """
-        new_nodes = [each for each in others if each != node and not self._counts.pairs[_ordered_pair(node, each)]]
-        partners = self._counts.partners
-        excess = min(len(new_nodes), max(0, partners[node] + len(new_nodes) - SCATTER_WIDTH))
-        return excess + sum(partners[each] >= SCATTER_WIDTH for each in new_nodes), len(new_nodes)
-
     def best_target(self, keep: tuple[int, ...], size: int, placement: Placement) -> int | None:
         """Return the best node with the labels and the room for a replica in addition to those on `keep`, if any.
 
         In order of importance, prefer the best spread, a node that welcomes it, a preferred leader, an existing
-        learner, few excess partners, few replicas and a low id. A machine never gets a second replica.
+        learner, the team of the other new voters, few replicas and a low id. A machine never gets a second replica.
+        The team of the old voters does not count, because all nodes should share in a repair (rule TM4).
         """
         machine = self.cluster_view.machine
         taken = set(map(machine, keep))
         topology = self.topology.under(placement.policy)
         candidates = [node for node in self.targets_with_room(size, placement.policy) if machine(node) not in taken]
+        added = [node for node in keep if node not in placement.voters]
+        team = self.teams.division(placement.policy, self.desired_voters(placement)).team_of(added[0]) if added else ()
 
         def rank(node: int) -> tuple[int, ...]:
             penalty, is_reluctant = topology.penalty((*keep, node)), not self.welcomes(node, size)
-            excess_partners, _ = self.new_partners(node, keep)
             by_goal = (*penalty.up_to(Goal.ROOM), is_reluctant, penalty.leader_rank)
-            return *by_goal, node not in placement.learners, excess_partners, self.replicas[node], node
+            return *by_goal, node not in placement.learners, node not in team, self.replicas[node], node
 
         return min(candidates, key=rank, default=None)
 
@@ -262,14 +269,25 @@ class ProjectedView:
         ignores_load = not self.cluster_view.settings.balance_load
         added = [node for node in target.voters if node not in placement.voters]
         burdened = added if target.leader == placement.leader else [*added, target.leader]
+        load = self.cluster_view.load
+        if not ignores_load and not target.leader and self._must_keep_leaders(placement.leader):
+            return None
+        # A whole team may have been overloaded, and its members have no other nodes to even out their leaders with.
+        is_among_equals = not added and load.was_overloaded(placement.leader)
         for group_id in groups:
-            if self.cluster_view.load.is_return(group_id, added):
+            if load.is_return(group_id, added):
                 continue
-            if not ignores_load and self.cluster_view.load.may_overload_again(group_id, burdened):
+            is_exempt = ignores_load or (is_among_equals and group_id in load.ranges)
+            if not is_exempt and load.may_overload_again(group_id, burdened):
                 continue
             if ignores_load or self.pressure.allows_count_move(group_id, target):
                 return group_id
         return None
+
+    def _must_keep_leaders(self, node: int) -> bool:
+        """Return whether a node has no leadership to spare, and might not get one back for a while (rule LB9)."""
+        view = self.cluster_view
+        return view.load.was_overloaded(node) and self.leaders[node] * len(self.steady) <= len(view)
 
     def may_copy(self, placement: Placement) -> bool:
         """Return whether balancing may add a replica now. A busy leader sends one snapshot at a time (rule LB7)."""
@@ -278,7 +296,13 @@ class ProjectedView:
         busy = self.cluster_view.load.busy
         if not placement.leader:
             return all(busy(node) < BUSY_PERCENT for node in placement.voters)
-        return placement.leader not in self._senders or busy(placement.leader) < BUSY_PERCENT
+        return not self.sending[placement.leader] or busy(placement.leader) < BUSY_PERCENT
+
+    def may_copy_several(self, placement: Placement) -> bool:
+        """Return whether one operator may add several replicas for the sake of balance or teams (rule LB7)."""
+        view = self.cluster_view
+        senders = (placement.leader,) if placement.leader else placement.voters
+        return not view.settings.balance_load or all(view.load.busy(node) < BUSY_PERCENT for node in senders)
 
     def replaced_voter(
         self, placement: Placement, source: int, target: int, goal: Goal = Goal.BALANCE
@@ -395,8 +419,8 @@ class ProjectedView:
     def _reserve(self, group_id: int, placement: Placement, target: Placement) -> None:
         self.reserved.add(group_id)
         self.target_placements[group_id] = target
-        self._note_sender(placement, target)
         if group_id != PD_GROUP_ID:
+            self._note_sender(placement, target)
             self._counts.add(placement, -1)
             self._counts.add(target, 1)
             self.pressure.move(group_id, target)
@@ -405,8 +429,4 @@ class ProjectedView:
 
     def _note_sender(self, placement: Placement | None, target: Placement) -> None:
         if placement is not None and not set(target.voters) <= set(placement.voters):
-            self._senders.add(placement.leader)
-
-
-def _ordered_pair(one: int, other: int) -> tuple[int, int]:
-    return (one, other) if one < other else (other, one)
+            self.sending[placement.leader] += 1

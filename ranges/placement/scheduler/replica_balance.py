@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterator
+from itertools import islice
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.protocol.config import (
@@ -12,11 +13,13 @@ from argosy.ranges.placement.protocol.config import (
     SHED_FILL,
     SHED_MARGIN,
     SOURCES_COMPARED_MAX,
+    TEAM_PLACEMENTS_COMPARED_MAX,
 )
 from argosy.ranges.placement.scheduler.goals import Goal
 from argosy.ranges.placement.scheduler.operators import Operator
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.placement.scheduler.projection import ProjectedView
+from argosy.ranges.placement.scheduler.teams.steps import steps_into
 from argosy.ranges.placement.scheduler.topology import Domain
 
 IsUseful = Callable[[int, int, int], bool]  # Called with the source, the target and the size of a range.
@@ -85,7 +88,7 @@ def _receivers(projection: ProjectedView) -> list[int]:
     return [node for node in projection.steady if projection.welcomes(node, mean_size)]
 
 
-class _ByteBand:
+class ByteBand:
     """The bytes of ranges that a node may hold without being out of balance (rule SP5)."""
 
     def __init__(self, projection: ProjectedView) -> None:
@@ -99,13 +102,17 @@ class _ByteBand:
         before = self._error(self._bytes[source]) + self._error(self._bytes[target])
         return before - self._error(self._bytes[source] - size) - self._error(self._bytes[target] + size)
 
+    def is_kept(self, source: int, target: int, size: int) -> bool:
+        """Return whether a move leaves the bytes at least as even."""
+        return self.gain(source, target, size) >= 0
+
     def _error(self, size: int) -> int:
         return max(0, abs(size - self._mean) - self.tolerance) ** 2
 
 
 def balance_bytes(projection: ProjectedView) -> Iterator[Operator]:
     """Move large replicas from the nodes with the most bytes to those with the fewest."""
-    band, sizes, view = _ByteBand(projection), projection.range_bytes, projection.cluster_view
+    band, sizes, view = ByteBand(projection), projection.range_bytes, projection.cluster_view
     # A range counts as empty until its leader reports, so it could explain a difference.
     tolerance = 2 * band.tolerance + view.leaderless_count() * view.usual_size()
 
@@ -119,13 +126,11 @@ def balance_bytes(projection: ProjectedView) -> Iterator[Operator]:
 
 def balance_replicas(projection: ProjectedView) -> Iterator[Operator]:
     """Move replicas from the nodes with the most to those with the fewest, unless that makes the bytes less even."""
-    band, counts = _ByteBand(projection), projection.replicas
+    band, counts = ByteBand(projection), projection.replicas
     tolerance = count_tolerance(counts, projection.steady, REPLICA_TOLERANCE_PERCENT)
-
-    def is_useful(source: int, target: int, size: int) -> bool:
-        return band.gain(source, target, size) >= 0
-
-    while (operator := _next_balance_operator(projection, counts, tolerance, is_useful)) is not None:
+    while (operator := _next_move_in_team(projection, tolerance, band)) is not None:
+        yield operator
+    while (operator := _next_balance_operator(projection, counts, tolerance, band.is_kept)) is not None:
         yield operator
 
 
@@ -167,22 +172,97 @@ def _next_balance_operator(
     return None
 
 
-def _balance_between(projection: ProjectedView, source: int, target: int, is_useful: IsUseful) -> Operator | None:
-    """Plan to move one replica from `source` to `target`, preferring few new partners and then a follower."""
+def _next_move_in_team(projection: ProjectedView, tolerance: int, band: ByteBand) -> Operator | None:
+    """Plan a move that evens out the replicas and leaves its range within one team, if one is quickly found.
+
+    Only a node above the mean gives to another team. Its own would otherwise fall short, and could not take the ranges
+    back for a while (rule LB8).
+    """
+    counts = projection.replicas
+    held = [counts[node] for node in projection.steady] or [0]
+    least, mean = min(held), sum(held) / len(held)
+    sources = [node for node in projection.steady if counts[node] - least > tolerance]
+    sources.sort(key=counts.__getitem__, reverse=True)
+    for source, placement in islice(_placements_of(projection, sources), TEAM_PLACEMENTS_COMPARED_MAX):
+        division = projection.teams.division(placement.policy, len(placement.voters))
+        may_give = counts[source] - 1 >= mean or not division.crossings(placement.voters)
+        if may_give and (operator := move_in_team(projection, placement, source, tolerance, band)) is not None:
+            return operator
+    return None
+
+
+def _placements_of(projection: ProjectedView, nodes: list[int]) -> Iterator[tuple[int, Placement]]:
+    for node in nodes:
+        for placement in projection.movable_placements(node):
+            yield node, placement
+
+
+def move_in_team(
+    projection: ProjectedView, placement: Placement, source: int, tolerance: int, band: ByteBand
+) -> Operator | None:
+    """Plan to move a replica from `source` to a much emptier node in the team of all other voters (rule TM2)."""
+    counts, division = projection.replicas, projection.teams.division(placement.policy, len(placement.voters))
+    others = tuple([node for node in placement.voters if node != source])
+    if len(division.teams) == 1 or not others or division.crossings(others):
+        return None
+    members = [node for node in division.team_of(others[0]) if node not in placement.voters]
+    target = min(members, key=lambda node: (not projection.conditions[node].is_steady, counts[node]), default=source)
+    if counts[source] - counts[target] <= tolerance or not projection.conditions[target].is_steady:
+        return None
+    voters = projection.replaced_voter(placement, source, target)
+    group_id = voters and _useful_range(projection, placement, source, voters, band.is_kept)
+    return projection.plan_replicas(group_id, placement, voters) if voters and group_id else None
+
+
+def _useful_range(
+    projection: ProjectedView, placement: Placement, source: int, voters: tuple[int, ...], is_useful: IsUseful
+) -> int | None:
+    """Return a range with this placement whose replica on `source` can usefully move to the last of `voters`."""
+    view, target = projection.cluster_view, voters[-1]
 
     def is_wanted(group_id: int) -> bool:
-        view = projection.cluster_view
         return is_useful(source, target, view.stats(group_id).size) and projection.welcomes(target, view.size(group_id))
 
-    best: tuple[tuple[int, int, bool, Placement], int, tuple[int, ...]] | None = None
+    return projection.group_to_even_counts(placement, placement.with_voters(voters), is_wanted)
+
+
+def _balance_between(projection: ProjectedView, source: int, target: int, is_useful: IsUseful) -> Operator | None:
+    """Plan to move one replica from `source` to `target`, preferring few pairs across teams and then a follower."""
+    best: tuple[tuple[int, int, Placement], int, tuple[int, ...]] | None = None
     for placement in projection.movable_placements(source):
         voters = projection.replaced_voter(placement, source, target)
         if voters is None:
             continue
-        rank = (*projection.new_partners(target, voters[:-1]), placement.leader == source, placement)
+        crossings = projection.teams.division(placement.policy, len(voters)).crossings
+        added_crossings = crossings(voters) - crossings(placement.voters)
+        if added_crossings > 0 and projection.may_copy_several(placement):  # The leader will probably follow.
+            rank = (added_crossings, -projection.leaders[placement.leader], placement)
+        else:
+            rank = (added_crossings, placement.leader == source, placement)
         if best is not None and rank >= best[0]:
             continue
-        group_id = projection.group_to_even_counts(placement, placement.with_voters(voters), is_wanted)
+        group_id = _useful_range(projection, placement, source, voters, is_useful)
         if group_id is not None:
             best = (rank, group_id, voters)
-    return None if best is None else projection.plan_replicas(best[1], best[0][-1], best[2])
+    if best is None:
+        return None
+    (_, _, placement), group_id, voters = best
+    return projection.plan_replicas(group_id, placement, _follow(projection, group_id, placement, voters, is_useful))
+
+
+def _follow(
+    projection: ProjectedView, group_id: int, placement: Placement, voters: tuple[int, ...], is_useful: IsUseful
+) -> tuple[int, ...]:
+    """Let the other replicas follow the last of `voters` into its team, if that is more even too (rule TM2)."""
+    view, counts = projection.cluster_view, projection.replicas
+    division = projection.teams.division(placement.policy, len(voters))
+
+    def is_allowed(source: int, target: int) -> bool:
+        is_more_even = counts[source] - counts[target] > 1 and is_useful(source, target, view.stats(group_id).size)
+        return is_more_even and target not in placement.voters and projection.welcomes(target, view.size(group_id))
+
+    if not projection.may_copy_several(placement):
+        return voters
+    steps = steps_into(projection, placement._replace(voters=voters), division.team_of(voters[-1]), is_allowed)
+    movable = [each for each in steps if projection.first_movable([group_id], placement, placement.with_voters(each))]
+    return min([voters, *movable], key=division.crossings)

@@ -8,6 +8,7 @@ from random import Random
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.config import COOLDOWN_SECONDS, OVERLOAD_SECONDS
 from argosy.ranges.placement.protocol.messages import ClusterSettings
+from argosy.ranges.placement.scheduler.goals import Reason
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MoveByLoad, Operator, SplitByLoad
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.placement.scheduler.policy import schedule
@@ -22,13 +23,13 @@ class TimedScheduler(SchedulerHarness):
     """Nodes and ranges with a steady `work`, scheduled once a second. No range has a split key.
 
     `copies` counts the new replicas, and `transfers` the moves of only a leader. `returns` lists each (group, node) for
-    which a replica came back to a node that it had left.
+    which a replica came back to a node that it had left. `team_copies` are the copies that only gather a range.
     """
 
     def __init__(self, nodes: int, balance_load: bool, rng: Random, hosts: tuple[str, ...] = ()) -> None:
         super().__init__(nodes, ClusterSettings(balance_load=balance_load), hosts)
         self.work: dict[int, float] = {}
-        self.copies = self.transfers = 0
+        self.copies = self.team_copies = self.transfers = 0
         self.returns: list[tuple[int, int]] = []
         self._left: set[tuple[int, int]] = set()
         self._rng = rng
@@ -72,7 +73,7 @@ class TimedScheduler(SchedulerHarness):
         view = self.cluster_view
         view.set_members(group_id, target.voters)
         staying = [node for node in target.voters if node in placement.voters]
-        self.set_leader(group_id, target.leader or self._rng.choice(staying))
+        self.set_leader(group_id, target.leader or self._rng.choice(staying or target.voters))
         view.end_operator(group_id, done=True)
         self._due[view.now + COOLDOWN_SECONDS].append(partial(view.release, group_id))
 
@@ -83,8 +84,10 @@ class TimedScheduler(SchedulerHarness):
             action()
         self._report_load()
         view.observe_load()
-        for operator in schedule(view):
+        for operator, (reason, _) in schedule(view).items():
+            copies = self.copies
             self.begin(operator)
+            self.team_copies += self.copies - copies if reason is Reason.TEAMS else 0
 
     def _report_load(self) -> None:
         view = self.cluster_view

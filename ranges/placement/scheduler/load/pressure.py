@@ -46,13 +46,14 @@ class ProjectedPressure:
         load = self._view.ranges.get(group_id)
         if load is None:
             return True
-        for leader in (target.leader,) if target.leader else load.placement.voters:
-            if leader in target.voters:
-                changes = self.changes(load, target._replace(leader=leader))
-                relieved = [node for node, change in changes.items() if change < 0]
-                limit = max([self._harmless, *[self.by_node[node] for node in relieved]])
-                busy_limit = max([BUSY_PERCENT, *map(self._view.busy, relieved)])
-                for node, change in changes.items():
-                    if change > 0 and (self.by_node[node] + change > limit or self._view.busy(node) > busy_limit):
-                        return False
+        staying = [node for node in load.placement.voters if node in target.voters]
+        for leader in (target.leader,) if target.leader else staying or target.voters:
+            changes = self.changes(load, target._replace(leader=leader))
+            relieved = [node for node, change in changes.items() if change < 0]
+            # A receiver that merely takes the place of an overloaded node would pass the overload on without end.
+            limit = max([self._harmless, *[self.by_node[node] - 1 for node in relieved]])
+            busy_limit = max([BUSY_PERCENT, *map(self._view.busy, relieved)])
+            for node, change in changes.items():
+                if change > 0 and (self.by_node[node] + change > limit or self._view.busy(node) > busy_limit):
+                    return False
         return True

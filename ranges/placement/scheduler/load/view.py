@@ -23,6 +23,7 @@ from argosy.ranges.placement.protocol.config import (
     LOAD_HOLD_SECONDS,
     LOAD_HOLD_SECONDS_MAX,
     LOAD_SETTLE_SECONDS_MAX,
+    ORACLE_EXCUSED_FRACTION,
     OVERLOAD_FACTOR,
     OVERLOAD_SECONDS,
     PD_REQUEST_WORK,
@@ -211,11 +212,9 @@ class LoadView:
         is_settled = self.ranges.keys().isdisjoint(reserved)
         if is_settled:
             self._raise_handicaps(nodes)
-        limit = OVERLOAD_FACTOR * sum([self.pressure(node) for node in nodes]) / max(1, len(nodes))
+        mean = sum([self.pressure(node) for node in nodes]) / max(1, len(nodes))
         self._overloaded_since = {
-            node: self._overloaded_since.get(node, now)
-            for node in nodes
-            if self.busy(node) >= BUSY_PERCENT and self.pressure(node) > limit and self.work(node) > REPORTED_LOAD_MIN
+            node: self._overloaded_since.get(node, now) for node in nodes if self._is_overloaded(node, mean)
         }
         self.overloaded = []
         if is_settled or now - self._settled_at >= LOAD_SETTLE_SECONDS_MAX:
@@ -226,6 +225,12 @@ class LoadView:
         if self.overloaded:
             self._overloaded_at.update(dict.fromkeys(self.overloaded, now))
             self._warm_at.update(dict.fromkeys(self.ranges, now))
+
+    def _is_overloaded(self, node: int, mean: float) -> bool:
+        """Return whether a node is busy, and under too much more than the `mean` pressure (rules LB1 and LB11)."""
+        excused = min(self._pd_work, ORACLE_EXCUSED_FRACTION * mean) if node == self._pd_node else 0.0
+        limit = OVERLOAD_FACTOR * mean + excused
+        return self.busy(node) >= BUSY_PERCENT and self.pressure(node) > limit and self.work(node) > REPORTED_LOAD_MIN
 
     def _expire(self, elapsed: float) -> None:
         now, decay = self._now, exp(-elapsed / HANDICAP_DECAY_SECONDS)

@@ -54,13 +54,16 @@ def test_growth_from_three_to_six_nodes_ends_even_in_few_moves(ranges: int, bala
     for node in (4, 5, 6):
         cluster.set_node(node)
     cluster.settle()
-    for counts, percent in (
-        (cluster.replica_counts(), REPLICA_TOLERANCE_PERCENT),
-        (cluster.leader_counts(), LEADER_TOLERANCE_PERCENT),
+    # A team leads all of its ranges, so the difference between the teams adds to that within them.
+    between_teams = ranges * REPLICA_TOLERANCE_PERCENT // 400
+    for counts, percent, extra in (
+        (cluster.replica_counts(), REPLICA_TOLERANCE_PERCENT, 0),
+        (cluster.leader_counts(), LEADER_TOLERANCE_PERCENT, between_teams),
     ):
         by_node = [counts[node] for node in range(1, 7)]
-        assert max(by_node) - min(by_node) <= max(1, counts.total() * percent // 600)
-    assert cluster.copies <= 3 * ranges / 2, "only the new nodes' half of the replicas may be copied"
+        assert max(by_node) - min(by_node) <= max(1, counts.total() * percent // 600) + extra
+    assert cluster.copies - cluster.team_copies <= 3 * ranges / 2, "balancing copies only the new nodes' half"
+    assert cluster.team_copies <= ranges / 10, "balancing leaves next to all ranges in a team"
     assert cluster.transfers <= 2 * ranges / 3
 
 

@@ -1,4 +1,4 @@
-"""Tests of balancing by load (rules LB1 to LB6), on a model in which operators succeed at once."""
+"""Tests of balancing by load (rules LB1 to LB11), on a model in which operators succeed at once."""
 
 import random
 from collections import Counter
@@ -228,6 +228,38 @@ def test_work_of_the_placement_driver_counts_for_its_leader() -> None:
         model.cluster_view.load.pd_requests += 300
         model.run(1)
     assert [model.cluster_view.load.work(node) for node in (1, 2, 3)] == [0, pytest.approx(300, abs=2), 0]
+
+
+def even_teams(nodes: int) -> LoadModel:
+    """Return teams of three nodes that are evenly 80% busy, with the timestamp oracle on node 1."""
+    model = LoadModel(nodes)
+    model.cluster_view.fixed_pd_voters = 3
+    model.add_range(PD_GROUP_ID, 1, 2, 3, leader=1)
+    for index in range(32 * nodes):
+        first = index % nodes // 3 * 3
+        model.add_loaded(14, *[first + (index + offset) % 3 + 1 for offset in range(3)])
+    return model
+
+
+@pytest.mark.parametrize(("nodes", "leaders"), [(3, 32), (6, 24), (9, 15)])
+def test_node_of_the_oracle_leads_fewer_ranges_before_there_is_any_load(nodes: int, leaders: int) -> None:
+    model = even_teams(nodes)
+    assert all(isinstance(each, MoveLeader) for each in model.run_until_stable())
+    assert model.leader_counts()[1] == pytest.approx(leaders, abs=1)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("oracle_work", [200, 320])
+def test_leaders_stay_put_under_an_even_load_that_comes_and_goes(oracle_work: int) -> None:
+    model = even_teams(9)
+    model.run_until_stable()
+    work, model.noise = model.work, 0.3
+    for _ in range(2):
+        model.work, model.oracle_work = work, oracle_work
+        assert model.run(20) == []
+        model.work, model.oracle_work = dict.fromkeys(work, 0), 0
+        model.cluster_view.now += RETURN_SECONDS
+        assert model.run(2) == []
 
 
 @pytest.mark.sampled(every=2)

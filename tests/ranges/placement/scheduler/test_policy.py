@@ -9,7 +9,6 @@ from argosy.ranges.placement.protocol.config import (
     LEADER_TRANSFERS_MAX,
     LIGHT_RANGE_BYTES,
     OPERATOR_BUDGET,
-    SCATTER_WIDTH,
 )
 from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, SplitByLoad, SplitBySize
@@ -330,7 +329,7 @@ def test_scatter_width_stays_bounded() -> None:
     harness.add_ranges(150, 1)
     harness.run_until_stable()
     max_partners = max(len(partners) for partners in harness.partners().values())
-    assert max_partners <= 3 * SCATTER_WIDTH
+    assert max_partners <= 24
     counts = harness.replica_counts()
     assert max(counts.values()) - min(counts.values()) <= 3
 

@@ -1,0 +1,154 @@
+"""The division of the nodes into teams, within which ranges keep their replicas (rule TM1).
+
+A node batches its messages by partner, so a write costs least if all ranges of a node have the same other nodes. Few
+copysets also make it unlikely that two failures take a range's quorum (Cidon et al., "Copysets", USENIX ATC 2013).
+"""
+
+from bisect import bisect_left
+from collections import Counter
+from enum import IntEnum, auto
+from functools import cached_property
+from itertools import combinations
+
+from argosy.node.base.config import PD_GROUP_ID
+from argosy.ranges.placement.protocol.config import COPYSETS_COMPARED_PER_NODE
+from argosy.ranges.placement.scheduler.placement_index import Placement, PlacementIndex
+from argosy.ranges.placement.scheduler.topology import Policy, Topology
+
+Team = tuple[int, ...]
+
+
+class Effort(IntEnum):
+    """The moves that a pass over the placements may make. It rises only after a pass that has made none."""
+
+    ONE_COPY = auto()  # to a node that is no fuller than the source
+    ANY_COPIES = auto()
+    LEVELLING = auto()  # also moves that only even out the counts, which frees the tolerance for others
+
+
+class Division:
+    """Disjoint teams for the ranges with one policy and number of voters."""
+
+    def __init__(self, teams: list[Team]) -> None:
+        self.teams = teams
+        self._by_node = {node: team for team in teams for node in team}
+        assert len(self._by_node) == sum(map(len, teams)), "a node must belong to only one team"
+
+    def team_of(self, node: int) -> Team:
+        """Return the node's team. A node that may not hold these ranges is alone."""
+        return self._by_node.get(node) or (node,)
+
+    def crossings(self, voters: tuple[int, ...]) -> int:
+        """Return the number of pairs of these nodes that are in different teams."""
+        return sum([other not in self.team_of(one) for one, other in combinations(voters, 2)])
+
+
+class Teams:
+    """The teams of one set of nodes in one topology, and the progress of gathering ranges into them.
+
+    A division is formed when it is first needed, and never changes.
+
+    - `moves`: how often each range has been moved for the sake of these teams.
+    - `unvisited`: the placements that the present pass has yet to examine.
+    - `effort`: what that pass may do.
+    - `has_crossings`, `has_moved`: whether it has met a range that lies across teams, and has moved any range.
+    - `searched`: the circumstances in which the last pass with the least effort began.
+    """
+
+    def __init__(self, nodes: set[int], index: PlacementIndex) -> None:
+        self.nodes, self.topology = nodes, index.topology
+        self._index = index
+        self._divisions: dict[tuple[Policy, int], Division] = {}
+        self.moves: Counter[int] = Counter()
+        self.unvisited: list[Placement] = []
+        self.effort = Effort.ONE_COPY
+        self.has_crossings = self.has_moved = False
+        self.searched: object = None
+
+    def division(self, policy: Policy, voter_count: int) -> Division:
+        """Return the teams for the ranges with this policy and number of voters."""
+        if (policy, voter_count) not in self._divisions:
+            self._divisions[policy, voter_count] = Division(self._form(self.topology.under(policy), voter_count))
+        return self._divisions[policy, voter_count]
+
+    @cached_property
+    def _copysets(self) -> list[tuple[int, ...]]:
+        """The most common sets of voters, in that order."""
+        counts: Counter[tuple[int, ...]] = Counter()
+        for placement, groups in self._index.groups.items():
+            counts[placement.voters] += len(groups) - (PD_GROUP_ID in groups)
+        ranked = sorted([(-count, voters) for voters, count in counts.items() if count])
+        return [voters for _, voters in ranked[: COPYSETS_COMPARED_PER_NODE * len(self.nodes)]]
+
+    def _form(self, topology: Topology, voter_count: int) -> list[Team]:
+        """Return as many teams as possible that each allow the best spread. Existing copysets come first."""
+        nodes = topology.permitted(sorted(self.nodes))
+        ideal = topology.ideal_voters(nodes, voter_count)
+        if voter_count == 1 or not ideal or len(_deal(topology, set(nodes), ideal)) < 2:
+            return [tuple(nodes)]
+        existing: list[Team] = []
+        free = set(nodes)
+        for voters in self._copysets:
+            if len(voters) == voter_count and free.issuperset(voters) and _is_as_good(topology, voters, ideal):
+                existing.append(voters)
+                free.difference_update(voters)
+
+        def without(dropped: int) -> list[Team]:
+            return self._complete(topology, existing[: len(existing) - dropped], set(nodes), ideal)
+
+        # The rarest copysets are given up if they leave the other nodes in too few domains.
+        least = _defects(topology, without(len(existing)))
+        teams = without(0)
+        if _defects(topology, teams) <= least:
+            return teams
+        return without(bisect_left(range(len(existing)), True, key=lambda n: _defects(topology, without(n)) <= least))
+
+    def _complete(self, topology: Topology, teams: list[Team], nodes: set[int], ideal: tuple[int, ...]) -> list[Team]:
+        """Return these teams, with the other nodes in further teams, or else added to them."""
+        free = nodes.difference(*teams)
+        if dealt := _deal(topology, free, ideal):
+            return teams + dealt
+        for node in sorted(free):
+            self._join(teams, node)
+        return teams
+
+    def _join(self, teams: list[Team], node: int) -> None:
+        """Add a node to a smallest team: the one with the least in its domains, and then with most of its ranges."""
+        shared: Counter[int] = Counter()
+        for placement in self._index.by_node.get(node, ()):
+            shared.update(dict.fromkeys(placement.voters, len(self._index.groups.get(placement, ()))))
+
+        def rank(team: Team) -> tuple[int, int]:
+            nearness = sum([self.topology.shared_depth(node, each) for each in team])
+            return nearness, -sum([shared[each] for each in team])
+
+        least = min(map(len, teams))
+        best = min([team for team in teams if len(team) == least], key=rank)
+        teams[teams.index(best)] = (*best, node)
+
+
+def _defects(topology: Topology, teams: list[Team]) -> tuple[int, int]:
+    """Return a sort key by which many teams come first, and then those with even sizes and domains."""
+    return -len(teams), sum([topology.penalty(team).crowding for team in teams])
+
+
+def _is_as_good(topology: Topology, team: Team, ideal: tuple[int, ...]) -> bool:
+    """Return whether a range within the team can have as low a penalty as one on the `ideal` nodes."""
+    voters = topology.ideal_voters(list(team), len(ideal))
+    return bool(voters) and topology.penalty(voters) <= topology.penalty(ideal)
+
+
+def _deal(topology: Topology, nodes: set[int], ideal: tuple[int, ...]) -> list[Team]:
+    """Deal the nodes out in the order of their domains, which gives each team an equal part of every domain.
+
+    Returns no team if even all of the nodes together fall short of `ideal`.
+    """
+    ordered = sorted(nodes, key=lambda node: (topology.path(node), node))
+
+    def dealt(count: int) -> list[Team]:
+        return [tuple(sorted(ordered[first::count])) for first in range(count)]
+
+    def is_too_many(count: int) -> bool:
+        return not all(_is_as_good(topology, team, ideal) for team in dealt(count))
+
+    return dealt(bisect_left(range(1, len(nodes) // len(ideal) + 1), True, key=is_too_many))

@@ -106,6 +106,7 @@ RETAINED_WHEN_IDLE = {
     "CoroutineRunner._signal_waits": "those of the tasks that wait for a signal",
     "CoroutineRunner._timers": "the timers of those tasks, and those of finished waits until the next sweep",
     "CoroutineRunner._busy_until": "a time for each node",
+    "CoroutineRunner.answered_at": "a time for each node",
     "ReplicaTimers._timeouts": "timeouts of woken tokens, for a few seconds; the placement driver is never idle",
     "Dispatcher._closed_connections": "client connections that closed shortly before the most recent one",
     "Outbox._dial_slow_at": "dials to nodes that have just gone down",

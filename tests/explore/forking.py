@@ -9,6 +9,7 @@ from functools import cache
 from tempfile import TemporaryFile
 from typing import IO, NamedTuple, NoReturn
 
+from argosy.node.base.scratch import ScratchFile
 from argosy.testing.checkers.history import Violation
 from argosy.txn.contention.modes import SHARE
 from argosy.txn.coordinator.ending import HOLD_SECONDS
@@ -90,6 +91,8 @@ def _play(stage: Stage, request: _Run) -> NoReturn:
     play = Play(stage, request.schedule)
     try:
         gc.disable()  # A collection would copy every page of the parent.
+        # A branch may share the file of spilled writes, because its parent waits and it only appends.
+        ScratchFile._check_process = lambda _: None
         _limit_cpu()
         play.before_frame = lambda number: _branch(play, request, number)
         SCENARIOS[request.name](play)

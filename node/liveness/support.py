@@ -188,6 +188,12 @@ class SupportManager:
         meters = [(node, self._peer(node).round_trips) for node in partners]
         return tuple([(node, meter.summary()) for node, meter in meters if meter is not None])
 
+    def usual_round_trip(self, node: int) -> float:
+        """Return the seconds that few recent round trips to a node have exceeded, or inf if that is unknown."""
+        meter = self._peers[node].round_trips if node in self._peers else None
+        recent = 0 if meter is None else meter.summary().recent
+        return recent / MICROSECONDS if recent else inf
+
     def distance(self) -> float:
         """Return the quickest recent round trip to the farthest partner, in seconds. It leaves out most queueing."""
         meters = [self._peer(node).round_trips for node in self._request_targets]

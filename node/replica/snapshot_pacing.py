@@ -1,6 +1,7 @@
 """The division of a snapshot into bursts that delay a connection's other messages only briefly (rule SP6)."""
 
 from collections.abc import Sequence
+from math import inf
 from typing import Final, NamedTuple
 
 from argosy.node.base.config import SNAPSHOT_CHUNK_BYTES, SNAPSHOT_CHUNKS_IN_FLIGHT
@@ -37,9 +38,10 @@ class Bursts:
     """The unsent part of a snapshot. Chunks stay whole unless `may_divide` is set.
 
     Each chunk is read just before it is sent, because together they may exceed the available memory.
+    `usual_round_trip` predates the snapshot, whose own requests may all wait behind a snapshot in the other direction.
     """
 
-    def __init__(self, chunks: Sequence[bytes], may_divide: bool) -> None:
+    def __init__(self, chunks: Sequence[bytes], may_divide: bool, usual_round_trip: float = inf) -> None:
         self._chunks = chunks
         self._may_divide = may_divide
         self._number = 0
@@ -47,7 +49,7 @@ class Bursts:
         self._chunk = b""
         self._limit = FIRST_BURST_BYTES
         self._growth = 2.0
-        self._least_round_trip = float("inf")
+        self._least_round_trip = usual_round_trip
 
     @property
     def is_finished(self) -> bool:

@@ -105,7 +105,9 @@ class SnapshotManager:
         replicas: ReplicaManager,
         state: StateStorePort,
         hooks: StoreHooks,
+        usual_round_trip: Callable[[int], float],
     ) -> None:
+        self._usual_round_trip = usual_round_trip
         self.new_chunk_list: Callable[[], list[bytes] | ChunkFile] = list  # The node's owner may replace it.
         self.rate = 0  # The bytes per second of all outgoing snapshots of ranges, or 0 without a limit.
         self.copying_to: list[int] = []  # The target node of each snapshot whose chunks are being sent.
@@ -205,7 +207,8 @@ class SnapshotManager:
         The follower holds all chunks in memory until they are durable, so the snapshot counts against the limit until
         then.
         """
-        bursts = Bursts(export.chunks, may_divide=self._hooks.versions.version >= CONDITIONS_VERSION)
+        may_divide = self._hooks.versions.version >= CONDITIONS_VERSION
+        bursts = Bursts(export.chunks, may_divide, self._usual_round_trip(outgoing.node))
         is_ok = True
         self.copying_to.append(outgoing.node)
         while is_ok and not bursts.is_finished:

@@ -36,7 +36,10 @@ def disable_read_ahead(fd: int) -> None:
 
 
 class CachedFile:
-    """A file that is open as `fd`. Its reads have waited for `waits` extents, which took `waited_seconds`."""
+    """A file that is open as `fd`. Its reads have waited for `waits` extents, which took `waited_seconds`.
+
+    Where the page cache cannot be probed, `waited_seconds` has the time of all reads.
+    """
 
     def __init__(self, fd: int) -> None:
         self.fd = fd
@@ -83,4 +86,7 @@ class CachedFile:
                 if error.errno not in NOWAIT_UNSUPPORTED:
                     raise
                 self._can_probe = False
-        return os.pread(self.fd, size, offset)
+        started = Clock.now()
+        data = os.pread(self.fd, size, offset)
+        self.waited_seconds += Clock.now() - started
+        return data

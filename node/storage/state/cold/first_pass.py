@@ -29,6 +29,7 @@ STRICT_SEGMENTS: Final = 16
 HEAP_BYTES: Final = 16 << 20
 NICENESS: Final = 10
 DISK_SHARE_MAX: Final = 1 / 3  # The process pauses so that it waits for the disk for at most this share of its time.
+PAUSE_SECONDS_MAX: Final = 5.0  # A wait also includes the time for which the process was stopped or suspended.
 
 
 class FirstPass:
@@ -75,7 +76,8 @@ def verify_paced(path: DataPath, file: CachedFile, key: bytes) -> Iterator[Intac
             return
         yield span
         key = span.end
-        time.sleep(max(0.0, started + file.waited_seconds / DISK_SHARE_MAX - time.monotonic()))
+        pause = started + file.waited_seconds / DISK_SHARE_MAX - time.monotonic()
+        time.sleep(min(max(0.0, pause), PAUSE_SECONDS_MAX))
 
 
 def verify_step(path: DataPath, file: CachedFile, key: bytes) -> IntactSpan | None:

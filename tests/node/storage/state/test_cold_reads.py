@@ -7,6 +7,7 @@ import shutil
 import signal
 import time
 from functools import partial
+from itertools import count
 from pathlib import Path
 from queue import SimpleQueue
 from random import Random
@@ -19,6 +20,7 @@ from argosy.node.base import optional_calls
 from argosy.node.base.errors import CorruptionError
 from argosy.node.base.footprint import Footprint, ScanWindow
 from argosy.node.protocol.events import PagesFetched
+from argosy.node.storage.disk import page_cache
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
 from argosy.node.storage.disk.page_cache import CachedFile, NotCached
 from argosy.node.storage.integrity.inspection import open_data_file
@@ -309,8 +311,9 @@ def test_background_fetches_do_not_keep_a_store_cold(state, probed_offsets, even
     assert (state.miss_count() == before) is is_background
 
 
-@pytest.mark.parametrize(("waited", "pause"), [(0.0, 0.0), (0.25, 0.0), (1.0, 2.0)])
+@pytest.mark.parametrize(("waited", "pause"), [(0.0, 0.0), (0.25, 0.0), (1.0, 2.0), (8 * 3600.0, 5.0)])
 def test_first_pass_leaves_two_thirds_of_the_disk(path, monkeypatch, waited, pause):
+    """A wait of hours is one during which the machine was suspended."""
     clock, pauses = [0.0], []
 
     def step_of_a_second(_, file, key):
@@ -323,6 +326,18 @@ def test_first_pass_leaves_two_thirds_of_the_disk(path, monkeypatch, waited, pau
     with open_data_file(path) as fd:
         assert len(list(first_pass.verify_paced(path, CachedFile(fd), b""))) == 2
     assert pauses == pytest.approx([pause, pause])
+
+
+def test_every_read_counts_as_a_wait_where_the_page_cache_cannot_be_probed(path, monkeypatch):
+    def unsupported(*_):
+        raise OSError(errno.EOPNOTSUPP, "not supported")
+
+    monkeypatch.setattr(page_cache, "read_without_waiting", unsupported)
+    monkeypatch.setattr(page_cache, "Clock", SimpleNamespace(now=count().__next__))
+    with open_data_file(path) as fd:
+        file = CachedFile(fd)
+        assert file.read([(0, 8), (PAGE_BYTES, 8)]) == [os.pread(fd, 8, 0), os.pread(fd, 8, PAGE_BYTES)]
+    assert (file.waited_seconds, file.waits) == (2, 0)
 
 
 def test_only_frequent_misses_make_a_store_cold():

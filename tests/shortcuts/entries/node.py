@@ -159,6 +159,12 @@ SHORTCUTS = (
         declining(f"{READER}._confirm_intact", False),
     ),
     Shortcut(
+        "present-pages",
+        "Pages that a probe has found stay in memory until the next page fault. Otherwise a read only waits for them.",
+        "probes",
+        never("node.storage.state.store:StateStore._missing_extents", "present.containing(key)"),
+    ),
+    Shortcut(
         "raw-branches",
         "No page is reused during a read transaction.",
         "first-reads",

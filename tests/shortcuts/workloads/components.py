@@ -8,7 +8,9 @@ import trio
 
 from argosy.gateway.access.logins import Logins
 from argosy.gateway.rpc.h2_state import PREFACE, ServerState
+from argosy.node.base.footprint import Footprint
 from argosy.node.raft import membership
+from argosy.node.storage.disk.lmdb_btree import KEYS_END
 from argosy.node.storage.state.reader import StateReader
 from argosy.ranges.base import descriptor
 from argosy.ranges.base.keys import USER_SPACE, encode_key
@@ -40,6 +42,17 @@ def first_reads(lab):
         return list(map(lab.db.get, keys))
 
     return step
+
+
+def probes(lab):
+    """Check that the pages of scattered keys are in memory, as a cold store does before each get."""
+    footprints = [Footprint([encode_key(USER_SPACE + key)]) for key in lab.stored[::500]]
+
+    def probe():
+        lab.state._ensure_verified(b"", KEYS_END)
+        return list(map(lab.state.is_cached, footprints))
+
+    return lambda: lab.in_node(probe)
 
 
 def scrub(lab):

@@ -24,9 +24,11 @@ writes. In both tables, the first matching row applies.
                                                               CommitRequest to a coordinator
 
 A commit is small if it has at most 20,000 writes and 3 MiB, and has not read too many rows (`_is_small`). A key that is
-locked exclusively counts as written (N8).
+locked exclusively counts as written (N8). The key-value API also locks a second key for it, in the coordination key
+space, which is often in another range. With BY_LEADERS, ONE_PHASE needs the dependencies in the same range too.
 
-A coordinator sends a Prewrite to each written range. Unless that commits (C4), it sends Refresh and PutTxnRecord (C5).
+A coordinator sends a Prewrite to each written range. That commits if every key that was read is also written, or if the
+commit stays at `start_ts` (C4). Otherwise the coordinator sends Refresh and PutTxnRecord (C5).
 
 A leader rejects ONE_PHASE if the commit lies above `start_ts` and has read another range. TWO_PHASE then follows in the
 same round. If a round that is validated BY_LEADERS cannot commit, the next one uses the other rows.

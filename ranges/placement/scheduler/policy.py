@@ -286,11 +286,9 @@ def follow_demand(projection: ProjectedView) -> Iterator[Operator]:
     The transfer would interrupt the running operators, so it waits for them.
     """
     view, placement = projection.cluster_view, projection.free_pd_placement()
-    if not view.better_pd_region or view.leader_preferences or view.operators or placement is None:
+    if placement is None or view.operators or projection.target_placements:
         return
-    able = filter(projection.may_lead, placement.voters)
-    nearer = [node for node in able if view.nodes[node].locality.region == view.better_pd_region]
-    if nearer and not projection.target_placements:
+    if nearer := projection.pd_voters_nearer_to_demand():
         yield projection.plan_leader(PD_GROUP_ID, placement, _best_leader(projection, placement, nearer))
 
 

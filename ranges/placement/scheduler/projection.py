@@ -332,6 +332,14 @@ class ProjectedView:
         busy = PD_GROUP_ID in self.cluster_view.target_placements or PD_GROUP_ID in self.reserved
         return None if busy else self.cluster_view.placement(PD_GROUP_ID)
 
+    def pd_voters_nearer_to_demand(self) -> list[int]:
+        """Return the voters that should take over the placement driver, and could do so now (rule FD6)."""
+        view, placement = self.cluster_view, self.free_pd_placement()
+        if not view.better_pd_region or view.leader_preferences or placement is None:
+            return []
+        able = filter(self.may_lead, placement.voters)
+        return [node for node in able if view.nodes[node].locality.region == view.better_pd_region]
+
     def unhealthy_placements(self) -> set[Placement]:
         """Return the placements of the ranges that need repair."""
         if self._unhealthy is not None:

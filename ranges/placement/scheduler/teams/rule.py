@@ -175,10 +175,11 @@ def _begin_pass(projection: ProjectedView) -> bool:
 def _is_calm(projection: ProjectedView) -> bool:
     """Return whether no other change of replicas is planned or running, and no node is down or overloaded.
 
-    A dead node will probably soon return or be replaced, and the teams would then change again.
+    A dead node will probably soon return or be replaced, and the teams would then change again. A move of the
+    placement driver towards the demand waits for a pause between operators, and gathering would leave none.
     """
     view = projection.cluster_view
-    if projection.target_placements or view.load.overloaded:
+    if projection.target_placements or view.load.overloaded or projection.pd_voters_nearer_to_demand():
         return False
     is_copying = any(isinstance(each, ChangeReplicas | MoveByLoad) for each in view.operators.values())
     absent = [each for each in view.nodes.values() if not each.is_responsive and each.state != "removed"]

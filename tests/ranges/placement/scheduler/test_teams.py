@@ -5,6 +5,7 @@ from random import Random
 
 import pytest
 
+from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.protocol.config import RETURN_SECONDS
 from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.placement.scheduler.goals import Reason
@@ -94,6 +95,25 @@ def test_ranges_gather_only_in_a_calm_cluster(obstacle):
         cluster.change(1, silent_seconds=10.0 if obstacle == "silent" else 1000.0)
     cluster.run_until_stable()
     assert (cluster.moves[Reason.TEAMS] > 0) == (obstacle is None)
+
+
+@pytest.mark.parametrize(("demand", "expected"), [("us", "us"), ("asia", "eu")])
+def test_gathering_waits_only_for_a_possible_move_of_the_oracle(demand, expected):
+    cluster = TeamCluster([(each, "") for each in ("eu", "eu", "eu", "eu", "us", "us")])
+    cluster.scatter(Random(1), (HEAVY,))
+    cluster.add_range(PD_GROUP_ID, 1, 2, 6)
+    view = cluster.cluster_view
+    while Reason.TEAMS not in view.copies.values():
+        cluster.finish_copies()
+        assert cluster.step()
+    region = "eu"
+    for _ in range(5):
+        view.better_pd_region = "" if region == demand else demand
+        cluster.finish_copies()
+        cluster.step()
+        region = view.nodes[view.stats(PD_GROUP_ID).leader].locality.region
+    assert region == expected
+    assert Reason.TEAMS in view.copies.values()
 
 
 def test_new_nodes_get_whole_ranges():

@@ -173,22 +173,27 @@ def _next_balance_operator(
 
 
 def _next_move_in_team(projection: ProjectedView, tolerance: int, band: ByteBand) -> Operator | None:
-    """Plan a move that evens out the replicas and leaves its range within one team, if one is quickly found.
-
-    Only a node above the mean gives to another team. Its own would otherwise fall short, and could not take the ranges
-    back for a while (rule LB8).
-    """
-    counts = projection.replicas
-    held = [counts[node] for node in projection.steady] or [0]
-    least, mean = min(held), sum(held) / len(held)
+    """Plan a move that evens out the replicas and leaves its range within one team, if one is quickly found."""
+    counts, donors = projection.replicas, _donors(projection)
+    least = min([counts[node] for node in projection.steady], default=0)
     sources = [node for node in projection.steady if counts[node] - least > tolerance]
     sources.sort(key=counts.__getitem__, reverse=True)
     for source, placement in islice(_placements_of(projection, sources), TEAM_PLACEMENTS_COMPARED_MAX):
         division = projection.teams.division(placement.policy, len(placement.voters))
-        may_give = counts[source] - 1 >= mean or not division.crossings(placement.voters)
+        may_give = source in donors or not division.crossings(placement.voters)
         if may_give and (operator := move_in_team(projection, placement, source, tolerance, band)) is not None:
             return operator
     return None
+
+
+def _donors(projection: ProjectedView) -> set[int]:
+    """Return the nodes that may give a replica to another team, because they then still hold at least the mean.
+
+    Any other node would fall short, and could not take its ranges back for a while (rule LB8).
+    """
+    counts, nodes = projection.replicas, projection.steady
+    total = sum([counts[node] for node in nodes])
+    return {node for node in nodes if (counts[node] - 1) * len(nodes) >= total}
 
 
 def _placements_of(projection: ProjectedView, nodes: list[int]) -> Iterator[tuple[int, Placement]]:
@@ -254,10 +259,12 @@ def _follow(
     projection: ProjectedView, group_id: int, placement: Placement, voters: tuple[int, ...], is_useful: IsUseful
 ) -> tuple[int, ...]:
     """Let the other replicas follow the last of `voters` into its team, if that is more even too (rule TM2)."""
-    view, counts = projection.cluster_view, projection.replicas
+    view, counts, donors = projection.cluster_view, projection.replicas, _donors(projection)
     division = projection.teams.division(placement.policy, len(voters))
 
     def is_allowed(source: int, target: int) -> bool:
+        if source not in donors:
+            return False
         is_more_even = counts[source] - counts[target] > 1 and is_useful(source, target, view.stats(group_id).size)
         return is_more_even and target not in placement.voters and projection.welcomes(target, view.size(group_id))
 

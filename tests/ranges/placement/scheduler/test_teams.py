@@ -126,6 +126,16 @@ def test_new_nodes_get_whole_ranges():
     assert cluster.copies <= 2 * 126
 
 
+def test_node_below_the_mean_gives_no_replica_to_another_team():
+    cluster = in_zones(" " * 9)
+    cluster.add_ranges(20, 1, 2, 3, size=HEAVY)
+    cluster.add_ranges(60, 2, 3, 4, size=HEAVY)
+    cluster.step()
+    targets = cluster.cluster_view.target_placements
+    moved = [each for group_id, each in targets.items() if group_id <= 20]
+    assert moved and all(1 in each.voters for each in moved)
+
+
 def test_all_partners_send_and_all_other_nodes_receive_in_a_repair():
     cluster = in_zones(" " * 9)
     for leader in range(1, 10):

@@ -3,7 +3,7 @@
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from math import ceil
+from math import ceil, inf
 from typing import NamedTuple
 
 from argosy.bench.harness.steady.rounds import warm_up_seconds
@@ -68,7 +68,9 @@ def _sql_setup_seconds(params: ScalingParams, workload: str, nodes: int) -> floa
 
 def _extra_seconds(params: ScalingParams, sizes: Sequence[int], one_round: float) -> float:
     """Return the time of all rounds that can begin within `extra_seconds`. A single size has no speed-up to narrow."""
-    return ceil(params.extra_seconds / one_round) * one_round if len(sizes) > 1 else 0.0
+    if len(sizes) < 2:
+        return 0.0
+    return inf if inf in (params.extra_seconds, one_round) else ceil(params.extra_seconds / one_round) * one_round
 
 
 class Countdown:
@@ -85,12 +87,14 @@ class Countdown:
         self._stage_started_at = self._clock()
 
     def remaining(self) -> str:
-        """Return a phrase such as "about 40 s" or "3 min to 5 min"."""
+        """Return a phrase such as "about 40 s", "3 min to 5 min" or "at least 3 min"."""
         present, *later = self._stages or [Stage(0.0)]
         due = present.seconds - (self._clock() - self._stage_started_at)
         least = max(0.0, due) + sum(each.seconds for each in later)
         most = max(0.0, due + present.extra_seconds) + sum(each.seconds + each.extra_seconds for each in later)
         low, high = _format_duration(least), _format_duration(most)
+        if most == inf:
+            return f"at least {low}"
         return f"about {low}" if low == high else f"{low} to {high}"
 
     def added_to(self, progress: ProgressFn) -> ProgressFn:
@@ -99,4 +103,4 @@ class Countdown:
 
 
 def _format_duration(seconds: float) -> str:
-    return f"{max(1, ceil(seconds / 10)) * 10} s" if seconds <= 90 else f"{round(seconds / 60)} min"
+    return f"{max(1, ceil(seconds / 10)) * 10} s" if seconds <= 90 else f"{seconds / 60:.0f} min"

@@ -40,3 +40,9 @@ def test_plot_shows_linear_growth_and_the_interval_of_each_point():
     assert line.get_xydata().tolist() == [[4, 100], [8, 200]]
     bars = [each.lines[2][0].get_segments()[0][:, 1].round().tolist() for each in axes.containers]
     assert bars == [[75, 125], [110, 210]]
+
+
+def test_unlimited_extra_seconds_give_only_a_lower_bound():
+    limited, unlimited = (ScalingParams(sizes=(3, 9), extra_seconds=each) for each in (0.0, float("inf")))
+    least = Countdown(stages(limited), lambda: 0.0).remaining().removeprefix("about ")
+    assert Countdown(stages(unlimited), lambda: 0.0).remaining() == f"at least {least}"

@@ -38,7 +38,7 @@ def shard_writes(monkeypatch: pytest.MonkeyPatch) -> SplitCount:
 
     @wraps(commit)  # The switches of shortcuts patch the original functions.
     def split_and_commit(self: KvTransaction, find_conflict: bool = False) -> Coro[int]:
-        keys = [key for key, value in self.state.recent_writes.items() if value is not None]
+        keys = [key for key, value in self.state.writes.recent.items() if value is not None]
         yield from split(self.database.router, keys)
         return (yield from commit(self, find_conflict))
 

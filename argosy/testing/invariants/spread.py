@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from itertools import combinations
 
 from argosy.ranges.base.locality import Locality
+from argosy.ranges.placement.protocol.config import LOW_FILL
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.cluster import SimCluster, SimNode
 
@@ -38,7 +39,11 @@ def misplaced_groups(cluster: SimCluster, preferences: Sequence[Locality]) -> li
             continue
         if shared_pairs(voters) > min(map(shared_pairs, combinations(running, len(voters)))):
             problems.append(f"group {group_id} is in {' and '.join(str(each.locality) for each in voters)}")
-        if preferred is not None and not preferred.contains(leader.locality):
+        if preferred is None or preferred.contains(leader.locality):
+            continue
+        # Room outranks a preference, so a node that is rather full gets no replica for one (rules GO1 and SP2).
+        able = [each for each in running if each in voters or each.disk.used_bytes < LOW_FILL * each.disk.capacity]
+        if any(preferred.contains(each.locality) for each in able):
             problems.append(f"group {group_id} is led in {leader.locality} instead of {preferred}")
     return problems
 

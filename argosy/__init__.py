@@ -83,6 +83,7 @@ if TYPE_CHECKING:
         LockTimeout,
         NotACounter,
         OutcomeUnknown,
+        OutOfBounds,
         Unavailable,
         VersionMismatch,
     )
@@ -152,6 +153,7 @@ __all__ = [
     "NodeInfo",
     "NotACounter",
     "ObjectMapping",
+    "OutOfBounds",
     "OutcomeUnknown",
     "PermissionDenied",
     "PlacementInfo",
@@ -212,6 +214,7 @@ _EXPORTS = {
         "LockLost",
         "LockTimeout",
         "NotACounter",
+        "OutOfBounds",
         "OutcomeUnknown",
         "Unavailable",
         "VersionMismatch",

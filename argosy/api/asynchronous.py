@@ -1,7 +1,7 @@
 """The async API for asyncio and trio: `AsyncDatabase` and `AsyncTransaction`.
 
-The methods mirror those of `argosy/api/sync.py`. A transaction's `put` and `delete` are not async, because they only
-buffer the write.
+The methods mirror those of `argosy/api/sync.py`. A transaction's `put`, `delete` and `add` are not async, because they
+only buffer the write.
 """
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
@@ -263,18 +263,26 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
         return await self._runner.run(self._core.put_if(as_bytes(key), None, if_version))
 
     async def add(
-        self, key: BytesOrStr, amount: int = 1, *, ttl: Duration | None = None, keep_ttl: bool = False
+        self,
+        key: BytesOrStr,
+        amount: int = 1,
+        *,
+        minimum: int | None = None,
+        maximum: int | None = None,
+        ttl: Duration | None = None,
+        keep_ttl: bool = False,
     ) -> int:
         """Add `amount` to the counter at `key`, and return its new value.
 
         A counter is a signed 64-bit integer in decimal, and a missing key counts as 0. Raises `NotACounter` otherwise.
+        Raises `OutOfBounds` if the new value would be below `minimum` or above `maximum`.
 
         A plain add never conflicts, and makes the key permanent. With `ttl` or `keep_ttl`, it keeps an existing key's
         TTL. Only a new key gets `ttl`.
         """
         if ttl is not None or keep_ttl:
-            return await self._runner.run(commit_add(self._core, key, amount, ttl))
-        return await self._runner.run(self._core.add(as_bytes(key), amount))
+            return await self._runner.run(commit_add(self._core, key, amount, minimum, maximum, ttl))
+        return await self._runner.run(self._core.add(as_bytes(key), amount, minimum, maximum))
 
     async def delete_range(
         self,

@@ -321,17 +321,27 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
             return self._runner.run(self._core.delete(as_bytes(key)))
         return self._runner.run(self._core.put_if(as_bytes(key), None, if_version))
 
-    def add(self, key: BytesOrStr, amount: int = 1, *, ttl: Duration | None = None, keep_ttl: bool = False) -> int:
+    def add(
+        self,
+        key: BytesOrStr,
+        amount: int = 1,
+        *,
+        minimum: int | None = None,
+        maximum: int | None = None,
+        ttl: Duration | None = None,
+        keep_ttl: bool = False,
+    ) -> int:
         """Add `amount` to the counter at `key`, and return its new value.
 
         A counter is a signed 64-bit integer in decimal, and a missing key counts as 0. Raises `NotACounter` otherwise.
+        Raises `OutOfBounds` if the new value would be below `minimum` or above `maximum`.
 
         A plain add never conflicts, and makes the key permanent. With `ttl` or `keep_ttl`, it keeps an existing key's
         TTL. Only a new key gets `ttl`.
         """
         if ttl is not None or keep_ttl:
-            return self._runner.run(commit_add(self._core, key, amount, ttl))
-        return self._runner.run(self._core.add(as_bytes(key), amount))
+            return self._runner.run(commit_add(self._core, key, amount, minimum, maximum, ttl))
+        return self._runner.run(self._core.add(as_bytes(key), amount, minimum, maximum))
 
     def delete_range(
         self,

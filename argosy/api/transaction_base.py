@@ -69,3 +69,12 @@ class TransactionBase:
     def delete(self, key: BytesOrStr) -> None:
         """Delete `key` when the transaction commits. A missing key is not an error."""
         self._txn.delete(as_bytes(key))
+
+    def add(self, key: BytesOrStr, amount: int = 1, *, minimum: int | None = None, maximum: int | None = None) -> None:
+        """Add `amount` to the counter at `key` when the transaction commits, without reading it first.
+
+        The commit adds to the newest value, so a concurrent change of the key is no conflict. If the sum would be below
+        `minimum` or above `maximum`, the commit raises `OutOfBounds` and writes nothing. It raises `NotACounter` as a
+        database's `add` does. A later read of the key in this transaction returns the sum, or raises the same errors.
+        """
+        self._txn.add(as_bytes(key), amount, minimum, maximum)

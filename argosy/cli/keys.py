@@ -31,8 +31,8 @@ from argosy.node.base.terminal import escape_control_chars, format_size
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.base.keys import USER_SPACE, key_weight
 from argosy.txn.client.keyspace import Keyspace
-from argosy.txn.evaluation.conditional import COUNTER_MAX, COUNTER_MIN
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, TTL_SECONDS_MAX, TTL_SECONDS_MIN, WRITE_SET_KEY_BYTES_MAX
+from argosy.txn.protocol.counters import COUNTER_MAX, COUNTER_MIN
 from argosy.txn.protocol.errors import BadInput, HistoryCollected
 from argosy.txn.protocol.ticket import unpack_ticket
 

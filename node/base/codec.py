@@ -119,6 +119,13 @@ class Message(msgspec.Struct, Dispatchable, array_like=True, frozen=True, gc=Fal
         return msgspec.structs.asdict(self)
 
 
+class AppendedFields(msgspec.Struct, Dispatchable, frozen=True, gc=False):
+    """The base of a mixin that adds fields to a released message whose subclasses have fields of their own.
+
+    The mixin declares `kw_only=True`, which puts its fields last in every subclass. It must come first in the bases.
+    """
+
+
 class FastStruct(msgspec.Struct, array_like=True):
     """A slotted record whose constructor runs in C, for objects that every request or step creates."""
 

@@ -513,6 +513,9 @@ class Tag:
     GET_ISSUED_TIMESTAMP: Final = 1_120
     ISSUED_TIMESTAMP: Final = 1_121
 
+    # txn/protocol/replies.py
+    ADD_REFUSED: Final = 1_130
+
     # txn/requests/pin.py
     PIN_KEY: Final = 588
     PIN: Final = 589

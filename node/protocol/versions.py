@@ -57,6 +57,7 @@ EXACT_DECIMALS_VERSION: Final = 16  # the one whose decimal arithmetic is not ro
 EXACT_RECORDS_VERSION: Final = 16  # the one whose indexes record all rules of their time zones
 ROUNDED_ONCE_VERSION: Final = 17  # the one whose indexes and programs round an arithmetic expression only once
 STEADY_GROUPS_VERSION: Final = 17  # the one whose busy Raft groups have no timers
+ADDS_VERSION: Final = 17  # the one that has adds in transactions, and adds with bounds
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
 FRAGMENTS_WIRE_VERSION: Final = 2  # the wire version that sends large messages in fragments

@@ -13,13 +13,14 @@ from mypy_extensions import mypyc_attr
 
 from argosy.node.base.coroutine import Coro, Gather, Send
 from argosy.node.base.errors import ClusterTooOld
-from argosy.node.protocol.versions import Unsupported
+from argosy.node.protocol.versions import ADDS_VERSION, Unsupported
 from argosy.ranges.base.config import READ_KEYS_MAX
 from argosy.ranges.base.keys import USER_SPACE, total_weight
 from argosy.ranges.routing.router import LOOKUP_PREFETCH_RANGES, MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
 from argosy.txn.client.attempt.snapshot import SendQuery
 from argosy.txn.client.attempt.state import TxnState
-from argosy.txn.client.commit.autocommit import AutocommitWriter, check_amount, check_version
+from argosy.txn.client.cluster_version import has_cluster_version
+from argosy.txn.client.commit.autocommit import AutocommitWriter, check_version
 from argosy.txn.client.commit.committer import TxnCommitter, TxnIdGenerator
 from argosy.txn.client.commit.outcome import find_outcome, resolve_unknown
 from argosy.txn.client.context import DEFAULT_LIMITS, ConnectionContext
@@ -32,6 +33,7 @@ from argosy.txn.client.retries.hints import ContentionHints
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction, Row
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
+from argosy.txn.protocol.counters import Addition, check_addition
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, QUORUM_HINT, Aborted, BadInput, OutcomeUnknown, Unavailable
 from argosy.txn.protocol.replies import BelowSafePoint, Committed, ReadResponse, VersionedResponse
 from argosy.txn.requests.get import GetRequest
@@ -229,9 +231,12 @@ class KvDatabase:
             check_value(value)
         return self._writer.put_if(self.keyspace.range_key(key), value, check_version(version), self.timeout)
 
-    def add(self, key: bytes, amount: object = 1) -> Coro[int]:
-        """Add to a counter and return its new value. Raises NotACounter, and otherwise like `run`."""
-        return self._writer.add(self.keyspace.range_key(key), check_amount(amount), self.timeout)
+    def add(self, key: bytes, amount: object = 1, minimum: object = None, maximum: object = None) -> Coro[int]:
+        """Add to a counter and return its new value. Raises NotACounter or OutOfBounds, and otherwise like `run`."""
+        range_key, addition = self.keyspace.range_key(key), check_addition(amount, minimum, maximum)
+        if addition.bounds and not (yield from has_cluster_version(self, ADDS_VERSION)):
+            return (yield from self.run(partial(_read_and_add, key, addition)))
+        return (yield from self._writer.add(range_key, addition, self.timeout))
 
     def write_conditionally(self, make_command: Callable[[bytes, int], Any]) -> Coro[Any]:
         """Send the `ConditionalCommand` that is made from an id and a `created_ts`, and return its final reply."""
@@ -385,6 +390,12 @@ class KvDatabase:
         groups = yield from self.router.batch_by_range(keys, bytes, len, BULK_BATCH_BYTES)
         for group in groups:
             yield from self.run(partial(write, {key[1:]: rows[key[1:]] for key in group}))
+
+
+def _read_and_add(key: bytes, addition: Addition, transaction: KvTransaction) -> Coro[int]:
+    total = addition.require_sum(key, (yield from transaction.get(key)))
+    transaction.put(key, total)
+    return int(total)
 
 
 def _put_all(rows: dict[bytes, bytes], transaction: KvTransaction) -> Coro[None]:

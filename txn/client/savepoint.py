@@ -16,7 +16,7 @@ class UndoLog(FastStruct, eq=False, kw_only=True):
 
     _undo_log: dict[bytes, Any] = field(default_factory=dict)
 
-    def record(self, keys: Iterable[bytes], writes: Mapping[bytes, bytes | None]) -> None:
+    def record(self, keys: Iterable[bytes], writes: Mapping[bytes, object]) -> None:
         """Save the current state of `keys`. Call this before writing them."""
         undo_log = self._undo_log
         for key in keys:
@@ -62,6 +62,13 @@ class Savepoint(UndoLog):
     guard_count: int = 0
     hook_position: int = 0
     saved: "SavedWrites | None" = None
+    earlier_adds: UndoLog | None = None  # The pending adds stay in memory, so they have a log of their own.
+
+    def log_of_adds(self) -> UndoLog:
+        """Return `earlier_adds`, and create it if necessary."""
+        if self.earlier_adds is None:
+            self.earlier_adds = UndoLog()
+        return self.earlier_adds
 
     def is_present_state(self, newest: "Savepoint | None") -> bool:
         """Return whether the buffer is known to be unchanged since this savepoint, given the newest savepoint."""

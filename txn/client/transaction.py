@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final, SupportsIndex, TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_BYTES_MAX
+from argosy.ranges.base.keys import USER_SPACE
 from argosy.txn.client.attempt.state import TxnState
 from argosy.txn.client.commit.committer import TxnCommitter
 from argosy.txn.client.commit.run import commit
@@ -22,6 +23,7 @@ from argosy.txn.client.revalidation import ALL_KEYS, move_to_present, next_snaps
 from argosy.txn.client.savepoint import Savepoint, SavepointFollower
 from argosy.txn.client.spill.writes import PagedWrites
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
+from argosy.txn.protocol.counters import check_addition
 from argosy.txn.protocol.errors import BadInput
 from argosy.txn.protocol.replies import ScanResponse
 from argosy.txn.requests.read import ReadRequest
@@ -123,6 +125,16 @@ class KvTransaction:
         """Buffer a delete until the commit. The key need not exist."""
         self._write(self.keyspace.range_key(key), None)
 
+    def add(self, key: bytes, amount: object = 1, minimum: object = None, maximum: object = None) -> None:
+        """Buffer an add to a user's counter (rule K6). Raises like `put`. Only reads and the commit raise a refusal."""
+        assert self.keyspace.prefix == USER_SPACE, "only user keys are counters"
+        state, range_key = self.state, self.keyspace.range_key(key)
+        addition = check_addition(amount, minimum, maximum)
+        state.require_writable()
+        state.writes.add(range_key, addition)
+        if state.terms.hook is not None:
+            state.terms.hook.on_write(range_key)
+
     def write_many(self, changes: Mapping[bytes, bytes | None]) -> None:
         """Buffer several writes, where None means delete. If this raises like `put`, none of them is buffered."""
         state = self.state
@@ -130,6 +142,8 @@ class KvTransaction:
         size = sum(map(len, new_writes)) + checked_size(new_writes.values())
         state.require_writable()
         state.writes.put_many(new_writes, size)
+        if state.writes.adds:
+            state.writes.replace_sums(new_writes)
         if state.terms.hook is not None:
             for key in new_writes:
                 state.terms.hook.on_write(key)
@@ -202,6 +216,8 @@ class KvTransaction:
         state = self.state
         state.require_writable()
         state.writes.put(key, value)
+        if state.writes.adds:
+            state.writes.replace_sums((key,))
         if state.terms.hook is not None:
             state.terms.hook.on_write(key)
 
@@ -238,7 +254,7 @@ class KvTransaction:
         state, range_key = self.state, self.keyspace.range_key(key)
         state.require_open()
         if range_key in state.writes:
-            value = state.writes[range_key]
+            value = yield from state.get(self.keyspace, key, None, None)
             return value, 0 if value is None else UNCOMMITTED_VERSION
         reply = yield from state.query(range_key, lambda read_ts: VersionedRead(ReadRequest((range_key,), read_ts)))
         state.reads.add_key(range_key)
@@ -338,6 +354,9 @@ class KvTransaction:
         if tracked:
             first, last = _split_span(span, resume_key, reverse)[0]
             self.state.reads.record_span(first, last, len(reply.rows))
+        if self.state.writes.adds and (adds := self.state.writes.adds_among([key for key, _ in rows])):
+            stored = dict(reply.rows)
+            rows = [(key, adds[key].sum(key, stored.get(key)) if key in adds else value) for key, value in rows]
         return ScanPage([(key[1:], value) for key, value in rows], None if resume_key is None else resume_key[1:])
 
     def _stored_versions(self, rows: Sequence[Row], versions: Sequence[int]) -> dict[bytes, int]:
@@ -433,8 +452,8 @@ class KvTransaction:
     def commit(self, find_conflict: bool = False) -> Coro[int]:
         """Commit and return the commit timestamp, or `start_ts` if nothing was written (rule C0).
 
-        Raises Aborted, OutcomeUnknown, Unavailable or BadInput. A caller that shows `Aborted.key` to an application
-        sets `find_conflict`, because the key of an abort by wait-die (rule C6) takes another request.
+        Raises Aborted, OutcomeUnknown, Unavailable, BadInput, or the error of a refused add. A caller that shows
+        `Aborted.key` sets `find_conflict`, because the key of an abort by wait-die (rule C6) takes another request.
         """
         return commit(self, find_conflict)
 

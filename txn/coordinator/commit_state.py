@@ -9,7 +9,8 @@ from typing import Any
 from argosy.node.base.coroutine import Signal
 from argosy.ranges.routing.fanout import BATCH_BYTES_MAX, KEY_COST_BYTES
 from argosy.txn.protocol.commit_request import CommitChunk, CommitRequest, ExactCommitRequest
-from argosy.txn.protocol.replies import Locked, ReadConflict, TxnAborted
+from argosy.txn.protocol.counters import Addition
+from argosy.txn.protocol.replies import AddRefused, Locked, ReadConflict, TxnAborted
 from argosy.txn.requests.large import LargeNamingPrewrite, LargePrewrite, LargeRefresh
 from argosy.txn.requests.locked_commit import CheckedPrewrite
 from argosy.txn.requests.read import Refresh
@@ -42,6 +43,7 @@ class CommitState:
     reads_in_write_set: bool
     min_commit_ts: int = 0  # the client's lower bound for `commit_ts`, if it has one (rule C7)
     is_exact: bool = False  # whether `commit_ts` must be an oracle timestamp of its own (rule G1)
+    adds: dict[bytes, Addition] | None = None  # the adds that replace the values of some writes (rule K6)
     large_primary: bytes = b""  # set for a large transaction, of which `keys` is only a part (rule B2)
     key_commit_ts: dict[bytes, int] = field(default_factory=dict)
     failure: Any = None
@@ -66,18 +68,19 @@ class CommitState:
         keys = self.keys if writes[0][0] == primary and not self.large_primary else ()
         is_implicit = self.reads_in_write_set and not self.large_primary
         fields = self.txn_id, self.start_ts, self.priority, min_commit_ts, writes, primary, keys, is_implicit
+        adds = tuple([(key, self.adds[key]) for key, _, _ in writes if key in self.adds]) if self.adds else ()
         if self.checks is not None:
             since_ts: dict[bytes, int] = {}
             for key, _, _ in writes:
                 since_ts.update(self.checks.get(key, ()))
             return CheckedPrewrite(
-                *fields, tuple(since_ts), tuple(since_ts.values()), self.owner_id, self.max_commit_ts
+                *fields, tuple(since_ts), tuple(since_ts.values()), self.owner_id, self.max_commit_ts, adds=adds
             )
         if self.lease_by_key:
             lease_ids = tuple([self.lease_by_key.get(write[0], 0) for write in writes])
             if any(lease_ids):
-                return (LargeNamingPrewrite if self.large_primary else NamingPrewrite)(*fields, lease_ids)
-        return (LargePrewrite if self.large_primary else Prewrite)(*fields)
+                return (LargeNamingPrewrite if self.large_primary else NamingPrewrite)(*fields, lease_ids, adds=adds)
+        return (LargePrewrite if self.large_primary else Prewrite)(*fields, adds=adds)
 
     def refresh(self, commit_ts: int, keys: tuple[bytes, ...], spans: tuple[tuple[bytes, bytes], ...]) -> Refresh:
         """Return the Refresh for a part of the read set."""
@@ -87,7 +90,7 @@ class CommitState:
     def fail(self, reply: Any) -> None:
         """Record the reply that prevents the commit. The first failure is kept."""
         self.failure = self.failure or reply
-        if type(self.failure) in (Locked, ReadConflict, TxnAborted):
+        if type(self.failure) in (Locked, ReadConflict, TxnAborted, AddRefused):
             self.can_proceed.set()
 
 
@@ -117,6 +120,7 @@ def new_commit_state(request: CommitRequest, deadline: float, chunks: tuple[Comm
         reads_in_write_set,
         request.min_commit_ts,
         is_exact,
+        dict(request.adds) if request.adds else None,
     )
 
 

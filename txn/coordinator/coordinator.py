@@ -11,7 +11,8 @@ After prewriting to all ranges in parallel, with commit_ts as the maximum over t
         start_ts and every attempt was answered
     all succeeded, otherwise                                     refresh the reads, write a committed record (C5)
     Locked by an older transaction, or timed out                 write an aborted record, and obey its reply (F3)
-    ReadConflict or TxnAborted                                   aborted; clean up in the background
+    AddRefused after an unanswered attempt                       the same (K7)
+    ReadConflict, TxnAborted, or any other AddRefused            aborted; clean up in the background
 """
 
 from collections.abc import Callable, Mapping
@@ -51,6 +52,7 @@ from argosy.txn.protocol.commit_request import (
 from argosy.txn.protocol.config import SHARDED_COMMIT_VERSION
 from argosy.txn.protocol.lease_names import leases_named_by
 from argosy.txn.protocol.replies import (
+    AddRefused,
     Committed,
     Locked,
     PrewriteResponse,
@@ -180,7 +182,7 @@ class TxnCoordinator:
             kind = type(txn.failure)
             if kind is DiskFull and not txn.ambiguous and not txn.key_commit_ts:
                 return txn.failure  # No intent exists, and a transaction record would only use up the reserve.
-            refused = kind in (StartTsTooOld, DiskFull) and not txn.ambiguous
+            refused = kind in (StartTsTooOld, DiskFull, AddRefused) and not txn.ambiguous
             if kind in (ReadConflict, TxnAborted) or refused:  # At least one key can never be prewritten.
                 yield Spawn(self._clean_up_aborted(txn))
                 return txn.failure
@@ -276,7 +278,7 @@ class TxnCoordinator:
                 case _ if reply is MOVED:
                     yield from self._prewrite_in_batches(txn, writes)
                     return
-                case _:  # ReadConflict, TxnAborted, StartTsTooOld, DiskFull, OnePhaseRejected, or no reply
+                case _:  # ReadConflict, TxnAborted, AddRefused, StartTsTooOld, DiskFull, OnePhaseRejected, no reply
                     txn.fail(reply)
             reply = None
 
@@ -364,7 +366,8 @@ class TxnCoordinator:
     def _abort(self, txn: CommitState, cause: object = None) -> Coro[Any]:
         """Request an aborted record. The record decides the outcome, which may still be a commit (rule F3)."""
         outcome = yield from self._finalize(txn, 0)
-        return cause if type(cause) is Denied and type(outcome) is TxnAborted else outcome  # No client retries a bug.
+        is_cause_reported = type(cause) in (Denied, AddRefused)  # A client must not simply retry after these.
+        return cause if is_cause_reported and type(outcome) is TxnAborted else outcome
 
     def _finalize(self, txn: CommitState, commit_ts: int) -> Coro[Any]:
         """Write the transaction record (0 for aborted), queue the intents for resolution, and return the outcome."""

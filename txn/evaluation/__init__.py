@@ -13,6 +13,7 @@ modules that define msgspec structs.
 - `put`: autocommit puts.
 - `sorted_writes`: selects the keys of a large one-phase commit or prewrite that need a check.
 - `conditional`: conditional puts and adds.
+- `adds`: the adds in one-phase commits and prewrites.
 - `etcd`: the envelope of etcd values, comparisons, and the write of one such key.
 - `intents`: prewrites and intent resolution.
 - `pauses`: the delay of commits by the pauses of etcd transactions.

@@ -4,33 +4,18 @@ Both are autocommit puts whose value or success depends on the key's newest vers
 checks of a put come first, so a repeated attempt gets the result of the first one, whatever was written in between.
 """
 
-import re
 from collections.abc import Callable, Sequence
-from typing import Any, Final
+from typing import Any
 
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.evaluation.entry_bytes import condition_failed
 from argosy.txn.evaluation.put import admit_put, evaluate_put
+from argosy.txn.protocol.counters import REFUSED_VALUE_BYTES, Addition, parse_counter
 from argosy.txn.protocol.replies import Added, Committed, ConditionFailed, StartTsTooOld
 
-COUNTER_MIN: Final = -(1 << 63)
-COUNTER_MAX: Final = (1 << 63) - 1
-REFUSED_VALUE_BYTES: Final = 32  # A refused add returns only this much of the value, which is more than any counter.
-_DECIMAL: Final = re.compile(rb"-?[0-9]{1,19}")
-
 Writers = dict[bytes, int] | None
-
-
-def parse_counter(value: bytes | None) -> int | None:
-    """Return the number in a counter, 0 for a missing key, or None if the value is not a counter."""
-    if value is None:
-        return 0
-    if _DECIMAL.fullmatch(value) is None:
-        return None
-    number = int(value)
-    return number if COUNTER_MIN <= number <= COUNTER_MAX else None
 
 
 def admit_conditional(
@@ -72,14 +57,13 @@ def apply_conditional_put(
 def apply_add(
     machine: RangeStateMachine, command: Any, commit_ts: int, request_ts: int, writers: Writers, refusal: object = None
 ) -> ApplyResult:
-    """Write the sum if the key holds a counter and the sum is one too. `refusal` is as in `evaluate_put`."""
+    """Write the sum if the key holds a counter and the sum is in bounds. `refusal` is as in `evaluate_put`."""
     key, prefix = command.key, encode_key(command.key)
     current, version = machine.mvcc.get_versioned(prefix, commit_ts, cut=True)
-    number = parse_counter(current)
-    total = (number or 0) + command.amount
-    if refusal is None and (number is None or not COUNTER_MIN <= total <= COUNTER_MAX):
+    value = Addition(command.amount, *command.bounds).added_to(current)
+    if refusal is None and value is None:
         refusal = ConditionFailed(commit_ts, current and current[:REFUSED_VALUE_BYTES], version)
-    outcome = evaluate_put(machine, command.txn_id, command.created_ts, key, b"%d" % total, commit_ts, writers, refusal)
+    outcome = evaluate_put(machine, command.txn_id, command.created_ts, key, value, commit_ts, writers, refusal)
     if not isinstance(outcome, int):
         return outcome
     if not outcome:

@@ -10,10 +10,11 @@ from argosy.ranges.base.messages import Intent
 from argosy.ranges.state.mvcc import WriteCheck, decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
+from argosy.txn.evaluation.adds import evaluate_adds
 from argosy.txn.evaluation.admission import PREWRITE, Admitted, admit_transaction, is_older
 from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN, keys_of, put_intents_if_untouched
 from argosy.txn.protocol.config import WAIT_DIE_GRACE_SECONDS
-from argosy.txn.protocol.replies import Locked, ReadConflict, StartTsTooOld, TimestampPushed, TxnAborted
+from argosy.txn.protocol.replies import AddRefused, Locked, ReadConflict, StartTsTooOld, TimestampPushed, TxnAborted
 from argosy.txn.protocol.validation import are_valid_keys
 from argosy.txn.protocol.writes import IntentWrite
 
@@ -86,6 +87,11 @@ def apply_prewrite(
             errors.append(outcome)
     if errors:
         return _error_result(machine, priority, txn_id, min(errors, key=_error_rank))
+    if prewrite.adds:
+        unwritten = [key for (key, _, _), own_ts in zip(writes, assigned, strict=True) if not own_ts]
+        if (sums := evaluate_adds(machine.mvcc, prewrite.adds, unwritten)) is None:
+            return ApplyResult(AddRefused())
+        writes = tuple([(key, sums.get(key, value), was_read) for key, value, was_read in writes])
     for index, commit_ts in enumerate(key_commit_ts):
         if not assigned[index]:
             assigned[index] = commit_ts
@@ -117,7 +123,7 @@ def _apply_at_once(
 ) -> bool:
     """Apply a large prewrite and return True, if it has one timestamp and needs no checks (rule C2b)."""
     txn_id, priority, writes, primary = prewrite.txn_id, prewrite.priority, prewrite.writes, prewrite.primary
-    if machine.start <= primary < machine.end and _is_aborted(machine, primary, txn_id):
+    if prewrite.adds or (machine.start <= primary < machine.end and _is_aborted(machine, primary, txn_id)):
         return False
     key, commit_ts = writes[0][0], key_commit_ts[0]
     is_implicit = prewrite.reads_in_write_set and key == primary

@@ -8,15 +8,15 @@ from typing import NamedTuple
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.txn.client.cluster_version import has_cluster_version
-from argosy.txn.client.commit.autocommit import check_amount, check_version, counter_error
+from argosy.txn.client.commit.autocommit import check_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.keyspace import check_value
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.evaluation.conditional import COUNTER_MAX, COUNTER_MIN, REFUSED_VALUE_BYTES, parse_counter
 from argosy.txn.leases.attachments import Lifetime, buffered_lifetime, is_lease_live, put_expiring
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.legacy.search import find_lease, named_lease, search_lease
 from argosy.txn.protocol.config import HEAD_BYTES_MAX
+from argosy.txn.protocol.counters import check_addition
 from argosy.txn.protocol.errors import Aborted, VersionMismatch
 from argosy.txn.protocol.lease_names import is_window
 from argosy.txn.protocol.replies import Added, Committed, ConditionFailed
@@ -40,21 +40,24 @@ def put_keeping(database: KvDatabase, key: bytes, value: bytes, if_new: Lifetime
             return reply.commit_ts
         if type(reply) is ConditionFailed:
             raise VersionMismatch(reply.value, reply.version)
-        if written := (yield from database.run(partial(_replace, key, lambda _: value, if_new, expected))):
+        if written := (yield from database.run(partial(_replace, command, lambda _: value, if_new, expected))):
             return written.transaction.timestamp
 
 
-def add_keeping(database: KvDatabase, key: bytes, amount: object, if_new: Lifetime) -> Coro[int]:
-    """Add to a counter, and return its new value. Raises NotACounter."""
-    step = check_amount(amount)
-    command = KeepingAdd(b"", 0, database.keyspace.range_key(key), step, not any(if_new), False)
+def add_keeping(
+    database: KvDatabase, key: bytes, amount: object, if_new: Lifetime, minimum: object = None, maximum: object = None
+) -> Coro[int]:
+    """Add to a counter, and return its new value. Raises NotACounter or OutOfBounds."""
+    range_key, addition = database.keyspace.range_key(key), check_addition(amount, minimum, maximum)
+    command = KeepingAdd(b"", 0, range_key, addition.amount, not any(if_new), False, bounds=addition.bounds)
+    change = partial(addition.require_sum, key)
     while True:
         reply = yield from _send(database, command)
         if type(reply) is Added:
             return reply.total
         if type(reply) is ConditionFailed:
-            raise counter_error(key, reply.value, step)
-        if written := (yield from database.run(partial(_replace, key, partial(_add, key, step), if_new, None))):
+            raise addition.refusal(key, reply.value)
+        if written := (yield from database.run(partial(_replace, command, change, if_new, None))):
             return int(written.value)
 
 
@@ -116,7 +119,7 @@ class _Written(NamedTuple):
 
 def _send(database: KvDatabase, command: KeepingPut | KeepingAdd) -> Coro[object]:
     """Give the command its id, and return its final reply. Returns None if the cluster is too old for it."""
-    if not (yield from has_cluster_version(database, LEASE_NAMES_VERSION)):
+    if not (yield from has_cluster_version(database, command.since)):
         return None
     is_converted = lease_client(database).is_converted
     return (
@@ -126,22 +129,21 @@ def _send(database: KvDatabase, command: KeepingPut | KeepingAdd) -> Coro[object
     )
 
 
-def _add(key: bytes, step: int, current: bytes | None) -> bytes:
-    number = parse_counter(current)
-    if number is None or not COUNTER_MIN <= number + step <= COUNTER_MAX:
-        raise counter_error(key, current and current[:REFUSED_VALUE_BYTES], step)
-    return b"%d" % (number + step)
-
-
 def _replace(
-    key: bytes, change: Change, if_new: Lifetime, if_version: int | None, transaction: KvTransaction
+    command: KeepingPut | KeepingAdd,
+    change: Change,
+    if_new: Lifetime,
+    if_version: int | None,
+    transaction: KvTransaction,
 ) -> Coro[_Written | None]:
     """Write the changed value. A key that only awaits the cleanup of its lease counts as missing.
 
     Returns None, and writes nothing, if the key's range can do that by now. Other writers cannot abort that.
     """
+    key = command.key[1:]
     version, lease_id = yield from named_lease(transaction, key)
-    if version and lease_id is not None and (not lease_id or is_window(lease_id)):
+    range_can_keep = version and lease_id is not None and (not lease_id or is_window(lease_id))
+    if range_can_keep and (yield from has_cluster_version(transaction.database, command.since)):
         return None
     current = (yield from transaction.get(key)) if version else None
     if if_version not in (None, version):

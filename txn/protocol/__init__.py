@@ -3,6 +3,7 @@
 - `commit_request`: the requests that a client sends to a coordinator.
 - `replies`: the replies of the commit protocol.
 - `writes`: the fields that one-phase commits and prewrites have, for their evaluation.
+- `counters`: the form of a counter, and the adds that change one.
 - `errors`: the exceptions that applications see.
 - `key_names`: the names that those give to keys.
 - `key_notation`: range keys as users read and write them.

@@ -13,6 +13,7 @@ from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.txn.protocol.config import COMMIT_SECONDS_MAX, TRANSACTION_BYTES_MAX
+from argosy.txn.protocol.counters import CarriesAdds
 from argosy.txn.protocol.validation import (
     are_non_negative,
     are_valid_keys,
@@ -32,15 +33,15 @@ def _validate_commit_set(reads: object, spans: object, writes: tuple[tuple[bytes
     require(are_valid_writes(writes), "a commit's writes exceed the size limits or are not in key order")
 
 
-class CommitRequest(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_REQUEST):
+class CommitRequest(CarriesAdds, ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_REQUEST):
     """A request to run a two-phase commit, answered as soon as the outcome is certain (rules C3 to C5).
 
     The reads, spans and writes of `chunk_count` earlier chunks precede those in this message, and all writes together
     are in key order. The coordinator aborts after `timeout` seconds (rule F3). No key is written below `min_commit_ts`
-    (rule C7).
+    (rule C7). `adds` covers the chunks too.
 
-    Replies: Committed, TxnAborted, ReadConflict, StartTsTooOld, DiskFull or AmbiguousCommit. Refused and Busy mean that
-    the commit was not started.
+    Replies: Committed, TxnAborted, ReadConflict, AddRefused, StartTsTooOld, DiskFull or AmbiguousCommit. Refused and
+    Busy mean that the commit was not started.
     """
 
     txn_id: bytes
@@ -68,6 +69,7 @@ class CommitRequest(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_REQUEST
         require(0 <= self.chunk_count <= CHUNKS_MAX, f"a commit can have at most {CHUNKS_MAX} chunks")
         _validate_commit_set(self.reads, self.spans, self.writes)
         require(bool(self.writes), "a commit must have at least one write")
+        self.check_adds()
 
     def key_access(self) -> KeyAccess:
         """Return the read set and the write set."""
@@ -87,14 +89,14 @@ class CommitRequest(ServiceRequest, Message, frozen=True, tag=Tag.COMMIT_REQUEST
 class ExactCommitRequest(CommitRequest, Message, frozen=True, tag=Tag.EXACT_COMMIT_REQUEST):
     """A request for a two-phase commit on an oracle timestamp that no other transaction has (rule G1)."""
 
-    since: ClassVar[int] = 2
+    plain_since: ClassVar[int] = 2
 
 
 class CopyingCommitRequest(CommitRequest, Message, frozen=True, tag=Tag.COPYING_COMMIT_REQUEST):
     """A commit whose first write takes the value that its key has at `start_ts` (rule E16)."""
 
     copied_bytes: int = 0  # the size of that value
-    since: ClassVar[int] = LEASE_NAMES_VERSION
+    plain_since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""

@@ -108,6 +108,19 @@ class NotACounter(ArgosyError):
 
 
 @public
+class OutOfBounds(ArgosyError):
+    """An add was refused, because its sum would be below its minimum or above its maximum. Nothing was written.
+
+    `value` is the number that `key` held.
+    """
+
+    def __init__(self, why: str, key: bytes, value: int) -> None:
+        super().__init__(why)
+        self.key = key
+        self.value = value
+
+
+@public
 class HistoryCollected(ArgosyError):
     """The requested history is older than the retention period. `safe_point` is the GC bound, or 0 if it is unknown."""
 
@@ -138,6 +151,7 @@ OPERATION_ERRORS = (
     BadInput,
     VersionMismatch,
     NotACounter,
+    OutOfBounds,
     HistoryCollected,
     LeaseExpired,
     LockLost,

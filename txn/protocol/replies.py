@@ -9,7 +9,7 @@ from typing import ClassVar, Final
 
 from argosy.node.base.codec import Message
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION, PLANS_VERSION, SUMMARIES_VERSION
+from argosy.node.protocol.versions import ADDS_VERSION, LEASE_NAMES_VERSION, PLANS_VERSION, SUMMARIES_VERSION
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.messages import Intent
 from argosy.txn.protocol.config import LOCKS_VERSION
@@ -74,6 +74,12 @@ class ConditionFailed(Message, frozen=True, tag=Tag.CONDITION_FAILED):
     value: bytes | None
     version: int
     holds_rows: ClassVar[bool] = True
+
+
+class AddRefused(Message, frozen=True, tag=Tag.ADD_REFUSED):
+    """A key has refused a transaction's add, so this attempt wrote nothing. Another may still succeed (rule K7)."""
+
+    since: ClassVar[int] = ADDS_VERSION
 
 
 class NeedsTransaction(Message, frozen=True, tag=Tag.NEEDS_TRANSACTION):

@@ -1,5 +1,7 @@
 """The fields of the commands that write for a transaction, for the code that evaluates them."""
 
+from argosy.txn.protocol.counters import KeyAdds
+
 
 class TxnWrite:
     """The base class of one-phase commits and prewrites."""
@@ -19,3 +21,4 @@ class IntentWrite(TxnWrite):
     primary: bytes
     write_keys: tuple[bytes, ...]
     reads_in_write_set: bool
+    adds: KeyAdds

@@ -18,8 +18,6 @@ from argosy.ranges.state.version_rows import (
     KEPT,
 )
 from argosy.txn.evaluation.conditional import (
-    COUNTER_MAX,
-    COUNTER_MIN,
     Writers,
     admit_conditional,
     apply_add,
@@ -28,6 +26,7 @@ from argosy.txn.evaluation.conditional import (
 )
 from argosy.txn.evaluation.put import evaluate_put, prefetch_writers
 from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS
+from argosy.txn.protocol.counters import Addition, CarriesBounds
 from argosy.txn.protocol.lease_names import is_window
 from argosy.txn.protocol.replies import Added, Committed, NeedsTransaction, StartTsTooOld
 from argosy.txn.protocol.validation import is_valid_txn_id, require
@@ -103,7 +102,7 @@ class ConditionalPut(ConditionalCommand, Message, frozen=True, tag=Tag.CONDITION
         return apply_conditional_put(machine, self, commit_ts, request_ts, writers)
 
 
-class Add(ConditionalCommand, Message, frozen=True, tag=Tag.ADD):
+class Add(CarriesBounds, ConditionalCommand, Message, frozen=True, tag=Tag.ADD):
     """An addition to the counter at `key` (rule K4). Success is answered with Added."""
 
     txn_id: bytes
@@ -115,14 +114,15 @@ class Add(ConditionalCommand, Message, frozen=True, tag=Tag.ADD):
     def check(self) -> None:
         """Validate the fields."""
         self.check_identity()
-        require(COUNTER_MIN <= self.amount <= COUNTER_MAX, "an add's amount must fit in a signed 64-bit integer")
+        is_valid = len(self.bounds) in (0, 2) and Addition(self.amount, *self.bounds).is_valid()
+        require(is_valid, "an add's amount and bounds must fit in a signed 64-bit integer")
 
     def key_access(self) -> KeyAccess:
         """Return the write, whose value is not known yet."""
         return KeyAccess(writes=((self.key, b""),))
 
     def evaluate(self, machine: RangeStateMachine, commit_ts: int, request_ts: int, writers: Writers) -> ApplyResult:
-        """Write the sum if the key holds a counter and the sum is one too."""
+        """Write the sum if the key holds a counter and the sum is in bounds."""
         return apply_add(machine, self, commit_ts, request_ts, writers)
 
 
@@ -201,7 +201,7 @@ class KeepingAdd(KeepingCommand, Add, Message, frozen=True, tag=Tag.KEEPING_ADD)
     may_create: bool
     is_converted: bool
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = LEASE_NAMES_VERSION
+    plain_since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def write(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, writers: Writers, refusal: Message | None

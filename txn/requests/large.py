@@ -150,7 +150,7 @@ class LargePrewrite(Prewrite, Message, frozen=True, tag=Tag.LARGE_PREWRITE):
     """A prewrite that a client sends itself, and whose intents readers can pass (rule B2)."""
 
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = SIZES_VERSION
+    plain_since: ClassVar[int] = SIZES_VERSION
 
     def check(self) -> None:
         """Validate the fields. No resolver, of any release, may take the transaction for an implicit commit."""
@@ -159,6 +159,7 @@ class LargePrewrite(Prewrite, Message, frozen=True, tag=Tag.LARGE_PREWRITE):
         require(valid, "a prewrite of a large transaction must lie above its start_ts, and list no write set")
         valid = len(self.writes) <= PREWRITE_KEYS_MAX and self.writes[-1][0] < ETCD_SPACE
         require(valid, f"a prewrite of a large transaction has at most {PREWRITE_KEYS_MAX} keys, and none of etcd")
+        require(not self.adds, "a large transaction cannot send adds")
 
     def key_access(self) -> KeyAccess:
         """Return the writes, and the primary key, at which a resolver may write a transaction record."""
@@ -183,7 +184,7 @@ class LargeNamingPrewrite(NamesLeases, LargePrewrite, Message, frozen=True, tag=
 
     lease_ids: tuple[int, ...]
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = LEASE_NAMES_VERSION
+    plain_since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""

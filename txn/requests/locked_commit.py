@@ -43,7 +43,11 @@ class LockedCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.LOC
     max_commit_ts: int
     permission: ClassVar[Permission] = "keys"
     needs_timestamp: ClassVar[bool] = True
-    since: ClassVar[int] = LOCKED_COMMIT_VERSION
+
+    @property
+    def since(self) -> int:  # type: ignore[override]
+        """The cluster version that understands the request."""
+        return max(LOCKED_COMMIT_VERSION, self.commit.since)
 
     def check(self) -> None:
         """Validate the fields."""
@@ -135,7 +139,7 @@ class LockedCommitRequest(CommitRequest, Message, frozen=True, tag=Tag.LOCKED_CO
     since_ts: tuple[int, ...] = ()
     owner_id: bytes = b""
     max_commit_ts: int = 0
-    since: ClassVar[int] = SHARDED_COMMIT_VERSION
+    plain_since: ClassVar[int] = SHARDED_COMMIT_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -176,7 +180,7 @@ class CheckedPrewrite(Prewrite, Message, frozen=True, tag=Tag.CHECKED_PREWRITE):
     since_ts: tuple[int, ...]
     owner_id: bytes
     max_commit_ts: int
-    since: ClassVar[int] = SHARDED_COMMIT_VERSION
+    plain_since: ClassVar[int] = SHARDED_COMMIT_VERSION
 
     def check(self) -> None:
         """Validate the fields."""

@@ -31,12 +31,15 @@ from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.txn.evaluation import intents
+from argosy.txn.evaluation.adds import evaluate_adds
 from argosy.txn.evaluation.admission import EXACT_TRIAL, ONE_PHASE_COMMIT, Admitted, admit_transaction
 from argosy.txn.evaluation.intents import locked_result
 from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN, keys_of, keys_to_check
+from argosy.txn.protocol.counters import CarriesAdds
 from argosy.txn.protocol.lease_names import LEASE_ROWS_END, leases_named_by
 from argosy.txn.protocol.reclaiming import only_deletes
 from argosy.txn.protocol.replies import (
+    AddRefused,
     Committed,
     OnePhaseRejected,
     PrewriteResponse,
@@ -58,12 +61,13 @@ from argosy.txn.protocol.writes import IntentWrite, TxnWrite
 # -- One-phase commit ------------------------------------------------------------------------------------------------
 
 
-class OnePhaseCommit(TxnWrite, RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.ONE_PHASE_COMMIT):
+class OnePhaseCommit(CarriesAdds, TxnWrite, RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.ONE_PHASE_COMMIT):
     """A command that commits a transaction whose writes are all in this range (rule C2).
 
     `reads` and `spans` are the read set. `writes` is in key order, and a value of None is a delete.
 
-    Replies: Committed, TxnAborted, Locked, ReadConflict, TimestampPushed, OnePhaseRejected or StartTsTooOld.
+    Replies: Committed, TxnAborted, Locked, ReadConflict, TimestampPushed, AddRefused, OnePhaseRejected or
+    StartTsTooOld.
     """
 
     txn_id: bytes
@@ -87,6 +91,7 @@ class OnePhaseCommit(TxnWrite, RangeCommand, KeyedRequest, Message, frozen=True,
         )
         valid = bool(self.writes) and are_valid_writes(self.writes)
         require(valid, "a one-phase commit needs writes that are within the size limits and in key order")
+        self.check_adds()
 
     def key_access(self) -> KeyAccess:
         """Return the read set and the write set."""
@@ -175,15 +180,24 @@ class OnePhaseCommit(TxnWrite, RangeCommand, KeyedRequest, Message, frozen=True,
             return rejection
         if latest_ts >= commit_ts:
             return ApplyResult(TimestampPushed())
+        writes = self.writes
+        if self.adds:
+            if (sums := evaluate_adds(mvcc, self.adds, keys)) is None:
+                return ApplyResult(AddRefused())
+            writes = tuple([(key, sums.get(key, value)) for key, value in writes])
         if heads:
-            mvcc.put_versions(self.writes, commit_ts, txn_id, heads)
+            mvcc.put_versions(writes, commit_ts, txn_id, heads)
         else:
-            for (_, value), prefix, replaced in zip(self.writes, prefixes, replaced_bytes, strict=True):
+            for (_, value), prefix, replaced in zip(writes, prefixes, replaced_bytes, strict=True):
                 mvcc.put_version(prefix, commit_ts, txn_id, value, replaced)
+        return self._finish(machine, commit_ts, lease_ids)
+
+    def _finish(self, machine: RangeStateMachine, commit_ts: int, lease_ids: Sequence[int]) -> ApplyResult:
+        """Name the leases of the new versions, and end the transaction's turns."""
         if lease_ids:
             for (key, _), lease_id in zip(self.writes, lease_ids, strict=True):
                 if lease_id:
-                    mvcc.name_version(encode_key(key), commit_ts, lease_id)
+                    machine.mvcc.name_version(encode_key(key), commit_ts, lease_id)
         if machine.leader_state is not None and machine.leader_state.write_gate is not None:
             machine.leader_state.write_gate.on_written(self.writes, self.priority)
         return ApplyResult(Committed(commit_ts))
@@ -211,7 +225,7 @@ class ExactCommit(OnePhaseCommit, Message, frozen=True, tag=Tag.EXACT_COMMIT):
     """
 
     needs_timestamp: ClassVar[bool] = True
-    since: ClassVar[int] = 2
+    plain_since: ClassVar[int] = 2
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Admit the commit at the first of its two timestamps that no key pushes."""
@@ -256,15 +270,15 @@ def refresh_read_set(
 # -- Two-phase commit ------------------------------------------------------------------------------------------------
 
 
-class Prewrite(IntentWrite, RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PREWRITE):
+class Prewrite(CarriesAdds, IntentWrite, RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.PREWRITE):
     """A command that writes intents on some keys of a transaction, either all of them or none (rule C3).
 
     Each of `writes` is (key, value or None, whether the key was read). `write_keys` is the whole write set if the
     primary is among the writes, and is otherwise empty. `reads_in_write_set` is true if every key that was read is also
     written.
 
-    Replies: PrewriteResponse, StartTsTooOld, or the first of TxnAborted, ReadConflict, Locked and TimestampPushed that
-    applies to any key.
+    Replies: PrewriteResponse, StartTsTooOld, or the first of TxnAborted, ReadConflict, Locked, TimestampPushed and
+    AddRefused that applies to any key.
     """
 
     txn_id: bytes
@@ -279,6 +293,7 @@ class Prewrite(IntentWrite, RangeCommand, KeyedRequest, Message, frozen=True, ta
     def check(self) -> None:
         """Validate the fields."""
         self.check_writes()
+        self.check_adds()
         require(
             are_valid_keys(self.write_keys, ascending=True),
             "a prewrite's write set has invalid keys or is not in key order",
@@ -331,7 +346,7 @@ class Prewrite(IntentWrite, RangeCommand, KeyedRequest, Message, frozen=True, ta
     def plain(self) -> "Prewrite":
         """Return the prewrite without the fields of its subclass."""
         header = self.txn_id, self.start_ts, self.priority, self.min_commit_ts
-        return Prewrite(*header, self.writes, self.primary, self.write_keys, self.reads_in_write_set)
+        return Prewrite(*header, self.writes, self.primary, self.write_keys, self.reads_in_write_set, adds=self.adds)
 
     def lacks_names(self, machine: RangeStateMachine) -> bool:
         """Return whether only a `NamingPrewrite` may carry these writes (rule E10)."""
@@ -373,7 +388,7 @@ class NamingPrewrite(NamesLeases, Prewrite, Message, frozen=True, tag=Tag.NAMING
     """A prewrite whose intents name leases."""
 
     lease_ids: tuple[int, ...]
-    since: ClassVar[int] = LEASE_NAMES_VERSION
+    plain_since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""

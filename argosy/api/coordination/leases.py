@@ -200,9 +200,11 @@ def commit_put(
     return commit_expiring(database, as_bytes(key), as_bytes(value), *_lifetime(lease, ttl), if_version)
 
 
-def commit_add(database: KvDatabase, key: BytesOrStr, amount: int, ttl: Duration | None) -> Coro[int]:
+def commit_add(
+    database: KvDatabase, key: BytesOrStr, amount: int, minimum: int | None, maximum: int | None, ttl: Duration | None
+) -> Coro[int]:
     """Return the coroutine of an add that keeps the counter's TTL, or gives a new counter this one."""
-    return add_keeping(database, as_bytes(key), amount, _lifetime(None, ttl))
+    return add_keeping(database, as_bytes(key), amount, _lifetime(None, ttl), minimum, maximum)
 
 
 def batch_writer(ttl: Duration | None) -> WriteRows | None:

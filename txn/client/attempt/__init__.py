@@ -6,5 +6,6 @@ Other packages read the fields of these classes, and change them only through th
 - `snapshot`: `start_ts`, and the queries that read there.
 - `reads`: the read set.
 - `writes`: the write buffer and its savepoints.
+- `adds`: the pending adds to one key of that buffer.
 - `terms`: the conditions and options of the commit.
 """

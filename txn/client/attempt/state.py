@@ -12,11 +12,12 @@ from argosy.txn.client.attempt.snapshot import Snapshot
 from argosy.txn.client.attempt.terms import CommitTerms
 from argosy.txn.client.attempt.writes import WriteBuffer
 from argosy.txn.client.context import DEFAULT_LIMITS, MemoryLimits
-from argosy.txn.client.keyspace import Keyspace
+from argosy.txn.client.keyspace import Keyspace, checked_size
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.reads.holds import HoldClient
 from argosy.txn.client.reads.position import ReadPosition
 from argosy.txn.client.reads.replica_selector import ReplicaSelector
+from argosy.txn.client.spill.runs import Changes
 from argosy.txn.client.spill.writes import PagedWrites
 from argosy.txn.protocol.errors import BadInput
 from argosy.txn.protocol.replies import BelowSafePoint, ReadResponse
@@ -158,6 +159,8 @@ class TxnState(Snapshot):
             if found := earlier.find((range_key,)):
                 return found[range_key]
         elif range_key in self.writes:
+            if range_key in self.writes.adds:
+                return (yield from self.get_many(keyspace, (key,), None))[0]
             return self.writes[range_key]
         if range_key in self._prefetched:
             return self._prefetched.pop(range_key)
@@ -204,12 +207,31 @@ class TxnState(Snapshot):
         self.require_open()
         range_keys = [keyspace.range_key(key) for key in keys]
         value_by_key = self.writes.find(range_keys) if earlier is None else earlier.find(range_keys)
-        stored = sorted({key for key in range_keys if key not in value_by_key})
+        adds = self.writes.adds_among(value_by_key) if self.writes.adds else {}
+        stored = sorted({key for key in range_keys if key not in value_by_key or key in adds})
         if stored:
             yield from self.fetch(value_by_key, stored)
             if tracked:
                 self.reads.record_keys(stored)
+        for key, pending in adds.items():
+            value_by_key[key] = pending.sum(key, value_by_key[key])
         return [value_by_key[key] for key in range_keys]
+
+    def buffer_sums(self) -> Coro[None]:
+        """Read the keys of all pending adds, and buffer their sums (rule K8). Raises NotACounter or OutOfBounds.
+
+        The adds stay pending, because a later round of the commit may have another snapshot.
+        """
+        adds = self.writes.adds
+        stored: Changes = {}
+        yield from self.fetch(stored, sorted(adds))
+        self.reads.record_keys(stored)
+        sums: Changes = {}
+        for key, pending in adds.items():
+            total = pending.sum(key, stored[key])
+            if not pending.is_replaced:
+                sums[key] = total
+        self.writes.put_many(sums, sum(map(len, sums)) + checked_size(sums.values()))
 
     def keep_value(self, range_key: bytes, value: bytes | None) -> None:
         """Keep what another request has read at `start_ts` for the next `get` of that key."""

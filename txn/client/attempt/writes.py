@@ -1,13 +1,20 @@
 """The write buffer of an attempt."""
 
 from collections.abc import Iterable, Iterator
+from typing import Final
 
 from sortedcontainers import SortedDict
 
+from argosy.txn.client.attempt.adds import PendingAdd
 from argosy.txn.client.context import MemoryLimits
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.spill.runs import Changes, RunFile, RunSet
 from argosy.txn.client.spill.writes import SpilledWrites, spill
+from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
+from argosy.txn.protocol.counters import REFUSED_VALUE_BYTES, Addition
+from argosy.txn.protocol.errors import BadInput
+
+UNKNOWN_SUM: Final = b""
 
 
 class WriteBuffer:
@@ -16,6 +23,7 @@ class WriteBuffer:
     1. `recent` holds those in memory, and `size` counts their bytes. The first scan converts it to a SortedDict.
     2. `spilled` is set once the buffer has outgrown the memory. It then has all writes, including `recent`.
     3. `savepoint` is the top of the stack of savepoints.
+    4. Each key of `adds` has a write. Unless the add `is_replaced`, its value is a placeholder that no read may return.
     """
 
     def __init__(self, limits: MemoryLimits) -> None:
@@ -23,6 +31,7 @@ class WriteBuffer:
         self.size = 0
         self.spilled: SpilledWrites | None = None
         self.savepoint: Savepoint | None = None
+        self.adds: dict[bytes, PendingAdd] = {}
         # The rows fetched for the last page, if buffered deletes left that page short of its limit. Otherwise 0.
         self.masked_rows = 0
         self._limits = limits
@@ -89,6 +98,39 @@ class WriteBuffer:
         else:
             self.spill(changes)
 
+    def add(self, key: bytes, addition: Addition) -> None:
+        """Buffer an add. Raises like `put`."""
+        earlier = self.adds.get(key)
+        if earlier is not None and not earlier.is_replaced:
+            self._set_add(key, earlier.then(addition))
+            return
+        pending = PendingAdd(addition, Addition(addition.amount))
+        if key in self:
+            own_value = self[key]
+            if (total := addition.added_to(own_value)) is not None:
+                self.put(key, total)
+                return
+            pending = pending._replace(follows_own_write=True, own_value=own_value and own_value[:REFUSED_VALUE_BYTES])
+        if earlier is None and len(self.adds) >= TRANSACTION_KEYS_MAX:
+            raise BadInput(f"transaction too large: it can add to at most {TRANSACTION_KEYS_MAX} keys")
+        self.put(key, UNKNOWN_SUM)
+        self._set_add(key, pending)
+
+    def replace_sums(self, keys: Iterable[bytes]) -> None:
+        """Note that the application has put or deleted `keys`."""
+        for key, pending in self.adds_among(keys).items():
+            self._set_add(key, pending._replace(is_replaced=True))
+
+    def adds_among(self, keys: Iterable[bytes]) -> dict[bytes, PendingAdd]:
+        """Return the adds of those `keys` whose buffered value is a placeholder."""
+        adds = self.adds
+        return {key: adds[key] for key in keys if key in adds and not adds[key].is_replaced}
+
+    def _set_add(self, key: bytes, pending: PendingAdd) -> None:
+        if self.savepoint is not None:
+            self.savepoint.log_of_adds().record((key,), self.adds)
+        self.adds[key] = pending
+
     def _reserve(self, key_count: int, size: int, keys: Iterable[bytes]) -> bool:
         """Prepare for writes of `keys` that leave `key_count` keys and `size` more bytes in memory, if those fit."""
         if key_count > self._limits.keys or self.size + size > self._limits.size:
@@ -110,6 +152,7 @@ class WriteBuffer:
         """Empty a buffer that has spilled, so that its file is closed."""
         if self.spilled is not None:
             self._replace({})
+            self.adds = {}
             self.savepoint = None
 
     def _replace(self, writes: Changes | SpilledWrites) -> None:
@@ -129,6 +172,9 @@ class WriteBuffer:
             elif newest is savepoint or newest.parent is None:
                 self._replace(newest.saved.load())
             newest.forget_changes(None)
+            if newest.earlier_adds is not None:
+                newest.earlier_adds.undo(self.adds)
+                newest.earlier_adds = None
             self.size = newest.size
             if newest is savepoint:
                 break
@@ -139,4 +185,6 @@ class WriteBuffer:
         while (newest := self.savepoint) is not None and newest is not savepoint.parent:
             if newest.parent is not None:
                 newest.merge_into(newest.parent)
+                if newest.earlier_adds is not None:
+                    newest.earlier_adds.merge_into(newest.parent.log_of_adds())
             self.savepoint = newest.parent

@@ -1,7 +1,6 @@
 """The client side of autocommit writes: puts, conditional puts and adds (rules C2a and K2 to K4)."""
 
 from collections.abc import Callable
-from operator import index
 from typing import Any
 
 from argosy.node.base.coroutine import Coro, Send
@@ -11,13 +10,11 @@ from argosy.txn.client.commit.committer import TxnIdGenerator
 from argosy.txn.client.commit.outcome import resolve_unknown
 from argosy.txn.client.commit.submission import Failed, Next, Submission, failed_by
 from argosy.txn.client.errors import contention_error, is_last_chance
-from argosy.txn.evaluation.conditional import COUNTER_MAX, COUNTER_MIN, parse_counter
+from argosy.txn.protocol.counters import COUNTER_MAX, Addition, as_integer
 from argosy.txn.protocol.errors import (
     NO_TIMESTAMP_MESSAGE,
     Aborted,
     BadInput,
-    BadType,
-    NotACounter,
     OutcomeUnknown,
     RequestRejected,
     Unavailable,
@@ -59,12 +56,13 @@ class AutocommitWriter:
             raise VersionMismatch(reply.value, reply.version)
         return int(reply.commit_ts)
 
-    def add(self, key: bytes, amount: int, timeout: float) -> Coro[int]:
-        """Add to a counter and return its new value. Raises NotACounter."""
-        reply = yield from self.write(lambda txn_id, ts: Add(txn_id, ts, key, amount), timeout)
+    def add(self, key: bytes, addition: Addition, timeout: float) -> Coro[int]:
+        """Add to a counter and return its new value. Raises NotACounter or OutOfBounds."""
+        amount, bounds = addition.amount, addition.bounds
+        reply = yield from self.write(lambda txn_id, ts: Add(txn_id, ts, key, amount, bounds=bounds), timeout)
         if type(reply) is not ConditionFailed:
             return int(reply.total)
-        raise counter_error(key[1:], reply.value, amount)
+        raise addition.refusal(key[1:], reply.value)
 
     def write(self, make_message: Callable[[bytes, int], Any], timeout: float) -> Coro[Any]:
         """Send a conditional command, and look up its outcome if that is unknown. Returns the final reply."""
@@ -171,32 +169,7 @@ class AutocommitWriter:
 
 def check_version(version: object) -> int:
     """Return an expected version as an int. Raises BadInput."""
-    number = _as_integer(version, "a version")
+    number = as_integer(version, "a version")
     if not 0 <= number <= COUNTER_MAX:
         raise BadInput(f"{number} is not a version; pass one that get_versioned or put returned, or 0 for a new key")
     return number
-
-
-def check_amount(amount: object) -> int:
-    """Return the amount of an add as an int. Raises BadInput."""
-    number = _as_integer(amount, "the amount to add")
-    if not COUNTER_MIN <= number <= COUNTER_MAX:
-        raise BadInput("the amount to add must fit in a signed 64-bit integer")
-    return number
-
-
-def _as_integer(value: Any, name: str) -> int:
-    if type(value) is bool or not hasattr(value, "__index__"):
-        raise BadType(f"{name} must be an integer, not {type(value).__name__}")
-    return int(index(value))
-
-
-def counter_error(key: bytes, value: bytes | None, amount: int) -> NotACounter:
-    """Return the error for an add that a key refuses. `value` is the start of its value."""
-    current = parse_counter(value)
-    if current is None:
-        return NotACounter(
-            f"cannot add to key {key!r}: its value, which starts with {value!r}, is not a signed 64-bit integer in "
-            "decimal; nothing was written"
-        )
-    return NotACounter(f"cannot add {amount} to key {key!r}: {current + amount} does not fit in 64 bits")

@@ -9,6 +9,7 @@ from argosy.txn.client.attempt.reads import ReadSet
 from argosy.txn.client.spill.spans import Span, coalesce_spans
 from argosy.txn.client.spill.writes import SpilledWrites
 from argosy.txn.protocol.commit_request import CHUNK_BYTES_MAX, CommitRequest, CopyingCommitRequest, ExactCommitRequest
+from argosy.txn.protocol.counters import KeyAdds
 from argosy.txn.requests.check import CheckKeys
 from argosy.txn.requests.locked_commit import LockedCommit, LockedCommitRequest
 from argosy.txn.requests.write import ExactCommit, OnePhaseCommit
@@ -54,6 +55,7 @@ class CommitSet:
     lock_terms: LockTerms | None = None
     copied_bytes: int = 0  # The size of the first value, if the coordinator fills that in (rule E16).
     spilled: SpilledWrites | None = None  # A large transaction has these in place of `writes`.
+    adds: KeyAdds = ()  # The ranges replace the values of these keys (rule K6).
 
     @property
     def primary(self) -> bytes:
@@ -84,7 +86,8 @@ class CommitSet:
         terms = self.lock_terms
         if terms is None:
             kind = ExactCommit if self.is_exact else OnePhaseCommit
-            return kind(txn_id, self.start_ts, self.priority, min_commit_ts, self.reads, self.spans, self.writes)
+            header = txn_id, self.start_ts, self.priority, min_commit_ts
+            return kind(*header, self.reads, self.spans, self.writes, adds=self.adds)
         commit = OnePhaseCommit(txn_id, self.start_ts, self.priority, min_commit_ts, (), (), self.writes)
         return LockedCommit(commit, terms.dependencies, terms.owner_id, terms.max_commit_ts)
 
@@ -92,9 +95,8 @@ class CommitSet:
         """Return the request for a coordinator, which carries the last of the chunks."""
         reads, spans, writes = chunks[-1]
         kind = ExactCommitRequest if self.is_exact else CommitRequest
-        request = kind(
-            txn_id, self.start_ts, self.priority, timeout, len(chunks) - 1, reads, spans, writes, self.min_commit_ts
-        )
+        header = txn_id, self.start_ts, self.priority, timeout, len(chunks) - 1
+        request = kind(*header, reads, spans, writes, self.min_commit_ts, adds=self.adds)
         if (terms := self.lock_terms) is not None:
             return LockedCommitRequest(
                 **request.as_dict(),

@@ -8,6 +8,7 @@ from argosy.txn.client.commit.committer import TxnCommitter
 from argosy.txn.client.commit.submission import Failed, Next, Outcome, Submission, unknown_because
 from argosy.txn.client.errors import abort_error, is_last_chance
 from argosy.txn.protocol.replies import (
+    AddRefused,
     Committed,
     Locked,
     OnePhaseRejected,
@@ -74,6 +75,8 @@ class OnePhaseSender:
                 return Next.SEND
             case ReadConflict() | StartTsTooOld() | Locked():
                 return (yield from submission.roll_back()) or Failed(abort_error(reply))
+            case AddRefused():
+                return (yield from submission.roll_back()) or Next.READ_ADDS
             case OnePhaseRejected() | DiskFull(_, True):  # Two-phase commit can split the writes.
                 return (yield from self._withdraw())
             case _ if reply is MOVED:

@@ -4,10 +4,11 @@ A commit runs in *rounds*, and most need only one. A round chooses who validates
 writes. In both tables, the first matching row applies.
 
     Validation    When                                        Requests before the protocol's                  Rules
-    BY_LEADERS    in the first round, with row locks, if the  none; the dependencies go with the writes       N13, C9
-                  attempt depends only on a few single keys
-    NEW_SNAPSHOT  with locks or from SQL: if READ COMMITTED,  Refresh for the reads and, if READ COMMITTED,   N7, C8
-                  large, or after an aborted round            CheckKeys for the locks, at a new timestamp
+    BY_LEADERS    in the first round, with row locks and no   none; the dependencies go with the writes       N13, C9
+                  adds, if it depends only on a few keys
+    NEW_SNAPSHOT  after a refused add; or with locks or from  Refresh for the reads and, if READ COMMITTED,   N7, C8,
+                  SQL: if READ COMMITTED, large, or after an  CheckKeys for the locks, at a new timestamp     K7
+                  aborted round
     FRESH         with locks, or `require_fresh_commit`       GetTimestamps, for `min_commit_ts`              C7
     AT_COMMIT_TS  otherwise                                   none; the reads go with the writes              C1
 
@@ -32,6 +33,9 @@ commit stays at `start_ts` (C4). Otherwise the coordinator sends Refresh and Put
 
 A leader rejects ONE_PHASE if the commit lies above `start_ts` and has read another range. TWO_PHASE then follows in the
 same round. If a round that is validated BY_LEADERS cannot commit, the next one uses the other rows.
+
+Adds travel with the writes if `can_send_adds` and the cluster version allow it (K6). Otherwise, and in the rounds after
+a range has refused one, the client reads their keys after the validation, and sends the sums as plain writes (K8).
 """
 
 from enum import Enum, auto
@@ -39,14 +43,17 @@ from typing import Final
 
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.txn.client.attempt.state import SENDING, TxnState
+from argosy.txn.client.attempt.writes import WriteBuffer
 from argosy.txn.client.commit.commit_set import CommitSet
 from argosy.txn.protocol.commit_request import CHUNK_BYTES_MAX
-from argosy.txn.protocol.config import CHECK_KEYS_MAX, REFRESH_SPAN_KEYS_MAX
+from argosy.txn.protocol.config import CHECK_KEYS_MAX, REFRESH_SPAN_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
+from argosy.txn.protocol.counters import SENT_ADDS_MAX
 from argosy.txn.protocol.errors import Aborted
 from argosy.txn.protocol.lease_names import leases_named_by
 
 ONE_PHASE_BYTES_MAX: Final = 3 << 20  # A larger transaction uses two-phase commit even within one range.
 ONE_PHASE_KEYS_MAX: Final = 20_000  # Likewise, because each replica applies a one-phase commit in a single step.
+SENT_ADD_KEY_BYTES_MAX: Final = 512 << 10  # A request repeats the keys of its adds, beyond the size of its writes.
 
 
 class Validation(Enum):
@@ -70,12 +77,14 @@ class CommitProtocol(Enum):
 
 
 def has_dependencies(state: TxnState) -> bool:
-    """Return whether the attempt depends on more than its read set. Only then can its commit take several rounds."""
+    """Return whether the attempt depends on more than its read set. Only then can an aborted round be repeated."""
     return state.locks is not None or state.terms.revalidation is not None
 
 
-def choose_validation(state: TxnState, is_first_round: bool, has_aborted: bool) -> Validation:
+def choose_validation(state: TxnState, is_first_round: bool, has_aborted: bool, was_refused: bool) -> Validation:
     """Return the row of the first table."""
+    if was_refused:
+        return Validation.NEW_SNAPSHOT
     if has_dependencies(state):
         if is_first_round and _leaders_can_check(state):
             return Validation.BY_LEADERS
@@ -89,7 +98,7 @@ def _leaders_can_check(state: TxnState) -> bool:
     locks, reads = state.locks, state.reads
     if locks is None or not state.terms.is_fresh or state.writes.is_large or locks.prefixes or locks.log is not None:
         return False
-    if reads.spans or reads.key_spans or reads.earlier:
+    if reads.spans or reads.key_spans or reads.earlier or state.writes.adds:
         return False
     return bool(locks.wanted) and len(locks.wanted) + len(reads.keys) <= CHECK_KEYS_MAX and max_commit_ts(state) > 0
 
@@ -98,6 +107,14 @@ def max_commit_ts(state: TxnState) -> int:
     """Return the highest timestamp at which the attempt can commit without asking its revalidation, or 0."""
     revalidation = state.terms.revalidation
     return TIMESTAMP_MAX if revalidation is None else revalidation.valid_until(state)
+
+
+def can_send_adds(writes: WriteBuffer) -> bool:
+    """Return whether the ranges can evaluate all pending adds. They cannot in a commit that is or may become large."""
+    if writes.is_large or writes.size > WRITE_SET_KEY_BYTES_MAX or len(writes.adds) > SENT_ADDS_MAX:
+        return False
+    fit_request = sum(map(len, writes.adds)) <= SENT_ADD_KEY_BYTES_MAX
+    return fit_request and all(each.can_be_sent for each in writes.adds.values())
 
 
 def choose_protocol(commit_set: CommitSet, is_in_one_range: bool) -> CommitProtocol | None:

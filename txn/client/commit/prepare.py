@@ -3,12 +3,13 @@
 from typing import TYPE_CHECKING
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.protocol.versions import ADDS_VERSION
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.txn.client.attempt.reads import ReadSet
 from argosy.txn.client.attempt.state import TxnState
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.commit.commit_set import CommitSet, LockTerms, for_reads
-from argosy.txn.client.commit.plan import Validation, max_commit_ts
+from argosy.txn.client.commit.plan import Validation, can_send_adds, max_commit_ts
 from argosy.txn.client.locks.committing import dependencies_of, with_marks, write_marks
 from argosy.txn.client.revalidation import move_to_present
 from argosy.txn.client.spill.reads import cover_unwritten, find_listed, unlisted_spans
@@ -21,13 +22,19 @@ from argosy.txn.protocol.config import (
     TRANSACTION_KEYS_MAX,
     WRITE_SET_KEY_BYTES_MAX,
 )
+from argosy.txn.protocol.counters import KeyAdds
 
 if TYPE_CHECKING:
     from argosy.txn.client.transaction import KvTransaction
 
 
-def prepare(transaction: "KvTransaction", validation: Validation, find_conflict: bool) -> Coro[CommitSet | None]:
-    """Return what the round sends, or None if the leaders cannot check it after all. Raises Aborted or Unavailable."""
+def prepare(
+    transaction: "KvTransaction", validation: Validation, find_conflict: bool, was_refused: bool
+) -> Coro[CommitSet | None]:
+    """Return what the round sends, or None if the leaders cannot check it after all.
+
+    Raises Aborted, Unavailable, or the error of a refused add.
+    """
     state = transaction.state
     if validation is Validation.BY_LEADERS:
         return (yield from _prepare_for_leaders(transaction))
@@ -35,7 +42,21 @@ def prepare(transaction: "KvTransaction", validation: Validation, find_conflict:
         yield from _check_dependencies(transaction)
     if state.locks is not None:
         yield from write_marks(transaction, state.locks)
-    return (yield from _assemble(transaction, validation is Validation.FRESH, find_conflict))
+    adds = (yield from _prepare_adds(transaction, was_refused)) if state.writes.adds else ()
+    commit_set = yield from _assemble(transaction, validation is Validation.FRESH, find_conflict)
+    assert not adds or commit_set.spilled is None, "a large commit would write the placeholders of its adds"
+    commit_set.adds = adds
+    return commit_set
+
+
+def _prepare_adds(transaction: "KvTransaction", was_refused: bool) -> Coro[KeyAdds]:
+    """Return the adds for the ranges to evaluate (rule K6), or else none, and buffer their sums (rule K8)."""
+    writes = transaction.state.writes
+    may_send = not was_refused and (yield from has_cluster_version(transaction.database, ADDS_VERSION))
+    if may_send and can_send_adds(writes):
+        return tuple(sorted([(key, pending.addition) for key, pending in writes.adds.items()]))
+    yield from transaction.state.buffer_sums()
+    return ()
 
 
 def _assemble(transaction: "KvTransaction", is_fresh: bool, find_conflict: bool) -> Coro[CommitSet]:

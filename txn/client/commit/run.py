@@ -103,11 +103,12 @@ class CommitLoop:
         self._committer = transaction.committer
         self._find_conflict = find_conflict
         self._is_first_round = True
+        self._was_refused = False  # whether a range has refused an add
         self._sender: Sender | None = None
         self._backoff: CommitBackoff | None = None  # set once a round was aborted
 
     def run(self) -> Coro[None]:
-        """Commit, and end the attempt. Raises Aborted, OutcomeUnknown, Unavailable or BadInput."""
+        """Commit, and end the attempt. Raises Aborted, OutcomeUnknown, Unavailable, BadInput or an add's error."""
         state = self._state
         state.begin_preparing()
         outcome: Committed | Next | Aborted = Next.SEND
@@ -117,6 +118,9 @@ class CommitLoop:
                     yield from self._back_off(outcome)
                 elif outcome is Next.REPLAN:
                     self._replan()
+                elif outcome is Next.READ_ADDS:
+                    self._was_refused = True
+                    self._end_round()
                 try:
                     outcome = yield from (self._begin_round() if self._sender is None else self._send(self._sender))
                 except Aborted as error:
@@ -131,8 +135,8 @@ class CommitLoop:
     def _begin_round(self) -> Coro[Committed | Next]:
         """Choose the validation and the protocol, and do all that precedes the sending of writes."""
         state, committer = self._state, self._committer
-        validation = choose_validation(state, self._is_first_round, has_aborted=self._backoff is not None)
-        commit_set = yield from prepare(self._transaction, validation, self._find_conflict)
+        validation = choose_validation(state, self._is_first_round, self._backoff is not None, self._was_refused)
+        commit_set = yield from prepare(self._transaction, validation, self._find_conflict, self._was_refused)
         if commit_set is None:
             return Next.REPLAN
         protocol = choose_protocol(commit_set, is_in_one_range=True)  # Only a commit that is small needs the route.

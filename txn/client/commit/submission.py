@@ -42,6 +42,7 @@ class Next(Enum):
 
     SEND = auto()  # Continue with the same protocol and the same id (rule F1).
     REPLAN = auto()  # This protocol cannot commit the transaction, and none of its requests can take effect.
+    READ_ADDS = auto()  # A range has refused an add, and no request can take effect (rule K7).
 
 
 Outcome = Committed | Failed | Next

@@ -16,7 +16,14 @@ from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.protocol.commit_request import CommitChunk, ConflictKeyResponse, GetConflictKey
 from argosy.txn.protocol.config import COMMIT_SECONDS_MAX, OPERATION_TIMEOUT_SECONDS, TXN_LIVENESS_SECONDS
 from argosy.txn.protocol.errors import QUORUM_HINT, Aborted, Unavailable
-from argosy.txn.protocol.replies import Committed, ReadConflict, StartTsTooOld, TxnAborted, TxnStatusResponse
+from argosy.txn.protocol.replies import (
+    AddRefused,
+    Committed,
+    ReadConflict,
+    StartTsTooOld,
+    TxnAborted,
+    TxnStatusResponse,
+)
 from argosy.txn.requests.read import CheckTxnStatus
 
 STATUS_CHECK_SECONDS: Final = 1.5  # the part of the timeout reserved for looking up the transaction's status
@@ -143,6 +150,9 @@ class TwoPhaseSender:
         """Return the outcome after a coordinator's reply other than Committed, or after none."""
         if type(reply) in (ReadConflict, TxnAborted, StartTsTooOld):
             return (yield from self._aborted(abort_error(reply), node, may_know_key=type(reply) is TxnAborted))
+        if type(reply) is AddRefused:
+            self.submission.clear_doubt()
+            return Next.READ_ADDS
         if isinstance(reply, REJECTIONS) or type(reply) is DiskFull:
             self.submission.clear_doubt()
             return Failed(reply.error() if isinstance(reply, REJECTIONS) else write_error(reply))

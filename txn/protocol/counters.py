@@ -1,0 +1,150 @@
+"""Counters, the adds that change them, and the fields in which requests carry those (rules K4 and K6)."""
+
+import re
+from operator import index
+from typing import ClassVar, Final, NamedTuple, SupportsIndex
+
+from argosy.node.base.codec import AppendedFields
+from argosy.node.protocol.versions import ADDS_VERSION, FIRST_VERSION
+from argosy.ranges.base.keys import USER_SPACE
+from argosy.txn.protocol.errors import BadInput, BadType, NotACounter, OutOfBounds
+from argosy.txn.protocol.validation import are_valid_keys, require
+
+COUNTER_MIN: Final = -(1 << 63)
+COUNTER_MAX: Final = (1 << 63) - 1
+REFUSED_VALUE_BYTES: Final = 32  # A refusal shows only this much of the value, which is more than any counter.
+SENT_ADDS_MAX: Final = 4_096  # per commit, because a replica evaluates them in one step
+_DECIMAL: Final = re.compile(rb"-?[0-9]{1,19}")
+
+
+def parse_counter(value: bytes | None) -> int | None:
+    """Return the number in a counter, 0 for a missing key, or None if the value is not a counter."""
+    if value is None:
+        return 0
+    if _DECIMAL.fullmatch(value) is None:
+        return None
+    number = int(value)
+    return number if COUNTER_MIN <= number <= COUNTER_MAX else None
+
+
+class Addition(NamedTuple):
+    """An amount to add to a counter, and the inclusive bounds of the sum."""
+
+    amount: int
+    minimum: int = COUNTER_MIN
+    maximum: int = COUNTER_MAX
+
+    @property
+    def bounds(self) -> tuple[int, ...]:
+        """The field of an autocommit add, which is empty if the bounds are those of any counter."""
+        return () if self == Addition(self.amount) else (self.minimum, self.maximum)
+
+    def is_valid(self) -> bool:
+        """Return whether a request can carry it. The result of `then` may be too large or impossible."""
+        return COUNTER_MIN <= self.amount <= COUNTER_MAX and COUNTER_MIN <= self.minimum <= self.maximum <= COUNTER_MAX
+
+    def then(self, later: "Addition") -> "Addition":
+        """Return the addition that has the effect of both, and is refused if either is."""
+        step = later.amount
+        return Addition(
+            self.amount + step, max(self.minimum + step, later.minimum), min(self.maximum + step, later.maximum)
+        )
+
+    def added_to(self, value: bytes | None) -> bytes | None:
+        """Return the counter's new value, or None if the add is refused."""
+        number = parse_counter(value)
+        if number is None or not self.minimum <= number + self.amount <= self.maximum:
+            return None
+        return b"%d" % (number + self.amount)
+
+    def require_sum(self, key: bytes, value: bytes | None, unbounded: "Addition | None" = None) -> bytes:
+        """Return the counter's new value, or raise the `refusal`."""
+        if (total := self.added_to(value)) is None:
+            raise self.refusal(key, value, unbounded)
+        return total
+
+    def refusal(
+        self, key: bytes, value: bytes | None, unbounded: "Addition | None" = None
+    ) -> NotACounter | OutOfBounds:
+        """Return the error for a value that refuses it. `unbounded` combines the same adds without their bounds."""
+        number = parse_counter(value)
+        if number is None:
+            return NotACounter(
+                f"cannot add to key {key!r}: its value, which starts with {(value or b'')[:REFUSED_VALUE_BYTES]!r}, "
+                "is not a signed 64-bit integer in decimal; nothing was written"
+            )
+        subject = f"cannot add {self.amount} to key {key!r}: its value is {number}"
+        if (unbounded or Addition(self.amount)).added_to(value) is None:
+            return NotACounter(f"{subject}, and the sum does not fit in 64 bits")
+        is_too_low = number + self.amount < self.minimum
+        need = f"at least {self.minimum - self.amount}" if is_too_low else f"at most {self.maximum - self.amount}"
+        bound = "minimum" if is_too_low else "maximum"
+        return OutOfBounds(f"{subject}, but the {bound} needs {need}; nothing was written", key, number)
+
+
+KeyAdds = tuple[tuple[bytes, Addition], ...]  # by ascending range key
+
+
+def check_addition(amount: object, minimum: object = None, maximum: object = None) -> Addition:
+    """Return the addition for an application's arguments. Raises BadInput."""
+    addition = Addition(
+        _as_counter(amount, "the amount to add"),
+        COUNTER_MIN if minimum is None else _as_counter(minimum, "the minimum"),
+        COUNTER_MAX if maximum is None else _as_counter(maximum, "the maximum"),
+    )
+    if addition.minimum > addition.maximum:
+        raise BadInput(f"the minimum, {minimum}, is above the maximum, {maximum}")
+    return addition
+
+
+def _as_counter(value: object, name: str) -> int:
+    number = as_integer(value, name)
+    if not COUNTER_MIN <= number <= COUNTER_MAX:
+        raise BadInput(f"{name} must fit in a signed 64-bit integer")
+    return number
+
+
+def as_integer(value: object, name: str) -> int:
+    """Return an argument as an int. Raises BadType."""
+    if type(value) is int:
+        return value
+    if type(value) is bool or not isinstance(value, SupportsIndex):
+        raise BadType(f"{name} must be an integer, not {type(value).__name__}")
+    return int(index(value))
+
+
+class CarriesAdds(AppendedFields, frozen=True, kw_only=True):
+    """The field of a commit or a prewrite whose `adds` replace the values of some of its writes (rule K6).
+
+    An add whose key is not among the writes has no effect, so it needs no rights of its own.
+    """
+
+    adds: KeyAdds = ()
+    plain_since: ClassVar[int] = FIRST_VERSION  # `since` without the field
+
+    @property
+    def since(self) -> int:  # type: ignore[override]
+        """The cluster version that understands the request."""
+        return ADDS_VERSION if self.adds else self.plain_since
+
+    def check_adds(self) -> None:
+        """Validate the field."""
+        if self.adds:
+            keys = [key for key, _ in self.adds]
+            are_valid = [key.startswith(USER_SPACE) and addition.is_valid() for key, addition in self.adds]
+            require(
+                len(keys) <= SENT_ADDS_MAX and are_valid_keys(keys, ascending=True) and all(are_valid),
+                f"a commit can add valid amounts to at most {SENT_ADDS_MAX} user keys, in key order",
+            )
+
+
+class CarriesBounds(AppendedFields, frozen=True, kw_only=True):
+    """The field of an autocommit add that has the minimum and the maximum of its sum, or neither."""
+
+    bounds: tuple[int, ...] = ()
+    plain_since: ClassVar[int] = FIRST_VERSION  # `since` without the field
+
+    @property
+    def since(self) -> int:  # type: ignore[override]
+        """The cluster version that understands the request."""
+        return ADDS_VERSION if self.bounds else self.plain_since

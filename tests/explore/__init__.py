@@ -8,6 +8,7 @@ play.py         one run of a scenario, with its controls and its checks
 plain.py        the scenarios for commits without locks
 locked.py       the scenarios for commits with locks, and for the end of a commit
 narrow.py       the scenarios that allow departures only around one race
+adding.py       the scenarios for adds, their refusals and their late attempts
 shapes.py       the generated scenarios, for every shape of a transaction and every rival
 forking.py      the runs of schedules in forked processes
 campaign.py     the resumable search with two departures

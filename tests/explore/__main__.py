@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 from argosy.testing.runner.trace import enable_trace
-from tests.explore import locked, narrow, plain, shapes
+from tests.explore import adding, locked, narrow, plain, shapes
 from tests.explore.campaign import Campaign
 from tests.explore.departures import Schedule, parse_departure
 from tests.explore.forking import SCENARIOS, WRITTEN_SCENARIOS, Failure, explore_once, warm_stage
@@ -55,7 +55,7 @@ def _parse(arguments: list[str]) -> argparse.Namespace:
         type=_select,
         default=[*SEARCHES, *WRITTEN_SCENARIOS, *shapes.GROUPS],
         metavar="NAME,...",
-        help="Run only these scenarios. The names plain, locked, narrow, shapes and raft stand for groups of them.",
+        help="Run only these scenarios, or the groups plain, locked, narrow, adding, shapes and raft.",
     )
     parser.add_argument(
         "--departures",
@@ -80,7 +80,7 @@ def _parse(arguments: list[str]) -> argparse.Namespace:
 
 def _select(text: str) -> list[str]:
     choices = {"plain": [*plain.SCENARIOS], "locked": [*locked.SCENARIOS], "narrow": [*narrow.SCENARIOS]}
-    choices |= {"shapes": [*shapes.GROUPS], "raft": [*SEARCHES]}
+    choices |= {"adding": [*adding.SCENARIOS], "shapes": [*shapes.GROUPS], "raft": [*SEARCHES]}
     choices |= {name: [name] for name in (*WRITTEN_SCENARIOS, *shapes.GROUPS, *SEARCHES)}
     try:
         return [name for each in text.split(",") for name in ([each] if each in shapes.SCENARIOS else choices[each])]

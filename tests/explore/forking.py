@@ -13,12 +13,12 @@ from argosy.node.base.scratch import ScratchFile
 from argosy.testing.checkers.history import Violation
 from argosy.txn.contention.modes import SHARE
 from argosy.txn.coordinator.ending import HOLD_SECONDS
-from tests.explore import locked, narrow, plain, shapes
+from tests.explore import adding, locked, narrow, plain, shapes
 from tests.explore.departures import DELAY_SECONDS, Departure, Schedule, Sent, next_departures
 from tests.explore.play import Play
 from tests.explore.stage import A1, A2, A3, KEYS, V1, V2, V3, Stage
 
-WRITTEN_SCENARIOS = plain.SCENARIOS | locked.SCENARIOS | narrow.SCENARIOS
+WRITTEN_SCENARIOS = plain.SCENARIOS | locked.SCENARIOS | narrow.SCENARIOS | adding.SCENARIOS
 SCENARIOS = WRITTEN_SCENARIOS | shapes.SCENARIOS
 CPU_SECONDS_MAX = 20  # A schedule takes a few hundredths of a second, unless the code loops.
 

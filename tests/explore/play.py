@@ -9,6 +9,7 @@ from argosy.node.base.codec import Message, decode
 from argosy.node.protocol.events import RAFT, REPLIES, REQUESTS, Frame
 from argosy.node.protocol.messages import TransferLeader
 from argosy.node.protocol.raft_codec import decode_raft_messages
+from argosy.testing.checkers.adds import Add, AddChecker
 from argosy.testing.checkers.history import Outcome, Violation
 from argosy.testing.checkers.serializability import SerializabilityChecker
 from argosy.testing.invariants.queue_bounds import check_bounds
@@ -16,7 +17,7 @@ from argosy.testing.sim.network import ConnectionEnd, SimNetwork
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 from tests.explore.departures import DELAY_SECONDS, STALL_SECONDS, Action, Schedule, Sent
 from tests.explore.scripts import Script
-from tests.explore.stage import A1, CALL_SECONDS_MAX, CATALOG, KEYS, LATENCY_SECONDS, V3, Stage
+from tests.explore.stage import A1, CALL_SECONDS_MAX, CATALOG, COUNTERS, KEYS, LATENCY_SECONDS, V3, Stage
 
 # No departure begins at the messages that only keep time or find a route.
 ROUTINE = frozenset(
@@ -169,16 +170,26 @@ class Play:
         self._wait_for_scripts()
         if final.outcome is not Outcome.OK:
             raise Violation("the final read failed, although all faults had ended")
-        if self.stage.has_intent(*KEYS):  # A read passes an intent whose leader has been told of the commit.
-            self._world.run(PATIENCE_SECONDS, lambda: not self.stage.has_intent(*KEYS))
+        has_intent = partial(self.stage.has_intent, *KEYS, *COUNTERS)
+        if has_intent():  # A read passes an intent whose leader has been told of the commit.
+            self._world.run(PATIENCE_SECONDS, lambda: not has_intent())
         checker = SerializabilityChecker()
         for script in self._scripts:
             checker.record(script.attempt())
         checker.check()
+        self._check_adds()
         self.stage.cluster.safety.mvcc_model.check()
         self.stage.cluster.compare_replicas()
         for node in self.stage.cluster.nodes:
             check_bounds(node)
+
+    def _check_adds(self) -> None:
+        txns = [script.adding_txn() for script in self._scripts]
+        if any(isinstance(step, Add) for txn in txns for step in txn.steps):
+            checker = AddChecker(COUNTERS)
+            for txn in txns:
+                checker.record(txn)
+            checker.check(self.stage.cluster.safety.mvcc_model.values())
 
     def _wait_for_scripts(self) -> None:
         for script in self._scripts:

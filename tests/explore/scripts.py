@@ -1,12 +1,13 @@
 """The transactions of a scenario. They read and append to lists, so the checker of serializability can judge them.
 
 Every list exists at the start. A delete counts as the append of `DELETED` to an empty list, which makes a KEY SHARE
-lock a read of that list.
+lock a read of that list. Adds to the counters are judged by a replay of their transactions.
 """
 
 from typing import Self
 
 from argosy.node.base.coroutine import Coro
+from argosy.testing.checkers import adds
 from argosy.testing.checkers.history import Outcome
 from argosy.testing.checkers.serializability import Items, ListAppend, ListRead, TxnAttempt, TxnStep
 from argosy.testing.runner.simulation import SimClient
@@ -21,7 +22,7 @@ from argosy.txn.client.reads.spans import scan_pages
 from argosy.txn.client.revalidation import next_snapshot
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention.modes import NO_KEY_UPDATE, Mode
-from argosy.txn.protocol.errors import Aborted, LockTimeout, OutcomeUnknown, Unavailable
+from argosy.txn.protocol.errors import Aborted, LockTimeout, OutcomeUnknown, OutOfBounds, Unavailable
 from tests.explore.stage import CATALOG, LISTS
 
 DELETED = 0
@@ -33,6 +34,7 @@ class Script:
     def __init__(self, number: int, client: SimClient, database: KvDatabase) -> None:
         self.client = client
         self.outcome: Outcome | None = None
+        self.refusal: OutOfBounds | None = None
         self.is_running = False
         self._number = number
         self._database = database
@@ -40,6 +42,7 @@ class Script:
         self._began_at = self._ended_at = client.world.now
         self._actions: list[Coro[object]] = []
         self._steps: list[TxnStep] = []
+        self._replayed_steps: list[adds.Step] = []
         self._values: dict[bytes, bytes | None] = {}
 
     @property
@@ -70,6 +73,10 @@ class Script:
     def write(self, value: bytes | None, *keys: bytes) -> Self:
         """Write keys without reading them. None deletes a list."""
         return self._then(*[self._write(key, value) for key in keys])
+
+    def add(self, key: bytes, amount: int, minimum: int | None = None, maximum: int | None = None) -> Self:
+        """Add to a counter."""
+        return self._then(self._add(adds.Add(key, amount, minimum, maximum)))
 
     def lock(self, mode: Mode, *keys: bytes) -> Self:
         """Lock and read each key, as a statement does under READ COMMITTED."""
@@ -123,7 +130,8 @@ class Script:
                 yield from self._actions.pop(0)
             except OutcomeUnknown:
                 self.outcome = Outcome.UNKNOWN
-            except (Aborted, LockTimeout, Unavailable):
+            except (Aborted, LockTimeout, OutOfBounds, Unavailable) as error:
+                self.refusal = error if isinstance(error, OutOfBounds) else None
                 self.outcome = Outcome.FAILED
                 self._transaction.rollback()
             self._ended_at = self.client.world.now
@@ -136,6 +144,14 @@ class Script:
         steps = tuple(each for each in self._steps if each.key in LISTS)
         return TxnAttempt(self._began_at, self._ended_at, self.outcome, self._number, steps)
 
+    def adding_txn(self) -> adds.AddingTxn:
+        """Return what the transaction did, for the replay."""
+        timestamp = self._transaction.timestamp if self.refusal or self.outcome is Outcome.OK else 0
+        interval = self._began_at, self._ended_at
+        return adds.AddingTxn(
+            *interval, self.outcome, self._number, tuple(self._replayed_steps), timestamp, self.refusal
+        )
+
     def _then(self, *actions: Coro[object]) -> Self:
         self._actions += actions
         return self
@@ -143,6 +159,12 @@ class Script:
     def _note(self, key: bytes, value: bytes | None) -> None:
         self._values[key] = value
         self._steps.append(ListRead(key, _items(value)))
+        self._replayed_steps.append(adds.Get(key, value))
+
+    def _add(self, add: adds.Add) -> Coro[None]:
+        yield from ()
+        self._transaction.add(add.key[1:], add.amount, add.minimum, add.maximum)
+        self._replayed_steps.append(add)
 
     def _read(self, key: bytes) -> Coro[None]:
         self._note(key, (yield from self._transaction.in_keyspace(key[:1]).get(key[1:])))
@@ -175,6 +197,7 @@ class Script:
     def _write(self, key: bytes, value: bytes | None) -> Coro[None]:
         yield from ()
         self._transaction.in_keyspace(key[:1]).write_many({key[1:]: value})
+        self._replayed_steps.append(adds.Put(key, value))
         if value is None:
             self._steps.append(ListAppend(key, DELETED))
 

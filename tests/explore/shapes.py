@@ -21,7 +21,7 @@ from argosy.txn.requests.write import OnePhaseCommit
 from tests.explore.plain import ROUND_SECONDS
 from tests.explore.play import Play
 from tests.explore.scripts import Script
-from tests.explore.stage import A1, A2, A3, B1, B2, B3, CATALOG, V1, V2, V3
+from tests.explore.stage import A1, A2, A3, B1, B2, B3, CATALOG, COUNTERS, V1, V2, V3
 
 WRITTEN_KEYS = A1, A2, A3
 OTHER_KEYS = B1, B2, B3
@@ -47,6 +47,7 @@ class Family(StrEnum):
     # The client makes the first checks of these two, in the same way for any number of ranges. Two ranges are enough.
     REFRESHED = "refreshed"  # It is optimistic, and moves its snapshot before the commit (rule C8).
     STEPWISE = "stepwise"  # It is READ COMMITTED, and cannot commit in one request (rule N7).
+    ADDING = "adding"  # It is optimistic, and adds 1 to counters whose maximum is 1 (rule K6). Two ranges are enough.
 
     @property
     def is_read_committed(self) -> bool:
@@ -87,8 +88,9 @@ class Shape(NamedTuple):
 
     @property
     def written(self) -> list[bytes]:
-        """The keys that it appends to."""
-        return [key for key, role in zip(WRITTEN_KEYS, self.roles, strict=True) if role.is_written]
+        """The keys that it appends or adds to."""
+        keys = COUNTERS if self.family is Family.ADDING else WRITTEN_KEYS
+        return [key for key, role in zip(keys, self.roles, strict=True) if role.is_written]
 
     @property
     def uses(self) -> dict[bytes, Use]:
@@ -101,8 +103,8 @@ def _shapes(family: Family) -> Iterator[Shape]:
     roles = [Role(*each) for each in product((False, True), (Use.NONE, *uses))]
     for combination in combinations_with_replacement(roles, len(WRITTEN_KEYS)):
         shape = Shape(family, tuple(Random(str(combination)).sample(combination, len(combination))))
-        is_needed = family not in (Family.REFRESHED, Family.STEPWISE) or Role(False, Use.NONE) in combination
-        if shape.written and is_needed:
+        needs_three_ranges = family not in (Family.REFRESHED, Family.STEPWISE, Family.ADDING)
+        if shape.written and (needs_three_ranges or Role(False, Use.NONE) in combination):
             yield shape
 
 
@@ -123,6 +125,9 @@ def _prepare(play: Play, shape: Shape) -> Script:
         script.update(*shape.written)
     elif shape.family is Family.SERIALIZABLE:
         script.lock_serializably(*shape.written).append(*shape.written)
+    elif shape.family is Family.ADDING:
+        for key in shape.written:
+            script.add(key, 1, maximum=1)
     else:
         script.append(*shape.written)
     if shape.family is Family.LARGE:
@@ -138,7 +143,7 @@ def _prepare_rival(play: Play, shape: Shape, target: bytes) -> Script:
         rival.read(shape.written[-1])
     if shape.uses.get(target) is Use.KEY_SHARE:
         return play.do(rival.read(target).write(None, target))
-    return play.do(rival.append(target))
+    return play.do(rival.add(target, 1, maximum=1) if target in COUNTERS else rival.append(target))
 
 
 def _alone(shape: Shape, play: Play) -> None:

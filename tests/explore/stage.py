@@ -21,6 +21,7 @@ A1, B1, V1, A2, B2, V2, A3, B3, V3 = (USER_SPACE + each for each in b"1a 1b 1v 2
 CATALOG = SQL_SPACE + VERSION_KEY
 LISTS = (A1, B1, A2, B2, A3, B3, CATALOG)
 KEYS = (*LISTS, V1, V2, V3)
+COUNTERS = C1, C2, C3 = tuple(USER_SPACE + each for each in b"1c 2c 3c".split())  # These take adds, and start missing.
 
 LATENCY_SECONDS = 0.0003
 SYNC_SECONDS = 0.001

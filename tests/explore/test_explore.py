@@ -28,7 +28,7 @@ def explore(*arguments, program=("-m", "tests.explore"), status=0):
     return process
 
 
-@pytest.mark.parametrize("group", ["plain", "locked", "narrow", "raft", *GROUPS])
+@pytest.mark.parametrize("group", ["plain", "locked", "narrow", "adding", "raft", *GROUPS])
 def test_nothing_fails_within_the_bounds(group):
     explore("--only", group, "--departures", "1")
 

@@ -18,6 +18,7 @@ from tests.simulator.runs import DEFAULT_SECONDS, RunConfig
 
 SEEDS = 4  # Seeds for a workload that exercises one feature. The general workloads get more, unless they are slow.
 SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "registers", "sets"), 15) | {
+    "adds": 6,
     "backups": 3,
     "crowd": 15,
     "drops": 2,

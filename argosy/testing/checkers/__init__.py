@@ -7,6 +7,7 @@ dependency_graph.py      dependency cycles between transactions, and their anoma
 snapshot_invariants.py   invariants of every snapshot of the `bank` and `cycle` workloads
 sets_counters.py         grow-only sets and counters
 versions.py              reported outcomes and versions, compared with what was read
+adds.py                  adds in transactions, replayed as reads and writes on the applied versions
 expiry.py                the serial order of writes that set, keep and remove leases, and of expiries
 ttl_leases.py            expiry of TTL leases, and the deletion of their keys
 watches.py               the changes that watches report, compared with the applied versions

@@ -302,6 +302,13 @@ class MvccModel:
                 versions.setdefault(decode_key(prefix), {})[version_commit_ts(suffix)] = without_lease(value)
         return versions
 
+    def values(self) -> dict[bytes, dict[int, bytes | None]]:
+        """Return the values of all `versions`, with None for a delete."""
+        return {
+            key: {ts: None if row[0] else row[VERSION_VALUE] for ts, row in rows.items()}
+            for key, rows in self.versions().items()
+        }
+
     def check(self) -> None:
         """Check all recorded replies against the versions. Every intent must be resolved first."""
         versions = self.versions()
@@ -465,7 +472,8 @@ class _VersionHistory:
             raise Violation(f"a put of {key!r} at {commit_ts} did not replace the expected version {message.version}")
         if isinstance(message, Add):
             before, after = (int(self._value_before(key, ts) or 0) for ts in (commit_ts, commit_ts + 1))
-            if not before + message.amount == after == response.total:
+            minimum, maximum = message.bounds or (after, after)
+            if not minimum <= before + message.amount == after == response.total <= maximum:
                 raise Violation(
                     f"an add of {message.amount} changed {key!r} from {before} to {after} at {commit_ts}, and returned "
                     f"{response.total}"

@@ -3,6 +3,7 @@
 Workloads are coroutines over txn/client/database.py, so the simulator and the benchmarks can run the same ones. base.py
 has their base class, and `WORKLOADS` maps their names to them:
 
+    adds        adds.py             adds with bounds in transactions; each acts like a read and a write
     backups     backups.py          full and incremental backups under writes and GC; each restores the exact data
     bank        bank.py             transfers between accounts; every snapshot, even a past one, has the same total
     blobs       registers.py        `registers` with values up to the size limit; linearizable
@@ -45,6 +46,7 @@ has their base class, and `WORKLOADS` maps their names to them:
 from collections.abc import Callable
 from random import Random
 
+from argosy.testing.workloads.adds import AddWorkload
 from argosy.testing.workloads.backups import BackupWorkload
 from argosy.testing.workloads.bank import BankWorkload
 from argosy.testing.workloads.base import Workload
@@ -208,4 +210,5 @@ WORKLOADS: dict[str, Callable[[Random, Callable[[], float]], Workload]] = {
     "sql-undo": _create_sql_undo_workload,
     "sql-scans": _create_sql_scans_workload,
     "expiry": ExpiryWorkload,
+    "adds": AddWorkload,
 }

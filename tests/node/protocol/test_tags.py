@@ -30,7 +30,7 @@ def test_each_message_class_uses_tag_of_same_name():
 def test_new_message_declares_its_cluster_version():
     """Declare `since: ClassVar[int] = N` in the class itself. docs/internals/contributing.md says how to choose N."""
     new = [cls for cls in message_classes() if cls.__struct_config__.tag not in UNDECLARED]
-    assert [cls.__name__ for cls in new if "since" not in vars(cls)] == []
+    assert [cls.__name__ for cls in new if not {"since", "plain_since"} & vars(cls).keys()] == []
     assert [cls.__name__ for cls in new if type(cls.since) is int and cls.since > CLUSTER_VERSIONS.highest] == []
 
 

@@ -106,10 +106,12 @@ def kv(as_json: bool, peer: str | None, operation: str, mixes: tuple[str, ...], 
 )
 @click.option("--seconds", default=5.0, type=SECONDS_TYPE, help="Make each run this long.")
 @runs_option
+@click.option("--add", is_flag=True, help="Change the accounts with tx.add, instead of reading and writing them.")
+@click.option("--hot", is_flag=True, help="Let every transfer touch one and the same account.")
 @click.option(
     "--peer",
-    type=click.Choice(["etcd", "puts"]),
-    help="Alternate with etcd or with Argosy's puts, and print the ratios.",
+    type=click.Choice(["etcd", "puts", "reads"]),
+    help="Alternate with etcd, with Argosy's puts or with transfers that read, and print the ratios.",
 )
 @seed_option
 @best_option
@@ -121,12 +123,17 @@ def bank(as_json: bool, peer: str | None, **shape: Any) -> None:
     total balance must equal the initial total, both in the latest state and at the commit timestamps of some transfers.
     With --peer etcd, the runs alternate with etcd's compare-and-put transaction on one key, from the same number of
     clients. With --peer puts, they alternate with puts to one range of another cluster. The ratio of
-    `cpu_us_per_request_all` is then the nodes' cost of a transfer, in puts.
+    `cpu_us_per_request_all` is then the nodes' cost of a transfer, in puts. With --add and --peer reads, they
+    alternate with transfers that read the same accounts.
     """
     from argosy.bench.scenarios.bank import BankParams, run
 
     if shape["clients"] % shape["connections"]:
         raise click.UsageError("--clients must be a multiple of --connections")
+    if peer == "reads" and not shape["add"]:
+        raise click.UsageError("--peer reads needs --add")
+    if shape["best"] and shape["hot"]:
+        raise click.UsageError("--best cannot be combined with --hot, where more clients only wait longer")
     if shape["best"] and shape["ranges"] * shape["accounts"] < BEST_ACCOUNTS_MIN:
         raise click.UsageError(f"--best needs {BEST_ACCOUNTS_MIN:,} accounts in all; raise --accounts or --ranges")
     run_and_print(as_json, lambda progress: run(BankParams(**shape), peer, progress))

@@ -1,7 +1,7 @@
 """`argosy bench bank`: transfers between ranges with leaders on different nodes, optionally compared with etcd.
 
-A transfer reads and writes two keys in two ranges. etcd's transaction does less: it compares the value of one key and
-puts the same key. Argosy's clients share `connections` connections, while h2load opens one per client.
+A transfer reads and writes two keys in two ranges, or adds to them. etcd's transaction does less: it compares the value
+of one key and puts the same key. Argosy's clients share `connections` connections, while h2load opens one per client.
 """
 
 import random
@@ -9,7 +9,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from argosy.bench.harness import etcd, runner
@@ -41,6 +41,13 @@ class BankParams:
     runs: int = 3
     seed: int = 1
     best: bool = False  # Whether to add rows for each system's best concurrency.
+    add: bool = False
+    hot: bool = False
+
+    @property
+    def operation(self) -> str:
+        """The name of this form of a transfer in the results."""
+        return "hot-" * self.hot + "add-" * self.add + "transfer"
 
 
 def run(params: BankParams, baseline: str | None, progress: ProgressFn) -> list[ResultRow]:
@@ -48,10 +55,13 @@ def run(params: BankParams, baseline: str | None, progress: ProgressFn) -> list[
     if baseline == "etcd":
         etcd.require_etcd()
     progress(f"starting {params.nodes} nodes")
-    with _bank(params, progress) as (bank, leaders), ExitStack() as stack:
+    rng = random.Random(params.seed)
+    workload = TransferWorkload(rng, time.perf_counter, params.ranges, params.accounts, params.add, params.hot)
+    with _bank(params, workload, progress) as (bank, leaders), ExitStack() as stack:
         systems = [bank]
         transfer = partial(bank.measure, Concurrency(params.connections, params.clients // params.connections))
-        summarize = partial(summary_row, "argosy", "transfer", shape_of(params, "best"), leaders=leaders)
+        shape = shape_of(params, "best", "add", "hot")
+        summarize = partial(summary_row, "argosy", params.operation, shape, leaders=leaders)
         if baseline == "etcd":
             members = stack.enter_context(etcd.EtcdCluster())
             peer = System("etcd", "compare-and-put", partial(_compare_and_put, members, params.seconds))
@@ -65,6 +75,10 @@ def run(params: BankParams, baseline: str | None, progress: ProgressFn) -> list[
             ours, theirs = _alternate_with_puts(transfer, puts)
             rows = [summarize(ours), summary_row("argosy", "put", puts.to_json(), theirs)]
             rows.append(ratio_row(*rows) | {"ratio": "transfer/put"})
+        elif baseline == "reads":
+            ours, theirs = _alternate(transfer, partial(_with_reads, workload, transfer), params.runs)
+            rows = [summarize(ours), summary_row("argosy", replace(params, add=False).operation, shape, theirs)]
+            rows.append(ratio_row(*rows) | {"ratio": "adds/reads"})
         else:
             ours = []
             for number in range(1, params.runs + 1):
@@ -72,15 +86,14 @@ def run(params: BankParams, baseline: str | None, progress: ProgressFn) -> list[
                 ours.append(transfer())
             rows = [summarize(ours)]
         if params.best:
-            shape = shape_of(params, "clients", "connections")
+            shape = shape_of(params, "clients", "connections", "add", "hot")
             rows += compare_at_best(systems, CONCURRENCIES, shape, params.runs, progress)
     return rows
 
 
 @contextmanager
-def _bank(params: BankParams, progress: ProgressFn) -> Iterator[tuple[System, list[int]]]:
+def _bank(params: BankParams, workload: TransferWorkload, progress: ProgressFn) -> Iterator[tuple[System, list[int]]]:
     """Yield a cluster at rest with its accounts, and the result of `spread_leaders`. Verify the balances afterwards."""
-    workload = TransferWorkload(random.Random(params.seed), time.perf_counter, params.ranges, params.accounts)
 
     def measure(concurrency: Concurrency) -> RunResult:
         load = runner.LoadConfig(concurrency.connections, concurrency.inflight, params.seconds)
@@ -94,9 +107,16 @@ def _bank(params: BankParams, progress: ProgressFn) -> Iterator[tuple[System, li
             cluster.wait_settled(params.ranges)
         leaders = spread_leaders(cluster, min(params.nodes, params.ranges))
         with runner.loaded(cluster, workload):
-            yield System("argosy", "transfer", measure), leaders
+            yield System("argosy", params.operation, measure), leaders
             progress("bank: verifying the current and past total balances")
     workload.check()
+
+
+def _with_reads(workload: TransferWorkload, transfer: RunFn) -> RunResult:
+    workload.adds = False
+    result = transfer()
+    workload.adds = True
+    return result
 
 
 def _compare_and_put(members: etcd.EtcdCluster, seconds: float, concurrency: Concurrency) -> RunResult:

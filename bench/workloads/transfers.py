@@ -1,4 +1,4 @@
-"""Bank transfers between accounts in different ranges. Each is one transaction that reads and writes two keys.
+"""Bank transfers between accounts in different ranges. Each is one transaction that changes two keys.
 
 The workload verifies the total balance at the end, and at the commit timestamps of a few transfers.
 """
@@ -14,6 +14,7 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 
 INITIAL_BALANCE = 1_000
+BALANCE_MIN = -(10**12)  # Adds check this bound. No run reaches it, so both forms commit every transfer.
 SNAPSHOT_CHECKS = 5  # The number of past timestamps at which the total is checked.
 SCAN_PAGE_ROWS = 1_000
 
@@ -29,14 +30,28 @@ def bank_split_keys(banks: int) -> list[bytes]:
 
 
 class TransferWorkload(Workload):
-    """Transfers that must preserve the total balance. `accounts` is the number of accounts per bank."""
+    """Transfers that must preserve the total balance. `accounts` is the number of accounts per bank.
+
+    A transfer reads and writes both accounts, unless it `adds` to them. With `is_hot`, one account in the middle is
+    always the source or the target. `adds` may change between runs.
+    """
 
     name = "transfers"
 
-    def __init__(self, rng: Random, clock: Callable[[], float], banks: int, accounts: int) -> None:
+    def __init__(
+        self,
+        rng: Random,
+        clock: Callable[[], float],
+        banks: int,
+        accounts: int,
+        adds: bool = False,
+        is_hot: bool = False,
+    ) -> None:
         super().__init__(rng, clock)
         self.keys = [account_key(bank, number) for bank in range(banks) for number in range(accounts)]
         self._banks, self._accounts = banks, accounts
+        self.adds = adds
+        self._is_hot = is_hot
         self._commit_timestamps: list[int] = []
         self._totals: list[int] = []
 
@@ -47,9 +62,12 @@ class TransferWorkload(Workload):
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """Run one transfer between two banks, retrying it on conflict."""
         rng, banks, accounts = self.rng.random, self._banks, self._accounts
-        source = int(rng() * banks)
+        source = banks // 2 if self._is_hot else int(rng() * banks)
         target = (source + 1 + int(rng() * (banks - 1))) % banks
         pair = account_key(source, int(rng() * accounts)), account_key(target, int(rng() * accounts))
+        if self._is_hot:
+            hot = account_key(source, 0)
+            pair = (hot, pair[1]) if rng() < 0.5 else (pair[1], hot)
         _, commit_ts = yield from self.run_operation(client, self._run_transfer(database, *pair))
         if commit_ts:
             self._commit_timestamps.append(commit_ts)
@@ -70,7 +88,8 @@ class TransferWorkload(Workload):
 
     def _run_transfer(self, database: KvDatabase, source: bytes, target: bytes) -> Coro[int]:
         """Run a transfer and return its commit timestamp."""
-        return (yield from database.run(partial(transfer, source, target))).timestamp
+        body = transfer_by_adds if self.adds else transfer
+        return (yield from database.run(partial(body, source, target))).timestamp
 
     def _total_balance_at(self, database: KvDatabase, commit_ts: int) -> Coro[int]:
         snapshot = yield from database.snapshot(commit_ts)
@@ -93,4 +112,12 @@ def transfer(source: bytes, target: bytes, transaction: KvTransaction) -> Coro[K
     assert target_balance is not None, "the target account must exist"
     transaction.put(source, b"%d" % (int(source_balance) - 1))
     transaction.put(target, b"%d" % (int(target_balance) + 1))
+    return transaction
+
+
+def transfer_by_adds(source: bytes, target: bytes, transaction: KvTransaction) -> Coro[KvTransaction]:
+    """Do the same as `transfer`, without reading the accounts."""
+    yield from ()
+    transaction.add(source, -1, minimum=BALANCE_MIN)
+    transaction.add(target, 1)
     return transaction

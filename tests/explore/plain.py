@@ -5,6 +5,7 @@ from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.state.merge import CommitMerge, PrepareMerge
 from argosy.ranges.state.split import Split
 from argosy.txn.protocol.replies import Committed, PrewriteResponse
+from argosy.txn.requests.large import FindIntents
 from argosy.txn.requests.read import Refresh
 from argosy.txn.requests.resolve import PutTxnRecord, RollbackKey
 from argosy.txn.requests.write import OnePhaseCommit, Prewrite
@@ -87,6 +88,18 @@ def dead_coordinator(play: Play) -> None:
     play.wait(lambda: play.stage.leader(A2))
     play.explore()
     play.do(play.begin().read(A3).commit())
+
+
+def dead_resolver(play: Play) -> None:
+    """The node that resolves a large transaction dies, and a range that knows the outcome keeps its intent."""
+    play.start(play.begin().append(A2, A3).spill().commit())
+    play.catch(FindIntents, target=3)
+    play.do(play.begin().read(A3).commit())
+    play.kill(2)
+    play.wait(lambda: play.stage.leader(A2))
+    play.explore()
+    play.do(play.begin().read(A3).commit())
+    play.expect(play.stage.has_intent(A3), "the read passes the intent")
 
 
 def late_prewrite(play: Play) -> None:
@@ -188,5 +201,5 @@ def leader_change(play: Play) -> None:
 
 SCENARIOS = by_name(
     *(transfers, write_skew, one_range, blind_writes, dead_coordinator, late_prewrite, late_record, late_commit),
-    *(behind_prewrite, lost_prewrite_reply, lost_reply, split, merge, leader_change),
+    *(behind_prewrite, lost_prewrite_reply, lost_reply, split, merge, leader_change, dead_resolver),
 )

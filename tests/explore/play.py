@@ -14,6 +14,7 @@ from argosy.testing.checkers.history import Outcome, Violation
 from argosy.testing.checkers.serializability import SerializabilityChecker
 from argosy.testing.invariants.queue_bounds import check_bounds
 from argosy.testing.sim.network import ConnectionEnd, SimNetwork
+from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 from tests.explore.departures import DELAY_SECONDS, STALL_SECONDS, Action, Schedule, Sent
 from tests.explore.scripts import Script
@@ -170,9 +171,7 @@ class Play:
         self._wait_for_scripts()
         if final.outcome is not Outcome.OK:
             raise Violation("the final read failed, although all faults had ended")
-        has_intent = partial(self.stage.has_intent, *KEYS, *COUNTERS)
-        if has_intent():  # A read passes an intent whose leader has been told of the commit.
-            self._world.run(PATIENCE_SECONDS, lambda: not has_intent())
+        self._wait_for_versions()
         checker = SerializabilityChecker()
         for script in self._scripts:
             checker.record(script.attempt())
@@ -182,6 +181,18 @@ class Play:
         self.stage.cluster.compare_replicas()
         for node in self.stage.cluster.nodes:
             check_bounds(node)
+
+    def _wait_for_versions(self) -> None:
+        """Wait until no intent is left. The final read has passed those that are known to be committed."""
+        has_intent = partial(self.stage.has_intent, *KEYS, *COUNTERS)
+        if not has_intent() or self._world.run(PATIENCE_SECONDS, lambda: not has_intent()):
+            return
+        # If the node that resolves a large transaction has died, only a writer or garbage collection goes on (rule B7).
+        for intent in self.stage.cluster.safety.mvcc_model.intents():
+            if intent.is_large:
+                self.stage.admin_client.spawn(IntentResolver(self.stage.router).resolve(intent))
+        if not self._world.run(PATIENCE_SECONDS, lambda: not has_intent()):
+            raise Violation("an intent is left, although all transactions and faults have ended")
 
     def _check_adds(self) -> None:
         txns = [script.adding_txn() for script in self._scripts]

@@ -291,6 +291,10 @@ class MvccModel:
         """Return whether a key in [start, end) has an intent."""
         return any(start <= key < end for key in self._intents)
 
+    def intents(self) -> list[Intent]:
+        """Return all intents."""
+        return list(self._intents.values())
+
     def versions(self) -> Versions:
         """Return all versions that have been applied, including those that were garbage collected since.
 

@@ -51,6 +51,8 @@ def test_keys_and_transactions_stay_within_the_prefix(cluster, app):
     for other in ("aaa", "secret"):  # in the same range, and in another
         with pytest.raises(PermissionDenied):
             app.run(lambda tx, other=other: (tx.put("app/a", "lost"), tx.put(other, "v")))
+        with pytest.raises(PermissionDenied, match="may not write"):  # It must not reveal that the bound fails.
+            app.run(lambda tx, other=other: (tx.add("app/n"), tx.add(other, minimum=2)))
     for refused in (lambda: app.get("secret"), lambda: list(app.scan()), app.count, lambda: app.add("secret")):
         with pytest.raises(PermissionDenied):
             refused()

@@ -6,11 +6,14 @@ from argosy.node.base.codec import decode, encode
 from argosy.node.base.errors import Malformed
 from argosy.node.replica.proposal_batch import build_entries
 from argosy.ranges.base.config import VALUE_BYTES_MAX
+from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
+from argosy.txn.protocol.counters import SENT_ADDS_MAX, Addition
 from argosy.txn.protocol.replies import Added, Committed, ConditionFailed, StartTsTooOld, TxnAborted
 from argosy.txn.requests.conditional import Add, ConditionalPut
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.resolve import RollbackKey
+from argosy.txn.requests.write import OnePhaseCommit
 from tests.txn.support.range_leader import (
     KEY,
     NOW_TS,
@@ -106,6 +109,16 @@ def test_add_that_reuses_the_id_of_a_put_does_not_raise():
         Add(TXN_1, -1, KEY, 1),
         Add(TXN_1, 1, b"", 1),
         Add(TXN_1, 1, KEY, COUNTER_MAX + 1),
+        *[Add(TXN_1, 1, KEY, 1, bounds=each) for each in ((0,), (0, 1, 2), (1, 0), (0, COUNTER_MAX + 1))],
+        *[
+            OnePhaseCommit(TXN_1, 1, 1, 1, (), (), ((KEY, b""),), adds=each)
+            for each in (
+                ((SQL_SPACE + b"row", Addition(1)),),
+                ((KEY, Addition(1, 0, COUNTER_MAX + 1)),),
+                ((KEY, Addition(1)), (KEY, Addition(1))),
+                tuple((KEY + b"%05d" % number, Addition(1)) for number in range(SENT_ADDS_MAX + 1)),
+            )
+        ],
         ConditionalPut(TXN_1, 1, KEY, b"", -1),
         ConditionalPut(TXN_1, 1, KEY, bytes(VALUE_BYTES_MAX + 1), 0),
     ],

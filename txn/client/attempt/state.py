@@ -218,10 +218,7 @@ class TxnState(Snapshot):
         return [value_by_key[key] for key in range_keys]
 
     def buffer_sums(self) -> Coro[None]:
-        """Read the keys of all pending adds, and buffer their sums (rule K8). Raises NotACounter or OutOfBounds.
-
-        The adds stay pending, because a later round of the commit may have another snapshot.
-        """
+        """Read the keys of all pending adds, and buffer their sums (rule K8). Raises NotACounter or OutOfBounds."""
         adds = self.writes.adds
         stored: Changes = {}
         yield from self.fetch(stored, sorted(adds))

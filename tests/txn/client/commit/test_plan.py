@@ -29,6 +29,9 @@ KEY = b"\x10key"
         ("locks later", Validation.FRESH),
         ("locks later read-committed", Validation.NEW_SNAPSHOT),
         ("locks later aborted", Validation.NEW_SNAPSHOT),
+        ("add", Validation.AT_COMMIT_TS),
+        ("add later refused", Validation.NEW_SNAPSHOT),
+        ("locks add", Validation.FRESH),
         ("locks large", Validation.NEW_SNAPSHOT),
     ],
 )
@@ -39,6 +42,8 @@ def test_validation(facts, expected):
     transaction.put(b"key", b"")
     if "locks" in facts:
         locks_of(transaction).wanted[KEY] = Lock()
+    if "add" in facts:
+        transaction.add(b"counter")
     if "fresh" in facts:
         transaction.require_fresh_commit()
     if "scan" in facts:
@@ -47,7 +52,7 @@ def test_validation(facts, expected):
         state.writes.spill({})
     if "read-committed" in facts:
         state.use_read_committed()
-    assert choose_validation(state, "later" not in facts, "aborted" in facts) is expected
+    assert choose_validation(state, "later" not in facts, "aborted" in facts, "refused" in facts) is expected
 
 
 def lock_terms(may_span_ranges=True):

@@ -1,0 +1,270 @@
+"""Adds in transactions, and adds with bounds, on a simulated cluster with two ranges (rules K4 and K6 to K8)."""
+
+import pickle
+from contextlib import closing, contextmanager
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+import argosy
+import argosy.testing
+from argosy import dbapi
+from argosy.node.protocol.versions import ADDS_VERSION, VersionRange
+from argosy.runtime import wiring
+from argosy.testing.runner import simulation
+from argosy.testing.sim import cluster as sim_cluster
+from argosy.txn.client.attempt import writes
+from argosy.txn.protocol.counters import COUNTER_MAX, COUNTER_MIN, SENT_ADDS_MAX
+
+KEYS = ("a", "b", "x")  # The last is in the second range.
+REFUSALS = (argosy.NotACounter, argosy.OutOfBounds)
+
+
+@contextmanager
+def two_ranges(is_older=False):
+    with pytest.MonkeyPatch.context() as patch:
+        for module in (simulation, sim_cluster, wiring) if is_older else ():
+            patch.setattr(module, "CLUSTER_VERSIONS", VersionRange(1, ADDS_VERSION - 1))
+        with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+            cluster.split("n")
+            yield cluster
+
+
+@pytest.fixture
+def cluster():
+    with two_ranges() as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def db(cluster):
+    return cluster.database
+
+
+def transfer(tx, source, target, amount):
+    tx.add(source, -amount, minimum=0)
+    tx.add(target, amount)
+
+
+@pytest.mark.parametrize("target", ["b", "x"])
+def test_add_applies_to_the_newest_value_and_causes_no_conflict(db, target):
+    with db.transaction() as tx:
+        assert tx.get("other") is None
+        assert tx.add("a", -7, minimum=0) is None
+        tx.add(target, 7)
+        db.add("a", 10)
+        db.add(target, 1)
+    assert [db.get_versioned(key) for key in ("a", target)] == [(b"3", tx.timestamp), (b"8", tx.timestamp)]
+
+
+@pytest.mark.parametrize("target", ["b", "x"])
+def test_refusal_names_the_key_and_its_value_and_is_not_retried(db, target):
+    db["a"] = "3"
+    runs = []
+    with pytest.raises(argosy.OutOfBounds, match="key b'a': its value is 3, but the minimum needs at least 5") as error:
+        db.run(lambda tx: runs.append(transfer(tx, "a", target, 5)))
+    copy = pickle.loads(pickle.dumps(error.value))
+    assert (copy.key, copy.value, len(runs)) == (b"a", 3, 1)
+    db[target] = "x" * 100_000
+    with pytest.raises(argosy.NotACounter, match=f"key b'{target}': its value, which starts with b'{'x' * 32}', is"):
+        db.run(transfer, "a", target, 1)
+    assert db["a"] == b"3"
+
+
+@pytest.mark.parametrize("price", ["b", "x"])
+def test_refusal_after_a_stale_read_is_retried(db, price):
+    db.batch([("a", "3"), (price, "5")])
+
+    def buy(tx):
+        tx.add("a", -int(tx[price]), minimum=0)
+        db[price] = "2"
+
+    with pytest.raises(argosy.Aborted), db.transaction() as tx:
+        buy(tx)
+    db[price] = "5"
+    db.run(lambda tx: buy(tx) if tx[price] == b"5" else tx.add("a", -2, minimum=0))
+    assert db["a"] == b"1"
+
+
+def test_caught_refusal_still_fails_the_commit(db):
+    with pytest.raises(argosy.OutOfBounds, match="the maximum needs at most -1"), db.transaction() as tx:
+        tx.add("a", 2, maximum=1)
+        with pytest.raises(argosy.OutOfBounds):
+            tx.get("a")
+        tx["a"] = "0"
+    assert "a" not in db
+
+
+@pytest.mark.parametrize(
+    ("arguments", "error"),
+    [
+        ({"amount": 1.0}, argosy.BadType),
+        ({"minimum": True}, argosy.BadType),
+        ({"maximum": "3"}, argosy.BadType),
+        ({"minimum": COUNTER_MIN - 1}, argosy.BadInput),
+        ({"minimum": 2, "maximum": 1}, argosy.BadInput),
+    ],
+)
+def test_invalid_argument_is_refused_at_once(db, arguments, error):
+    with db.transaction() as tx:
+        for each in (tx, db):
+            with pytest.raises(error):
+                each.add("a", **arguments)
+    with db.snapshot() as snapshot, pytest.raises(argosy.BadInput, match="read-only"):
+        snapshot.add("a")
+    assert db.count() == 0
+
+
+@pytest.mark.parametrize("is_older", [False, True])
+@pytest.mark.parametrize("options", [{}, {"ttl": 60}])
+def test_autocommit_add_keeps_its_bounds(is_older, options):
+    with two_ranges(is_older) as cluster:
+        db = cluster.database
+        with pytest.raises(argosy.OutOfBounds):
+            db.add("a", -1, minimum=0, **options)
+        assert [db.add("a", maximum=2, **options) for _ in range(2)] == [1, 2]
+        with pytest.raises(argosy.OutOfBounds) as error:
+            db.add("a", maximum=2, **options)
+        assert (error.value.value, db["a"], db.ttl("a") < 100) == (2, b"2", bool(options))
+
+
+def test_add_makes_its_key_permanent_beside_keys_with_a_ttl(cluster, db):
+    db.put("a", "1", ttl=2)
+    with db.transaction() as tx:
+        tx.put("b", "1", ttl=2)
+        tx.put("c", "1", ttl=2)
+        for key in KEYS:
+            tx.add(key)
+        db.add("x")
+    cluster.run_for(10)
+    assert list(db.scan()) == [(b"a", b"2"), (b"b", b"2"), (b"x", b"2")]
+
+
+@pytest.mark.parametrize("count", [40, SENT_ADDS_MAX + 1])
+@pytest.mark.parametrize("prefixes", ["a", "ax"])
+def test_many_adds(db, count, prefixes):
+    keys = [f"{prefixes[number % len(prefixes)]}{number:05}" for number in range(count)]
+    db[keys[-1]] = "4"
+    with db.transaction() as tx:
+        for key in keys:
+            tx.add(key, 2)
+    assert db.get_many(keys) == [b"2"] * (count - 1) + [b"6"]
+
+
+def test_number_of_keys_is_limited(db, monkeypatch):
+    monkeypatch.setattr(writes, "TRANSACTION_KEYS_MAX", 2)
+    with db.transaction() as tx:
+        for key in "aba":
+            tx.add(key)
+        with pytest.raises(argosy.BadInput, match="add to at most 2 keys"):
+            tx.add("c")
+    assert list(db.scan()) == [(b"a", b"2"), (b"b", b"1")]
+
+
+def test_lost_lock_prevents_the_add(db):
+    with pytest.raises(argosy.LockLost), db.transaction() as tx, db.lock("l") as lock:
+        tx.guard(lock)
+        tx.add("a")
+    assert "a" not in db
+
+
+def test_adds_follow_a_sql_transaction(db):
+    with closing(dbapi.connect(db)) as connection:
+        with connection:
+            connection.execute("CREATE TABLE t (id INTEGER PRIMARY KEY)")
+        connection.execute("INSERT INTO t VALUES (1)")
+        db.join(connection).add("a", -1, minimum=0)
+        connection.execute("SAVEPOINT s")
+        db.join(connection).add("a", -100, minimum=0)
+        connection.execute("ROLLBACK TO s")
+        db["a"] = "1"
+        connection.commit()
+        connection.execute("INSERT INTO t VALUES (2)")
+        db.join(connection).add("a", -1, minimum=0)
+        with pytest.raises(argosy.OutOfBounds):
+            connection.commit()
+        assert (connection.execute("SELECT id FROM t").fetchall(), db["a"]) == ([(1,)], b"0")
+
+
+def test_async_add_is_not_awaited():
+    async def main(cluster):
+        async def take(tx):
+            tx.add("a", -1, minimum=0)
+            return await tx.get("a")
+
+        db = cluster.database
+        assert await db.add("a", minimum=1, maximum=1) == 1
+        assert await db.run(take) == b"0"
+        with pytest.raises(argosy.OutOfBounds):
+            await db.run(take)
+
+    argosy.testing.run(main)
+
+
+# -- The comparison with a read and a write --------------------------------------------------------------------------
+
+numbers = st.integers(-3, 3) | st.sampled_from([COUNTER_MIN, COUNTER_MIN + 1, COUNTER_MAX - 1, COUNTER_MAX])
+values = st.none() | numbers.map(str) | st.sampled_from(["", "text", "007", str(COUNTER_MAX + 1)])
+keys = st.sampled_from(KEYS)
+bounds = st.tuples(st.none() | numbers, st.none() | numbers).filter(lambda pair: None in pair or pair[0] <= pair[1])
+adds = st.tuples(st.just("add"), keys, numbers, bounds)
+steps = st.one_of(
+    *[adds] * 4,
+    st.tuples(st.just("put"), keys, values),
+    st.tuples(st.sampled_from(["get", "get_versioned", "lock", "scan", "count", "delete_range", "ttl"]), keys),
+    st.tuples(st.just("spill"), keys),
+)
+
+
+def read_and_write(tx, key, amount, *, minimum, maximum):
+    value = tx.get(key, b"0")
+    if not value.lstrip(b"-").isdigit() or not COUNTER_MIN <= int(value) <= COUNTER_MAX:
+        raise argosy.NotACounter
+    total = int(value) + amount
+    if not COUNTER_MIN <= total <= COUNTER_MAX:
+        raise argosy.NotACounter
+    if (minimum is not None and total < minimum) or (maximum is not None and total > maximum):
+        raise argosy.OutOfBounds("", b"", 0)
+    tx[key] = str(total)
+
+
+def run_step(tx, add, kind, key, *arguments):
+    match kind:
+        case "add":
+            return add(tx, key, arguments[0], minimum=arguments[1][0], maximum=arguments[1][1])
+        case "put":
+            return tx.delete(key) if arguments[0] is None else tx.put(key, arguments[0])
+        case "get_versioned":
+            value, version = tx.get_versioned(key)
+            return value, min(version, 1)
+        case "lock":
+            return tx.get(key, for_update=True)
+        case "scan":
+            return list(tx.scan(key, limit=2)), list(tx.scan(reverse=True, limit=1))
+        case "spill":
+            return tx._txn.state.writes.spill({tx._txn.range_key(b"large"): None})
+    return getattr(tx, kind)(key)
+
+
+def outcome(db, add, initial, program):
+    """Return the results of the steps, or None after a refusal, and the final data."""
+    db.run(lambda tx: [run_step(tx, add, "put", key, value) for key, value in zip(KEYS, initial, strict=True)])
+    try:
+        results = db.run(lambda tx: [run_step(tx, add, *step) for step in program])
+    except REFUSALS:
+        results = None
+    return results, list(db.scan())
+
+
+@pytest.mark.parametrize("is_older", [False, True])
+def test_adds_equal_a_read_and_a_write(is_older):
+    with two_ranges(is_older) as cluster:
+
+        @settings(max_examples=150, deadline=None)
+        @given(st.tuples(values, values, values), st.lists(steps, min_size=1, max_size=6))
+        def compare(initial, program):
+            expected = outcome(cluster.database, read_and_write, initial, program)
+            assert outcome(cluster.database, argosy.Transaction.add, initial, program) == expected
+
+        compare()

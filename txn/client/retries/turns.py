@@ -3,6 +3,7 @@
 No failure here reaches the application. An attempt that cannot get its turn runs without it.
 """
 
+from collections.abc import Collection
 from functools import partial
 from typing import Final
 
@@ -85,14 +86,24 @@ class Turns:
         if self._started_at and self._router.now() - self._started_at > TURN_SECONDS_MAX:
             return False  # No turn would be long enough.
         self._set_keys([*self._keys, *missing])
-        return True
+        if state.before_snapshot is None:
+            return True
+        if not state.priority:  # The attempt has only added, so its commit takes the turns before its snapshot.
+            state.assign_priority(self._router.latest_ts)
+        return False
 
     def _hinted_keys(self, state: TxnState) -> list[bytes]:
-        """Return the contended keys that the attempt has written, and may have read."""
+        """Return the contended keys that the attempt has written and may have read, or adds to with an intent."""
         self._hints.expire(self._router.now())
+        writes, reads = state.writes, state.reads
+        adds = writes.adds if writes.adds and not self._is_in_one_range(writes.recent) else ()
         return [
-            key for key in self._hints.by_key if key in state.writes and (key in state.reads.keys or state.reads.spans)
+            key for key in self._hints.by_key if key in adds or (key in writes and (key in reads.keys or reads.spans))
         ]
+
+    def _is_in_one_range(self, keys: Collection[bytes]) -> bool:
+        descriptor = self._router.range_cache.find(min(keys, default=b""))
+        return descriptor is not None and max(keys, default=b"") < descriptor.end
 
     def _set_keys(self, keys: list[bytes]) -> None:
         self._keys = sorted(list(dict.fromkeys(keys))[:TURN_KEYS_MAX])

@@ -41,7 +41,21 @@ def admit_prewrite(
     admitted = admit_transaction(machine, request, now, PREWRITE, prewrite, prewrite.writes, prewrite.min_commit_ts)
     if not isinstance(admitted, Admitted):
         return admitted
+    if prewrite.adds and (wait := _pass_turns_on(machine, request, now, prewrite)) is not None:
+        return wait
     return propose_prewrite(machine, request, keys_of(prewrite.writes), admitted.key_commit_ts, build_batch)
+
+
+def _pass_turns_on(machine: RangeStateMachine, request: Request, now: float, prewrite: IntentWrite) -> Wait | None:
+    """End the turns on the added keys already, unless the prewrite should first wait for its predecessor (rule Q6)."""
+    leader_state = machine.active_leader_state
+    if leader_state.write_gate is None:
+        return None
+    for key, _ in prewrite.adds:
+        if key in leader_state.in_flight and now < request.arrived_at + WAIT_DIE_GRACE_SECONDS:
+            return machine.wait_for_write(key)
+    leader_state.write_gate.on_written([(key, None) for key, _ in prewrite.adds], prewrite.priority)
+    return None
 
 
 def propose_prewrite(

@@ -1,4 +1,4 @@
-"""The client's side of the queues on contended keys: which keys to queue on, and when (rules Q1 and Q5).
+"""The client's side of the queues on contended keys: which keys to queue on, and when (rules Q1, Q5 and Q6).
 
 No failure here reaches the application. An attempt that cannot get its turn runs without it.
 """

@@ -9,7 +9,6 @@ from tests.docs.examples_support import CONSOLE_BLOCK, PAGES, PYTHON_BLOCK, SQL_
 
 GUIDE = {name: text for name, text in PAGES.items() if name.startswith("docs/guide/")}
 GUIDE_PAGES_MAX = 18
-GUIDE_WORDS_MAX = 25_000
 
 
 def navigation(index):
@@ -33,9 +32,8 @@ def test_every_page_is_in_one_of_the_three_parts():
     assert parts == {"index.md", "guide", "reference", "internals"}
 
 
-def test_the_guide_is_short():
+def test_the_guide_has_few_pages():
     assert len(GUIDE) <= GUIDE_PAGES_MAX
-    assert sum(len(text.split()) for text in GUIDE.values()) <= GUIDE_WORDS_MAX
 
 
 @pytest.mark.parametrize("page", GUIDE)

@@ -20,7 +20,7 @@ LEGACY_ENTRY_BYTES_MAX: Final = 7 << 20  # The limit while a follower may lack f
 INBOX_REQUESTS_MAX: Final = 20_000  # Per node. Further requests get `Busy`.
 PARKED_REQUESTS_MAX: Final = 10_000  # Per group. Further requests get `Busy`.
 # The keys that long queries may scan in one step. The remaining queries wait for the next step. Answering a hundred
-# concurrent scans at once stalled the event loop until leases were lost.
+# concurrent scans at once would stall the event loop until leases expire.
 KEYS_SCANNED_PER_STEP: Final = 4_096
 DEFERRED_QUERIES_MAX: Final = 32  # The queries per node that may wait for that. Further ones get `Busy`.
 OUTBOX_BYTES_MAX: Final = 32 << 20  # A connection with more unsent bytes is full (node/transport/transport.py).

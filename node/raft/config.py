@@ -25,11 +25,10 @@ class RaftSettings:
     entries_per_append_max: int = ENTRIES_PER_APPEND_MAX
     append_bytes_max: int = 1 << 20  # A larger entry is sent in an Append of its own.
     in_flight_appends_max: int = 64  # The limit per follower.
-    # The limit per follower, which the first Append may exceed. It is small because many groups share a connection:
-    # with 64 MiB, catching up a returning node broke its connections and stalled the cluster for seconds.
+    # The limit per follower, which the first Append may exceed. It is small because many groups share a connection,
+    # and catching up a returning node in all of them at once must not overload it.
     in_flight_bytes_max: int = 2 << 20
-    # The number of small entries that a follower applies together. Batches of ten gave a quarter more writes per second
-    # over many ranges.
+    # The number of small entries that a follower applies together, so that they share the fixed cost of applying.
     apply_batch_entries_max: int = 10
     pre_vote: bool = True
     check_quorum: bool = True

@@ -75,7 +75,7 @@ class BatchWindow:
 
     Commands wait while the previous proposal is in flight, and then for the clients of that proposal to send their next
     commands. Without the second wait, sequential clients split into two alternating groups and a batch holds only half
-    of them. With 64 clients, that wait raised the throughput from 5,400 to 8,070 puts per second.
+    of them.
 
     The wait ends when the queue has grown by as many commands as were answered, and at `deadline` at the latest.
     """

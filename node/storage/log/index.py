@@ -1,8 +1,8 @@
 """The in-memory index of the log store, which tracks the LMDB records that hold each group's log.
 
 The index performs no I/O. It plans which records a checkpoint writes, copies and deletes, and rebuilds the logs from
-the records at a start. It changes only at checkpoints; persisting each group's position with every write would cost 4%
-of the CPU time of writes to many ranges.
+the records at a start. It changes only at checkpoints; persisting each group's position with every write would add to
+the CPU time of writes to many ranges.
 
 An entry run that is copied to a newer record keeps its sequence number. Runs are replayed in sequence order, so their
 position in the file does not matter. A header's `min_sequence` is the oldest sequence that is still live for its group.

@@ -2,9 +2,9 @@
 
 This is the algorithm of Ongaro and Ousterhout. Citations of the "paper" refer to "In Search of an Understandable
 Consensus Algorithm (Extended Version)", and those of the "thesis" to "Consensus: Bridging Theory and Practice". The
-core adds leader leases and quiescence, both based on support between nodes. Their rules (P1 to P7, Z1 to Z12) are in
-docs/internals/lease-protocol.md. The core is sans-IO and needs only the standard library: it has no socket, disk, clock
-or random source of its own.
+core adds leader leases (rules P1 to P8), quiescence (Z1 to Z9) and steady groups (Z10 to Z12). All three are based on
+support between nodes, and docs/internals/lease-protocol.md states their rules. The core is sans-IO and needs only the
+standard library: it has no socket, disk, clock or random source of its own.
 
 Data flow
 ---------
@@ -87,8 +87,12 @@ Duties of the store
 
 Not in the core
 ---------------
+- Support is exchanged between nodes, not groups. node/liveness/support.py grants and withdraws it, reconciles quiesced
+  groups, and sets the margins for slow nodes (rules P1, P2, P6 to P8, Z3, Z8, Z9). The core reads the `SupportTable`.
 - Follower reads involve the state machine, so they are in node/replica/follower_reads.py.
 - A replica that has lost its log has also lost its votes, and must return as a new member.
+- The store decides when replication goes in waves (docs/internals/waves.md). The core only defers a follower (rule
+  WV3) and lengthens the heartbeat interval (rule WV5).
 - Witnesses and flexible quorums are not implemented. Flexible quorums would change only quorum.py.
 - Recovery from the loss of a majority is an explicit offline operation that rewrites the configuration.
 - Batching the heartbeats of many groups into one frame per node is the store's job.

@@ -8,7 +8,7 @@ DEBIAN_PYTHON = "/usr/bin/python3"
 # conda-forge's build is portable, and so lacks some system calls.
 CREATE_CONDA = 'micromamba create --yes --prefix "$OUTPUT/conda" --channel conda-forge python=3.14'
 CONDA_PYTHON = '"$OUTPUT/conda/bin/python"'
-LAST_RELEASE = "9a3ea197"
+LAST_RELEASE = "8c2dbdbd"
 DIFFERENTIAL = "python -m tests.postgres_differential"
 COMPILED_BENCH = "python -m argosy.bench"
 PLAIN_BENCH = f"ARGOSY_BENCH_PLAIN=1 {COMPILED_BENCH}"

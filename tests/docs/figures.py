@@ -69,18 +69,6 @@ COMPARISONS = {
         ("Aggregates of 100,000 rows", "sql", "sql-aggregate", {}),
     ),
 }
-README_LINES = (
-    "Puts, 64 clients",
-    "Puts, best concurrency",
-    "Gets, 64 clients",
-    "Gets, best concurrency",
-    "Transfers across ranges, 64 clients",
-    "Transfers across ranges, best concurrency",
-    "pgbench, TPC-B-like",
-    "Derived from TPC-C, READ COMMITTED",
-    "Embedded gets",
-    "Embedded puts",
-)
 CURVE_NAMES = {"scaling-put": "puts", "scaling-transfer": "transfers", "scaling-tpcc": "this workload"}
 # Each line is (case, label, template for the fields of the case's row).
 LARGE_CASES = (
@@ -179,17 +167,32 @@ def summary(rows):
     return table(headings, compared(rows))
 
 
-def builds(rows):
-    lines = {label: (label, peer, plain, compiled) for label, peer, _, plain, _, compiled in compared(rows)}
-    headings = ("Workload", "Peer", "Interpreted build", "Compiled build")
-    return table(headings, [lines[each] for each in README_LINES])
-
-
 def both_systems(rows, part, operation, **fields):
     """Return the rows of Argosy and of etcd for one load."""
     ours = find(rows, part, peer="argosy", operation=operation, **fields)
     theirs = find(rows, part, peer="etcd", operation=ETCD_OPERATIONS.get(operation, operation), **fields)
     return ours, theirs
+
+
+def headline(rows):
+    """Return the README's table. A sentence adds the other peers, because the ratios to them are the lowest."""
+
+    def share(peer, operation):
+        return number(ratios_of(rows, "headline", peer, operation=operation)[0], 2)
+
+    lines = []
+    for operation, name in SHARDED_OPERATIONS.items():
+        cells = [name]
+        for row in both_systems(rows, "headline", operation, **MANY_CLIENTS):
+            cells += [number(row["per_second"]), milliseconds(row["p99_us"])]
+        lines.append((*cells, spread(*ratios_of(rows, "headline", "etcd", operation=operation, **MANY_CLIENTS))))
+    figures = table(("64 clients", "Argosy, per second", "p99", "etcd, per second", "p99", "Ratio of rates"), lines)
+    text = (
+        f"In pgbench's TPC-B-like workload, Argosy reaches {share('PostgreSQL', 'tpcb-like')} of PostgreSQL's rate. "
+        f"An embedded database reaches {share('SQLite', 'embedded-get')} of SQLite's rate for gets, and "
+        f"{share('SQLite', 'embedded-put')} for puts."
+    )
+    return "\n".join((figures, textwrap.fill(text, 120) + "\n"))
 
 
 def concurrency(rows):
@@ -394,7 +397,7 @@ def plans(rows):
 TABLES = {
     each.__name__: each
     for each in (
-        summary, builds, machine, latency, sql_scaling, simulated, planes, many_ranges, resilience, bulk, large,
+        summary, headline, machine, latency, sql_scaling, simulated, planes, many_ranges, resilience, bulk, large,
         endurance, plans, curve, curve_summary, concurrency, cost,
     )
 }  # fmt: skip

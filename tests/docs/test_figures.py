@@ -20,6 +20,14 @@ def test_page_shows_the_recorded_results(page):
     assert figures.filled(text, read_results(figures.RESULTS)) == text
 
 
+def test_headline_has_the_rate_and_p99_of_both_systems_also_for_the_gateway():
+    rows = read_results(figures.RESULTS)
+    ours, theirs = figures.both_systems(rows, "headline", "etcd-put", connections=64)
+    ours.update(per_second=1_234, p99_us=250_000)
+    theirs.update(per_second=5_678, p99_us=31_000)
+    assert "| Puts through the etcd gateway | 1,230 | 250 ms | 5,680 | 31 ms |" in figures.headline(rows)
+
+
 def test_curve_has_narrow_intervals():
     speed_ups = figures.speed_ups(read_results(figures.RESULTS), "scaling")
     assert speed_ups

@@ -25,8 +25,7 @@ COPIED_PLOTS = ("elasticity", "planes")
 PAUSES = ("leader_pause_seconds", "quorum_pause_seconds")
 REGION = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
 STEPS_WITHOUT_ROWS = ("build", "shortcuts")
-MANY_CLIENTS, BEST = {"best": None}, {"best": True}
-# These run on 100 ranges, with 64 clients and at each system's best concurrency.
+# These run on 100 ranges, with 64 clients.
 SHARDED_OPERATIONS = {
     "put": "Puts",
     "get": "Gets",
@@ -38,11 +37,7 @@ ETCD_OPERATIONS = {"transfer": "compare-and-put"}  # etcd's counterpart, where i
 # Each comparison is (label, step, operation, further fields that select the row).
 COMPARISONS = {
     "etcd": (
-        *(
-            (f"{name}, {load}", "headline", operation, fields)
-            for operation, name in SHARDED_OPERATIONS.items()
-            for load, fields in (("64 clients", MANY_CLIENTS), ("best concurrency", BEST))
-        ),
+        *((f"{name}, 64 clients", "headline", operation, {}) for operation, name in SHARDED_OPERATIONS.items()),
         ("Puts on one range, 64 clients", "one-range", "put", {"connections": 64}),
         ("Puts on one range, one client", "one-range", "put", {"connections": 1}),
         ("Gets on one range, 64 clients", "one-range", "get", {}),
@@ -87,10 +82,7 @@ LARGE_CASES = (
 
 
 def matching(rows, part, **fields):
-    """Return the rows of a step that have these values, at their top level or among their parameters.
-
-    None stands for a field that the row must not have.
-    """
+    """Return the rows of a step that have these values, at their top level or among their parameters."""
 
     def has_fields(row):
         values = row | row.get("shape", {})
@@ -183,9 +175,9 @@ def headline(rows):
     lines = []
     for operation, name in SHARDED_OPERATIONS.items():
         cells = [name]
-        for row in both_systems(rows, "headline", operation, **MANY_CLIENTS):
+        for row in both_systems(rows, "headline", operation):
             cells += [number(row["per_second"]), milliseconds(row["p99_us"])]
-        lines.append((*cells, spread(*ratios_of(rows, "headline", "etcd", operation=operation, **MANY_CLIENTS))))
+        lines.append((*cells, spread(*ratios_of(rows, "headline", "etcd", operation=operation))))
     figures = table(("64 clients", "Argosy, per second", "p99", "etcd, per second", "p99", "Ratio of rates"), lines)
     text = (
         f"In pgbench's TPC-B-like workload, Argosy reaches {share('PostgreSQL', 'tpcb-like')} of PostgreSQL's rate. "
@@ -193,21 +185,6 @@ def headline(rows):
         f"{share('SQLite', 'embedded-put')} for puts."
     )
     return "\n".join((figures, textwrap.fill(text, 120) + "\n"))
-
-
-def concurrency(rows):
-    def cells(row):
-        return (
-            row["concurrency"].replace("x", " × "),
-            milliseconds(row["p50_us"]),
-            number(row["cpu_us_per_request_all"]),
-        )
-
-    lines = []
-    for operation, name in SHARDED_OPERATIONS.items():
-        ours, theirs = both_systems(rows, "headline", operation, **BEST)
-        lines.append((name, *cells(ours), *cells(theirs)))
-    return table(("Workload", "Argosy's best", "p50", "CPU, µs", "etcd's best", "p50", "CPU, µs"), lines)
 
 
 def machine(rows):
@@ -228,9 +205,9 @@ def machine(rows):
 def latency(rows):
     lines = []
     for label, part, operation, fields in (
-        ("Put", "headline", "put", MANY_CLIENTS),
-        ("Get", "headline", "get", MANY_CLIENTS),
-        ("Transfer across ranges", "headline", "transfer", MANY_CLIENTS),
+        ("Put", "headline", "put", {}),
+        ("Get", "headline", "get", {}),
+        ("Transfer across ranges", "headline", "transfer", {}),
         ("Put from one client, on one range", "one-range", "put", {"connections": 1}),
         ("From one client's put to a watcher's event, on one range", "coordination", "watch-latency", {}),
     ):
@@ -398,7 +375,7 @@ TABLES = {
     each.__name__: each
     for each in (
         summary, headline, machine, latency, sql_scaling, simulated, planes, many_ranges, resilience, bulk, large,
-        endurance, plans, curve, curve_summary, concurrency, cost,
+        endurance, plans, curve, curve_summary, cost,
     )
 }  # fmt: skip
 

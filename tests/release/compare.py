@@ -102,7 +102,7 @@ def main(cpu_only: bool, runs: int, benchmarks: tuple[str, ...]) -> None:
     replace_benchmarks(old)
     is_slower = False
     for benchmark in benchmarks or (*HEADLINE_BENCHMARKS, CURVE):
-        without_peer = re.sub(r"--peer \w+|--best", "", benchmark)  # The search would only add noise.
+        without_peer = re.sub(r"--peer \w+", "", benchmark)
         click.echo(f"Comparing {benchmark.split()[0]}.", err=True)
         new_results, old_results = alternate((new, old), [*without_peer.split(), "--runs", str(runs)])
         for operation, old_runs in old_results.items():

@@ -18,10 +18,10 @@ CI_TIERS = "TESTS='--tier quick --tier extended'"
 CORES = 2
 RANGE_COUNTS = (100, 2_000)
 HEADLINE_BENCHMARKS = (
-    "kv --write --ranges 100 --best --peer etcd --seconds 2",
-    "kv --read --ranges 100 --best --peer etcd --seconds 2",
-    "bank --ranges 100 --accounts 1000 --best --peer etcd --seconds 5",
-    "etcd --ranges 100 --best --peer etcd --seconds 2",
+    "kv --write --ranges 100 --peer etcd --seconds 2",
+    "kv --read --ranges 100 --peer etcd --seconds 2",
+    "bank --ranges 100 --accounts 1000 --peer etcd --seconds 5",
+    "etcd --ranges 100 --peer etcd --seconds 2",
     "pgbench --nodes 3 --read-committed --seconds 3",
     "tpcc --isolation read-committed --peer postgresql",
     "embedded --seconds 0.5",

@@ -52,7 +52,7 @@ help:
 	@echo "  make compiled       Build that wheel and unpack it into build/compiled, for the benchmarks."
 	@echo "  make bench-full     Run the same benchmarks and the long ones (about 90 minutes)."
 	@echo "  make release-check  Run all long checks, or resume them, and print one table. Options: ONLY=soak, FULL=1."
-	@echo "  make release-figures  Take all measurements of the manual, or resume them (about 140 minutes)."
+	@echo "  make release-figures  Take all measurements of the manual, or resume them (about 4.5 hours)."
 	@echo "  make figures        Rewrite the tables and plots of the manual from the results of make release-figures."
 	@echo "  make lock           Update the locked versions after a change to pyproject.toml. UPGRADE=1 takes the newest."
 	@echo "  make clean          Remove the virtual environment, the build output and the caches."

@@ -101,7 +101,8 @@ def main(cpu_only: bool, runs: int, benchmarks: tuple[str, ...]) -> None:
     old = install(LAST_RELEASE, Path(sys.prefix) / "benchmarked-releases", extras="bench,etcd")
     replace_benchmarks(old)
     is_slower = False
-    for benchmark in benchmarks or (*HEADLINE_BENCHMARKS, CURVE):
+    headline = [f"{each} --seconds {seconds}" for each, seconds in HEADLINE_BENCHMARKS.items()]
+    for benchmark in benchmarks or (*headline, CURVE):
         without_peer = re.sub(r"--peer \w+", "", benchmark)
         click.echo(f"Comparing {benchmark.split()[0]}.", err=True)
         new_results, old_results = alternate((new, old), [*without_peer.split(), "--runs", str(runs)])

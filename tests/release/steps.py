@@ -17,15 +17,17 @@ PROGRAMS = ("chromium", "etcd", "etcdctl", "h2load", "ip", "nft", "npm", "pgbenc
 CI_TIERS = "TESTS='--tier quick --tier extended'"
 CORES = 2
 RANGE_COUNTS = (100, 2_000)
-HEADLINE_BENCHMARKS = (
-    "kv --write --ranges 100 --peer etcd --seconds 2",
-    "kv --read --ranges 100 --peer etcd --seconds 2",
-    "bank --ranges 100 --accounts 1000 --peer etcd --seconds 5",
-    "etcd --ranges 100 --peer etcd --seconds 2",
-    "pgbench --nodes 3 --read-committed --seconds 3",
-    "tpcc --isolation read-committed --peer postgresql",
-    "embedded --seconds 0.5",
-)
+PUBLISHED_RUN_SECONDS = 10  # A shorter run can miss periodic work, such as the flushes of the memtable.
+# The seconds of a run in the comparison with the last release, which takes many more runs.
+HEADLINE_BENCHMARKS = {
+    "kv --write --ranges 100 --peer etcd": 2,
+    "kv --read --ranges 100 --peer etcd": 2,
+    "bank --ranges 100 --accounts 1000 --peer etcd": 5,
+    "etcd --ranges 100 --peer etcd": 2,
+    "pgbench --nodes 3 --read-committed": 3,
+    "tpcc --isolation read-committed --peer postgresql": 5,
+    "embedded": 0.5,
+}
 CPU_BENCHMARKS = (
     "kv --write --ranges 100 --seconds 2",
     "kv --read --ranges 100 --seconds 2",
@@ -115,6 +117,7 @@ def measurements() -> list[Step]:
         commands = [f'{bench} {each} --json >> "$OUTPUT/results.json"' for each in benchmarks]
         return Step(name, " && ".join(commands))
 
+    headline = [f"{each} --seconds {PUBLISHED_RUN_SECONDS}" for each in HEADLINE_BENCHMARKS]
     curve = "scaling --realistic --seconds 4"
     puts = f"{curve} --workload put --nodes 3,6,9 --peer etcd --members 3,7 --runs 8 --extra-seconds 300"
     # Their rate varies more, so they need many rounds, and leave out the size that the speed-up does not use.
@@ -122,9 +125,9 @@ def measurements() -> list[Step]:
     one_range = ("--write", "--read", "--write --connections 1")
     return [
         single("scaling", puts, transfers),
-        single("headline", *HEADLINE_BENCHMARKS),
+        single("headline", *headline),
         single("one-range", *(f"kv {each} --peer etcd --seconds 2" for each in one_range)),
-        single("serializable", "tpcc --isolation serializable --peer postgresql"),
+        single("serializable", f"tpcc --isolation serializable --peer postgresql --seconds {PUBLISHED_RUN_SECONDS}"),
         section("coordination"),
         section("sql"),
         section("failover"),
@@ -140,11 +143,12 @@ def measurements() -> list[Step]:
         single("overload", "overload --write --seconds 2", "overload --read --seconds 2"),
         single("bulk", "load --rows 300000", "repair --rows 300000", "scan --rows 300000"),
         single("large", "large --mib 2048 --value-bytes 16000 --seconds 5"),
-        single("endurance", 'endurance --minutes 3 --retention-seconds 15 --output "$OUTPUT"'),
+        # With the default retention period of a node, garbage would grow for more than half of the run.
+        single("endurance", 'endurance --minutes 120 --retention-seconds 300 --output "$OUTPUT"'),
         Step("shortcuts", "python -m tests.shortcuts --record"),
         # These three take no times, so they can run side by side.
         Step("build", "make compiled", cores=1),
         single("cost", "cost --nodes 3 --nodes 9 --nodes 27")._replace(cores=1),
         Step("plans", 'python -m tests.stress.plans --results "$OUTPUT/results.json"', cores=1),
-        single("compiled", *HEADLINE_BENCHMARKS, bench=COMPILED_BENCH)._replace(omission="^measuring interpreted .*"),
+        single("compiled", *headline, bench=COMPILED_BENCH)._replace(omission="^measuring interpreted .*"),
     ]

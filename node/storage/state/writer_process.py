@@ -101,7 +101,7 @@ class PipeFrameDecoder:
     def __init__(self) -> None:
         self._buffer = bytearray()
 
-    def feed(self, received: bytes) -> list[tuple[Any, ...]]:
+    def feed(self, received: bytes | memoryview) -> list[tuple[Any, ...]]:
         """Add received bytes, and return the frames that they complete."""
         buffer = self._buffer
         buffer += received
@@ -431,8 +431,10 @@ def _serve(committer: StateCommitter, commands: int, responses: int) -> None:
     decoder = PipeFrameDecoder()
     armed = False
     signal.signal(signal.SIGALRM, lambda *_: _send_responses(responses, [(WriterResponse.COMMIT_DUE,)]))
-    while received := os.read(commands, READ_BYTES):
-        pending = deque(decoder.feed(received))
+    # `os.read` would allocate READ_BYTES for each read and then shrink the block, which fragments malloc's heap.
+    buffer = memoryview(bytearray(READ_BYTES))
+    while count := os.readv(commands, [buffer]):
+        pending = deque(decoder.feed(buffer[:count]))
         while pending:  # A command's values are freed before the next command commits their encoded copies.
             _send_responses(responses, committer.handle(pending.popleft()))
             if committer.has_uncommitted != armed:

@@ -67,6 +67,25 @@ def test_writer_and_export(tmp_path, monkeypatch):
     assert (tmp_path / "export").stat().st_size > 4 * SIZE
 
 
+def test_writer_reuses_its_read_buffer(tmp_path, monkeypatch):
+    """A large block for each read fragments the heap, and the process then grows for hours under a steady load."""
+
+    def start_tracing(*_):
+        tracemalloc.start()
+        return []
+
+    monkeypatch.setattr(writer_process.signal, "signal", lambda *_: None)
+    monkeypatch.setattr(StateCommitter, "handle", start_tracing)
+    (tmp_path / "commands").write_bytes(encode_pipe_frame((WriterCommand.RETRY,)))
+    with open(tmp_path / "commands", "rb") as commands, closing(StateCommitter(tmp_path)) as committer:
+        try:
+            writer_process._serve(committer, commands.fileno(), responses=-1)
+            _, peak = tracemalloc.get_traced_memory()
+        finally:
+            tracemalloc.stop()
+    assert 0 < peak < writer_process.READ_BYTES // 2
+
+
 def test_bulk_read_ends_at_the_first_large_row(tmp_path):
     keys = [b"%02d" % number for number in range(20)]
     with closing(StateStore(tmp_path / "state", print)) as state:

@@ -146,6 +146,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "concurrent": (
         "argosy/backup/create.py",
         "argosy/backup/restore.py",
+        "argosy/runtime/aio/asyncio.py",
         "argosy/testing/asyncio_loop.py",
         "bench/scenarios/sql_bulk.py",
     ),

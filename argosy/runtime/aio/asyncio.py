@@ -3,6 +3,7 @@
 import asyncio
 import sys
 from collections.abc import Awaitable, Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any, TypeVar
 
@@ -110,22 +111,30 @@ class AsyncioHost:
 
     async def acquire_in_thread(self, acquire: Callable[[], T], release: Callable[[T], None]) -> T:
         """Return the result of `acquire` from a worker thread. A cancellation waits for it and calls `release`."""
-        future = self._loop.run_in_executor(None, acquire)
-        cancellation: asyncio.CancelledError | None = None
-        while not future.done():
-            try:
-                await asyncio.wait([future])  # Unlike a plain await, this does not pass a cancellation on.
-            except asyncio.CancelledError as error:
-                cancellation = cancellation or error
-        if cancellation is None:
-            return future.result()
-        if future.exception() is None:
-            release(future.result())
-        raise cancellation
+        return await _outlast_cancellation(self._loop.run_in_executor(None, acquire), release)
 
     async def finish_in_thread(self, function: Callable[[], None]) -> None:
-        """Call `function` in a worker thread. A cancellation is raised after it has returned."""
+        """Call `function` in a new thread, and raise a cancellation after it has returned.
+
+        The program may have filled the loop's executor with work that ends only after this call.
+        """
         # anyio repeats a cancellation in every pass of the loop, which would then spin and starve the thread.
         anyio = sys.modules.get("anyio")
-        with nullcontext() if anyio is None else anyio.CancelScope(shield=True):
-            await self.acquire_in_thread(function, lambda _: None)
+        shield = nullcontext() if anyio is None else anyio.CancelScope(shield=True)
+        with shield, ThreadPoolExecutor(max_workers=1) as executor:
+            await _outlast_cancellation(self._loop.run_in_executor(executor, function), lambda _: None)
+
+
+async def _outlast_cancellation(future: asyncio.Future[T], release: Callable[[T], None]) -> T:
+    """Return the result of a future. A cancellation waits for that result, and passes it to `release`."""
+    cancellation: asyncio.CancelledError | None = None
+    while not future.done():
+        try:
+            await asyncio.wait([future])  # Unlike a plain await, this does not pass a cancellation on.
+        except asyncio.CancelledError as error:
+            cancellation = cancellation or error
+    if cancellation is None:
+        return future.result()
+    if future.exception() is None:
+        release(future.result())
+    raise cancellation

@@ -92,7 +92,7 @@ async def _closing_in_thread(host: Host) -> AsyncIterator[Callable[[LocalNode | 
             raise
         finally:
             if may_await and pid == os.getpid() and host.is_current():
-                with suppress(RuntimeError):  # The loop's executor has shut down, or no thread can start.
+                with suppress(RuntimeError):  # The interpreter is exiting, or no thread can start.
                     await host.finish_in_thread(lambda: cleanup.pop_all().close())
 
 

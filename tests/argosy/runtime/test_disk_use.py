@@ -1,5 +1,6 @@
 """The space that an embedded database takes, returns at its close, and warns of."""
 
+import asyncio
 import errno
 import fcntl
 import os
@@ -9,6 +10,7 @@ import subprocess
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from random import Random
 
 import anyio
@@ -194,6 +196,20 @@ def test_other_tasks_run_during_a_shrinking_close(bloated, monkeypatch, backend,
 
     monkeypatch.setattr(compaction, "_copy_tree", copy_when_others_have_run)
     anyio.run(main, backend=backend)
+
+
+def test_a_close_does_not_wait_for_the_worker_threads_of_an_asyncio_program(tmp_path):
+    is_closed = threading.Event()
+
+    async def main():
+        loop = asyncio.get_running_loop()
+        loop.set_default_executor(ThreadPoolExecutor(max_workers=1))
+        async with argosy.open(tmp_path / "db"):
+            worker = loop.run_in_executor(None, is_closed.wait, 30)
+        is_closed.set()
+        assert await worker, "the close has queued behind the worker"
+
+    asyncio.run(main())
 
 
 @pytest.mark.parametrize("case", ["read_only", "shared", "listen", "full", "large", "link"])

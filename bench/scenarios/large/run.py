@@ -48,6 +48,6 @@ def run_beside_sqlite(
     shape = Shape(max(1, (mib << 20) // (KEY_BYTES + value_bytes)), value_bytes)
     described = {"mib": mib, **asdict(shape), "memory_mib": (cgroup_limit() or machine_memory()) >> 20}
     with LargeStore(shape, seconds, progress) as store:
-        store.open(data)
+        store.open(data, has_peer=True)
         for row in beside_sqlite.compare(store):
             yield row | {"shape": described}

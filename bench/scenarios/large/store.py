@@ -68,11 +68,16 @@ class LargeStore(ProcessCluster):
         offset = number * (self.shape.value_bytes + 1) % POOL_BYTES
         return KEY_FORMAT % number, self._pool[offset : offset + self.shape.value_bytes]
 
-    def open(self, kept: Path | None = None) -> float | None:
-        """Start the node and load the rows. Returns the seconds for that, or None if the directory `kept` has them."""
+    def open(self, kept: Path | None = None, has_peer: bool = False) -> float | None:
+        """Start the node and load the rows. Returns the seconds for that, or None if the directory `kept` has them.
+
+        With `has_peer`, another database will need room for the same rows in `directory`.
+        """
         is_loaded = kept is not None and self._use_directory(kept)
+        places = [self.directory.parent] if has_peer else []
         if not is_loaded:
-            self._check_space()
+            places.append(kept or self.directory.parent)
+        self._check_space(places)
         self.add_node()
         self._wait_until_serving()
         if is_loaded:
@@ -96,15 +101,17 @@ class LargeStore(ProcessCluster):
         self.data.symlink_to(kept.absolute())
         return is_used
 
-    def _check_space(self) -> None:
-        place = self.data.resolve() if self.data.exists() else self.directory.parent
-        free = shutil.disk_usage(place).free
-        needed = self.shape.disk_bytes() + SPARE_BYTES
-        if free < needed:
-            raise BenchFailed(
-                f"the benchmark needs about {needed >> 20:,} MiB, but {place} has {free >> 20:,} MiB free; "
-                "lower --mib, or put --data on another disk"
-            )
+    def _check_space(self, places: list[Path]) -> None:
+        """Raise `BenchFailed` unless there is room for a copy of the rows in each place. Places may share a disk."""
+        disks = [each.stat().st_dev for each in places]
+        for place, disk in zip(places, disks, strict=True):
+            free = shutil.disk_usage(place).free
+            needed = disks.count(disk) * self.shape.disk_bytes() + SPARE_BYTES
+            if free < needed:
+                raise BenchFailed(
+                    f"the benchmark needs about {needed >> 20:,} MiB, but {place} has {free >> 20:,} MiB free; "
+                    "lower --mib, or put --data or $ARGOSY_BENCH_DIR on another disk"
+                )
 
     def _report_load(self, rows: int) -> None:
         size = self.shape.row_bytes

@@ -1,6 +1,8 @@
 """`argosy bench large`: its guards, and the cases that are quick on a tiny store."""
 
 import json
+import shutil
+from types import SimpleNamespace
 
 import pytest
 
@@ -8,7 +10,7 @@ from argosy.bench.commands.bulk import LARGE_CASES
 from argosy.bench.results.console import print_rows
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.scenarios.large.run import CASES, run, run_beside_sqlite
-from argosy.bench.scenarios.large.store import LargeStore
+from argosy.bench.scenarios.large.store import SPARE_BYTES, LargeStore, Shape
 
 
 def test_command_offers_every_case():
@@ -18,6 +20,13 @@ def test_command_offers_every_case():
 def test_size_beyond_the_free_space_is_refused():
     with pytest.raises(BenchFailed, match="MiB free"):
         next(run(1 << 40, 100, (), 1.0, None, print))
+
+
+def test_comparison_with_sqlite_needs_room_for_both_copies(monkeypatch):
+    monkeypatch.setattr(Shape, "disk_bytes", lambda shape: 1 << 30)
+    monkeypatch.setattr(shutil, "disk_usage", lambda path: SimpleNamespace(free=SPARE_BYTES + (1 << 30)))
+    with pytest.raises(BenchFailed, match="needs about 4,096 MiB"):
+        next(run_beside_sqlite(1, 1000, 0.05, None, print))
 
 
 def test_directory_with_other_data_is_left_untouched(tmp_path):

@@ -98,7 +98,7 @@ class RangeLeaderState:
 
     - `max_read_ts(key)` never decreases. Eviction raises `low_water_mark`, which applies to every key (rule R2).
     - `in_flight` holds, for each key and in ascending order, the timestamps of proposed writes that are not yet
-      applied.
+      applied. `adding` holds the transaction id of a key's last such prewrite with an add (rule Q6).
     - No write is admitted until the low-water mark is initialized and `writes_enabled` is set (rule L2).
     - `live_txns` holds the undecided large transactions whose primary is in the range, by id (rule B6).
     - `merge_entries_in_flight` counts the merge commands that are proposed but not yet applied.
@@ -118,6 +118,7 @@ class RangeLeaderState:
         "_older_extra_weight",
         "_recent",
         "_spans",
+        "adding",
         "decided",
         "in_flight",
         "live_txns",
@@ -146,6 +147,7 @@ class RangeLeaderState:
         self.write_gate: WriteGate | None = None
         self.write_pauses: list[tuple[bytes, bytes, int, float]] | None = None  # start, end, priority, time of expiry
         self.in_flight: dict[bytes, tuple[int, ...]] = {}
+        self.adding: dict[bytes, bytes] = {}
         # Used as a set. An empty set takes four times as much memory, and every range has one.
         self.parked: dict[tuple[Any, ...], None] = {}
         self.live_txns: dict[bytes, Liveness] = {}

@@ -6,7 +6,8 @@ The first check that fails answers or parks the request, which then starts again
 2. No other transaction has a lock or a protected turn on a key (rules N3 and Q4).
 3. No older transaction has paused the writers of a key (rule G4).
 4. A key has no intent of another transaction, or one that is known to be committed (rules C6 and X8).
-5. A key has a timestamp above its reads, its in-flight writes and its versions (rules C1, R5 and R8).
+5. A write without intents has no prewrite of an add in flight ahead of it, whose intent it would meet (rule Q6).
+6. A key has a timestamp above its reads, its in-flight writes and its versions (rules C1, R5 and R8).
 
 A `WriteKind` says how they apply to one kind of command. No other module calls `choose_commit_ts`.
 """
@@ -183,7 +184,9 @@ def _choose_timestamp(
     start_ts: int,
     latest_ts: int,
 ) -> int | Answer | Wait:
-    """Make check 5, and return the key's timestamp."""
+    """Make checks 5 and 6, and return the key's timestamp."""
+    if key in leader_state.adding and kind.waits_for_intent and not kind.holds_intents:
+        return machine.wait_for_write(key)
     commit_ts = leader_state.choose_commit_ts(key, min_commit_ts, start_ts, latest_ts)
     is_acceptable = commit_ts == min_commit_ts if kind.is_exact else commit_ts > 0
     if is_acceptable:

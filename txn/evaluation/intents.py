@@ -41,8 +41,10 @@ def admit_prewrite(
     admitted = admit_transaction(machine, request, now, PREWRITE, prewrite, prewrite.writes, prewrite.min_commit_ts)
     if not isinstance(admitted, Admitted):
         return admitted
-    if prewrite.adds and (wait := _pass_turns_on(machine, request, now, prewrite)) is not None:
-        return wait
+    if prewrite.adds:
+        if (wait := _pass_turns_on(machine, request, now, prewrite)) is not None:
+            return wait
+        machine.active_leader_state.adding.update({key: prewrite.txn_id for key, _ in prewrite.adds})
     return propose_prewrite(machine, request, keys_of(prewrite.writes), admitted.key_commit_ts, build_batch)
 
 
@@ -209,6 +211,11 @@ def release_prewrites(
     leader_state: RangeLeaderState, prewrites: Sequence[IntentWrite], key_commit_ts: Sequence[int]
 ) -> Sequence[bytes]:
     """Remove the keys of the prewrites from the in-flight writes. Returns the keys that have waiters."""
+    if adding := leader_state.adding:
+        for prewrite in prewrites:
+            for key, _ in prewrite.adds:
+                if adding.get(key) == prewrite.txn_id:
+                    del adding[key]
     keys = [key for prewrite in prewrites for key, _, _ in prewrite.writes]
     if len(keys) >= SORTED_WRITES_MIN and len(prewrites) == 1:
         return leader_state.release_writes(keys, key_commit_ts[0])

@@ -1,5 +1,6 @@
 """Adds in transactions, and adds with bounds, on a simulated cluster with two ranges (rules K4 and K6 to K8)."""
 
+import asyncio
 import pickle
 from contextlib import closing, contextmanager
 
@@ -200,6 +201,39 @@ def test_async_add_is_not_awaited():
             await db.run(take)
 
     argosy.testing.run(main)
+
+
+@pytest.mark.parametrize("kind", ["add", "put", "run"])
+def test_adds_across_ranges_do_not_starve_other_writes_of_their_key(kind):
+    async def main(cluster):
+        db = cluster.database
+        await cluster.split("n")
+        for node in cluster.nodes:
+            cluster.slow_disk(node, 0.01)
+        transfers = []
+
+        async def add_to(tx, *keys):
+            for key in keys:
+                tx.add(key)
+
+        async def keep_transferring(target):
+            while True:
+                transfers.append(await db.run(add_to, "a", target))
+
+        write = {"add": lambda: db.add("a"), "put": lambda: db.put("a", "0"), "run": lambda: db.run(add_to, "a")}[kind]
+        async with asyncio.TaskGroup() as group:
+            tasks = [group.create_task(keep_transferring(f"x{number}")) for number in range(6)]
+            await asyncio.sleep(0.5)
+            overtaken = []
+            for _ in range(10):
+                transfers.clear()
+                await write()
+                overtaken.append(len(transfers))
+            for task in tasks:
+                task.cancel()
+        assert 0 < max(overtaken) <= len(tasks)
+
+    argosy.testing.run(main, nodes=3, seed=1, library="asyncio")
 
 
 # -- The comparison with a read and a write --------------------------------------------------------------------------

@@ -203,6 +203,20 @@ def test_async_add_is_not_awaited():
     argosy.testing.run(main)
 
 
+def test_add_of_another_task_while_the_commit_reads_the_sums_is_committed():
+    async def main(cluster):
+        db = cluster.database
+        await db.add("a", minimum=0)
+        cluster.slow_link("client", 0.2)
+        async with db.transaction() as tx:
+            tx.add("a")
+            tx.put("a", "7")
+            asyncio.get_running_loop().call_later(0.1, tx.add, "b")
+        assert await db.get_many(["a", "b"]) == [b"7", b"1"]
+
+    argosy.testing.run(main, nodes=1, seed=1, library="asyncio")
+
+
 @pytest.mark.parametrize("kind", ["add", "put", "run"])
 def test_adds_across_ranges_do_not_starve_other_writes_of_their_key(kind):
     async def main(cluster):

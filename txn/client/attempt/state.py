@@ -221,7 +221,8 @@ class TxnState(Snapshot):
         """Read the keys of all pending adds, and buffer their sums (rule K8). Raises NotACounter or OutOfBounds."""
         adds = self.writes.adds
         stored: Changes = {}
-        yield from self.fetch(stored, sorted(adds))
+        while unread := adds.keys() - stored.keys():  # Another task may add to a further key meanwhile.
+            yield from self.fetch(stored, sorted(unread))
         self.reads.record_keys(stored)
         sums: Changes = {}
         for key, pending in adds.items():

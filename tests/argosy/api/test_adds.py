@@ -88,6 +88,20 @@ def test_refusal_after_a_stale_read_is_retried(db, price):
     assert db["a"] == b"1"
 
 
+@pytest.mark.parametrize("changed", ["a", "price"])
+def test_older_cluster_does_not_report_a_refusal_from_a_stale_snapshot(changed):
+    with two_ranges(is_older=True) as cluster:
+        db = cluster.database
+        db.batch([("a", "3"), ("price", "5")])
+        with pytest.raises(argosy.Aborted) as error, db.transaction() as tx:
+            price = int(tx["price"])
+            db[changed] = {"a": "9", "price": "2"}[changed]
+            tx.add("a", -price, minimum=0)
+        assert error.value.key == changed.encode()
+        with pytest.raises(argosy.OutOfBounds), db.transaction() as tx:
+            tx.add("a", -2 * int(tx["price"]), minimum=0)
+
+
 def test_caught_refusal_still_fails_the_commit(db):
     with pytest.raises(argosy.OutOfBounds, match="the maximum needs at most -1"), db.transaction() as tx:
         tx.add("a", 2, maximum=1)

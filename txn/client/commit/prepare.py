@@ -23,6 +23,7 @@ from argosy.txn.protocol.config import (
     WRITE_SET_KEY_BYTES_MAX,
 )
 from argosy.txn.protocol.counters import KeyAdds
+from argosy.txn.protocol.errors import NotACounter, OutOfBounds
 
 if TYPE_CHECKING:
     from argosy.txn.client.transaction import KvTransaction
@@ -42,20 +43,26 @@ def prepare(
         yield from _check_dependencies(transaction)
     if state.locks is not None:
         yield from write_marks(transaction, state.locks)
-    adds = (yield from _prepare_adds(transaction, was_refused)) if state.writes.adds else ()
+    adds = (yield from _prepare_adds(transaction, validation, was_refused)) if state.writes.adds else ()
     commit_set = yield from _assemble(transaction, validation is Validation.FRESH, find_conflict)
     assert not adds or commit_set.spilled is None, "a large commit would write the placeholders of its adds"
     commit_set.adds = adds
     return commit_set
 
 
-def _prepare_adds(transaction: "KvTransaction", was_refused: bool) -> Coro[KeyAdds]:
+def _prepare_adds(transaction: "KvTransaction", validation: Validation, was_refused: bool) -> Coro[KeyAdds]:
     """Return the adds for the ranges to evaluate (rule K6), or else none, and buffer their sums (rule K8)."""
     writes = transaction.state.writes
     may_send = not was_refused and (yield from has_cluster_version(transaction.database, ADDS_VERSION))
     if may_send and can_send_adds(writes):
         return tuple(sorted([(key, pending.addition) for key, pending in writes.adds.items()]))
-    yield from transaction.state.buffer_sums()
+    may_be_stale = validation is not Validation.NEW_SNAPSHOT and transaction.state.start_ts > 0
+    try:
+        yield from transaction.state.buffer_sums()
+    except (NotACounter, OutOfBounds):
+        if may_be_stale:  # A conflict is retried, and a refusal is not.
+            yield from move_to_present(transaction)
+        raise
     return ()
 
 

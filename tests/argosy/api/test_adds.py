@@ -251,7 +251,7 @@ def test_adds_across_ranges_do_not_starve_other_writes_of_their_key(kind):
         write = {"add": lambda: db.add("a"), "put": lambda: db.put("a", "0"), "run": lambda: db.run(add_to, "a")}[kind]
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(keep_transferring(f"x{number}")) for number in range(6)]
-            await asyncio.sleep(0.5)
+            await cluster.run_for(0.5)
             overtaken = []
             for _ in range(10):
                 transfers.clear()

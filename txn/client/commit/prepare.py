@@ -59,11 +59,15 @@ def _prepare_adds(transaction: "KvTransaction", validation: Validation, was_refu
     may_be_stale = validation is not Validation.NEW_SNAPSHOT and transaction.state.start_ts > 0
     try:
         yield from transaction.state.buffer_sums()
-    except (NotACounter, OutOfBounds):
+        return ()
+    except (NotACounter, OutOfBounds) as error:
+        refusal = error  # Compiled code must not wait inside a handler.
+    try:
         if may_be_stale:  # A conflict is retried, and a refusal is not.
             yield from move_to_present(transaction)
-        raise
-    return ()
+        raise refusal
+    finally:
+        del refusal  # The error's traceback refers to this frame.
 
 
 def _assemble(transaction: "KvTransaction", is_fresh: bool, find_conflict: bool) -> Coro[CommitSet]:

@@ -28,6 +28,8 @@ def forbid_cluster(monkeypatch):
         ("bank", "--clients", "4", "--connections", "8"),
         ("bank", "--clients", "64", "--connections", "10"),
         ("bank", "--accounts", "10", "--best"),
+        ("bank", "--peer", "reads"),
+        ("bank", "--hot", "--best"),
         ("scale", "--nodes", "³"),
         ("kv", "--ycsb", "A", "--read"),
         ("kv", "--ycsb", "A", "--peer", "etcd"),

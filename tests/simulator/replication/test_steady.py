@@ -14,7 +14,16 @@ from argosy.node.protocol.messages import ChangeMembers
 from argosy.node.protocol.raft_codec import decode_raft_row
 from argosy.node.protocol.versions import VERSION_MAX
 from argosy.node.raft.core import Raft
-from argosy.node.raft.messages import Append, AppendReply, Checkpoint, Heartbeat, Quiesce, SteppedDown
+from argosy.node.raft.messages import (
+    STEADY,
+    Append,
+    AppendReply,
+    Checkpoint,
+    Heartbeat,
+    HeartbeatReply,
+    Quiesce,
+    SteppedDown,
+)
 from argosy.node.replica import steady
 from argosy.testing.runner.simulation import SimClient, Simulation
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
@@ -217,6 +226,17 @@ def group_quiesces_without_a_follower(seed):
     assert group.world.run(1.0, group.is_quiesced)
 
 
+def late_heartbeat_arrives(seed):
+    group = Group(seed)
+    leader, follower = group.raft(group.leading), group.raft(group.first)
+    late = Heartbeat(leader.term, leader.commit - 1, 0, STEADY)
+    leader.send(follower.replica_id, late)
+    group.leading.store.schedule(group.leading.store.replicas.by_group[RANGE_ID])
+    group.sent.clear()
+    assert group.world.run(2.0, lambda: group.sent[HeartbeatReply])
+    assert group.world.run(10.0, group.is_quiesced)
+
+
 SCENARIOS = {
     each.__name__: each
     for each in (
@@ -226,6 +246,7 @@ SCENARIOS = {
         last_append_is_lost,
         last_commit_index_is_lost,
         acknowledgements_are_lost,
+        late_heartbeat_arrives,
         step_down_is_lost,
         leader_removes_itself_and_dies,
         follower_reads_beside_large_values,

@@ -105,15 +105,23 @@ def ranges_with_deferred_garbage(nodes: Sequence[SimNode], gc_ts: int) -> list[i
 
 def is_collected(nodes: Iterable[SimNode], safe_point: int) -> bool:
     """Return whether no leader knows of garbage at or below the safe point."""
-    machines = [machine for node in nodes if node.up for machine in led_ranges(node.store)]
-    return not any(each.mvcc.statistics.may_have_expired(safe_point) for each in machines)
+    return not any(each.mvcc.statistics.may_have_expired(safe_point) for each in _one_replica_per_range(nodes))
+
+
+def _one_replica_per_range(nodes: Iterable[SimNode]) -> list[RangeStateMachine]:
+    """Return the leader of each range, or another replica while its leadership changes."""
+    by_group: dict[int, RangeStateMachine] = {}
+    for machine in [each.machine for node in nodes if node.up for each in node.store.replicas.by_group.values()]:
+        if isinstance(machine, RangeStateMachine) and (machine.leader_state or machine.group_id not in by_group):
+            by_group[machine.group_id] = machine
+    return list(by_group.values())
 
 
 def wait_for_collection(world: SimWorld, nodes: Sequence[SimNode], safe_point: int, stall_seconds: float) -> None:
     """Wait until the garbage is collected, or the ranges stop shrinking. Tiny batches need minutes after a long run."""
 
     def total_size() -> int:
-        return sum(machine.size for node in nodes if node.up for machine in led_ranges(node.store))
+        return sum(machine.size for machine in _one_replica_per_range(nodes))
 
     while True:
         size_before = total_size()

@@ -12,7 +12,7 @@ def evaluate_adds(mvcc: MvccStorage, adds: KeyAdds, keys: list[bytes]) -> dict[b
     sums: dict[bytes, bytes] = {}
     for key in keys:
         if key in addition_by_key:
-            newest, _ = mvcc.get_versioned(encode_key(key), TIMESTAMP_MAX, cut=True)
+            _, newest = mvcc.get(encode_key(key), TIMESTAMP_MAX, cut=True)  # The checks have just cached this row.
             total = addition_by_key[key].added_to(newest)
             if total is None:
                 return None

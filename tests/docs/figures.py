@@ -216,6 +216,19 @@ def latency(rows):
     return table(("Operation", "p50", "p99", "etcd's p50", "etcd's p99"), lines)
 
 
+def adds(rows):
+    lines = []
+    for label, prefix in (("Uniform accounts", ""), ("One hot account", "hot-")):
+        cells = [label]
+        for operation in (f"{prefix}transfer", f"{prefix}add-transfer"):
+            row = matching(rows, "adds", peer="argosy", operation=operation)[0]  # A later one alternates with etcd.
+            cells += [number(row["per_second"]), milliseconds(row["p99_us"])]
+        lines.append((*cells, ratio(find(rows, "adds", ratio="adds/reads", operation=operation))))
+    figures = table(("Transfers", "With reads, per second", "p99", "With adds, per second", "p99", "Ratio"), lines)
+    share = ratio(find(rows, "adds", ratio="argosy/etcd"))
+    return f"{figures}\nOn uniform accounts, adds reach {share} of the rate of etcd's transactions on one key.\n"
+
+
 def speed_ups(rows, part):
     return matching(rows, part, ratio="9/3 nodes")
 
@@ -375,7 +388,7 @@ TABLES = {
     each.__name__: each
     for each in (
         summary, headline, machine, latency, sql_scaling, simulated, planes, many_ranges, resilience, bulk, large,
-        endurance, plans, curve, curve_summary, cost,
+        endurance, plans, curve, curve_summary, cost, adds,
     )
 }  # fmt: skip
 

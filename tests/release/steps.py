@@ -122,11 +122,13 @@ def measurements() -> list[Step]:
     puts = f"{curve} --workload put --nodes 3,6,9 --peer etcd --members 3,7 --runs 8 --extra-seconds 300"
     # Their rate varies more, so they need many rounds, and leave out the size that the speed-up does not use.
     transfers = f"{curve} --workload transfer --nodes 3,9 --runs 16 --extra-seconds 900"
+    adds = f"bank --add --ranges 100 --accounts 1000 --seconds {PUBLISHED_RUN_SECONDS}"
     one_range = ("--write", "--read", "--write --connections 1")
     return [
         single("scaling", puts, transfers),
         single("headline", *headline),
         single("one-range", *(f"kv {each} --peer etcd --seconds 2" for each in one_range)),
+        single("adds", *(f"{adds} {each}" for each in ("--peer reads", "--hot --peer reads", "--peer etcd"))),
         single("serializable", f"tpcc --isolation serializable --peer postgresql --seconds {PUBLISHED_RUN_SECONDS}"),
         section("coordination"),
         section("sql"),

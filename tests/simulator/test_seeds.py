@@ -4,6 +4,7 @@
 `make soak` or `python -m tests.simulator --seed 1000 --count 500 --workload lists`.
 """
 
+import gc
 import os
 import subprocess
 import sys
@@ -12,6 +13,7 @@ import pytest
 
 from argosy.testing.runner.coverage import measure_coverage
 from argosy.testing.runner.coverage_points import PROBES
+from argosy.testing.runner.simulation import Simulation
 from argosy.testing.workloads import WORKLOADS
 from tests.shortcuts.variation import Variation
 from tests.simulator.runs import DEFAULT_SECONDS, RunConfig
@@ -153,3 +155,21 @@ def test_history_does_not_depend_on_the_hash_seed(workloads):
         assert first == second, f"the traces of {workload} differ"
         assert b"committed=" in first
         assert first.count(b" \xe2\x86\x92 ") > 500, "the trace contains the messages"
+
+
+@pytest.mark.extended
+def test_other_allocations_do_not_move_the_collections_of_cycles():
+    """With tiny limits, SQL's statements depend on when Python's collector frees their predecessors' memory."""
+
+    def collection_times(allocations):
+        simulation = Simulation(0, "bank", 8.0, faults=())
+        kept, times = [], []
+        simulation.cluster.step_observers.append(lambda *_: kept.append([[] for _ in range(allocations)]))
+        gc.callbacks.append(lambda *_: times.append(simulation.world.now))
+        try:
+            simulation.run()
+        finally:
+            gc.callbacks.pop()
+        return [each for each in times if 0 < each < simulation.world.now]
+
+    assert collection_times(0) == collection_times(30) != []

@@ -5,16 +5,16 @@ The seed determines every random choice, including the number of nodes, their se
 
 import gc
 from collections import Counter
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Iterator
 from dataclasses import replace
 from functools import partial
 from io import BytesIO
+from itertools import count
 from random import Random
 from typing import Any
 
 from argosy.node.base.config import LARGE_QUEUE_BYTES_MAX, LOG_RETAINED_ENTRIES, NodeSettings
 from argosy.node.base.coroutine import Coro, Sleep
-from argosy.node.drivers.gc_tuning import GEN0_THRESHOLD, GEN1_THRESHOLD, GEN2_THRESHOLD
 from argosy.node.protocol import raft_codec  # noqa: F401  # registers the Raft messages with the codec
 from argosy.node.protocol.events import Hello
 from argosy.node.protocol.ports import NodeIdentity
@@ -95,6 +95,7 @@ ELECTION_SECONDS = (0.25, 0.6)  # The minimum election timeout. The short one st
 SLOWNESS = (1.0, 1.0, 8.0, 16.0)
 LARGE_TXNS_PROBABILITY = 0.25  # fraction of runs in which most clients spill after a few keys
 WAVES_PROBABILITY = 0.3  # that every node with writes counts as saturated
+CYCLE_COLLECTION_STEPS = 2_000
 RELAYS_PROBABILITY = 0.25  # fraction of runs in which even a few nodes fetch their timestamps through a relay
 EAGER_RELAY_LIMITS = RelayLimits(direct_nodes=0)
 BOOTSTRAP_TIMEOUT_SECONDS = 60.0  # for each step of the setup, such as a join
@@ -137,6 +138,16 @@ class SimClient(SimProcess):
 
         self.client.start_task(coroutine, on_finished)
         self.request_step()
+
+
+def _collect_cycles(steps: Iterator[int], *_: object) -> None:
+    """Run Python's collector at fixed steps.
+
+    It frees reservations of SQL's memory, which changes what statements do. Its own schedule follows the allocations
+    of the whole process, so a trace or an earlier run would change the history.
+    """
+    if next(steps) % CYCLE_COLLECTION_STEPS == 0:
+        gc.collect(1)
 
 
 class Simulation:
@@ -229,7 +240,8 @@ class Simulation:
             self.settings = replace(self.settings, saturated_busy=0.01, saturated_entries=0.0)
             self.cluster.step_observers.append(check_waves)
         saved_thresholds = gc.get_threshold()
-        gc.set_threshold(GEN0_THRESHOLD, GEN1_THRESHOLD, GEN2_THRESHOLD)  # as on a real node
+        gc.set_threshold(0)
+        self.cluster.step_observers.append(partial(_collect_cycles, count(1)))
         try:
             self._run()
         finally:

@@ -31,7 +31,7 @@ from argosy.testing.sim.world import SimWorld
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.coordinator.intent_resolver import IntentResolver
-from argosy.txn.gc.collector import SCANNED_BYTES_PER_DEAD_BYTE, SMALL_RANGE_BYTES, led_ranges
+from argosy.txn.gc.collector import SCANNED_BYTES_PER_DEAD_BYTE, SMALL_RANGE_BYTES
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.leases.records import CONVERSION_KEY
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
@@ -94,7 +94,7 @@ def run_full_gc(router: Router) -> Coro[int]:
 
 def ranges_with_deferred_garbage(nodes: Sequence[SimNode], gc_ts: int) -> list[int]:
     """Return the large ranges with so little garbage that their collection waits for further safe points."""
-    ranges = {each.group_id: each.mvcc.statistics for node in nodes if node.up for each in led_ranges(node.store)}
+    ranges = {each.group_id: each.mvcc.statistics for each in _one_replica_per_range(nodes)}
     summaries = {group_id: each.summary() for group_id, each in ranges.items() if each.may_have_expired(gc_ts)}
     return [
         group_id

@@ -275,7 +275,7 @@ def test_a_pause_needs_write_access_to_its_whole_span():
 @pytest.mark.parametrize("name", sorted(name for name, each in CLASSES.items() if each.permission != "keys"))
 def test_other_messages_need_an_admin_or_a_node(name):
     message_class = CLASSES[name]
-    message = message_class(*[None] * len(message_class.__struct_fields__))
+    message = message_class(**dict.fromkeys(message_class.__struct_fields__))
     if message_class is ProxyRequest:
         message = ProxyRequest(2, 0, 0, codec.encode(ProxyRequest(3, 0, 0, b"")))
     elif message_class is SetAccessRules:

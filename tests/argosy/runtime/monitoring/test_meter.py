@@ -13,7 +13,7 @@ from argosy.txn.requests.write import ExactCommit, Prewrite
 
 
 def request(message_class, arrived_at=0.0):
-    return Request(1, 1, 1, 1, b"", message_class(*[None] * len(message_class.__struct_fields__)), arrived_at)
+    return Request(1, 1, 1, 1, b"", message_class(**dict.fromkeys(message_class.__struct_fields__)), arrived_at)
 
 
 def test_abort_is_counted_once_although_its_prewrite_fails_too():

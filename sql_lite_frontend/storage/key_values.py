@@ -21,7 +21,9 @@ from argosy.txn.protocol.key_notation import QUOTED, parse_bytes, parse_literal
 
 _VALUE = re.compile(rf"""\s*({QUOTED}|[^,'"\s][^,]*?)\s*(?:,(?!\Z)|\Z)""")
 _CONSTANTS = {encoding.NULL: None, encoding.FALSE: False, encoding.TRUE: True}
-_UNREADABLE = (SqlError, ValueError, LookupError, ArithmeticError, TypeError, AttributeError, struct.error)
+# A key may hold a value of any type in any column. `UUID` checks the type of its argument with an assertion.
+_WRONG_TYPE = (TypeError, AttributeError, AssertionError)
+_UNREADABLE = (SqlError, ValueError, LookupError, ArithmeticError, struct.error, *_WRONG_TYPE)
 
 
 class KeyColumn(NamedTuple):

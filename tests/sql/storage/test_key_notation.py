@@ -89,6 +89,7 @@ def test_forms(catalog, key, text):
 @given(
     st.integers(15, 19), st.integers(0, 3), st.sampled_from([b"", b"", b"`\1", b"`\7"]), st.lists(VALUES, max_size=3)
 )
+@example(16, 3, b"", ["as long as a UUID"])
 def test_any_sql_key_is_read_back(catalog, table, index, bucket, values):
     check_every_prefix(catalog[0], SQL_SPACE + encode_tuple((table, index)) + bucket + encode_tuple(values) + b"\0")
 

@@ -12,7 +12,7 @@ from argosy.sql.base.errors import SqlError
 
 EXPORTED = {name: getattr(argosy, name) for name in argosy.__all__}
 ERRORS = {name: each for name, each in EXPORTED.items() if isinstance(each, type) and issubclass(each, Exception)}
-ARGUMENTS = {"VersionMismatch": (b"value", 7), "HistoryCollected": (7, "why")}
+ARGUMENTS = {"VersionMismatch": (b"value", 7), "HistoryCollected": (7, "why"), "OutOfBounds": ("why", b"key", 7)}
 
 
 def make_error(name):

@@ -96,6 +96,7 @@ SLOWNESS = (1.0, 1.0, 8.0, 16.0)
 LARGE_TXNS_PROBABILITY = 0.25  # fraction of runs in which most clients spill after a few keys
 WAVES_PROBABILITY = 0.3  # that every node with writes counts as saturated
 CYCLE_COLLECTION_STEPS = 2_000
+FULL_COLLECTION_STEPS = 100_000
 RELAYS_PROBABILITY = 0.25  # fraction of runs in which even a few nodes fetch their timestamps through a relay
 EAGER_RELAY_LIMITS = RelayLimits(direct_nodes=0)
 BOOTSTRAP_TIMEOUT_SECONDS = 60.0  # for each step of the setup, such as a join
@@ -146,7 +147,10 @@ def _collect_cycles(steps: Iterator[int], *_: object) -> None:
     It frees reservations of SQL's memory, which changes what statements do. Its own schedule follows the allocations
     of the whole process, so a trace or an earlier run would change the history.
     """
-    if next(steps) % CYCLE_COLLECTION_STEPS == 0:
+    step = next(steps)
+    if step % FULL_COLLECTION_STEPS == 0:
+        gc.collect()
+    elif step % CYCLE_COLLECTION_STEPS == 0:
         gc.collect(1)
 
 

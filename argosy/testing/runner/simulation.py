@@ -299,7 +299,8 @@ class Simulation:
             raise Violation(
                 f"{self._active_clients} clients are still waiting {FINISH_TIMEOUT_SECONDS} s after the last fault"
             )
-        self._run_until_done("the final read", FINISH_TIMEOUT_SECONDS, self.workload.finish(self.admin_client.database))
+        read_seconds = max(FINISH_TIMEOUT_SECONDS, self.seconds)  # A longer run leaves more to read, such as a backlog.
+        self._run_until_done("the final read", read_seconds, self.workload.finish(self.admin_client.database))
         self.cluster.compare_replicas()
         if not self._wild_clocks:
             self.workload.check()

@@ -20,7 +20,7 @@ from argosy.txn.watch.limits import BUFFER_BYTES_MAX
 
 BUFFER_BYTES = (BUFFER_BYTES_MAX, 2_000)
 CANCEL_SECONDS = (0.002, 0.05, 2.0)
-CATCH_UP_SECONDS = 80.0  # The simulator allows the whole final read 90 s, and then names no cause.
+CATCH_UP_SECONDS = 80.0  # This must end before the limit on the final read, whose error names no cause.
 
 
 class TableWatchers:

@@ -65,7 +65,7 @@ def test_idle_round_cost_is_independent_of_range_count_during_drain() -> None:
         assert not harness.leader_counts()[1] and harness.replica_counts()[1]
         return lines_of(lambda: schedule(harness.cluster_view))
 
-    assert cost(400) < cost(60) * 1.6
+    assert cost(1600) < cost(240) * 1.6, "with fewer ranges, the cost still grows with the number of placements"
 
 
 def test_round_cost_depends_only_on_what_changed() -> None:

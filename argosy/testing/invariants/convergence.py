@@ -92,13 +92,13 @@ def run_full_gc(router: Router) -> Coro[int]:
         yield Sleep(RETRY_SECONDS)
 
 
-def ranges_with_deferred_garbage(nodes: Sequence[SimNode], gc_ts: int) -> list[int]:
+def ranges_with_deferred_garbage(nodes: Sequence[SimNode], gc_ts: int) -> list[RangeStateMachine]:
     """Return the large ranges with so little garbage that their collection waits for further safe points."""
-    ranges = {each.group_id: each.mvcc.statistics for each in _one_replica_per_range(nodes)}
-    summaries = {group_id: each.summary() for group_id, each in ranges.items() if each.may_have_expired(gc_ts)}
+    replicas = [each for each in _one_replica_per_range(nodes) if each.mvcc.statistics.may_have_expired(gc_ts)]
+    summaries = {each: each.mvcc.statistics.summary() for each in replicas}
     return [
-        group_id
-        for group_id, each in summaries.items()
+        replica
+        for replica, each in summaries.items()
         if each.size > max(SMALL_RANGE_BYTES, each.dead_bytes * SCANNED_BYTES_PER_DEAD_BYTE)
     ]
 

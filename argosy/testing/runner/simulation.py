@@ -344,7 +344,7 @@ class Simulation:
         pass_seconds = GC_TIMEOUT_SECONDS + PAGE_PAUSE_SECONDS * (rows_max // INTENT_SCAN_KEYS_MAX)
         gc_ts: int = self._run_until_done("the final GC", pass_seconds, run_full_gc(router))
         find_deferred = partial(ranges_with_deferred_garbage, nodes, gc_ts)
-        waited: Counter[int] = Counter()  # by range, because one that gets garbage by a merge starts its own count
+        waited: Counter[object] = Counter()  # A replica starts its own count when a move or a merge brings it garbage.
         while True:
             self.world.run(GC_TIMEOUT_SECONDS, lambda: is_collected(nodes, gc_ts) or bool(find_deferred()))
             deferred = find_deferred()

@@ -528,7 +528,7 @@ SQL_PROBES = (
     CoverageProbe(
         "sql: session resumes another's backfill", "argosy.sql.statements.index:_can_resume", _result_is_true
     ),
-    CoverageProbe("sql: failed backfill removed", "argosy.sql.statements.index:_drop_index"),
+    CoverageProbe("sql: failed backfill removed", "argosy.sql.statements.index:_drop_index", hours=RARE_PROBE_HOURS),
     CoverageProbe("sql: scan served by a block", "argosy.txn.evaluation.blocks:SliceReader._serve"),
     CoverageProbe("sql: block patched", "argosy.txn.evaluation.blocks:SliceReader._patch", _result_is_true),
     CoverageProbe("sql: block widened", "argosy.txn.evaluation.blocks:SliceReader._add_columns", _result_is_true),

@@ -53,7 +53,7 @@ help:
 	@echo "  make bench-full     Run the same benchmarks and the long ones (about 90 minutes)."
 	@echo "  make release-check  Run all long checks, or resume them, and print one table. Options: ONLY=soak, FULL=1."
 	@echo "  make release-figures  Take all measurements of the manual, or resume them (about 4.5 hours)."
-	@echo "  make figures        Rewrite the tables and plots of the manual from the results of make release-figures."
+	@echo "  make figures        Rewrite the tables and plots of the manual from those results. PARTIAL=1 keeps missing ones."
 	@echo "  make lock           Update the locked versions after a change to pyproject.toml. UPGRADE=1 takes the newest."
 	@echo "  make clean          Remove the virtual environment, the build output and the caches."
 
@@ -212,7 +212,7 @@ bench-full: $(WITH)-bench
 
 # Copies the results of `make release-figures` into the manual, and rewrites its tables and plots from them.
 figures: $(WITH)-bench
-	$(BIN)/python -m tests.docs.figures
+	$(BIN)/python -m tests.docs.figures $(if $(PARTIAL),--partial)
 
 # build/ is removed first, or stale files would be included. The environment already has the build's requirements.
 wheel: $(WITH)-compile

@@ -1,4 +1,4 @@
-"""Writes the measured figures of the manual from the results of one run of `make release-figures`.
+"""Writes the measured figures of the manual from the results of `make release-figures`.
 
 The results and the plots are copied into docs/. In each page, the text between `<!-- figures: NAME -->` and
 `<!-- end -->` is then replaced with the output of `TABLES[NAME]`.
@@ -7,6 +7,7 @@ The results and the plots are copied into docs/. In each page, the text between 
 import json
 import re
 import shutil
+import sys
 import textwrap
 from pathlib import Path
 from statistics import median
@@ -88,7 +89,7 @@ def matching(rows, part, **fields):
         values = row | row.get("shape", {})
         return all(values.get(name) == value for name, value in fields.items())
 
-    return [row for row in rows if row.get("part") == part and has_fields(row)]
+    return [row for row in rows if row.get("part") == part and "about" not in row and has_fields(row)]
 
 
 def find(rows, part, **fields):
@@ -187,18 +188,29 @@ def headline(rows):
     return "\n".join((figures, textwrap.fill(text, 120) + "\n"))
 
 
+def hardware(about):
+    each = about["machine"]
+    return f"{each['cores']} cores ({each['processor']}) and {each['memory_gib']:.0f} GiB of memory"
+
+
 def machine(rows):
-    about = rows[0]["about"]
-    versions, hardware = about["versions"], about["machine"]
+    """Describe the machine and the release of the headline figures, and name the steps that had others."""
+    abouts = {row["part"]: row["about"] for row in rows if "about" in row}
+    steps_by_origin = {}
+    for name, about in abouts.items():
+        steps_by_origin.setdefault((about["versions"]["argosy"], hardware(about)), []).append(f"`{name}`")
+    versions = abouts["headline"]["versions"]
+    del steps_by_origin[versions["argosy"], hardware(abouts["headline"])]
     postgres = postgres_name(rows).removeprefix("postgresql-")
     text = (
         f"The figures on this page come from `make release-figures`, while nothing else ran on a virtual "
-        f"machine with {hardware['cores']} cores ({hardware['processor']}) and {hardware['memory_gib']:.0f} GiB of "
-        f"memory. It measured Argosy {versions['argosy']} under Python {versions['python']}, beside etcd "
-        f"{versions['etcd']}, PostgreSQL {postgres} and SQLite {versions['sqlite3']}. The figures are those of the "
-        f"interpreted build, unless a column says otherwise. `make figures` copies the results to "
-        f"`docs/reference/{RESULTS.name}`, and the tables and plots to this page."
+        f"machine with {hardware(abouts['headline'])}. It measured Argosy {versions['argosy']} under Python "
+        f"{versions['python']}, beside etcd {versions['etcd']}, PostgreSQL {postgres} and SQLite "
+        f"{versions['sqlite3']}. The figures are those of the interpreted build, unless a column says otherwise. "
+        f"`make figures` copies the results to `docs/reference/{RESULTS.name}`, and the tables and plots to this page."
     )
+    for (version, other), steps in steps_by_origin.items():
+        text += f" The results named {', '.join(steps)} there are those of Argosy {version}, on {other}."
     return textwrap.fill(text, 120) + "\n"
 
 
@@ -403,20 +415,24 @@ def has_wrong_build(row):
     return "about" in row and (row["about"]["versions"]["build"] == "interpreted") == ("compiled" in row["part"])
 
 
-def collect(directory):
-    """Return the rows of all steps. Only the first description of the machine is kept, and no timeline."""
+def collect(directory, published=()):
+    """Return the rows of all steps, without timelines. A step that was not run keeps its `published` rows."""
     journal = Journal(directory)
     names = [step.name for step in measurements() if step.name not in STEPS_WITHOUT_ROWS]
     finished = [name for name in names if journal.has_passed(name)]
     rows = [{"part": name, **row} for name in finished for row in read_results(directory / name / RESULTS_FILE)]
+    rows += [row for row in published if row["part"] in names and journal.result(row["part"]) is None]
+    missing = [name for name in names if all(row["part"] != name for row in rows)]
     problems = [f"{row['part']}: {row['note']}" for row in rows if "note" in row]
-    problems += [f"{name}: it was not run on this code, or has failed." for name in names if name not in finished]
+    problems += [f"{name}: it was not run on this code, or has failed." for name in missing]
     problems += sorted({f"{row['part']}: it measured the wrong build." for row in rows if has_wrong_build(row)})
     if problems:
         raise SystemExit("\n".join(["The results are incomplete. Run `make release-figures ONLY=STEP`.", *problems]))
     for row in rows:
         row.pop("timeline", None)
-    return [{"about": rows[0]["about"]}, *(row for row in rows if "about" not in row)]
+    abouts = {row["part"]: row for row in rows if "about" in row}  # A step can run several benchmarks.
+    kept = [*abouts.values(), *(row for row in rows if "about" not in row)]
+    return sorted(kept, key=lambda row: names.index(row["part"]))
 
 
 def record(rows):
@@ -425,13 +441,14 @@ def record(rows):
     RESULTS.write_text("".join(json.dumps(row) + "\n" for row in rows))
 
 
-def main(directory):
-    rows = collect(directory)
+def main(directory, is_partial=False):
+    rows = collect(directory, read_results(RESULTS) if is_partial else ())
     record(rows)
     plot_throughput(matching(rows, "scaling")).savefig(ROOT / "docs/images/scaling.png")
     for name in COPIED_PLOTS:
-        shutil.copyfile(directory / name / f"{name}.png", ROOT / f"docs/images/{name}.png")
+        if (directory / name).exists():
+            shutil.copyfile(directory / name / f"{name}.png", ROOT / f"docs/images/{name}.png")
 
 
 if __name__ == "__main__":
-    main(REPORTS / "figures")
+    main(REPORTS / "figures", is_partial="--partial" in sys.argv)

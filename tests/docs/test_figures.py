@@ -1,5 +1,8 @@
 """Checks that the manual's figures are those of the recorded benchmark run."""
 
+import json
+import re
+
 import pytest
 
 from argosy.bench.results.compare import read_results
@@ -64,3 +67,20 @@ def test_outdated_compiled_build_is_refused(tmp_path):
     with pytest.raises(SystemExit, match="compiled: it measured the wrong build") as raised:
         figures.collect(tmp_path)
     assert "headline:" not in str(raised.value)
+
+
+def test_partial_run_keeps_the_other_results_and_names_their_origin(tmp_path):
+    published = read_results(figures.RESULTS)
+    about = next(row["about"] for row in published if row["part"] == "headline")
+    about = about | {"machine": about["machine"] | {"processor": "Z80"}}
+    journal = Journal(tmp_path)
+    (journal.begin("bulk") / "results.json").write_text(json.dumps({"about": about}) + '\n{"operation": "new"}')
+    journal.record("bulk", Result(PASSED, commit="", seconds=1.0))
+    rows = figures.collect(tmp_path, published)
+    assert [row["operation"] for row in figures.matching(rows, "bulk")] == ["new"]
+    assert figures.matching(rows, "scaling") == figures.matching(published, "scaling")
+    assert re.search(r"named `bulk` there .*\(Z80\)", " ".join(figures.machine(rows).split()))
+
+    journal.record("bulk", Result("FAILED with status 1", commit="", seconds=1.0))
+    with pytest.raises(SystemExit, match="bulk: it was not run"):
+        figures.collect(tmp_path, published)

@@ -43,8 +43,8 @@ def build(directory: Path) -> Path:
     _replace(directory / "ranges/placement/catalog/state_machine.py", r"\Z", NEW_HANDLER)
     _add_field(messages, "TimestampsResponse", 'note: str = "a reply may set a new field at any time"')
     _add_field(messages, "NodeHeartbeat", 'note: str = ""')
-    # These two reach the logs of the old nodes.
-    _add_field(directory / "txn/requests/write.py", "OnePhaseCommit", 'note: bytes = b""')
+    # These two reach the logs of the old nodes. The first holds the last fields of commits and prewrites.
+    _add_field(directory / "txn/protocol/counters.py", "CarriesAdds", 'note: bytes = b""')
     _add_field(directory / "txn/requests/resolve.py", "ResolveIntents", 'note: bytes = b""')
     return directory
 

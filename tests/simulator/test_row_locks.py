@@ -55,5 +55,7 @@ def test_the_rules_hold_with_barriers(seed, monkeypatch):
     monkeypatch.setattr(RowLockWorkload, "serializable_probability", 0.5)
     raised, want_barrier = [], HeldLocks.want_barrier
     monkeypatch.setattr(HeldLocks, "want_barrier", lambda *given: raised.append(want_barrier(*given)))
-    assert simulation.Simulation(seed, RowLockWorkload, seconds=15.0, large=True).run().totals()["committed"]
+    for seconds in (15.0, 45.0, 135.0):  # On a slow network, a short run has few transactions.
+        if not raised:
+            assert simulation.Simulation(seed, RowLockWorkload, seconds=seconds, large=True).run().totals()["committed"]
     assert raised

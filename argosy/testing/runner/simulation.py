@@ -299,12 +299,16 @@ class Simulation:
             raise Violation(
                 f"{self._active_clients} clients are still waiting {FINISH_TIMEOUT_SECONDS} s after the last fault"
             )
-        read_seconds = max(FINISH_TIMEOUT_SECONDS, self.seconds)  # A longer run leaves more to read, such as a backlog.
-        self._run_until_done("the final read", read_seconds, self.workload.finish(self.admin_client.database))
+        self._finish_workload()
         self.cluster.compare_replicas()
         if not self._wild_clocks:
             self.workload.check()
         self._check_convergence(self._watch_checker)
+
+    def _finish_workload(self) -> None:
+        """Run the workload's final read. A longer run leaves more to read, such as the backlog of a queue."""
+        seconds = max(FINISH_TIMEOUT_SECONDS, self.seconds)
+        self._run_until_done("the final read", seconds, self.workload.finish(self.admin_client.database))
 
     def _run_with_rules(self, end: float) -> None:
         """Run the workload until `end`, and change placement rules meanwhile in some runs."""

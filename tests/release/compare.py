@@ -18,6 +18,7 @@ from argosy.bench.harness.compiled_build import INTERPRETED_ENV_VAR
 from argosy.bench.harness.release import Release, releases
 from argosy.bench.results.intervals import ratio_interval
 from argosy.bench.results.statistics import row_key
+from argosy.cli.support import options
 from tests.release.steps import HEADLINE_BENCHMARKS, LAST_RELEASE
 from tests.upgrade.releases import ROOT, install
 
@@ -73,9 +74,13 @@ def alternate(both: tuple[Release, Release], arguments: list[str]) -> list[dict[
 
 
 def replace_benchmarks(release: Release) -> None:
+    """Give the release this tree's benchmarks, with a copy of their option types, which the release may lack."""
     (folder,) = Path(release.python).parents[1].glob("lib/*/site-packages/argosy/bench")
     shutil.rmtree(folder)
     shutil.copytree(ROOT / "bench", folder)
+    shutil.copy(options.__file__, folder / "option_types.py")
+    for module in folder.rglob("*.py"):
+        module.write_text(module.read_text().replace(options.__name__, "argosy.bench.option_types"))
 
 
 def report(operation: str, new: Runs, old: Runs, judges_rates: bool) -> bool:

@@ -36,6 +36,8 @@ class Benchmark:
         command = release.command(str(Path(__file__).with_name("turns.py")), *arguments, "--json")
         # The installed release has bytecode files, so this tree must get them too.
         environment = release.environment | {INTERPRETED_ENV_VAR: "1", "PYTHONDONTWRITEBYTECODE": ""}
+        # Otherwise the nodes and clients that the benchmark starts would import this tree, from the working directory.
+        environment["PYTHONSAFEPATH"] = "1"
         self.process = subprocess.Popen(command, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.results: dict[str, Runs] = {}
 

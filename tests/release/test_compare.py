@@ -1,10 +1,14 @@
 """Tests of the turns that two releases take in a comparison."""
 
+import os
+import sys
+
 import click
 import pytest
 
-from argosy.bench.harness.release import releases
+from argosy.bench.harness.release import Release, releases
 from tests.release.compare import CPU_TIME, RATE, Benchmark, alternate, report
+from tests.upgrade.releases import ROOT
 
 pytestmark = pytest.mark.linux
 
@@ -29,6 +33,16 @@ def test_each_run_is_one_turn_and_every_other_round_is_reversed(both, monkeypatc
     first, second = dict.fromkeys(turns)
     assert turns == [first, second, second, first, first, second]
     assert [(len(runs[RATE]), len(runs[CPU_TIME])) for each in results for runs in each.values()] == [(3, 3)] * 2
+
+
+@pytest.mark.long
+def test_nodes_and_clients_do_not_import_the_clone_in_the_working_directory(tmp_path, monkeypatch):
+    (tmp_path / "argosy").mkdir()
+    (tmp_path / "argosy/__init__.py").write_text("raise ImportError('this is the clone')")
+    monkeypatch.chdir(tmp_path)
+    installed = Release("installed", sys.executable, {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT)})
+    results = alternate((installed, installed), ["kv", "--write", "--nodes", "1", "--seconds", "0.5", "--runs", "1"])
+    assert [len(runs[RATE]) for each in results for runs in each.values()] == [1, 1]
 
 
 @pytest.mark.long

@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 import argosy
-from argosy.bench.harness.cluster import ProcessCluster, wait_for
+from argosy.bench.harness.cluster import CLUSTER_SETTINGS, SETTLE_SECONDS_MAX, ProcessCluster, wait_for
 from argosy.cli import main
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
@@ -17,6 +17,19 @@ from tests.live.tls_support import cert
 NODES = 6
 KEYS = [b"key %d" % number for number in range(8)]
 PAUSE_SECONDS = 0.5  # between two clients
+
+
+def start_with_spread_replicas(cluster):
+    """Wait for the moves that follow the splits, because a range that is moving needs two majorities."""
+
+    def nodes_with_replicas():
+        return {replica.node for each in cluster.ranges() for replica in each.descriptor.replicas}
+
+    cluster.start(NODES, CLUSTER_SETTINGS)
+    cluster.split_at(KEYS[1:], SETTLE_SECONDS_MAX)
+    wait_for("a replica on every node", lambda: len(nodes_with_replicas()) == NODES)
+    cluster.wait_settled(len(KEYS))
+    cluster.wait_healthy(NODES)
 
 
 def keys_with_quorum(ranges, lost):
@@ -60,7 +73,7 @@ def get_with_new_clients(cluster, tls_dir, keys, seconds):
 @pytest.mark.parametrize("transport", ["tcp", "tls"])
 def test_gets_continue_and_writes_resume(tmp_path, pytestconfig, transport):
     with ProcessCluster(str(tmp_path)) as cluster:
-        cluster.start_settled(NODES, KEYS[1:])
+        start_with_spread_replicas(cluster)
         with argosy.connect(cluster.address()) as db:
             for key in KEYS:
                 db.put(key, key)

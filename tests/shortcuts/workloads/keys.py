@@ -68,8 +68,12 @@ def batches(lab):
     parts = cycle(keys[start : start + 500] for start in range(0, len(keys), 500))
 
     def step():
-        lab.in_node(lab.state._head_cache.clear)  # A real load does not come back to its keys.
-        return lab.db.batch((key, VALUE) for key in next(parts))
+        part = next(parts)
+        # A real load does not come back to its keys, so it finds them neither in the memtable nor in a cache.
+        if part[0] == keys[0]:
+            lab.flush()
+        lab.in_node(lab.state._head_cache.clear)
+        return lab.db.batch((key, VALUE) for key in part)
 
     return step
 

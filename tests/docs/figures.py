@@ -58,7 +58,7 @@ COMPARISONS = {
         ("DELETE of every tenth row, rows scanned", "sql-bulk", "sql-bulk-delete", {}),
     ),
     "SQLite": (
-        ("Embedded gets", "headline", "embedded-get", {}),
+        ("Embedded gets of recently read keys", "headline", "embedded-get", {}),
         ("Embedded puts", "headline", "embedded-put", {}),
         ("SELECT by primary key", "sql", "sql-select", {}),
         ("UPDATE by primary key", "sql", "sql-update", {}),
@@ -182,8 +182,8 @@ def headline(rows):
     figures = table(("64 clients", "Argosy, per second", "p99", "etcd, per second", "p99", "Ratio of rates"), lines)
     text = (
         f"In pgbench's TPC-B-like workload, Argosy reaches {share('PostgreSQL', 'tpcb-like')} of PostgreSQL's rate. "
-        f"An embedded database reaches {share('SQLite', 'embedded-get')} of SQLite's rate for gets, and "
-        f"{share('SQLite', 'embedded-put')} for puts."
+        f"An embedded database reaches {share('SQLite', 'embedded-put')} of SQLite's rate for puts. For gets of "
+        f"recently read keys, the ratio is {share('SQLite', 'embedded-get')}."
     )
     return "\n".join((figures, textwrap.fill(text, 120) + "\n"))
 
@@ -198,7 +198,8 @@ def machine(rows):
     abouts = {row["part"]: row["about"] for row in rows if "about" in row}
     steps_by_origin = {}
     for name, about in abouts.items():
-        steps_by_origin.setdefault((about["versions"]["argosy"], hardware(about)), []).append(f"`{name}`")
+        release = about["versions"]["argosy"].removesuffix(" compiled")
+        steps_by_origin.setdefault((release, hardware(about)), []).append(f"`{name}`")
     versions = abouts["headline"]["versions"]
     del steps_by_origin[versions["argosy"], hardware(abouts["headline"])]
     postgres = postgres_name(rows).removeprefix("postgresql-")

@@ -1,6 +1,7 @@
 """The parts of a connection and a cursor that never wait, and are therefore the same in the sync and the async form."""
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from operator import length_hint
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -40,6 +41,15 @@ ErrorWrapper = Callable[[errors.Error], Exception]  # returns the exception that
 def python_rows(rows: list[Row], result: Result) -> list[Row]:
     """Return rows of a result with the values that programs get."""
     return with_lists(rows) if type(result.column_types) is TypesWithArrays else rows
+
+
+@contextmanager
+def translating_errors() -> Iterator[None]:
+    """Raise the DB-API's exception in place of a `SqlError`."""
+    try:
+        yield
+    except SqlError as error:
+        raise translate_error(error) from error
 
 
 class ConnectionBase:
@@ -182,13 +192,6 @@ class ConnectionBase:
         if self.session.conflict_key and isinstance(held.error, SqlError):
             held.error.message += yield from trace.explain(self.session.conflict_key)
         raise held.take()
-
-    def _bulk_statement(self, operation: str, rows: Iterable[Parameters]) -> Coro[int]:
-        """Consume `rows`, and return the coroutine of an `executemany`."""
-        try:
-            return self._statements.execute_many(operation, rows)
-        except SqlError as error:
-            raise translate_error(error) from error
 
     def _continue(self, operation: str) -> None:
         """Raise an error if the statement must not run in the open transaction."""

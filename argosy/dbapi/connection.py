@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 from argosy.api.runners import Runner
 from argosy.api.sync import Database, Transaction
 from argosy.dbapi import errors, reservations
-from argosy.dbapi.base import ConnectionBase, CursorBase, ErrorWrapper, Row, python_rows
+from argosy.dbapi.base import ConnectionBase, CursorBase, ErrorWrapper, Row, python_rows, translating_errors
 from argosy.dbapi.errors import InternalError, translate_error
 from argosy.dbapi.habits import script_statements
 from argosy.dbapi.lock import CallLock
@@ -29,6 +29,7 @@ from argosy.runtime.sql_target import DEFAULT_TARGET, SqlTarget
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import Parameters
+from argosy.sql.session.executemany import RowReader
 from argosy.sql.session.joining import run_joined
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import SqlEngine
@@ -331,9 +332,10 @@ class Cursor(CursorBase):
 
         `rowcount` becomes the total number of rows written.
         """
-        self._lock.call(self._start_statement, operation)
-        # `rows` is consumed without the lock, because it may read from this connection, even in another thread.
-        coroutine = self.connection._bulk_statement(operation, rows)
+        with translating_errors():
+            read_rows = self._lock.call(self._prepare_many, operation)
+            # `rows` is consumed without the lock, because it may read from this connection, even in another thread.
+            coroutine = read_rows(rows)
         self._lock.call(self._execute_many, operation, coroutine)
         return self
 
@@ -418,6 +420,10 @@ class Cursor(CursorBase):
         finally:
             connection._autocommit = had_autocommit
             self._reset()
+
+    def _prepare_many(self, operation: str) -> RowReader:
+        self._start_statement(operation)
+        return self.connection._statements.prepare_many(operation)
 
     def _execute_many(self, operation: str, coroutine: Coro[int]) -> None:
         self.connection._prepare(self._closed)

@@ -1,8 +1,9 @@
 """PostgreSQL's dialect without its protocol, for the shell and the DB-API driver. Values are Python's."""
 
 from collections import deque
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal
+from functools import partial
 from itertools import chain
 from math import inf
 from typing import Final, TypeVar
@@ -28,7 +29,7 @@ from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.postgres.state import NOTICES_MAX
 from argosy.sql.postgres.statements import Prepared
 from argosy.sql.postgres.timeout import with_timeout
-from argosy.sql.session.executemany import StoredRows
+from argosy.sql.session.executemany import RowReader, StoredRows
 from argosy.sql.session.result import Result
 from argosy.sql.storage.login_settings import LoginSettings
 from argosy.txn.access.editing import read_rules
@@ -82,9 +83,20 @@ class DirectSession:
 
     def execute_many(self, text: str, rows: Iterable[Parameters]) -> Coro[int]:
         """Return the coroutine that executes a statement for each row, atomically, and counts the written rows."""
+        return self.prepare_many(text)(rows)
+
+    def prepare_many(self, text: str) -> RowReader:
+        """Do the part of `execute_many` that uses the session's state, and return the rest."""
         self.session.try_sync()
         try:
-            encoded = (call_in_own_context(self._encode, text, each) for each in rows)
+            encode = partial(_encode, call_in_own_context(self._parameter_spec, text))
+        except SqlError as error:  # As in psycopg, an invalid text is an error only if there is a row.
+            encode = partial(_reject, HeldError(error))
+        return partial(self._read_rows, text, encode)
+
+    def _read_rows(self, text: str, encode: Callable[[Parameters], Row], rows: Iterable[Parameters]) -> Coro[int]:
+        try:
+            encoded = (call_in_own_context(encode, each) for each in rows)
             stored = StoredRows(encoded, list, self._engine.workspace)
         except SqlError as error:
             raise error.with_text(text) from None
@@ -154,14 +166,7 @@ class DirectSession:
         return total
 
     def _execute_one(self, text: str, parameters: Parameters) -> Coro[Result]:
-        return (yield from self._execute(text, self._encode(text, parameters), is_last=True))
-
-    def _encode(self, text: str, parameters: Parameters) -> Row:
-        """Return the type and then the text of each parameter, in one flat row."""
-        pairs = [
-            (_oid_of(each), None if each is None else _text_of(each)) for each in self._positional(text, parameters)
-        ]
-        return tuple(chain.from_iterable(pairs))
+        return (yield from self._execute(text, _encode(self._parameter_spec(text), parameters), is_last=True))
 
     def _execute(self, text: str, encoded: Row, is_last: bool) -> Coro[Result]:
         session = self.session
@@ -180,13 +185,9 @@ class DirectSession:
         self.command = portal.command
         return Result(portal.columns or (), portal.count, rows, column_types=tuple(portal.column_types))
 
-    def _positional(self, text: str, parameters: Parameters) -> Sequence[Value]:
+    def _parameter_spec(self, text: str) -> ParameterSpec:
         count = max((each.parameter_count for each in self._engine.parse_script(text)), default=0)
-        try:
-            return ParameterSpec(count, {}).to_positional(parameters)
-        except SqlError as error:
-            error.hint = "pass a sequence with a value for each of $1, $2 and so on"
-            raise
+        return ParameterSpec(count, {})
 
     def _decode(self, prepared: Prepared, texts: Sequence[str | None]) -> tuple[Value, ...]:
         pairs = zip(texts, prepared.parameter_types, strict=True)
@@ -203,6 +204,21 @@ class DirectSession:
             return lambda value: write(value) if isinstance(value, Infinity) else value
         read = _READ_FROM_TEXT.get(name, str)
         return lambda value: read(write(value))
+
+
+def _encode(spec: ParameterSpec, parameters: Parameters) -> Row:
+    """Return the type and then the text of each parameter, in one flat row."""
+    try:
+        values = spec.to_positional(parameters)
+    except SqlError as error:
+        error.hint = "pass a sequence with a value for each of $1, $2 and so on"
+        raise
+    pairs = [(_oid_of(each), None if each is None else _text_of(each)) for each in values]
+    return tuple(chain.from_iterable(pairs))
+
+
+def _reject(held: HeldError, _: Parameters) -> Row:
+    raise held.take()
 
 
 def with_details(error: SqlError) -> SqlError:

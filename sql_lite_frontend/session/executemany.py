@@ -7,6 +7,7 @@ from math import isfinite
 from operator import is_not
 from typing import Any
 
+from argosy.node.base.coroutine import Coro
 from argosy.node.base.decimals import call_in_own_context
 from argosy.sql.base.datatypes.parameters import check_parameter
 from argosy.sql.base.datatypes.registry import SQL_TYPES
@@ -25,6 +26,9 @@ FIRST_BLOCK_ROWS = 16
 BLOCK_BYTES = 1 << 20
 KEPT_BYTES_MAX = 32 << 20  # Further parameters wait in a temporary file.
 PYTHON_TYPES = {kind: each for each, kind in SQL_TYPES.items()}
+# It consumes the rows of an `executemany`, and returns the statement's coroutine. It does not use the session's state
+# or caches, so other threads may run statements meanwhile.
+RowReader = Callable[[Iterable[Parameters]], Coro[int]]
 
 
 @dataclass(frozen=True, slots=True)

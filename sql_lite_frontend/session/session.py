@@ -20,7 +20,7 @@ from argosy.sql.executor.session_state import SessionState
 from argosy.sql.executor.transaction_state import NO_WORK, TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, Kind, Parameters
-from argosy.sql.session.executemany import read_parameters
+from argosy.sql.session.executemany import RowReader, read_parameters
 from argosy.sql.session.loading import (
     Body,
     StorageAttempts,
@@ -121,20 +121,24 @@ class Session(Transactions):
         All rows are applied atomically in one transaction. An UPDATE or DELETE sees its changes for earlier parameter
         rows. The text and the parameters are checked immediately. Raises SqlError.
         """
+        return self.prepare_many(text)(rows)
+
+    def prepare_many(self, text: str) -> RowReader:
+        """Do the part of `execute_many` that uses the session's state, and return the rest. Raises SqlError."""
         parsed = call_in_own_context(self._engine.parse, text)
         if not isinstance(parsed.statement, ast.Insert | ast.Update | ast.Delete):
             raise SqlError("0A000", "executemany supports only INSERT, UPDATE and DELETE")
+        if returning := parsed.statement.returning:
+            message = "RETURNING is not supported in executemany"
+            raise SqlError("0A000", message, returning[0].expression.location).with_text(text)
+        return partial(self._read_rows, parsed, self._is_loading(parsed.statement))
+
+    def _read_rows(self, parsed: CachedStatement, is_load: bool, rows: Iterable[Parameters]) -> Coro[int]:
         try:
-            if returning := parsed.statement.returning:
-                message = "RETURNING is not supported in executemany"
-                raise SqlError("0A000", message, returning[0].expression.location)
-            batches = read_parameters(
-                parsed.param_spec, rows, self._engine.workspace, self._is_loading(parsed.statement)
-            )
-            body = partial(execute_batches, parsed, batches, self._engine)
+            batches = read_parameters(parsed.param_spec, rows, self._engine.workspace, is_load)
         except SqlError as error:
-            raise error.with_text(text) from None
-        return self.run(Work(body, text, writes=True))
+            raise error.with_text(parsed.text) from None
+        return self.run(Work(partial(execute_batches, parsed, batches, self._engine), parsed.text, writes=True))
 
     def prepare_load(self, table: str) -> Coro[bool]:
         """Let the open transaction insert any number of rows into a table, if that is empty. Returns whether it can."""

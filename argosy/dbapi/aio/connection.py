@@ -12,7 +12,7 @@ from argosy.api.coordination.recipes.calls import Pending
 from argosy.api.runners import AsyncRunner
 from argosy.dbapi.aio.databases import SharedDatabase
 from argosy.dbapi.aio.lock import TaskLock
-from argosy.dbapi.base import ConnectionBase, CursorBase, ErrorWrapper, Row
+from argosy.dbapi.base import ConnectionBase, CursorBase, ErrorWrapper, Row, translating_errors
 from argosy.dbapi.errors import Error, translate_error
 from argosy.dbapi.habits import script_statements
 from argosy.node.base.coroutine import Coro
@@ -251,7 +251,8 @@ class AsyncCursor(CursorBase):
         connection = self.connection
         async with connection._lock:
             self._start(operation)
-            coroutine = connection._bulk_statement(operation, rows)
+            with translating_errors():
+                coroutine = connection._statements.execute_many(operation, rows)
             self.rowcount = await connection._run(connection._statement(lambda *_: coroutine, operation, ()))
         return self
 

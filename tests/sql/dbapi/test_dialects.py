@@ -48,6 +48,13 @@ def test_values_keep_their_types(pg):
     assert row == (0.1, "infinity", ["(1,2)"], ["t"], None)
 
 
+def test_executemany_rejects_invalid_text_only_if_there_is_a_row(pg):
+    pg.autocommit = True
+    assert pg.executemany("INSERT INTO t () VALUES ()", []).rowcount == 0
+    with pytest.raises(dbapi.ProgrammingError, match="42601"):
+        pg.executemany("INSERT INTO t () VALUES ()", [()])
+
+
 def test_roles_of_other_sessions_are_listed(pg):
     assert ("clerk",) in pg.execute("SELECT rolname FROM pg_roles").fetchall()
 

@@ -11,6 +11,7 @@ import pytest
 
 from argosy import dbapi
 from argosy.dbapi.lock import CallLock
+from argosy.sql.base.cache import StatementCache
 
 WAIT_SECONDS = 60
 
@@ -116,6 +117,27 @@ def test_executemany_can_take_its_rows_from_the_same_connection(connect):
 
     connection.executemany("INSERT INTO t VALUES (?, 'c')", from_another_thread())
     assert keys(connection) == [1, 2, 3, 4]
+
+
+@pytest.mark.parametrize(("dialect", "markers"), [("argosy", "?, ?"), ("postgres", "$1, $2")])
+def test_executemany_uses_the_session_only_under_the_lock(connect, monkeypatch, dialect, markers):
+    """Another thread may commit, or be in the middle of a statement, whenever the lock is free."""
+    connection, uses = connect(dialect=dialect), set()
+
+    def watch(owner, watched_name):
+        def get_attribute(self, name):
+            if name == watched_name and threading.current_thread() is threading.main_thread():
+                uses.add((name, "locked" if connection._lock._lock._is_owned() else "unlocked"))
+            return object.__getattribute__(self, name)
+
+        patches.setattr(owner, "__getattribute__", get_attribute)
+
+    with monkeypatch.context() as patches:
+        watch(type(connection.session), "phase")
+        watch(StatementCache, "get")
+        connection.executemany(f"INSERT INTO t VALUES ({markers})", [(1, "a"), (2, "b")])
+    assert uses == {("phase", "locked"), ("get", "locked")}
+    assert keys(connection) == [1, 2]
 
 
 def test_signal_handler_cannot_run_a_statement_during_another(connect, monkeypatch):

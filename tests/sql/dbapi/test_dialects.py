@@ -55,6 +55,12 @@ def test_executemany_rejects_invalid_text_only_if_there_is_a_row(pg):
         pg.executemany("INSERT INTO t () VALUES ()", [()])
 
 
+def test_executemany_writes_nothing_if_a_row_has_too_many_parameters(pg):
+    with pytest.raises(dbapi.ProgrammingError, match=r"expected 1, got 2.*a value for each of \$1"):
+        pg.executemany("INSERT INTO t VALUES ($1)", [(1,), (2, 3)])
+    assert pg.execute("SELECT n FROM t").fetchall() == []
+
+
 def test_roles_of_other_sessions_are_listed(pg):
     assert ("clerk",) in pg.execute("SELECT rolname FROM pg_roles").fetchall()
 

@@ -28,12 +28,13 @@ HEADLINE_BENCHMARKS = {
     "tpcc --isolation read-committed --peer postgresql": 5,
     "embedded": 0.5,
 }
+CPU_RUNS = 32  # The machine's speed changes within seconds, so many short runs are more precise than a few long ones.
 CPU_BENCHMARKS = (
-    "kv --write --ranges 100 --seconds 2",
-    "kv --read --ranges 100 --seconds 2",
-    "bank --ranges 100 --accounts 1000 --seconds 2",
-    "pgbench --nodes 3 --read-committed --seconds 2",
-    "embedded --seconds 0.5",
+    "kv --write --ranges 100 --seconds 1",
+    "kv --read --ranges 100 --seconds 1",
+    "bank --ranges 100 --accounts 1000 --seconds 1",
+    "pgbench --nodes 3 --read-committed --seconds 1",
+    "embedded --seconds 0.25",
 )
 
 
@@ -89,7 +90,7 @@ def checks(is_full: bool = False) -> list[Step]:
         sized("test-compiled", "make test-compiled", f"OPTIMIZE=0 {CI_TIERS} && rm -r build/compiled"),
         *(step._replace(cores=1) for step in paired),
         sized("test-system", "make test-system", "DURATION=0"),  # Every case runs once.
-        Step("cpu-time", f"python -m tests.release.compare --cpu-only --runs 8 {shlex.join(CPU_BENCHMARKS)}"),
+        Step("cpu-time", f"python -m tests.release.compare --cpu-only --runs {CPU_RUNS} {shlex.join(CPU_BENCHMARKS)}"),
         _make("soak"),
         sized("mutants", "python -m tests.mutants", f"--since {LAST_RELEASE}"),
         *(_longest_checks() if is_full else []),

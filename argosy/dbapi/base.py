@@ -1,7 +1,6 @@
 """The parts of a connection and a cursor that never wait, and are therefore the same in the sync and the async form."""
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
 from operator import length_hint
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -41,15 +40,6 @@ ErrorWrapper = Callable[[errors.Error], Exception]  # returns the exception that
 def python_rows(rows: list[Row], result: Result) -> list[Row]:
     """Return rows of a result with the values that programs get."""
     return with_lists(rows) if type(result.column_types) is TypesWithArrays else rows
-
-
-@contextmanager
-def translating_errors() -> Iterator[None]:
-    """Raise the DB-API's exception in place of a `SqlError`."""
-    try:
-        yield
-    except SqlError as error:
-        raise translate_error(error) from error
 
 
 class ConnectionBase:

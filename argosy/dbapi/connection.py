@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 from argosy.api.runners import Runner
 from argosy.api.sync import Database, Transaction
 from argosy.dbapi import errors, reservations
-from argosy.dbapi.base import ConnectionBase, CursorBase, ErrorWrapper, Row, python_rows, translating_errors
+from argosy.dbapi.base import ConnectionBase, CursorBase, ErrorWrapper, Row, python_rows
 from argosy.dbapi.errors import InternalError, translate_error
 from argosy.dbapi.habits import script_statements
 from argosy.dbapi.lock import CallLock
@@ -332,10 +332,12 @@ class Cursor(CursorBase):
 
         `rowcount` becomes the total number of rows written.
         """
-        with translating_errors():
+        try:
             read_rows = self._lock.call(self._prepare_many, operation)
             # `rows` is consumed without the lock, because it may read from this connection, even in another thread.
             coroutine = read_rows(rows)
+        except SqlError as error:
+            raise translate_error(error) from error
         self._lock.call(self._execute_many, operation, coroutine)
         return self
 

@@ -91,7 +91,7 @@ class DirectSession:
         try:
             encode = partial(_encode, call_in_own_context(self._parameter_spec, text))
         except SqlError as error:  # As in psycopg, an invalid text is an error only if there is a row.
-            encode = partial(_reject, HeldError(error))
+            encode = partial(_reject, HeldError(error.copy()))  # Without rows, a traceback would stay in a cycle.
         return partial(self._read_rows, text, encode)
 
     def _read_rows(self, text: str, encode: Callable[[Parameters], Row], rows: Iterable[Parameters]) -> Coro[int]:

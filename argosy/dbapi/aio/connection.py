@@ -12,7 +12,7 @@ from argosy.api.coordination.recipes.calls import Pending
 from argosy.api.runners import AsyncRunner
 from argosy.dbapi.aio.databases import SharedDatabase
 from argosy.dbapi.aio.lock import TaskLock
-from argosy.dbapi.base import ConnectionBase, CursorBase, ErrorWrapper, Row, translating_errors
+from argosy.dbapi.base import ConnectionBase, CursorBase, ErrorWrapper, Row
 from argosy.dbapi.errors import Error, translate_error
 from argosy.dbapi.habits import script_statements
 from argosy.node.base.coroutine import Coro
@@ -251,8 +251,10 @@ class AsyncCursor(CursorBase):
         connection = self.connection
         async with connection._lock:
             self._start(operation)
-            with translating_errors():
+            try:
                 coroutine = connection._statements.execute_many(operation, rows)
+            except SqlError as error:
+                raise translate_error(error) from error
             self.rowcount = await connection._run(connection._statement(lambda *_: coroutine, operation, ()))
         return self
 

@@ -1,7 +1,10 @@
 """Created databases and PostgreSQL's dialect, in the driver and in the shell."""
 
 import asyncio
+import gc
+import weakref
 from contextlib import closing
+from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from math import inf
@@ -53,6 +56,39 @@ def test_executemany_rejects_invalid_text_only_if_there_is_a_row(pg):
     assert pg.executemany("INSERT INTO t () VALUES ()", []).rowcount == 0
     with pytest.raises(dbapi.ProgrammingError, match="42601"):
         pg.executemany("INSERT INTO t () VALUES ()", [()])
+
+
+def test_executemany_with_invalid_text_and_no_rows_does_not_keep_the_connection(db):
+    gc.disable()
+    try:
+        connection = dbapi.connect(db, dialect="postgres", autocommit=True)
+        connection.executemany("INSERT INTO t () VALUES ()", [])
+        reference = weakref.ref(connection)
+        del connection
+        assert reference() is None
+    finally:
+        gc.enable()
+
+
+@pytest.mark.parametrize(("dialect", "placeholder"), [("argosy", "?"), ("postgres", "$1")])
+def test_executemany_raises_an_immutable_exception_of_its_rows(db, dialect, placeholder):
+    @dataclass(frozen=True)
+    class BadRow(Exception):
+        line: int
+
+    def rows():
+        yield (1,)
+        raise BadRow(2)
+
+    async def insert_async():
+        async with dbapi.connect_async(":memory:", dialect=dialect) as connection:
+            with pytest.raises(BadRow):
+                await connection.executemany(text, rows())
+
+    text = f"INSERT INTO t VALUES ({placeholder})"
+    with closing(dbapi.connect(db, dialect=dialect)) as connection, pytest.raises(BadRow):
+        connection.executemany(text, rows())
+    asyncio.run(insert_async())
 
 
 def test_executemany_writes_nothing_if_a_row_has_too_many_parameters(pg):

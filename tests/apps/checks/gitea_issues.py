@@ -44,8 +44,11 @@ def discuss(worker):
         issue = api(f"{REPOSITORY}/issues", "POST", {"title": f"From {worker}", "labels": [label], "milestone": 1})
         api(f"{REPOSITORY}/issues/{issue['number']}/comments", "POST", {"body": "See #1."})
         numbers.append(issue["number"])
-    api(f"{REPOSITORY}/issues/{numbers[0]}", "PATCH", {"state": "closed"})
     return numbers
+
+
+def close_issue(worker):
+    api(f"{REPOSITORY}/issues/{worker + 1}", "PATCH", {"state": "closed"})
 
 
 def use_node(node):
@@ -67,6 +70,9 @@ with serving([*GITEA, "web"], PORT, user=USER):
     label = api(f"{REPOSITORY}/labels", "POST", {"name": "idea", "color": "#00ff00"})["id"]
     api(f"{REPOSITORY}/milestones", "POST", {"title": "first"})
     assert sorted(each for numbers in in_workers(discuss) for each in numbers) == list(range(1, ISSUES * WORKERS + 1))
+    # Creating an issue locks the milestone before the label, and closing one locks the label first.
+    # The two must not overlap, because they deadlock on PostgreSQL too.
+    in_workers(close_issue)
     api(f"{REPOSITORY}/contents/a.txt", "POST", {"content": b64encode(b"a").decode(), "new_branch": "topic"})
     api(f"{REPOSITORY}/pulls", "POST", {"title": "Add a file", "head": "topic", "base": "main"})
     api(f"{REPOSITORY}/forks", "POST", {"organization": "workshop"})

@@ -65,10 +65,10 @@ $(WITH)-%: pyproject.toml $(LOCK) | $(BIN)/python
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --constraint $(LOCK) --editable '.[$*]'
 	@touch $@
 
-# One file covers all extras and every supported Python. Its versions stay while pyproject.toml allows them.
+# One file covers all extras. Its versions stay while pyproject.toml allows them.
 lock: | $(BIN)/python
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check uv
-	$(BIN)/uv pip compile --quiet pyproject.toml --all-extras --universal --python-version 3.11 --no-annotate \
+	$(BIN)/uv pip compile --quiet pyproject.toml --all-extras --universal --python-version 3.15 --no-annotate \
 		--custom-compile-command 'make lock' --output-file $(LOCK) $(if $(UPGRADE),--upgrade)
 
 demo: $(WITH)-demo

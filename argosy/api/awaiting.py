@@ -1,7 +1,6 @@
 """The errors for two mistakes in async code: a write that is never awaited, and a function that is not async."""
 
 import inspect
-import sys
 from collections.abc import Awaitable, Callable, Coroutine
 from functools import partial, wraps
 from typing import Any, ParamSpec, TypeVar
@@ -82,11 +81,7 @@ def checked_at_commit(
                 return method(*arguments, **named)
             return calls.track(method.__qualname__, partial(method, *arguments, **named))
 
-        # Mocks and frameworks must still recognize the method as async.
-        if sys.version_info >= (3, 12):
-            inspect.markcoroutinefunction(call)
-        else:
-            call.__code__ = call.__code__.replace(co_flags=call.__code__.co_flags | inspect.CO_COROUTINE)
+        inspect.markcoroutinefunction(call)  # Mocks and frameworks must still recognize the method as async.
         return wraps(method)(call)
 
     return decorate

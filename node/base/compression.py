@@ -6,16 +6,11 @@ from typing import Final
 from argosy.node.base.errors import Malformed, NodeError
 
 try:
-    if sys.version_info >= (3, 14):
-        from compression import zstd
-    else:
-        from backports import zstd
+    from compression import zstd
 except ImportError as error:
     _REMEDY = (
         "use a build of Python that has the module compression.zstd, or install libzstd's headers (libzstd-dev or "
         "libzstd-devel) and build Python again"
-        if sys.version_info >= (3, 14)
-        else "run pip install backports.zstd"
     )
     raise NodeError(f"Argosy needs zstd for its rows and backups, and {sys.executable} lacks it; {_REMEDY}") from error
 

@@ -8,7 +8,6 @@ That needs no system call where the kernel can wipe a page in the child. Elsewhe
 """
 
 import _thread
-import gc
 import logging  # noqa: F401  (a fork must wait for `fork_lock` before the handler of logging takes that module's lock)
 import mmap
 import os
@@ -112,16 +111,9 @@ def _holds_hidden_lock(frame: FrameType) -> bool:
 
 
 def _is_hidden_lock_held() -> bool:
-    # In Python 3.11, reading a frame can start a collection, during which the frame's thread can run and free it.
-    was_enabled = gc.isenabled()
-    gc.disable()
-    try:
-        frames = sys._current_frames()
-        del frames[green.original(_thread, "get_ident", lambda: _thread.get_ident)()]
-        return any(_holds_hidden_lock(each) for each in frames.values())
-    finally:
-        if was_enabled:
-            gc.enable()
+    frames = sys._current_frames()
+    del frames[green.original(_thread, "get_ident", lambda: _thread.get_ident)()]
+    return any(_holds_hidden_lock(each) for each in frames.values())
 
 
 def _wait_for_hidden_locks() -> None:

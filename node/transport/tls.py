@@ -7,7 +7,6 @@ are not compared with addresses. The common name of a client certificate is its 
 
 import logging
 import ssl
-import sys
 from collections.abc import Iterable
 from contextlib import suppress
 from os import PathLike
@@ -133,7 +132,7 @@ def _allows_serving(certificate: bytes) -> bool:
 def _load_contexts(paths: list[Path]) -> tuple[ssl.SSLContext, ssl.SSLContext]:
     try:
         for path in paths:
-            if not S_ISREG(path.stat().st_mode):  # From Python 3.14 on, `is_file` hides a lack of permission.
+            if not S_ISREG(path.stat().st_mode):  # `is_file` would hide a lack of permission.
                 raise NodeError(f"TLS file {path} is not a regular file")
         return _create_context(ssl.PROTOCOL_TLS_SERVER, *paths), _create_context(ssl.PROTOCOL_TLS_CLIENT, *paths)
     except (FileNotFoundError, NotADirectoryError) as error:
@@ -182,18 +181,11 @@ class TlsPipe:
         if not self.established:
             return not removed
         if self.peer_certificate() is not None:
-            chain = self._verified_chain()
+            chain = self._ssl_object.get_verified_chain()  # It is empty in a resumed session.
             if authorities.isdisjoint(chain) or not removed.isdisjoint(chain):
                 return False
         self._trusted_by = context
         return True
-
-    def _verified_chain(self) -> list[bytes]:
-        """Return the peer's certificate and those of its authorities, in DER. A resumed session has none."""
-        if sys.version_info >= (3, 13):
-            return self._ssl_object.get_verified_chain()
-        chain = vars(self._ssl_object)["_sslobj"].get_verified_chain()  # Python 3.13 made this method public.
-        return [ssl.PEM_cert_to_DER_cert(each.public_bytes()) for each in chain or ()]
 
     def receive(self, received: bytes | memoryview) -> bytes:
         """Return the plaintext that these bytes complete. Raises `Malformed` for invalid TLS or a bad certificate."""

@@ -96,8 +96,7 @@ class ShownLock(NamedTuple):
 class SystemContext(ABC):
     """The catalog and the session as one statement sees them.
 
-    The executor implements the methods that read the database. They may wait, so no `cached_property` calls them:
-    in Python 3.11, that holds one lock for all instances.
+    The executor implements the methods that read the database. They may wait.
     """
 
     def __init__(self, backend: Backend, path: SearchPath) -> None:

@@ -59,8 +59,8 @@ class Application:
 
 
 INSTALL_HINTS = {
-    "node": "install Node.js 20 or later, for example with `apt-get install nodejs npm` or `brew install node`",
-    "npm": "install it with `apt-get install npm` or `brew install node`",
+    "node": "install Node.js 26 or later, for example from nodejs.org or with `brew install node`",
+    "npm": "it comes with Node.js",
     "unshare": "it is in util-linux, and this check needs Linux",
     "nsenter": "it is in util-linux, and this check needs Linux",
     "ip": "install it with `apt-get install iproute2`",

@@ -66,7 +66,7 @@ def create_disks(folder: Path, nodes: int, cleanup: ExitStack) -> dict[int, Disk
     system.require_root({"mkfs.ext4": "e2fsprogs", "mount": "mount", "umount": "mount"})
     disks = {}
     try:
-        system.unshare(system.CLONE_NEWNS)
+        os.unshare(os.CLONE_NEWNS)
         system.run("mount", "--make-rprivate", "/")
         for node in range(1, nodes + 1):
             disks[node] = disk = Disk(folder / f"disk{node}")

@@ -41,7 +41,7 @@ class Network:
         original = _current_namespace()
         self._hosts: dict[int, int] = {}
         try:
-            system.unshare(system.CLONE_NEWNET)
+            os.unshare(os.CLONE_NEWNET)
         except OSError as error:
             raise system.Unsupported(f"cannot create a network namespace: {error}") from error
         try:
@@ -52,14 +52,14 @@ class Network:
                 self._add_host(host)
             self.drop(())
         except OSError as error:
-            system.enter_network(original)
+            os.setns(original, os.CLONE_NEWNET)
             raise system.Unsupported(f"cannot set up network namespaces: {error}") from error
 
     def _add_host(self, host: int) -> None:
         gateway, device = f"10.77.{host}.1", f"host{host}"
-        system.unshare(system.CLONE_NEWNET)
+        os.unshare(os.CLONE_NEWNET)
         self._hosts[host] = _current_namespace()
-        system.enter_network(self._router)
+        os.setns(self._router, os.CLONE_NEWNET)
         namespace = f"/proc/{os.getpid()}/fd/{self._hosts[host]}"
         system.run("ip", "link", "add", "name", device, "type", "veth", "peer", "name", "eth0", "netns", namespace)
         system.run("ip", "-batch", "-", stdin=f"address add {gateway}/24 dev {device}\nlink set dev {device} up\n")
@@ -76,10 +76,10 @@ class Network:
     def inside(self, host: int) -> Iterator[None]:
         """Run the block in a host's namespace. Processes that the block starts stay there."""
         try:
-            system.enter_network(self._hosts[host])
+            os.setns(self._hosts[host], os.CLONE_NEWNET)
             yield
         finally:
-            system.enter_network(self._router)
+            os.setns(self._router, os.CLONE_NEWNET)
 
     def drop(self, links: Iterable[Link]) -> None:
         """Drop all packets on these links, and restore all other links."""

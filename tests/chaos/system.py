@@ -1,15 +1,9 @@
-"""Linux system calls and tools that the standard library of Python 3.11 does not wrap."""
+"""The Linux tools with which faults are injected."""
 
-import ctypes
 import os
 import shutil
 import subprocess
 import sys
-
-CLONE_NEWNS = 0x0002_0000
-CLONE_NEWNET = 0x4000_0000
-
-_libc = ctypes.CDLL(None, use_errno=True)
 
 
 class Unsupported(Exception):
@@ -33,18 +27,3 @@ def run(*command: object, stdin: str = "") -> None:
     result = subprocess.run(words, input=stdin, capture_output=True, text=True, start_new_session=True)
     if result.returncode:
         raise OSError(f"`{' '.join(words)}` failed: {result.stderr.strip()}")
-
-
-def unshare(flags: int) -> None:
-    _check(_libc.unshare(flags), "unshare")
-
-
-def enter_network(namespace: int) -> None:
-    """Move this thread into the network namespace that the descriptor refers to."""
-    _check(_libc.setns(namespace, CLONE_NEWNET), "setns")
-
-
-def _check(result: int, name: str) -> None:
-    if result:
-        number = ctypes.get_errno()
-        raise OSError(number, f"{name}: {os.strerror(number)}")

@@ -19,10 +19,10 @@ from argosy.bench.harness.cluster import wait_for
 from argosy.bench.results.errors import BenchFailed
 from tests.mutants.seeds import SEEDS_FILE
 from tests.release.journal import PASSED, REPORTS, Journal, Result
-from tests.release.steps import CORES, DEBIAN_PYTHON, PROGRAMS, PYTHONS, Step, checks, measurements
+from tests.release.steps import CORES, PROGRAMS, Step, checks, measurements
 
 LISTS = {"check": checks, "full": partial(checks, is_full=True), "figures": measurements}
-CHECK_PROGRAMS = (*PROGRAMS, *PYTHONS, DEBIAN_PYTHON, "micromamba")
+CHECK_PROGRAMS = (*PROGRAMS, "micromamba")
 NEEDED_PROGRAMS = {"check": CHECK_PROGRAMS, "full": CHECK_PROGRAMS, "figures": ("etcd", "h2load", "pgbench")}
 SAVINGS_FILE = "tests/shortcuts/savings.json"
 CLEANUP_SECONDS = 60.0

@@ -3,6 +3,7 @@
 import os
 import shutil
 import subprocess
+import sys
 import tempfile
 from pathlib import Path
 
@@ -14,12 +15,9 @@ TEST_PACKAGES = ("pytest", "pytest-trio", "hypothesis", "psycopg[binary]")
 
 
 @click.command()
-@click.argument("python")
 @click.argument("source", type=click.Choice(["wheel", "git"]))
-def main(python: str, source: str) -> None:
-    """Check an installation for the interpreter PYTHON. It gets the newest dependencies, not the locked ones."""
-    if shutil.which(python) is None:
-        raise click.ClickException(f"{python} is not on the PATH; install it, for example from conda-forge")
+def main(source: str) -> None:
+    """Check an installation. It gets the newest dependencies, not the locked ones."""
     environment = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
     with tempfile.TemporaryDirectory(prefix="argosy-install-") as name:
         directory = Path(name)
@@ -28,8 +26,8 @@ def main(python: str, source: str) -> None:
         def run(*command) -> None:
             subprocess.run(command, cwd=directory, env=environment, check=True)
 
-        run(python, "-m", "venv", "venv")
-        url = ROOT.as_uri().replace("file://", "git+file://localhost", 1)  # pip 23 requires a host.
+        run(sys.executable, "-m", "venv", "venv")
+        url = f"git+{ROOT.as_uri()}"
         if source == "wheel":
             run(programs / "pip", "wheel", "--no-deps", url)
             (wheel,) = directory.glob("*.whl")

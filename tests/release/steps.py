@@ -3,11 +3,6 @@
 import shlex
 from typing import NamedTuple
 
-PYTHONS = ("python3.11", "python3.15")  # The oldest and the newest that Argosy supports.
-DEBIAN_PYTHON = "/usr/bin/python3"
-# conda-forge's build is portable, and so lacks some system calls.
-CREATE_CONDA = 'micromamba create --yes --prefix "$OUTPUT/conda" --channel conda-forge python=3.14'
-CONDA_PYTHON = '"$OUTPUT/conda/bin/python"'
 LAST_RELEASE = "8c2dbdbd"
 DIFFERENTIAL = "python -m tests.postgres_differential"
 COMPILED_BENCH = "python -m argosy.bench"
@@ -62,7 +57,6 @@ def checks(is_full: bool = False) -> list[Step]:
     def sized(name, command, option):
         return Step(f"{name}-full", command) if is_full else Step(name, f"{command} {option}")
 
-    oldest, newest = PYTHONS
     # These use one core, or mostly wait. The longest come first, so that the last two end at about the same time.
     paired = [
         Step("test-apps", "make test-apps", omission="^SKIPPED .*"),
@@ -76,15 +70,14 @@ def checks(is_full: bool = False) -> list[Step]:
         _make("test-hosts"),
         Step("bench-keys", "python -m tests.compat check-bench"),
         _make("check"),
-        Step("install-git", f"python -m tests.release.install {oldest} git"),
-        Step("install-wheel", f"python -m tests.release.install {newest} wheel"),
+        Step("install-git", "python -m tests.release.install git"),
+        Step("install-wheel", "python -m tests.release.install wheel"),
         Step("chaos-etcd", "make chaos FAULTS=etcd"),
         *map(_make, ("fuzz", "docs", "test-sqlalchemy", "test-sharded")),
     ]
     return [
-        # Each tier runs once, on an interpreter of its own.
-        Step("test", f'{CREATE_CONDA} && make test PYTHON={CONDA_PYTHON} VENV="$OUTPUT/venv"'),
-        Step("test-extended", f'make test-extended PYTHON={DEBIAN_PYTHON} VENV="$OUTPUT/venv"'),
+        _make("test"),
+        _make("test-extended"),
         sized("test-long", "make test-long", "TESTS=\"-m 'not longest'\""),
         # Later benchmarks must not find the unoptimized build.
         sized("test-compiled", "make test-compiled", f"OPTIMIZE=0 {CI_TIERS} && rm -r build/compiled"),

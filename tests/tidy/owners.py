@@ -22,7 +22,6 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/scenarios/local/space.py",
     ),
     "cbor2": ("node/base/codec.py",),
-    "backports": ("node/base/compression.py",),
     "compression": ("node/base/compression.py",),
     "msgspec": (
         "node/base/codec.py",
@@ -73,7 +72,6 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "alembic": ("argosy/sqlalchemy/migrations.py",),
     "airportsdata": ("bench/*",),
     "psycopg": ("bench/harness/*", "bench/scenarios/neighbours/*"),
-    "typing_extensions": ("argosy/api/mapping/rows.py",),  # only for type checkers
     "mypy_extensions": ("node/*", "ranges/*", "txn/*", "argosy/gateway/*"),
     "setuptools": ("argosy/building/*",),
     "mypyc": ("argosy/building/*",),

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from argosy.api.arguments import as_bytes, as_span
 from argosy.api.mapping.values import CodecChoice, choose_codec
@@ -17,13 +17,9 @@ from argosy.txn.protocol.errors import BadInput, BadType, DecodeError
 from argosy.txn.protocol.mapping_keys import MARKER as MARKER
 from argosy.txn.protocol.mapping_keys import Key, pack, pack_prefix, unpack
 
-if TYPE_CHECKING:  # The defaults keep an annotation without arguments valid. Type checkers bundle this module.
-    import typing_extensions
-
-    K = typing_extensions.TypeVar("K", bound=Key, default=Any)
-    V = typing_extensions.TypeVar("V", default=Any)
-else:
-    K, V = TypeVar("K"), TypeVar("V")
+# The defaults keep an annotation without arguments valid.
+K = TypeVar("K", bound=Key, default=Any)
+V = TypeVar("V", default=Any)
 
 NAME_BYTES_MAX = 100
 SHOWN_CHARACTERS_MAX = 200  # of a key or a codec's message, in an error message

@@ -9,8 +9,6 @@ from types import FrameType
 
 # The functions through which the simulator enters each side.
 SIDES = {"Client.step": "client", "Store.step": "node"}
-# Python 3.12 and later run these without a call. Leaving them out makes the versions agree.
-COMPREHENSIONS = frozenset(("<listcomp>", "<setcomp>", "<dictcomp>"))
 
 
 @contextmanager
@@ -26,7 +24,7 @@ def count_calls(entry_points: Mapping[str, str] = SIDES) -> Iterator[Counter[str
             module = frame.f_globals.get("__name__", "")
             if not module.startswith("argosy.testing."):
                 sides[frame] = side
-                if not module.startswith("argosy.bench.") and frame.f_code.co_name not in COMPREHENSIONS:
+                if not module.startswith("argosy.bench."):
                     counts[side] += 1
 
     # A collection would run its callbacks, and the finalizers of unrelated objects, inside the counted frames.

@@ -160,7 +160,7 @@ def test_a_snapshot_and_a_backup_are_not_called_damaged(tmp_path):
 def test_a_python_without_zstd_gets_the_remedy(tmp_path, call):
     code = f"""
 import sys
-sys.modules["_zstd"] = sys.modules["backports.zstd"] = None
+sys.modules["_zstd"] = None
 import argosy
 path = {str(tmp_path / "data")!r}
 try:

@@ -22,7 +22,7 @@ import argosy
 from argosy import dbapi
 from tests.argosy.runtime.fork_support import fork_from_c
 
-warnings.simplefilter("ignore", DeprecationWarning)  # Python 3.12 warns about a fork with threads.
+warnings.simplefilter("ignore", DeprecationWarning)  # Python warns about a fork with threads.
 path = sys.argv[1]
 fork = os.fork if sys.argv[2] == "fork" else fork_from_c
 

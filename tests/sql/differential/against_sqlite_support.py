@@ -53,7 +53,7 @@ class DatabasePair:
             run(f"DROP TABLE {quote_name(name)}")
 
     def close(self) -> None:
-        """Close the SQLite connection, because Python 3.13 warns about an unclosed one."""
+        """Close the SQLite connection, because Python warns about an unclosed one."""
         self.sqlite.close()
 
     def execute(self, text: str) -> None:

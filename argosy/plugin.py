@@ -7,7 +7,7 @@ simulator is imported only when a test uses it.
 
 import sys
 from collections.abc import Awaitable, Callable, Generator
-from typing import TYPE_CHECKING, Any, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Literal
 from zlib import crc32
 
 import pytest
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from argosy.testing.controls import NodeLabels
 
 SEED_KEY: "pytest.StashKey[int]" = pytest.StashKey()
-T = TypeVar("T")
 
 
 class ClusterFactory:
@@ -37,7 +36,7 @@ class ClusterFactory:
 
         return testing.cluster(nodes, self.seed, labels=labels)
 
-    def run(
+    def run[T](
         self,
         main: "Callable[[AsyncSimulatedCluster], Awaitable[T]]",
         *,

@@ -6,7 +6,7 @@ only buffer the write.
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, Concatenate, cast, overload
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
 from argosy.api.awaiting import call_async, calls_of_reader, checked_at_commit
@@ -46,8 +46,6 @@ from argosy.txn.protocol.errors import Aborted
 
 if TYPE_CHECKING:
     from argosy.api.coordination.table_watch import AsyncTableWatch
-T = TypeVar("T")
-P = ParamSpec("P")
 Row = tuple[bytes, bytes]
 
 
@@ -61,7 +59,7 @@ class AsyncKeyValueBase:
         """Return the transaction whose snapshot serves a multi-key read."""
         raise NotImplementedError
 
-    async def _atomically(self, function: Callable[["AsyncTransaction"], Awaitable[T]]) -> T:
+    async def _atomically[T](self, function: Callable[["AsyncTransaction"], Awaitable[T]]) -> T:
         """Await `function` with this transaction, or on a database with a new one that is committed and retried."""
         raise NotImplementedError
 
@@ -73,7 +71,7 @@ class AsyncKeyValueBase:
     async def get(self, key: BytesOrStr) -> bytes | None: ...
 
     @overload
-    async def get(self, key: BytesOrStr, default: T) -> bytes | T: ...
+    async def get[T](self, key: BytesOrStr, default: T) -> bytes | T: ...
 
     async def get(self, key: BytesOrStr, default: Any = None) -> Any:
         """Return the value of `key`, or `default` if the key does not exist."""
@@ -169,14 +167,14 @@ class AsyncTransaction(TransactionBase, AsyncKeyValueBase):
         self._txn = self._reader = attempt
         self._runner = runner
 
-    async def _atomically(self, function: Callable[["AsyncTransaction"], Awaitable[T]]) -> T:
+    async def _atomically[T](self, function: Callable[["AsyncTransaction"], Awaitable[T]]) -> T:
         return await function(self)
 
     @overload
     async def get(self, key: BytesOrStr, *, for_update: bool = False) -> bytes | None: ...
 
     @overload
-    async def get(self, key: BytesOrStr, default: T, *, for_update: bool = False) -> bytes | T: ...
+    async def get[T](self, key: BytesOrStr, default: T, *, for_update: bool = False) -> bytes | T: ...
 
     async def get(self, key: BytesOrStr, default: Any = None, *, for_update: bool = False) -> Any:
         """Return the value of `key`, or `default` if the key does not exist.
@@ -223,7 +221,7 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
     def _read_txn(self) -> KvTransaction:
         return self._core.begin()
 
-    async def _atomically(self, function: Callable[[AsyncTransaction], Awaitable[T]]) -> T:
+    async def _atomically[T](self, function: Callable[[AsyncTransaction], Awaitable[T]]) -> T:
         return await self.run(function)
 
     async def _write(self, key: bytes, value: bytes | None, ttl: Duration | None = None) -> None:
@@ -421,7 +419,7 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
         finally:
             attempt.rollback()
 
-    async def run(
+    async def run[**P, T](
         self, function: Callable[Concatenate[AsyncTransaction, P], Awaitable[T]], *arguments: P.args, **named: P.kwargs
     ) -> T:
         """Await `function(transaction, ...)`, commit the transaction, and return the function's result.

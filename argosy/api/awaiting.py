@@ -3,15 +3,13 @@
 import inspect
 from collections.abc import Awaitable, Callable, Coroutine
 from functools import partial, wraps
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.context import CommitGuard
 from argosy.txn.client.transaction import KvTransaction
 
-T = TypeVar("T")
-P = ParamSpec("P")
-Call = Coroutine[Any, Any, T]
+type Call[T] = Coroutine[Any, Any, T]
 
 
 class UnfinishedCalls(CommitGuard):
@@ -20,7 +18,7 @@ class UnfinishedCalls(CommitGuard):
     def __init__(self) -> None:
         self._names: dict[object, str] = {}
 
-    def track(self, name: str, call: Callable[[], Awaitable[T]]) -> Call[T]:
+    def track[T](self, name: str, call: Callable[[], Awaitable[T]]) -> Call[T]:
         """Return a coroutine that awaits `call()`. Until it has ended, `check` raises."""
         token = object()
         self._names[token] = name
@@ -66,7 +64,7 @@ def unfinished_calls(transaction: KvTransaction) -> UnfinishedCalls:
     return calls
 
 
-def checked_at_commit(
+def checked_at_commit[**P, T](
     find_calls: Callable[..., UnfinishedCalls | None],
 ) -> Callable[[Callable[P, Call[T]]], Callable[P, Call[T]]]:
     """Decorate an async method that writes. `find_calls` gets its arguments, and returns None outside a transaction.
@@ -92,7 +90,7 @@ def calls_of_reader(owner: Any, /, *_: object, **__: object) -> UnfinishedCalls 
     return unfinished_calls(owner._reader) if isinstance(owner._reader, KvTransaction) else None
 
 
-def call_async(function: Callable[P, Awaitable[T]], /, *arguments: P.args, **named: P.kwargs) -> Awaitable[T]:
+def call_async[**P, T](function: Callable[P, Awaitable[T]], /, *arguments: P.args, **named: P.kwargs) -> Awaitable[T]:
     """Call the function of an async `db.run`. Raises TypeError if its result cannot be awaited."""
     try:
         result = function(*arguments, **named)

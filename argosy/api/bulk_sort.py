@@ -114,7 +114,7 @@ class _HeldChunks:
         self.extents = []
 
 
-def sort_chunks(chunks: Iterable[list[Row]], now: Callable[[], float]) -> Generator[SortedChunk, None, None]:
+def sort_chunks(chunks: Iterable[list[Row]], now: Callable[[], float]) -> Generator[SortedChunk]:
     """Reorder the rows of sorted chunks so that consecutive chunks overlap as little as possible.
 
     Writing the result in order leaves the same values as writing `chunks` in order. A chunk passes at once if nothing
@@ -135,6 +135,6 @@ def sort_chunks(chunks: Iterable[list[Row]], now: Callable[[], float]) -> Genera
         yield from held.drain()
 
 
-def sorted_chunks(rows: Iterable[tuple[BytesOrStr, BytesOrStr]]) -> closing[Generator[SortedChunk, None, None]]:
+def sorted_chunks(rows: Iterable[tuple[BytesOrStr, BytesOrStr]]) -> closing[Generator[SortedChunk]]:
     """Return a context manager for the chunks in which to write a caller's rows. Leaving it removes the file."""
     return closing(sort_chunks(arguments.chunk_rows(rows), Clock().now))

@@ -3,24 +3,21 @@
 from collections.abc import Awaitable, Callable
 from functools import partial, wraps
 from inspect import iscoroutinefunction
-from typing import Any, Concatenate, ParamSpec, TypeVar, overload
+from typing import Any, Concatenate, overload
 
 from argosy.api.asynchronous import AsyncDatabase, AsyncTransaction
 from argosy.api.awaiting import unfinished_calls
 from argosy.api.sync import Database, Transaction
 
-T = TypeVar("T")
-P = ParamSpec("P")
-
 
 @overload
-def transactional(
+def transactional[**P, T](
     function: Callable[Concatenate[Transaction, P], T],
 ) -> Callable[Concatenate[Database | Transaction, P], T]: ...
 
 
 @overload
-def transactional(
+def transactional[**P, T](
     function: Callable[Concatenate[AsyncTransaction, P], Awaitable[T]],
 ) -> Callable[Concatenate[AsyncDatabase | AsyncTransaction, P], Awaitable[T]]: ...
 

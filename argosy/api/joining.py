@@ -5,7 +5,7 @@ dialect adds a function to `ADAPTERS` that gives these methods to the sessions a
 """
 
 from collections.abc import Awaitable, Callable
-from typing import NoReturn, Protocol, TypeVar, cast
+from typing import NoReturn, Protocol, cast
 
 from argosy.api.awaiting import UnfinishedCalls, unfinished_calls
 from argosy.api.runners import AsyncRunner, Runner
@@ -15,7 +15,6 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import BadInput, BadType
 
-T = TypeVar("T")
 ADAPTERS: list[Callable[[object], object | None]] = []
 
 
@@ -46,13 +45,13 @@ async def join_async(database: KvDatabase, connection: object) -> TransactionBas
     return transaction
 
 
-def run_in(tx: object, database: KvDatabase, call: Callable[[KvTransaction], Coro[T]]) -> T:
+def run_in[T](tx: object, database: KvDatabase, call: Callable[[KvTransaction], Coro[T]]) -> T:
     """Run `call` in the transaction that a `tx` argument stands for. A SQL connection runs it on its own client."""
     transaction = tx if isinstance(tx, TransactionBase) and not tx._is_async else join(database, tx)
     return cast(Runner, transaction._runner).run(call(transaction._txn))
 
 
-def await_in(tx: object, database: KvDatabase, call: Callable[[KvTransaction], Coro[T]]) -> Awaitable[T]:
+def await_in[T](tx: object, database: KvDatabase, call: Callable[[KvTransaction], Coro[T]]) -> Awaitable[T]:
     """Do the same as `run_in` for the async API."""
     if isinstance(tx, TransactionBase) and tx._is_async:
         return cast(AsyncRunner, tx._runner).run(call(tx._txn))

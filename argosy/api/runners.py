@@ -1,14 +1,11 @@
 """The interfaces through which the API runs its coroutines. `argosy/runtime/` implements them."""
 
 from collections.abc import Callable
-from typing import Any, Protocol, TypeVar, cast
+from typing import Any, Protocol, cast
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.ports import DirectRead
 from argosy.txn.client.retries.explaining import ReadTrace
-
-T = TypeVar("T")
-R = TypeVar("R", "Runner", "AsyncRunner")
 
 
 class Runner(Protocol):
@@ -18,7 +15,7 @@ class Runner(Protocol):
         """Read a range key if a node in this process can do so without waiting, otherwise return None."""
         ...
 
-    def run(self, coroutine: Coro[T]) -> T:
+    def run[T](self, coroutine: Coro[T]) -> T:
         """Run a coroutine and return its result."""
         ...
 
@@ -30,11 +27,11 @@ class AsyncRunner(Protocol):
         """Read a range key if a node in this process can do so without waiting, otherwise return None."""
         ...
 
-    async def run(self, coroutine: Coro[T]) -> T:
+    async def run[T](self, coroutine: Coro[T]) -> T:
         """Run a coroutine and return its result. Cancelling the calling task closes the coroutine."""
         ...
 
-    async def run_in_thread(self, function: Callable[[], T]) -> T:
+    async def run_in_thread[T](self, function: Callable[[], T]) -> T:
         """Call a function that blocks, and return its result. A cancellation waits for it."""
         ...
 
@@ -57,6 +54,6 @@ class _TracedRunner:
         return getattr(self._runner, name)
 
 
-def traced(runner: R, trace: ReadTrace) -> R:
+def traced[R: ("Runner", "AsyncRunner")](runner: R, trace: ReadTrace) -> R:
     """Return a runner that records where the program reads."""
     return cast(R, _TracedRunner(runner, trace))

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from inspect import iscoroutine, isgeneratorfunction
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Self, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Self, cast, overload
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
 from argosy.api.asynchronous import AsyncDatabase
@@ -52,8 +52,6 @@ from argosy.txn.protocol.errors import Aborted
 
 if TYPE_CHECKING:
     from argosy.api.coordination.table_watch import TableWatch
-T = TypeVar("T")
-P = ParamSpec("P")
 Row = tuple[bytes, bytes]
 
 
@@ -67,7 +65,7 @@ class KeyValueBase:
     def get(self, key: BytesOrStr) -> bytes | None: ...
 
     @overload
-    def get(self, key: BytesOrStr, default: T) -> bytes | T: ...
+    def get[T](self, key: BytesOrStr, default: T) -> bytes | T: ...
 
     def get(self, key: BytesOrStr, default: Any = None) -> Any:
         """Return the value of `key`, or `default` if the key does not exist."""
@@ -85,7 +83,7 @@ class KeyValueBase:
         """Return the transaction whose snapshot serves a multi-key read."""
         raise NotImplementedError
 
-    def _atomically(self, function: Callable[["Transaction"], T]) -> T:
+    def _atomically[T](self, function: Callable[["Transaction"], T]) -> T:
         """Call `function` with this transaction, or on a database with a new one that is committed and retried."""
         raise NotImplementedError
 
@@ -189,14 +187,14 @@ class Transaction(TransactionBase, KeyValueBase):
         self._txn = self._reader = attempt
         self._runner = runner
 
-    def _atomically(self, function: Callable[["Transaction"], T]) -> T:
+    def _atomically[T](self, function: Callable[["Transaction"], T]) -> T:
         return function(self)
 
     @overload
     def get(self, key: BytesOrStr, *, for_update: bool = False) -> bytes | None: ...
 
     @overload
-    def get(self, key: BytesOrStr, default: T, *, for_update: bool = False) -> bytes | T: ...
+    def get[T](self, key: BytesOrStr, default: T, *, for_update: bool = False) -> bytes | T: ...
 
     def get(self, key: BytesOrStr, default: Any = None, *, for_update: bool = False) -> Any:
         """Return the value of `key`, or `default` if the key does not exist.
@@ -268,14 +266,14 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
     def _read_txn(self) -> KvTransaction:
         return self._core.begin()
 
-    def _atomically(self, function: Callable[[Transaction], T]) -> T:
+    def _atomically[T](self, function: Callable[[Transaction], T]) -> T:
         return self.run(function)
 
     @overload
     def get(self, key: BytesOrStr) -> bytes | None: ...
 
     @overload
-    def get(self, key: BytesOrStr, default: T) -> bytes | T: ...
+    def get[T](self, key: BytesOrStr, default: T) -> bytes | T: ...
 
     def get(self, key: BytesOrStr, default: Any = None) -> Any:
         """Return the value of `key`, or `default` if the key does not exist."""
@@ -479,7 +477,9 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         finally:
             attempt.rollback()
 
-    def run(self, function: Callable[Concatenate[Transaction, P], T], *arguments: P.args, **named: P.kwargs) -> T:
+    def run[**P, T](
+        self, function: Callable[Concatenate[Transaction, P], T], *arguments: P.args, **named: P.kwargs
+    ) -> T:
         """Call `function(transaction, ...)`, commit the transaction, and return the function's result.
 
         If the transaction is aborted, the function runs again from the start, so it should have no side effects outside

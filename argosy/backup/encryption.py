@@ -42,7 +42,7 @@ class Cipher:
         """Decrypt the result of `seal`. Raises Malformed if the key, the data or the context differs."""
         try:
             return self._aes.decrypt(sealed[:_NONCE_BYTES], sealed[_NONCE_BYTES:], context)
-        except (InvalidTag, ValueError):
+        except InvalidTag, ValueError:
             raise Malformed("it fails authentication") from None
 
 

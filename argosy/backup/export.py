@@ -90,7 +90,7 @@ class GcHold:
         self._hold, self._renew_at = Hold(timestamp, seconds), self._database.context.clock() + RENEW_SECONDS
         try:
             yield from self._database.put(self._key, self._hold.encode())
-        except (Aborted, OutcomeUnknown, Unavailable):
+        except Aborted, OutcomeUnknown, Unavailable:
             return False
         return True
 

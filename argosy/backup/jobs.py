@@ -5,12 +5,11 @@ block. Either way it is resumed with the result or the exception. File I/O thus 
 """
 
 from collections.abc import Awaitable, Callable, Generator
-from typing import Any, TypeVar
+from typing import Any
 
 from argosy.node.base.coroutine import Coro
 
-T = TypeVar("T")
-Job = Generator[Coro[Any] | Callable[[], Any], Any, T]
+type Job[T] = Generator[Coro[Any] | Callable[[], Any], Any, T]
 # Called with the name of the stage, the bytes that it has processed, and its total bytes or 0 if they are unknown.
 Progress = Callable[[str, int, int], None]
 
@@ -19,7 +18,7 @@ def ignore_progress(stage: str, done: int, total: int) -> None:
     """Do nothing."""
 
 
-def run_job(job: Job[T], run: Callable[[Coro[Any]], Any]) -> T:
+def run_job[T](job: Job[T], run: Callable[[Coro[Any]], Any]) -> T:
     """Run a job in the calling thread, and return its result."""
     value: Any = None
     error: BaseException | None = None
@@ -38,7 +37,7 @@ def run_job(job: Job[T], run: Callable[[Coro[Any]], Any]) -> T:
         error = None  # The error's traceback refers to this frame.
 
 
-async def run_job_async(
+async def run_job_async[T](
     job: Job[T], run: Callable[[Coro[Any]], Awaitable[Any]], in_thread: Callable[[Callable[[], Any]], Awaitable[Any]]
 ) -> T:
     """Run a job in the calling task and in worker threads, and return its result."""

@@ -239,7 +239,7 @@ def unseal_manifest(manifest: Manifest, content: bytes, cipher: Cipher) -> Manif
         stored_rules = cipher.unseal(b64decode(lines[1]), b"rules") if len(lines) > 1 else b"[]"
         rules = msgspec.json.decode(stored_rules, type=tuple[PlacementRule, ...])
         users = msgspec.json.decode(cipher.unseal(b64decode(sealed), body + b"\n"), type=tuple[StoredUser, ...])
-    except (Malformed, ValueError, msgspec.MsgspecError):
+    except Malformed, ValueError, msgspec.MsgspecError:
         raise BackupError(f"the passphrase does not open backup {manifest.number}, or that was altered") from None
     return msgspec.structs.replace(manifest, users=users, placement_rules=rules)
 

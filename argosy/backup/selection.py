@@ -62,7 +62,7 @@ def _find_timestamp(repository: Repository, timestamp: int) -> int:
 def _seconds_of(time: datetime) -> float:
     try:
         return time.timestamp()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return -1.0
 
 

@@ -5,7 +5,7 @@ Arguments are validated before the database is opened, so that a mistake creates
 """
 
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from math import inf
 from typing import TYPE_CHECKING, Any
@@ -19,7 +19,6 @@ from argosy.cli.support.mappings import CODECS, list_mappings
 from argosy.cli.support.options import (
     CREATE_DATA_HELP,
     OPEN_DATA_HELP,
-    Command,
     TimeSpan,
     data_option,
     json_option,
@@ -73,13 +72,13 @@ class KeyCommand(click.Command):
             ) from error
 
 
-def format_options(command: Command) -> Command:
+def format_options[Command: Callable[..., object]](command: Command) -> Command:
     """Add --text and --json."""
     option = click.option("--text", is_flag=True, help="Take the arguments as text, even if they start with 0x.")
     return option(json_option(command))
 
 
-def if_version_option(command: Command) -> Command:
+def if_version_option[Command: Callable[..., object]](command: Command) -> Command:
     """Add --if-version."""
     option = click.option(
         "--if-version",
@@ -90,7 +89,7 @@ def if_version_option(command: Command) -> Command:
     return option(command)
 
 
-def listing_options(command: Command) -> Command:
+def listing_options[Command: Callable[..., object]](command: Command) -> Command:
     """Add the options that shape a list of rows."""
     for option in (
         click.option("--keys-only", is_flag=True, help="List the keys without their values."),

@@ -2,7 +2,7 @@
 
 import signal
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import FrameType
 from typing import NoReturn
@@ -13,7 +13,7 @@ from argosy.api.coordination.leases import Lease
 from argosy.api.coordination.recipes.locks import Lock, Term
 from argosy.api.sync import Database
 from argosy.cli.support import notation
-from argosy.cli.support.options import CREATE_DATA_HELP, Command, TimeSpan, json_option, target_options
+from argosy.cli.support.options import CREATE_DATA_HELP, TimeSpan, json_option, target_options
 from argosy.cli.support.supervised import SIGNAL_EXIT_BASE, SupervisedCommand, handling_signals
 from argosy.cli.support.target import Target
 from argosy.txn.leases.client import SHARED_TTL_SECONDS
@@ -53,7 +53,7 @@ class CommandRunner(click.Command):
         return [*super().collect_usage_pieces(ctx), "-- COMMAND..." if self.name == "lock" else "[-- COMMAND...]"]
 
 
-def holding_options(command: Command) -> Command:
+def holding_options[Command: Callable[..., object]](command: Command) -> Command:
     """Add --timeout, --ttl and --grace."""
     for name, lowest, default, text in (
         ("--grace", 0.0, GRACE_SECONDS, "After a loss, wait this long between SIGTERM and SIGKILL."),

@@ -74,7 +74,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack
 from functools import partial
 from os import PathLike
-from typing import TypeVar
 from weakref import WeakValueDictionary
 
 import argosy
@@ -168,7 +167,6 @@ apilevel = "2.0"
 threadsafety = 2
 paramstyle = "qmark"  # `:name` parameters with a mapping also work.
 
-C = TypeVar("C", bound=ConnectionBase)
 URL_PREFIX = "argosy://"
 # The keys hold the id of a router, which its engine keeps alive.
 _engines: WeakValueDictionary[tuple[int, SqlTarget, bool, float], SqlEngine] = WeakValueDictionary()
@@ -283,7 +281,7 @@ async def _configured_async(
     return _configured(await open_connection(), read_only, isolation_level)
 
 
-def _configured(connection: C, read_only: bool, isolation_level: str | None) -> C:
+def _configured[C: ConnectionBase](connection: C, read_only: bool, isolation_level: str | None) -> C:
     if read_only:
         connection.read_only = True
     if isolation_level != "":

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from operator import length_hint
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from argosy.api.runners import AsyncRunner, Runner
 from argosy.dbapi import errors
@@ -30,7 +30,6 @@ from argosy.txn.client.transaction import KvTransaction
 if TYPE_CHECKING:
     from argosy.sql.postgres.direct import DirectSession
 
-T = TypeVar("T")
 Row = tuple[Any, ...]
 Description = tuple[str, str, None, None, None, None, bool]
 NO_ROWS: Iterator[Row] = iter(())
@@ -145,7 +144,7 @@ class ConnectionBase:
             raise translate_error(error.with_text(operation)) from error
         return None if rows is None else (point.header, python_rows(rows, point.header))
 
-    def _statement(self, execute: Callable[[str, Any], Coro[T]], operation: str, parameters: Any) -> Coro[T]:
+    def _statement[T](self, execute: Callable[[str, Any], Coro[T]], operation: str, parameters: Any) -> Coro[T]:
         """Return the coroutine of the session method `execute`. Without autocommit, make sure of a transaction."""
         try:
             coroutine = call_in_own_context(execute, operation, parameters)
@@ -157,7 +156,7 @@ class ConnectionBase:
             raise translate_error(error) from error
         return coroutine
 
-    def _traced(self, coroutine: Coro[T]) -> Coro[T]:
+    def _traced[T](self, coroutine: Coro[T]) -> Coro[T]:
         """Record where the transaction after a conflict reads, since that is probably the program's retry."""
         attempt = self.session.transaction
         if attempt is not None and self.session.conflict_key:
@@ -168,13 +167,13 @@ class ConnectionBase:
             return coroutine
         return self._explained(self._trace, self._trace.follow(self._following_attempt(self._trace, coroutine)))
 
-    def _following_attempt(self, trace: ReadTrace, coroutine: Coro[T]) -> Coro[T]:
+    def _following_attempt[T](self, trace: ReadTrace, coroutine: Coro[T]) -> Coro[T]:
         """Run a statement. The first one of a transaction may replace its attempt."""
         result = yield from coroutine
         trace.attempt = self.session.transaction or trace.attempt
         return result
 
-    def _explained(self, trace: ReadTrace, coroutine: Coro[T]) -> Coro[T]:
+    def _explained[T](self, trace: ReadTrace, coroutine: Coro[T]) -> Coro[T]:
         try:
             return (yield from coroutine)
         except SqlError as error:

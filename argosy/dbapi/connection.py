@@ -10,7 +10,7 @@ from contextlib import suppress
 from inspect import GEN_CREATED, getgeneratorstate
 from itertools import islice
 from types import TracebackType
-from typing import Any, TypeVar
+from typing import Any
 
 from argosy.api.runners import Runner
 from argosy.api.sync import Database, Transaction
@@ -37,7 +37,6 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.retries.explaining import note_commit, watched_commits
 from argosy.txn.client.transaction import KvTransaction
 
-T = TypeVar("T")
 LEGACY_TRANSACTION_CONTROL = -1  # sqlite3's third value of `autocommit`
 
 
@@ -234,7 +233,7 @@ class Connection(ConnectionBase):
         self.session.rollback()
         self._rollback_pending = False
 
-    def run_statement(self, execute: Callable[[str, Any], Coro[T]], operation: str, parameters: Any) -> T:
+    def run_statement[T](self, execute: Callable[[str, Any], Coro[T]], operation: str, parameters: Any) -> T:
         """Run a statement with the session method `execute` and return its result.
 
         Without autocommit, this first begins a transaction if none is open.
@@ -267,7 +266,7 @@ class Connection(ConnectionBase):
                 "25000",
             )
 
-    def _run(self, coroutine: Coro[T]) -> T:
+    def _run[T](self, coroutine: Coro[T]) -> T:
         try:
             return self._runner.run(self._traced(coroutine) if self._trace or self.session.conflict_key else coroutine)
         except (SqlError, NodeError) as error:
@@ -290,7 +289,7 @@ class _JoinedRunner:
     def try_read(self, _: bytes) -> None:
         return None
 
-    def run(self, coroutine: Coro[T]) -> T:
+    def run[T](self, coroutine: Coro[T]) -> T:
         try:
             return self._connection._lock.call(self._run, coroutine)
         except errors.Error as error:
@@ -298,7 +297,7 @@ class _JoinedRunner:
                 raise
             raise self._wrap(error) from error
 
-    def _run(self, coroutine: Coro[T]) -> T:
+    def _run[T](self, coroutine: Coro[T]) -> T:
         connection = self._connection
         connection._prepare()
         return connection._run(run_joined(connection.session, self._transaction, coroutine))

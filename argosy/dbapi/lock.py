@@ -8,15 +8,12 @@ import sys
 import threading
 from collections.abc import Callable
 from types import FrameType
-from typing import Any, TypeVar, TypeVarTuple
+from typing import Any
 
 from argosy.node.base.fork import fork_registry, holds_fork_lock, notice_fork, unforked
 from argosy.node.base.interrupts import deferred_errors, find_frame, raise_deferred
 from argosy.node.base.threads import in_own_thread
 from argosy.node.drivers.blocking import REENTRANT_CALL_MESSAGE, NestedCall
-
-T = TypeVar("T")
-Arguments = TypeVarTuple("Arguments")
 
 
 class CallLock:
@@ -30,7 +27,7 @@ class CallLock:
         self.forks = 0
         fork_registry.add(self)
 
-    def call(self, function: Callable[[*Arguments], T], *arguments: *Arguments) -> T:
+    def call[*Arguments, T](self, function: Callable[[*Arguments], T], *arguments: *Arguments) -> T:
         """Call `function` under the lock and return its result.
 
         Raises RuntimeError, without calling it, if waiting for the lock could deadlock.

@@ -12,7 +12,7 @@ from functools import partial
 from os import PathLike
 from pathlib import Path
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, get_args
+from typing import TYPE_CHECKING, Any, Literal, get_args
 
 import argosy.api.decorator  # noqa: F401
 from argosy.api.asynchronous import AsyncDatabase
@@ -33,8 +33,6 @@ MEMORY_PATH = ":memory:"
 TIMEOUT_SECONDS_MAX = 86_400
 ENTER_HINT = "enter it first using `with`, or use contextlib.ExitStack to keep it open beyond one block"
 ReadMode = Literal["leader", "nearest"]
-SyncT = TypeVar("SyncT")
-AsyncT = TypeVar("AsyncT")
 
 # `argosy.testing` sets this for a simulated asyncio program. It takes a directory or None, `nearest` and the timeout.
 simulated_opener: ContextVar[Callable[[str | None, bool, float], DatabaseHandle] | None] = ContextVar(
@@ -42,7 +40,7 @@ simulated_opener: ContextVar[Callable[[str | None, bool, float], DatabaseHandle]
 )
 
 
-class DatabaseContext(Generic[SyncT, AsyncT]):
+class DatabaseContext[SyncT, AsyncT]:
     """A simulated cluster of `argosy.testing` that is not open yet.
 
     Enter it using `with` to get the synchronous API, or using `async with` under trio to get the async API. It can be

@@ -3,7 +3,7 @@
 The node itself still writes, to replay its log and to expire keys, but only in memory.
 """
 
-from typing import Final, TypeVar
+from typing import Final
 
 from argosy.node.base.codec import replace_fields
 from argosy.node.base.coroutine import Coro, Send
@@ -15,8 +15,6 @@ from argosy.txn.protocol.commit_request import CommitChunk, CommitRequest
 from argosy.txn.sequences.messages import DrawValues
 from argosy.txn.watch.messages import PollWatches
 
-T = TypeVar("T")
-
 # A watch would report progress up to timestamps that the next writer uses again. A draw would return such values.
 _REFUSED_SERVICES: Final = CommitRequest, CommitChunk, PdService, PollWatches, DrawValues
 _REFUSAL: Final = UnservableRequest(
@@ -24,7 +22,7 @@ _REFUSAL: Final = UnservableRequest(
 )
 
 
-def without_writes(coroutine: Coro[T]) -> Coro[T]:
+def without_writes[T](coroutine: Coro[T]) -> Coro[T]:
     """Run a caller's coroutine, and have the node deny each of its requests that would change something."""
     return intercept(coroutine, _check)
 

@@ -48,7 +48,7 @@ Client crashes are not simulated. A transaction's coordinator runs on a node, an
 
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
-from typing import Literal, TypeVar
+from typing import Literal
 
 from argosy.runtime.aio.host import running_library
 from argosy.runtime.entry import DatabaseContext
@@ -58,8 +58,6 @@ from argosy.testing.controls import NodeLabels
 from argosy.testing.sync_cluster import SimulatedCluster, open_sync_cluster
 
 __all__ = ["AsyncSimulatedCluster", "SimulatedCluster", "Violation", "cluster", "run"]
-
-T = TypeVar("T")
 
 
 def cluster(
@@ -91,7 +89,7 @@ def cluster(
     return DatabaseContext(lambda: open_sync_cluster(nodes, seed, labels), asynchronous)
 
 
-def run(
+def run[T](
     main: Callable[[AsyncSimulatedCluster], Awaitable[T]],
     *,
     nodes: int = 3,

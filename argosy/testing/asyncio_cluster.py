@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, closing, suppress
 from contextvars import copy_context
 from functools import partial
-from typing import NoReturn, TypeVar
+from typing import NoReturn
 
 from argosy.api.asynchronous import AsyncDatabase
 from argosy.node.base.coroutine import Coro
@@ -20,8 +20,6 @@ from argosy.testing.asyncio_loop import SimulatedLoop, ordered_coroutines, simul
 from argosy.testing.controls import NodeLabels, ReadyCluster
 from argosy.testing.runner.simulation import SimClient
 
-T = TypeVar("T")
-
 
 class ClientRunner:
     """A runner for the calls of asyncio tasks on one simulated client process."""
@@ -31,7 +29,7 @@ class ClientRunner:
         self._process = process
         self._waiters: dict[AsyncioWaiter, None] = {}  # in the order of the calls
 
-    async def run(self, coroutine: Coro[T]) -> T:
+    async def run[T](self, coroutine: Coro[T]) -> T:
         """Run a coroutine and return its result. After a cancellation, writes already sent may still be applied."""
         if recorder := RECORDERS.get().get(self.run):
             coroutine = recorder.follow(coroutine)
@@ -49,7 +47,7 @@ class ClientRunner:
     def try_read(self, _: bytes) -> None:
         """Return None, because no read completes without simulated time passing."""
 
-    async def run_in_thread(self, function: Callable[[], T]) -> T:
+    async def run_in_thread[T](self, function: Callable[[], T]) -> T:
         """Call a function at once, because a thread would make the run depend on real time."""
         return function()
 
@@ -69,7 +67,7 @@ class ClientRunner:
         for waiter in self._waiters:
             waiter.resolve(None, NodeError(CLOSED_MESSAGE))
 
-    def _start(self, coroutine: Coro[T], on_done: Callable[[T, BaseException | None], None]) -> None:
+    def _start[T](self, coroutine: Coro[T], on_done: Callable[[T, BaseException | None], None]) -> None:
         self._ready_cluster.require_open()
         if not self._process.up:
             raise NodeError(CLOSED_MESSAGE)
@@ -121,7 +119,7 @@ def _refuse_sync_api() -> NoReturn:
     )
 
 
-def run_under_asyncio(
+def run_under_asyncio[T](
     main: Callable[[AsyncSimulatedCluster], Awaitable[T]], nodes: int, seed: int, labels: NodeLabels | None = None
 ) -> T:
     """Run `main(cluster)` on a simulated event loop. Tasks that outlive it are cancelled, as by `asyncio.run`."""

@@ -17,7 +17,7 @@ from contextlib import contextmanager, suppress
 from contextvars import Context, copy_context
 from functools import partial
 from itertools import count
-from typing import NoReturn, TypeVar, TypeVarTuple
+from typing import NoReturn
 
 from argosy.testing.controls import CALL_SECONDS_MAX, ReadyCluster
 
@@ -38,11 +38,8 @@ THREAD_MESSAGE = (
     "instead, or asyncio.to_thread with a function that does not need the loop"
 )
 
-T = TypeVar("T")
-Ts = TypeVarTuple("Ts")
 
-
-class OrderedFuture(asyncio.Future[T]):
+class OrderedFuture[T](asyncio.Future[T]):
     """A future whose place in a set does not depend on its address."""
 
     def __init__(self, loop: "SimulatedLoop") -> None:
@@ -53,7 +50,7 @@ class OrderedFuture(asyncio.Future[T]):
         return self._serial
 
 
-class OrderedTask(asyncio.Task[T]):
+class OrderedTask[T](asyncio.Task[T]):
     """A task whose place in a set does not depend on its address."""
 
     def __init__(self, loop: "SimulatedLoop", coroutine: Coroutine[object, object, T], **options: object) -> None:
@@ -91,7 +88,7 @@ class SimulatedLoop(asyncio.BaseEventLoop):
         """Return the simulated time."""
         return self._world.now
 
-    def create_future(self) -> asyncio.Future[T]:
+    def create_future[T](self) -> asyncio.Future[T]:
         """Return a new future."""
         return OrderedFuture(self)
 
@@ -135,7 +132,7 @@ class SimulatedLoop(asyncio.BaseEventLoop):
     def _write_to_self(self) -> None:
         """Do nothing, because `select` notices a ready callback by itself."""
 
-    def call_soon_threadsafe(
+    def call_soon_threadsafe[*Ts](
         self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> asyncio.Handle:
         """Schedule a callback of a signal handler or a finalizer. A call from another thread fails the run."""
@@ -148,7 +145,9 @@ class SimulatedLoop(asyncio.BaseEventLoop):
             raise RuntimeError(THREAD_MESSAGE)
         return super().call_soon_threadsafe(callback, *args, context=context)
 
-    def run_in_executor(self, executor: Executor | None, func: Callable[[*Ts], T], *args: *Ts) -> asyncio.Future[T]:
+    def run_in_executor[*Ts, T](
+        self, executor: Executor | None, func: Callable[[*Ts], T], *args: *Ts
+    ) -> asyncio.Future[T]:
         """Call a function in a new thread, whatever the executor, and wait for it. No simulated time passes."""
         outcome: list[Callable[[], None]] = []
         future: asyncio.Future[T] = self.create_future()
@@ -190,7 +189,7 @@ def _describe(task: asyncio.Task[object]) -> str:
     return f"{task.get_name()}: {' > '.join(names)}"
 
 
-class _OrderedSet(set[T]):
+class _OrderedSet[T](set[T]):
     """A set that yields its initial members in the order in which they were given."""
 
     def __init__(self, members: list[T]) -> None:
@@ -201,7 +200,7 @@ class _OrderedSet(set[T]):
         return iter(sorted(super().__iter__(), key=lambda each: self._positions.get(each, len(self._positions))))
 
 
-def _set_of_awaitables(awaitables: Iterable[T] = ()) -> set[T]:
+def _set_of_awaitables[T](awaitables: Iterable[T] = ()) -> set[T]:
     members = list(awaitables)
     return set(members) if all(map(asyncio.isfuture, members)) else _OrderedSet(members)
 
@@ -234,7 +233,7 @@ def simulated_anyio_threads() -> Iterator[None]:
         return
     original = to_thread.run_sync
 
-    async def run_sync(func: Callable[[*Ts], T], *args: *Ts, **options: object) -> T:
+    async def run_sync[*Ts, T](func: Callable[[*Ts], T], *args: *Ts, **options: object) -> T:
         is_simulated = False
         with suppress(RuntimeError):  # Another thread may run trio.
             is_simulated = isinstance(asyncio.get_running_loop(), SimulatedLoop)

@@ -7,7 +7,7 @@ passes.
 
 import math
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.node.base.clock import Duration, to_seconds
@@ -37,7 +37,6 @@ SPLIT_TIMEOUT_SECONDS = 30.0
 RETRY_SECONDS = 0.1
 CONVERGE_SECONDS = 3.0  # time to run after the block, with all faults healed, before replicas are compared
 
-T = TypeVar("T")
 NodeLabels = Mapping[int, Mapping[str, str]]  # node -> name -> value
 
 
@@ -120,7 +119,7 @@ class ReadyCluster:
     def try_read(self, _: bytes) -> None:
         """Return None, because no read completes without simulated time passing."""
 
-    def run(self, coroutine: Coro[T]) -> T:
+    def run[T](self, coroutine: Coro[T]) -> T:
         """Advance time until the coroutine finishes, and return its result or raise its exception."""
         if recorder := RECORDERS.get().get(self.run):
             coroutine = recorder.follow(coroutine)

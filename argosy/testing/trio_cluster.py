@@ -6,7 +6,7 @@ simulated too.
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
-from typing import Any, TypeVar
+from typing import Any
 
 import trio
 import trio.testing
@@ -28,8 +28,6 @@ from argosy.testing.sim.world import SimWorld
 IDLE_POLL_SECONDS = 0.01
 TIME_SLICE_SECONDS_MAX = 1.0  # Simulated seconds between yields to trio, which can deliver Ctrl-C only when it runs.
 
-T = TypeVar("T")
-
 
 class TimeDriver:
     """A driver that runs the calls of many tasks, and advances the simulation while they wait.
@@ -45,7 +43,7 @@ class TimeDriver:
         self._woken = False
         self._idle_waiter: TrioFuture[None] = TrioFuture()
 
-    async def run(self, coroutine: Coro[T]) -> T:
+    async def run[T](self, coroutine: Coro[T]) -> T:
         """Run a coroutine, and return its result or raise its exception.
 
         Cancellation closes the coroutine, but requests that it has already sent may still take effect.
@@ -63,7 +61,7 @@ class TimeDriver:
     def try_read(self, _: bytes) -> None:
         """Return None, because no read completes without simulated time passing."""
 
-    async def run_in_thread(self, function: Callable[[], T]) -> T:
+    async def run_in_thread[T](self, function: Callable[[], T]) -> T:
         """Call a function at once, because a thread would make the run depend on real time."""
         return function()
 
@@ -112,7 +110,7 @@ class TimeDriver:
             raise call_timeout_error()
         return True
 
-    async def _park(self, parked: TrioFuture[T], seconds: float) -> T:
+    async def _park[T](self, parked: TrioFuture[T], seconds: float) -> T:
         self._deadlines[parked] = self._ready_cluster.world.now + seconds
         self._idle_waiter.resolve(None, None)
         try:
@@ -120,7 +118,7 @@ class TimeDriver:
         finally:
             del self._deadlines[parked]
 
-    def _wake(self, parked: TrioFuture[T], value: Any, error: BaseException | None) -> None:
+    def _wake[T](self, parked: TrioFuture[T], value: Any, error: BaseException | None) -> None:
         self._woken = True
         parked.resolve(value, error)
 
@@ -200,7 +198,7 @@ async def open_async_cluster(
         driver.close()
 
 
-def run_with_virtual_clock(
+def run_with_virtual_clock[T](
     main: Callable[[AsyncSimulatedCluster], Awaitable[T]], nodes: int, seed: int, labels: NodeLabels | None = None
 ) -> T:
     """Run `main(cluster)` under a trio clock that shows simulated time."""

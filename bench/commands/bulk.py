@@ -1,11 +1,12 @@
 """Commands that measure bulk work: loads, scans, backups and the replacement of a dead node."""
 
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import click
 
-from argosy.bench.commands.options import SECONDS_TYPE, Command, json_option
+from argosy.bench.commands.options import SECONDS_TYPE, json_option
 from argosy.bench.commands.output import run_and_print
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 
@@ -15,7 +16,7 @@ LARGE_CASES = (
 )  # fmt: skip
 
 
-def _bulk_options(command: Command) -> Command:
+def _bulk_options[Command: Callable[..., object]](command: Command) -> Command:
     size_type = click.IntRange(0, VALUE_BYTES_MAX)
     for option in (
         json_option,

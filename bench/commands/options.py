@@ -1,7 +1,6 @@
 """Options and option checks that several benchmark commands share."""
 
 from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
 
 import click
 from click.core import ParameterSource
@@ -9,21 +8,20 @@ from click.core import ParameterSource
 from argosy.cli.support.options import TimeSpan
 
 NODES_MAX = 9
-Command = TypeVar("Command", bound=Callable[..., Any])
 
 
-def json_option(command: Command) -> Command:
+def json_option[Command: Callable[..., object]](command: Command) -> Command:
     """Add the --json option to a command."""
     text = "Print JSON lines: the versions, machine and parameters, then the results with every run."
     return click.option("--json", "as_json", is_flag=True, help=text)(command)
 
 
-def seed_option(command: Command) -> Command:
+def seed_option[Command: Callable[..., object]](command: Command) -> Command:
     """Add the --seed option to a command."""
     return click.option("--seed", default=1, help="Seed the random choices of the clients.")(command)
 
 
-def operation_options(command: Command) -> Command:
+def operation_options[Command: Callable[..., object]](command: Command) -> Command:
     """Add --read and --write, which set `operation` to "get" or "put"."""
     read = click.option("--read", "operation", flag_value="get", help="Measure linearizable gets.")
     write = click.option("--write", "operation", flag_value="put", default="put", help="Measure puts of 100 bytes.")

@@ -9,7 +9,6 @@ from pathlib import Path
 
 import click
 
-from argosy.bench.commands.options import Command
 from argosy.bench.results.statistics import ResultRow
 
 EXIT_INTERRUPTED = 130
@@ -58,7 +57,7 @@ def _print_tables(rows: Sequence[ResultRow], tables: TablesFn | None) -> None:
         terminal.print(table)
 
 
-def plot_option(plot: str) -> Callable[[Command], Command]:
+def plot_option[Command: Callable[..., object]](plot: str) -> Callable[[Command], Command]:
     """Return the --plot option for a key of `PLOTS`. It checks the file before anything is measured."""
 
     def remember(command: click.Context, option: click.Parameter, path: Path | None) -> None:
@@ -94,7 +93,7 @@ def _require_matplotlib(user: str) -> None:
         raise click.ClickException(f"{user} needs matplotlib; run pip install '.[bench]' in a clone of Argosy")
 
 
-def rows_of(batches: Generator[list[ResultRow], None, None]) -> Iterator[ResultRow]:
+def rows_of(batches: Generator[list[ResultRow]]) -> Iterator[ResultRow]:
     """Yield the rows of a benchmark that measures them in batches. Closing the result stops the benchmark."""
     with closing(batches):
         for rows in batches:

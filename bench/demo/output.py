@@ -4,7 +4,6 @@ import textwrap
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import TypeVar
 
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 from rich.text import Text
@@ -16,7 +15,6 @@ from argosy.cli.ranges import range_cells
 from argosy.cli.support import output
 from argosy.ranges.placement.protocol.admin import RangeStatus
 
-T = TypeVar("T")
 PROGRESS_SECONDS = 1.0
 WIDTH_MAX = 100
 
@@ -91,7 +89,7 @@ class ProgressCounter:
         self._bar = bar
         self._task = bar.add_task(text, total=total)
 
-    def track(self, items: Iterable[T]) -> Iterator[T]:
+    def track[T](self, items: Iterable[T]) -> Iterator[T]:
         """Yield the items, and advance the bar for each."""
         for each in items:
             self._bar.advance(self._task)

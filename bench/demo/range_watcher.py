@@ -59,7 +59,7 @@ class RangeWatcher:
     def _poll(self) -> None:
         try:
             statuses = self._cluster.ranges()
-        except (NodeError, Unavailable, BenchFailed):
+        except NodeError, Unavailable, BenchFailed:
             return  # The placement driver has no leader at the moment. The next poll sees the changes.
         for status in statuses:
             self.histories.setdefault(status.descriptor.group_id, RangeHistory(time.monotonic())).observe(status)

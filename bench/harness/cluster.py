@@ -6,7 +6,6 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from http.client import HTTPConnection, HTTPException
-from typing import TypeVar
 
 from argosy.bench.harness.admin import ClusterAdmin
 from argosy.bench.harness.launcher import ARGOSY, Launcher, LoggedProcess
@@ -26,10 +25,9 @@ STABLE_SECONDS = 5.0  # Longer than a range's cooldown between two moves.
 SETTLE_SECONDS_MAX = 90.0
 # The split threshold is out of reach, so a benchmark keeps exactly the ranges that it creates.
 CLUSTER_SETTINGS = ClusterSettings(replicas=3, split_bytes=1 << 40)
-T = TypeVar("T")
 
 
-def wait_for(
+def wait_for[T](
     description: str, probe: Callable[[], T | None], timeout: float = START_SECONDS_MAX, pause: float = POLL_SECONDS
 ) -> T:
     """Poll `probe` until it returns a truthy value, and return that value. Raises BenchFailed on timeout.
@@ -56,7 +54,7 @@ def is_healthy(address: str) -> bool:
         try:
             connection.request("GET", "/health")
             return connection.getresponse().status == 200
-        except (OSError, HTTPException):
+        except OSError, HTTPException:
             return False
 
 

@@ -41,7 +41,7 @@ def releases(baseline: str | None) -> list[Release]:
     try:
         command = other.command("-c", "import argosy")
         subprocess.run(command, env=other.environment, check=True, capture_output=True, timeout=IMPORT_SECONDS_MAX)
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         raise BenchFailed(
             f"{baseline} cannot import argosy; pass the Python interpreter of an environment where it is installed"
         ) from None

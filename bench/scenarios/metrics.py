@@ -31,7 +31,7 @@ class MonitoredCluster(GatewayCluster):
                     connection.request("GET", "/metrics")
                     if b"\nargosy_node_up 1" not in connection.getresponse().read():
                         return False
-                except (OSError, HTTPException):
+                except OSError, HTTPException:
                     return False
         return True
 

@@ -36,7 +36,7 @@ class YcsbParams:
         return shape_of(self, "mixes") | {"keys": self.keys or MIXES[mix].distribution}
 
 
-def run(params: YcsbParams, progress: ProgressFn) -> Generator[ResultRow, None, None]:
+def run(params: YcsbParams, progress: ProgressFn) -> Generator[ResultRow]:
     """Run the workloads in sequence on the same cluster and records, and yield a row for each. Raises `Violation`."""
     records = RecordTracker(params.records, params.value_bytes)
     with ProcessCluster() as cluster:

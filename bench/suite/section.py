@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 # A batch holds rows that were measured together and are only meaningful together.
-RowBatches = Generator[Sequence[ResultRow], None, None]
+RowBatches = Generator[Sequence[ResultRow]]
 RUN_SECONDS = 2.0
 RUNS = 3
 
@@ -62,7 +62,7 @@ def available_baseline() -> str | None:
     return None if etcd.missing_tools() else "etcd"
 
 
-def single_row_batches(rows: Generator[ResultRow, None, None]) -> RowBatches:
+def single_row_batches(rows: Generator[ResultRow]) -> RowBatches:
     """Yield each row as its own batch, for rows that are measured one after another."""
     with closing(rows):
         for row in rows:

@@ -21,7 +21,7 @@ def works(description: str, action: Callable[[], object]) -> bool:
     started = cluster.now
     try:
         action()
-    except (argosy.Unavailable, argosy.OutcomeUnknown):
+    except argosy.Unavailable, argosy.OutcomeUnknown:
         print(f"  waits  {description} (gave up after {cluster.now - started:.0f} s)")
         return False
     print(f"  works  {description}")

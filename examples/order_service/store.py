@@ -3,7 +3,6 @@
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
-from typing import TypeVar
 
 from sqlalchemy.exc import OperationalError
 from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession, create_async_engine
@@ -14,7 +13,6 @@ from argosy import dbapi
 
 ATTEMPTS = 10
 MAX_DELIVERIES = 3
-T = TypeVar("T")
 
 
 class Base(DeclarativeBase):
@@ -47,7 +45,7 @@ class Store:
         self.jobs = db.queue("shipments", max_deliveries=MAX_DELIVERIES, dead_letter="failed shipments")
         self.failed_jobs = db.queue("failed shipments")
 
-    async def transact(self, work: Callable[[AsyncSession], Awaitable[T]]) -> T:
+    async def transact[T](self, work: Callable[[AsyncSession], Awaitable[T]]) -> T:
         """Await `work` in a transaction, and again after a conflict."""
         remaining = ATTEMPTS
         while True:

@@ -10,10 +10,9 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import Protocol, TypeAlias, TypeVar
+from typing import Protocol
 
-T = TypeVar("T")
-Duration: TypeAlias = float | timedelta  # A number is in seconds.
+type Duration = float | timedelta  # A number is in seconds.
 
 _CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 
@@ -47,7 +46,7 @@ def boot_name() -> bytes:
     return name
 
 
-def to_seconds(duration: T | timedelta) -> T | float:
+def to_seconds[T](duration: T | timedelta) -> T | float:
     """Return the seconds of a `timedelta`. Any other value is returned as it is, for the caller to check."""
     return duration.total_seconds() if isinstance(duration, timedelta) else duration
 

@@ -21,7 +21,7 @@ from decimal import Decimal
 from functools import cache, lru_cache
 from math import isfinite
 from types import UnionType
-from typing import Annotated, Any, ClassVar, Literal, Self, TypeVar, Union, get_args, get_origin
+from typing import Annotated, Any, ClassVar, Literal, Self, Union, get_args, get_origin
 
 import cbor2
 import msgspec
@@ -37,7 +37,6 @@ __dir__ = hide_date_classes(globals())
 DEPTH_MAX = 12
 LATER_FIELDS_MAX = 16  # The most fields that a request may have beyond those that this release knows.
 UINT_MAX = (1 << 63) - 1
-V = TypeVar("V")
 UInt = Annotated[int, msgspec.Meta(ge=0, le=UINT_MAX)]
 RequestKind = Literal["command", "query", "nearby", "service"]
 _BYTE_STRING, _ARRAY = 0x40, 0x80  # CBOR's major types
@@ -301,7 +300,7 @@ def typed_decoder(schema: Any) -> Callable[[bytes | memoryview], Any]:
     return checked
 
 
-def decode_plain_as(body: bytes, schema: type[V]) -> V:
+def decode_plain_as[V](body: bytes, schema: type[V]) -> V:
     """Like `decode_plain`, but also raise `Malformed` unless the value has the type `schema`."""
     try:
         return msgspec.convert(decode_plain(body), schema)

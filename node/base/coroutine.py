@@ -21,14 +21,13 @@ from dataclasses import dataclass
 from decimal import getcontext, setcontext
 from functools import partial
 from math import inf
-from typing import Any, TypeVar
+from typing import Any
 
 from argosy.node.base.decimals import OWN_CONTEXT
 from argosy.node.base.errors import InternalError, PermissionDenied
 from argosy.node.base.send import Send as Send
 
-T = TypeVar("T")
-Coro = Generator[Any, Any, T]
+type Coro[T] = Generator[Any, Any, T]
 DoneCallback = Callable[[Any, BaseException | None], None]
 LOCAL_NODE = 0  # As `Send.node`, the node that runs the coroutine.
 TIMER_SWEEP_MIN = 64  # The timer heap is not swept below this size.

@@ -6,10 +6,7 @@ and SQL code outside a coroutine uses `call_in_own_context`.
 
 import decimal
 from collections.abc import Callable
-from typing import Final, TypeVar, TypeVarTuple
-
-T = TypeVar("T")
-Arguments = TypeVarTuple("Arguments")
+from typing import Final
 
 
 def new_context(prec: int, rounding: str = decimal.ROUND_HALF_EVEN, exponent_max: int = 999_999) -> decimal.Context:
@@ -21,7 +18,7 @@ def new_context(prec: int, rounding: str = decimal.ROUND_HALF_EVEN, exponent_max
 OWN_CONTEXT: Final = new_context(prec=28)  # All threads share it, because nothing reads its flags.
 
 
-def call_in_own_context(function: Callable[[*Arguments], T], *arguments: *Arguments) -> T:
+def call_in_own_context[*Arguments, T](function: Callable[[*Arguments], T], *arguments: *Arguments) -> T:
     """Call a function in `OWN_CONTEXT`, and then restore the program's context."""
     host_context = decimal.getcontext()
     try:

@@ -3,9 +3,7 @@
 Expected outcomes of requests are replies, not exceptions. The errors of transactions are in txn/protocol/errors.py.
 """
 
-from typing import Any, TypeVar
-
-ErrorClass = TypeVar("ErrorClass", bound=type[Exception])
+from typing import Any
 
 # The advice that ends every report of damaged storage. A node cannot tell whether it holds the only copy of some data,
 # so the advice must never be to delete or overwrite anything.
@@ -16,7 +14,7 @@ RECOVERY_ADVICE = (
 )
 
 
-def public(error_class: ErrorClass) -> ErrorClass:
+def public[ErrorClass: type[Exception]](error_class: ErrorClass) -> ErrorClass:
     """Make tracebacks and pickles name an exception as `argosy.<name>`. It must be listed in `argosy.__all__`."""
     error_class.__module__ = "argosy"
     return error_class

@@ -12,9 +12,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from importlib import import_module
 from types import ModuleType, SimpleNamespace
-from typing import Final, TypeVar
+from typing import Final
 
-T = TypeVar("T")
 SHIELD_NAME: Final = "argosy call"
 YIELD_SECONDS: Final = 1e-9  # After `sleep(0)`, gevent looks at its timers and sockets only now and then.
 _parked: list[object] = []  # Collecting a greenlet would run its `finally` blocks.
@@ -26,7 +25,7 @@ def is_active() -> bool:
     return monkey is not None and bool(monkey.is_module_patched("threading"))
 
 
-def original(module: ModuleType, name: str, current: Callable[[], T]) -> T:
+def original[T](module: ModuleType, name: str, current: Callable[[], T]) -> T:
     """Return a member of a standard module as it was before gevent replaced or removed it, or else `current()`."""
     monkey = sys.modules.get("gevent.monkey")
     if monkey is None or not monkey.is_object_patched(module.__name__, name):
@@ -85,7 +84,7 @@ def is_own_greenlet() -> bool:
     return is_shielded() or threading.current_thread().name.startswith("argosy")
 
 
-def call_shielded(function: Callable[[], T], cancel: Callable[[int, BaseException], object]) -> T:
+def call_shielded[T](function: Callable[[], T], cancel: Callable[[int, BaseException], object]) -> T:
     """Call a function in a greenlet of its own, which the caller's `gevent.Timeout` or `kill` cannot reach.
 
     `cancel` gets the thread id of that greenlet and such an exception, which is raised when the function has ended.

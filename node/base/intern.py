@@ -1,12 +1,9 @@
 """Deduplication of equal values. Ten thousand groups on a node have only a few distinct placements."""
 
-from typing import Generic, TypeVar
-
 INTERNED_MAX = 4096
-T = TypeVar("T")
 
 
-class Interner(Generic[T]):
+class Interner[T]:
     """A bounded table of shared values. It is cleared when full, and the values in use then fill it again."""
 
     __slots__ = ("_values",)

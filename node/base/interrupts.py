@@ -18,7 +18,7 @@ from collections.abc import Callable
 from functools import partial
 from traceback import walk_tb
 from types import CodeType, FrameType
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 from weakref import WeakSet
 
 from argosy.node.base import codec, green
@@ -39,7 +39,6 @@ DEFERRED_SIGNALS = (
 CODEC_FUNCTIONS = frozenset(
     each.__code__ for each in (codec.encode_plain, codec.decode_plain, codec.encode_object, codec.decode_object)
 )
-Method = TypeVar("Method", bound=Callable[..., Any])
 _WEAKSET_CALLBACK: CodeType = vars(WeakSet())["_remove"].__code__  # Python calls this when a member is collected.
 _uninterruptible_code: set[CodeType] = set()
 _cleanup_code: set[CodeType] = {_WEAKSET_CALLBACK}
@@ -67,13 +66,13 @@ def cancel_call(thread: int, error: BaseException) -> bool:
     return call is not None
 
 
-def uninterruptible(method: Method) -> Method:
+def uninterruptible[Method: Callable[..., Any]](method: Method) -> Method:
     """Mark a method that signal handlers must not interrupt."""
     _uninterruptible_code.add(method.__code__)
     return method
 
 
-def like_finalizer(method: Method) -> Method:
+def like_finalizer[Method: Callable[..., Any]](method: Method) -> Method:
     """Mark a cleanup for which a handler's exception waits. Unlike an uninterruptible method, it may make calls."""
     _cleanup_code.add(method.__code__)
     return method

@@ -17,7 +17,7 @@ import threading
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from argosy.node.base import green
 from argosy.node.base.clock import ClockPort
@@ -56,7 +56,6 @@ FORKED_MESSAGE = (
     "this process was forked from the one that opened the database; open it with shared=True to use it in several "
     "processes, or open it after the fork"
 )
-T = TypeVar("T")
 COMBINER_WAIT_SECONDS_MAX = 1.0  # The limit of one wait of the combiner.
 
 
@@ -189,7 +188,7 @@ class BlockingDriver:
             self._daemon.start()
 
     @uninterruptible
-    def run(self, coroutine: Coro[T]) -> T:
+    def run[T](self, coroutine: Coro[T]) -> T:
         """Run a coroutine and return its result or raise its exception. Raises `NodeError` if the node stops first."""
         notice_fork()
         defer_signals()

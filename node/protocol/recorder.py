@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass
 from types import MappingProxyType
-from typing import Final, TypeVar
+from typing import Final
 
 from argosy.node.base.codec import replace_fields
 from argosy.node.base.config import PD_GROUP_ID
@@ -20,7 +20,6 @@ from argosy.node.protocol.timing import (
     kind_name,
 )
 
-T = TypeVar("T")
 Shares = dict[tuple[str, int], float]  # seconds, by cause and node
 SLOW_REPLY_SECONDS: Final = 0.1  # A cause that delays a reply this long also explains the timeouts before it.
 # The recorders of the present thread or task. The key is the `run` method of a runner, which its handles share.
@@ -103,11 +102,11 @@ class Recorder:
         requests = tuple(each for attempt in self.attempts for each in (attempt.request, *attempt.inner))
         return Timing(self.node, shares, requests, self.omitted)
 
-    def follow(self, coroutine: Coro[T]) -> Coro[T]:
+    def follow[T](self, coroutine: Coro[T]) -> Coro[T]:
         """Run a coroutine, and record its requests and those of the coroutines that it waits for."""
         return self._run(coroutine)
 
-    def _run(self, coroutine: Coro[T]) -> Coro[T]:
+    def _run[T](self, coroutine: Coro[T]) -> Coro[T]:
         value: object = None
         error: Exception | None = None
         try:

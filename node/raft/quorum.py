@@ -1,14 +1,11 @@
 """Pure functions for majorities of one voter set, or of both sets of a joint configuration (paper 6)."""
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import TypeVar
 
 from argosy.node.raft.messages import Configuration, Member
 
-Number = TypeVar("Number", int, float)
 
-
-def quorum_value(values: Sequence[Number]) -> Number:
+def quorum_value[Number: (int, float)](values: Sequence[Number]) -> Number:
     """Return the largest value that a majority has reached. `values` has one element per voter and is not empty."""
     return sorted(values)[(len(values) - 1) // 2]
 

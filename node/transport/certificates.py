@@ -196,7 +196,7 @@ def _has_other_issuer(file: Path, issuer: x509.Certificate) -> bool:
     """Return whether a certificate file exists and lacks the signature of `issuer`. Authorities can share a name."""
     try:
         _load_certificates(file)[0].verify_directly_issued_by(issuer)
-    except (NodeError, ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
+    except NodeError, ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm:
         return file.exists()
     return False
 

@@ -187,7 +187,7 @@ class Connection:
         """Try once to send the pending bytes, and ignore errors."""
         try:
             self.write(self.last_sent_at)
-        except (OSError, Malformed):
+        except OSError, Malformed:
             pass
 
 

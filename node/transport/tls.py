@@ -124,7 +124,7 @@ def _allows_serving(certificate: bytes) -> bool:
 
     try:
         usage = x509.load_der_x509_certificate(certificate).extensions.get_extension_for_class(x509.ExtendedKeyUsage)
-    except (x509.ExtensionNotFound, ValueError):
+    except x509.ExtensionNotFound, ValueError:
         return False
     return x509.oid.ExtendedKeyUsageOID.SERVER_AUTH in usage.value
 
@@ -211,7 +211,7 @@ class TlsPipe:
         try:
             while part := self._ssl_object.read(READ_BYTES_MAX):
                 parts.append(part)
-        except (ssl.SSLWantReadError, ssl.SSLZeroReturnError):
+        except ssl.SSLWantReadError, ssl.SSLZeroReturnError:
             pass
         return parts[0] if len(parts) == 1 else b"".join(parts)
 

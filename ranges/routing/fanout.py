@@ -11,7 +11,7 @@ that may stop early uses `txn/client/reads/read_ahead.py` instead.
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from argosy.node.base.coroutine import Coro, Gather, Send
 from argosy.node.base.spans import Span
@@ -29,9 +29,6 @@ KEYS_QUEUED_MAX = 6 * KEYS_IN_FLIGHT  # allows for other callers' keys queued ah
 # How long the first batch may be postponed. This is well below the time for which waiters tolerate a missing primary.
 FIRST_BATCH_DELAY_SECONDS = 1.0
 
-T = TypeVar("T")
-R = TypeVar("R")
-
 
 @dataclass(frozen=True, slots=True)
 class Resume:
@@ -48,7 +45,7 @@ def send_to_leaders(routes: Sequence[KeyRoute], messages: Sequence[Any], timeout
     return Gather(tuple(sends))
 
 
-def for_keys(
+def for_keys[T, R](
     router: Router,
     items: Sequence[T],
     key: Callable[[T], bytes],
@@ -76,7 +73,7 @@ def for_keys(
     return (yield from _run_in_lanes(router, batches, run, width))
 
 
-def _run_batch(
+def _run_batch[T, R](
     router: Router,
     key: Callable[[T], bytes],
     size: Callable[[T], int],
@@ -90,7 +87,7 @@ def _run_batch(
     return [result]
 
 
-def for_spans(
+def for_spans[R](
     router: Router,
     spans: Sequence[Span],
     process: Callable[[bytes, bytes], Coro[R | Resume | EpochNotMatch]],
@@ -127,7 +124,7 @@ def for_spans(
     return [result for index in range(len(pieces)) for result in results[index]]
 
 
-def _begin_piece(
+def _begin_piece[R](
     router: Router, process: Callable[[bytes, bytes], Coro[R | Resume | EpochNotMatch]], piece: Span
 ) -> Coro[list[R | Resume | EpochNotMatch]]:
     start, end = piece
@@ -135,7 +132,7 @@ def _begin_piece(
     return [MOVED if descriptor is None or descriptor.end < end else (yield from process(start, end))]
 
 
-def _finish_piece(
+def _finish_piece[R](
     router: Router, process: Callable[[bytes, bytes], Coro[R | Resume | EpochNotMatch]], timeout: float, rest: Span
 ) -> Coro[list[list[R | None]]]:
     return [(yield from for_spans(router, [rest], process, timeout))]
@@ -156,7 +153,9 @@ def _split_spans(router: Router, spans: Sequence[Span], timeout: float) -> Coro[
     return pieces
 
 
-def _run_in_lanes(router: Router, pieces: Sequence[T], run: Callable[[T], Coro[list[R]]], width: int) -> Coro[list[R]]:
+def _run_in_lanes[T, R](
+    router: Router, pieces: Sequence[T], run: Callable[[T], Coro[list[R]]], width: int
+) -> Coro[list[R]]:
     """Run up to `width` pieces at once. Adjacent ones share a lane, so concurrent ones mostly go to different ranges.
 
     A lane runs its first piece last, because the first keys are those that others wait for, such as a transaction's
@@ -174,7 +173,7 @@ def _run_in_lanes(router: Router, pieces: Sequence[T], run: Callable[[T], Coro[l
     return [result for index in range(len(pieces)) for result in results[index]]
 
 
-def _run_lane(
+def _run_lane[T, R](
     router: Router,
     pieces: Sequence[T],
     run: Callable[[T], Coro[list[R]]],

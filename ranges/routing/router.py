@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from math import inf
-from typing import Any, TypeVar
+from typing import Any
 
 from argosy.node.base.codec import Message
 from argosy.node.base.config import PD_GROUP_ID
@@ -58,7 +58,6 @@ PD_SILENT_REASON = (
     "`argosy status` that a majority of the nodes of each is running"
 )
 
-T = TypeVar("T")
 
 GET_ONE_TIMESTAMP = GetTimestamps(1)
 MOVED = EpochNotMatch(())  # returned by `call` if the range version has changed since the first attempt
@@ -387,7 +386,7 @@ class Router:
             if node and descriptor.group_id not in range_cache.leaders:
                 range_cache.set_leader(descriptor.group_id, node)
 
-    def batch_by_range(
+    def batch_by_range[T](
         self, items: Sequence[T], key: Callable[[T], bytes], size: Callable[[T], int], size_max: int
     ) -> Coro[list[tuple[T, ...]]]:
         """Split `items`, which are sorted by key, into batches that each lie in one range and fit in `size_max`.

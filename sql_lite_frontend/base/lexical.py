@@ -112,7 +112,7 @@ def _unescape(body: str, location: int) -> str:
     """Decode the backslash escapes of `E'…'`. Octal and hexadecimal escapes are bytes of UTF-8."""
     try:
         return join_surrogates(_ESCAPE.sub(_escaped_bytes, body.encode()).decode("utf-8", "surrogatepass"))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise SqlError("42601", "the escapes in this string do not form valid characters", location) from None
 
 

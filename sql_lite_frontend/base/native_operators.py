@@ -2,9 +2,8 @@
 
 import ast
 from collections.abc import Callable
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
-F = TypeVar("F")
 _OPERATORS = {"+": ast.Add, "-": ast.Sub, "*": ast.Mult, "%": ast.Mod}
 
 
@@ -27,7 +26,7 @@ class NativeOperator(NamedTuple):
         return ast.IfExp(is_right, result, otherwise)
 
 
-def native(symbol: str, limit: int) -> Callable[[F], F]:
+def native[F](symbol: str, limit: int) -> Callable[[F], F]:
     """Return a decorator that declares the operator of a function. Division has none, because Python's rounds down."""
 
     def declare(function: F) -> F:

@@ -12,7 +12,7 @@ from contextvars import ContextVar
 from decimal import setcontext
 from functools import partial
 from re import Match, Pattern
-from typing import AnyStr, NamedTuple, TypeVar
+from typing import AnyStr, NamedTuple
 
 from argosy.node.base import green
 from argosy.node.base.decimals import OWN_CONTEXT
@@ -20,7 +20,6 @@ from argosy.node.base.fork import fork_registry
 from argosy.node.base.threads import new_thread, run_as
 from argosy.sql.base.errors import SqlError
 
-T = TypeVar("T")
 BLOCK_SECONDS = 0.001  # A wait that is shorter than this needs no pause.
 POLL_SECONDS = 0.004
 INLINE_PATTERN_CHARS = 1_000
@@ -42,19 +41,21 @@ def allow_pause() -> None:
         suspend(0.0)
 
 
-def paced(items: Iterable[T]) -> Iterable[T]:
+def paced[T](items: Iterable[T]) -> Iterable[T]:
     """Return the items for one loop, with `allow_pause` before each."""
     return items if pause.get() is None else _with_pauses(items)
 
 
-def _with_pauses(items: Iterable[T]) -> Iterator[T]:
+def _with_pauses[T](items: Iterable[T]) -> Iterator[T]:
     for each in items:
         if OVERDUE:
             allow_pause()
         yield each
 
 
-def paced_sub(pattern: Pattern[AnyStr], replace: Callable[[Match[AnyStr]], AnyStr], text: AnyStr) -> AnyStr:
+def paced_sub[AnyStr: (str, bytes)](
+    pattern: Pattern[AnyStr], replace: Callable[[Match[AnyStr]], AnyStr], text: AnyStr
+) -> AnyStr:
     """Return `pattern.sub(replace, text)`, with `allow_pause` before each replacement."""
 
     def call(match: Match[AnyStr]) -> AnyStr:
@@ -95,7 +96,7 @@ class Threads:
         self._idle.clear()
         fork_registry.add(self)
 
-    def call(self, function: Callable[[], T], stack_bytes: int = 0) -> T:
+    def call[T](self, function: Callable[[], T], stack_bytes: int = 0) -> T:
         """Wait for a free thread, and return the result of a function in it. Raises its error, or 53200."""
         outcomes: list[T | Exception] = []
         finished = _new_lock()  # Ctrl-C can leave an Event locked, which would block the worker.
@@ -127,7 +128,7 @@ class Threads:
                 del outcome  # The error's traceback refers to this frame.
         return outcome
 
-    def start(self, function: Callable[[], T], finish: Callable[[T], None], stack_bytes: int = 0) -> None:
+    def start[T](self, function: Callable[[], T], finish: Callable[[T], None], stack_bytes: int = 0) -> None:
         """Call a function in a thread at once, even beyond `count`, and then `finish` with its result. Raises 53200."""
 
         def run() -> None:
@@ -194,7 +195,7 @@ def wait_until(succeeds_within: Callable[[float], bool]) -> None:
 _COMPILERS = Threads("argosy-pattern", 2, "compile a pattern")
 
 
-def compile_pattern(compiler: Callable[[str, int], T], pattern: str, flags: int) -> T:
+def compile_pattern[T](compiler: Callable[[str, int], T], pattern: str, flags: int) -> T:
     """Compile a regular expression, in a thread if that could hold up other statements."""
     is_inline = len(pattern) <= INLINE_PATTERN_CHARS or pause.get() is None
     return compiler(pattern, flags) if is_inline else _COMPILERS.call(lambda: compiler(pattern, flags))

@@ -4,8 +4,8 @@ The plan knows the SQL type of each value, and mypy cannot. Each module in sql_l
 names its Python types.
 """
 
-from typing import Any, TypeAlias
+from typing import Any
 
-Value: TypeAlias = Any
+type Value = Any
 Row = tuple[Value, ...]
 Rows = list[Row]

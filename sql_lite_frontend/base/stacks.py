@@ -8,12 +8,11 @@ import sys
 from _queue import SimpleQueue  # gevent replaces the one in `queue`, but these are real threads.
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import NamedTuple, TypeVar, cast
+from typing import NamedTuple, cast
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.pausing import Threads
 
-T = TypeVar("T")
 _THREADS = Threads("argosy-function", 4, "call a function", kept_stack_bytes=1)
 
 
@@ -49,7 +48,7 @@ class Stack(ABC):
     def _suspend(self, outcome: Outcome) -> Outcome:
         """Leave this stack until `_resume` is called."""
 
-    def run(self, coroutine: Coro[T]) -> Coro[T]:
+    def run[T](self, coroutine: Coro[T]) -> Coro[T]:
         """Run a coroutine on this stack, and pass on its instructions. Closing the result unwinds the stack."""
 
         def main() -> Outcome:
@@ -71,7 +70,7 @@ class Stack(ABC):
         finally:
             del outcome  # The error's traceback refers to this frame.
 
-    def wait(self, coroutine: Coro[T]) -> T:
+    def wait[T](self, coroutine: Coro[T]) -> T:
         """Return the result of a coroutine. Only code that runs on this stack can call this."""
         reply = Outcome(None)
         while True:

@@ -94,7 +94,7 @@ def codec_name(name: str) -> str:
         codec = codecs.lookup(re.sub(r"(?i)^win(?=[0-9])", "cp", name)).name
         if "\\é\n".encode(codec, "ignore").decode(codec) in ("\\é\n", "\\\n") and not re.search("escape|puny", codec):
             return codec
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         pass
     raise _invalid(f"unknown encoding {name[:40]}", "use a name such as UTF8, LATIN1 or WIN1252")
 

@@ -8,7 +8,7 @@ The functions of a node are generated once, when the plan is compiled, and are s
 """
 
 from collections.abc import Callable, Hashable, Iterator, Sequence
-from typing import TYPE_CHECKING, Protocol, TypeVar, cast
+from typing import TYPE_CHECKING, Protocol, cast
 
 from argosy.node.base.codec import FastStruct, field, replace_fields
 from argosy.node.base.coroutine import Coro
@@ -33,7 +33,6 @@ if TYPE_CHECKING:
     from argosy.sql.executor.transaction_state import TransactionState
     from argosy.txn.client.reads.metering import ReadMeter
 
-T = TypeVar("T")
 StoredRow = tuple[bytes, bytes | None]  # a key, and its value if it has one
 HashTable = tuple[dict[Row, Rows], Reservation]
 
@@ -67,7 +66,7 @@ class ExecutionContext(FastStruct):
     alternates: bool = False
     portions: Portions | None = None
 
-    def read(self, request: Coro[T]) -> Coro[T]:
+    def read[T](self, request: Coro[T]) -> Coro[T]:
         """Return the result of a read that cannot be merged. It still shares its round trip with the other runs."""
         return request if self.runs == 1 and self.meter is None else _only(self._read(all_of, [request]))
 
@@ -96,7 +95,7 @@ class ExecutionContext(FastStruct):
     def _scan_stored(self, spans: Sequence[Span], limit: int | None, reverse: bool) -> Coro[Sequence[ScanPage]]:
         return self._read(self.transaction.scan_pages, spans, limit, reverse)
 
-    def _read(
+    def _read[T](
         self, function: Callable[..., Coro[Sequence[T]]], items: Sequence[object], *options: Hashable
     ) -> Coro[Sequence[T]]:
         if self.runs == 1:
@@ -136,7 +135,7 @@ class ExecutionContext(FastStruct):
         return Partitions(self.workspace, level)
 
 
-def _only(results: Coro[Sequence[T]]) -> Coro[T]:
+def _only[T](results: Coro[Sequence[T]]) -> Coro[T]:
     return (yield from results)[0]
 
 

@@ -8,7 +8,7 @@ from argosy.ranges.placement.protocol.access import AccessRules
 from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
-from argosy.sql.parser.utility.trees import T, find_nodes, rewrite
+from argosy.sql.parser.utility.trees import find_nodes, rewrite
 from argosy.sql.planner.context import Tables
 from argosy.sql.planner.query.locking import locked_names
 from argosy.sql.planner.stored.sequences import ROW_KEY_SUFFIX
@@ -108,7 +108,7 @@ def may_write_directly(table: Table, letters: str, schema: Schema, state: Transa
     return not access.hides_rows(table, is_write=True)
 
 
-def with_hidden_rows(statement: T, tables: Tables, access: Access) -> T:
+def with_hidden_rows[T](statement: T, tables: Tables, access: Access) -> T:
     """Mark the references to tables whose rows row-level security keeps from a role (rule AC8)."""
     written = {name for name, letter in _needs(statement) if letter != p.SELECT}
     hidden = {name for name, table in tables.items() if table and access.hides_rows(table, name in written)}

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 from sys import maxsize
-from typing import Any, TypeVar
+from typing import Any
 
 from argosy.node.base import codec
 from argosy.node.base.coroutine import Coro
@@ -35,7 +35,6 @@ from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.locks.locker import PATIENCE_SECONDS
 from argosy.txn.protocol.errors import Aborted
 
-T = TypeVar("T")
 _READ_COMMITTED = ("read committed", "read uncommitted")
 
 
@@ -225,7 +224,7 @@ class TransactionState(codec.FastStruct, eq=False):
         if ahead := self.statement.drawn_ahead.pop(counter, None):
             self.session.counters.put_back(counter, ahead)
 
-    def change_counter(self, counter: Counter, change: Callable[[Guard | None], Coro[T]]) -> Coro[T]:
+    def change_counter[T](self, counter: Counter, change: Callable[[Guard | None], Coro[T]]) -> Coro[T]:
         """Change the counter of a sequence, like `after_restart`."""
         try:
             return (yield from after_restart(self.transaction, counter, change))
@@ -334,7 +333,7 @@ class TransactionState(codec.FastStruct, eq=False):
         """Add a position for the present state to the undo log. The caller must release it."""
         return self.undo.open(Checkpoint().attach(self))
 
-    def atomically(self, body: Coro[T], undone: Effects = ON_ROLLBACK) -> Coro[T]:
+    def atomically[T](self, body: Coro[T], undone: Effects = ON_ROLLBACK) -> Coro[T]:
         """Run `body`, and undo its effects if it raises."""
         position = self.undo.open(Checkpoint().attach(self))
         try:

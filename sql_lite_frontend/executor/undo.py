@@ -7,12 +7,10 @@ failed statement and the end of a transaction all return to a position, and diff
 from collections.abc import Callable, Hashable
 from enum import IntEnum, auto
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from argosy.node.base.codec import FastStruct, field
 
-K = TypeVar("K")
-V = TypeVar("V")
 Action = Callable[[], object]
 
 
@@ -92,7 +90,7 @@ class UndoLog:
         """Register the undo for an attribute that is about to be replaced."""
         self.add(effect, (id(owner), name), partial(setattr, owner, name, getattr(owner, name)))
 
-    def put(self, effect: Effect, mapping: dict[K, V], key: K, value: V) -> None:
+    def put[K, V](self, effect: Effect, mapping: dict[K, V], key: K, value: V) -> None:
         """Set an entry of a mapping, and register the undo."""
         if (thing := (id(mapping), key)) not in self._positions[-1].actions:
             action = (
@@ -101,7 +99,7 @@ class UndoLog:
             self.add(effect, thing, action)
         mapping[key] = value
 
-    def append(self, effect: Effect, items: list[V], item: V) -> None:
+    def append[V](self, effect: Effect, items: list[V], item: V) -> None:
         """Append to a list, and register the undo."""
         self.add(effect, id(items), partial(items.__delitem__, slice(len(items), None)))
         items.append(item)

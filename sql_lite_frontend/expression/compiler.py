@@ -10,7 +10,6 @@ Conditions use the last two, which avoids three-valued logic at run time.
 import ast
 from collections.abc import Callable, Mapping, Sequence
 from operator import itemgetter
-from typing import TypeVar
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.native_operators import native_operator
@@ -32,7 +31,6 @@ from argosy.sql.expression.parts import as_part, in_parts, is_wide
 from argosy.sql.expression.value_lists import InSet as InSet
 from argosy.sql.expression.value_lists import as_value_list
 
-T = TypeVar("T")
 ParamRows = Sequence[Row]  # one tuple of parameters per execution
 BatchFunction = Callable[[Rows, Sequence[Value]], Value]
 
@@ -101,7 +99,7 @@ def _for_each_row(name: str, *conditions: ast.expr) -> ast.comprehension:
     return ast.comprehension(ast.Name(name, ast.Store()), load(ROWS_VAR), tests, 0)
 
 
-def unwrap_subquery_result(result: T | SqlError) -> T:
+def unwrap_subquery_result[T](result: T | SqlError) -> T:
     """Return a subquery's result, or raise it if it is a deferred error."""
     if isinstance(result, SqlError):
         raise result.copy()

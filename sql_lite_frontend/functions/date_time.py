@@ -3,7 +3,6 @@
 import re
 from collections.abc import Callable
 from datetime import time, timedelta
-from typing import TypeVar
 
 from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.sql.base.datatypes.registry import CASTS
@@ -15,7 +14,6 @@ from argosy.sql.base.values import EPOCH, MICROSECOND, date_to_days, days_to_dat
 
 __dir__ = hide_date_classes(globals())
 
-T = TypeVar("T")
 _EXTRACTORS: dict[str, Callable[[datetime], int]] = {
     "year": lambda dt: dt.year,
     "quarter": lambda dt: (dt.month + 2) // 3,
@@ -82,7 +80,7 @@ _TRUNCATORS: dict[str, Callable[[datetime], datetime]] = {
 TIME_PARTS = ("hour", "minute", "second", "microsecond", "milliseconds", "microseconds", "epoch")
 
 
-def lookup(table: dict[str, T], name: str, description: str) -> T:
+def lookup[T](table: dict[str, T], name: str, description: str) -> T:
     """Return the entry for a name that the user wrote. Raises 22023 with the list of names."""
     entry = table.get(name)
     if entry is None:
@@ -116,7 +114,7 @@ def add_days(value: date, days: int) -> date:
         return value
     try:
         return days_to_date(date_to_days(value) + days)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise SqlError("22003", "DATE is out of range (years 1 to 9999)") from None
 
 
@@ -134,7 +132,7 @@ def truncate_to_date(text: str) -> date:
     """Evaluate CAST(text AS DATE), which unlike an implicit conversion drops a time of day. Raises 22P02."""
     try:
         return read_timestamp(text.strip()).date()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         value: date = CASTS[Type.DATE](text)
         return value
 

@@ -16,7 +16,7 @@ NAIVE_POSITIONS = 2_048  # At the last 2,000 positions, CPython does not switch 
 NormalForm = Literal["NFC", "NFD", "NFKC", "NFKD"]
 
 
-def trim(text: AnyStr, chars: AnyStr, left: bool = True, right: bool = True) -> AnyStr:
+def trim[AnyStr: (str, bytes)](text: AnyStr, chars: AnyStr, left: bool = True, right: bool = True) -> AnyStr:
     """Remove all of `chars` from one or both ends of a text."""
     if len(chars) <= SHORT_CHARS:
         text = text.lstrip(chars) if left else text
@@ -32,13 +32,13 @@ def trim(text: AnyStr, chars: AnyStr, left: bool = True, right: bool = True) -> 
     return text[start:end]
 
 
-def _padded(text: AnyStr, part: AnyStr) -> AnyStr:
+def _padded[AnyStr: (str, bytes)](text: AnyStr, part: AnyStr) -> AnyStr:
     """Append characters in which `part` cannot end, so that a search rejects each of its last positions at once."""
     fillers = "ab" if isinstance(text, str) else b"ab"
     return text + fillers.strip(part[-1:])[:1] * NAIVE_POSITIONS
 
 
-def find(text: AnyStr, part: AnyStr) -> int:
+def find[AnyStr: (str, bytes)](text: AnyStr, part: AnyStr) -> int:
     """Return the offset of the first occurrence of `part`, or -1."""
     return (text if len(part) <= SHORT_CHARS else _padded(text, part)).find(part)
 

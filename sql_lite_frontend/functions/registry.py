@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import KW_ONLY, dataclass, replace
 from functools import cached_property, partial
 from itertools import product
-from typing import Literal, TypeVar
+from typing import Literal
 
 from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.sql.base.datatypes.pg_types import PgType, named_type
@@ -18,7 +18,6 @@ from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.functions.accumulators import Count
 
-T = TypeVar("T")
 Context = Literal["", "zone", "environment", "session"]
 # The types that only Argosy's dialect has.
 _OWN_TYPES = {
@@ -96,7 +95,7 @@ class Overload:
         """Whether this overload is for decimal literals. Only a call with such an argument considers it."""
         return Type.EXACT_REAL in self.argument_types
 
-    def expected(self, types: tuple[T, ...], count: int) -> tuple[T, ...] | None:
+    def expected[T](self, types: tuple[T, ...], count: int) -> tuple[T, ...] | None:
         """Extend the argument types to `count` arguments, or return None if the function does not take that many."""
         if count > len(types) and self.function.arguments.endswith("..."):
             return types + types[-1:] * (count - len(types))
@@ -182,9 +181,6 @@ class SessionFunction(SpecialFunction):
         return tuple(each.type or Type.NULL for each in self.signatures[Dialect.ARGOSY][-1][0])
 
 
-P = TypeVar("P", bound=SpecialFunction)
-
-
-def by_name(entries: Iterable[P], dialect: Dialect | None = None) -> dict[str, P]:
+def by_name[P: SpecialFunction](entries: Iterable[P], dialect: Dialect | None = None) -> dict[str, P]:
     """Return the entries under each of their names. With `dialect`, return only those that it has."""
     return {name: each for each in entries if not dialect or each.signatures[dialect] for name in each.names.split()}

@@ -60,7 +60,7 @@ def _checked_math(function: Callable[..., float]) -> Callable[..., float]:
     def calculate(*values: float) -> float:
         try:
             return check_real(function(*values))
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             arguments = ", ".join(map(repr, values))
             raise SqlError("22003", f"{function.__name__}({arguments}) is undefined or out of range for REAL") from None
 
@@ -129,7 +129,7 @@ def concat(*texts: str) -> str:
     return check_text_length("".join(texts))
 
 
-def _position(text: AnyStr, part: AnyStr) -> int:
+def _position[AnyStr: (str, bytes)](text: AnyStr, part: AnyStr) -> int:
     return long_text.find(text, part) + 1
 
 

@@ -155,7 +155,7 @@ class ExpressionParser(ExpressionBudget):
             return ast.Constant(Decimal(text), Type.NUMERIC, location)
         try:
             return ast.Constant(from_literal(text), Type.EXACT_REAL, location)
-        except (InvalidOperation, ValueError):
+        except InvalidOperation, ValueError:
             raise SqlError("42601", f"{text[:40]!r} is not a valid number", location) from None
 
     def _hex(self, parsed: exp.Expr) -> ast.Constant:

@@ -1,7 +1,6 @@
 """A cursor over sqlglot's tokens, for the statements that sqlglot misreads or does not know."""
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from argosy.sql.base.errors import UNSUPPORTED_HINTS, SqlError
 from argosy.sql.base.limits import CLOSE_BRACKETS, OPEN_BRACKETS
@@ -9,7 +8,6 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.conversion import Token
 from argosy.sql.parser.expression import exp, parse_identifier, parse_table_name
 
-T = TypeVar("T")
 # Runs a rule of sqlglot's parser, such as `bitwise`, on the start of some tokens. Returns its tree and the tokens used.
 ParsePrefix = Callable[[str, list[Token], str], tuple[exp.Expr | None, int]]
 _LITERAL_TOKENS = ("IDENTIFIER", "STRING", "NATIONAL_STRING", "HEX_STRING", "BYTE_STRING", "HEREDOC_STRING")
@@ -125,14 +123,14 @@ class TokenReader:
         self.index += 1
         return sign * int(digits)
 
-    def separated(self, read_item: Callable[[], T]) -> tuple[T, ...]:
+    def separated[T](self, read_item: Callable[[], T]) -> tuple[T, ...]:
         """Read one or more items that are separated by commas."""
         items = [read_item()]
         while self.accept(","):
             items.append(read_item())
         return tuple(items)
 
-    def bracketed(self, read_item: Callable[[], T]) -> tuple[T, ...]:
+    def bracketed[T](self, read_item: Callable[[], T]) -> tuple[T, ...]:
         """Read a list of items in parentheses."""
         self.expect("(")
         items = self.separated(read_item)

@@ -6,7 +6,7 @@ from decimal import Decimal
 from functools import partial
 from itertools import chain
 from math import inf
-from typing import Final, TypeVar
+from typing import Final
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.dates import datetime, hide_date_classes
@@ -37,7 +37,6 @@ from argosy.txn.protocol.errors import PermissionDenied, Unavailable
 
 __dir__ = hide_date_classes(globals())
 
-T = TypeVar("T")
 USER: Final = "argosy"  # There is no login. The nodes enforce the rights of the client's certificate.
 ROLES_FRESH_SECONDS: Final = 1.0
 INFERRED_OID: Final = 0
@@ -124,7 +123,7 @@ class DirectSession:
         """Roll back, release the advisory locks, and drop the temporary tables."""
         return self.session.close()
 
-    def _complete(self, text: str, work: Coro[T]) -> Coro[T]:
+    def _complete[T](self, text: str, work: Coro[T]) -> Coro[T]:
         """Run `work`, and commit its implicit transaction or let the open one fail."""
         session = self.session
         try:

@@ -1,7 +1,7 @@
 """Errors and notices as PostgreSQL's clients expect them."""
 
 from collections.abc import Callable
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from argosy.sql.base.errors import SQLSTATE_NAMES, SqlError, shown
 from argosy.sql.base.system.qualified import bare_name, schema_of
@@ -21,10 +21,7 @@ class Notice(NamedTuple):
     hint: str = ""
 
 
-T = TypeVar("T")
-
-
-class ByName(dict[str, T]):
+class ByName[T](dict[str, T]):
     """Named objects of a session. The lookup of an unknown name raises the error that `missing` returns for it."""
 
     def __init__(self, missing: Callable[[str], SqlError]) -> None:

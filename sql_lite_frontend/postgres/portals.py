@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
@@ -17,7 +17,6 @@ from argosy.sql.postgres.statements import Prepared
 if TYPE_CHECKING:
     from argosy.sql.postgres.copying import CopyIn, CopyOut
 
-T = TypeVar("T")
 PREPARED_MAX, PREPARED_BYTES_MAX = 10_000, 8 << 20  # per session; the size is that of their texts
 PORTALS_MAX, PORTAL_BYTES_MAX = 256, 32 << 20  # per session; the size is that of their texts and parameters
 ATTACHED_PORTALS_MAX = 4  # Each may hold the memory of its sorts and joins, so further ones move to temporary files.
@@ -64,7 +63,7 @@ class Portal:
         return self.command if counted is None else f"{counted} {rows_sent if self.count < 0 else self.count}"
 
 
-class Namespace(Generic[T]):
+class Namespace[T]:
     """Objects by name, with limits on their number and total size.
 
     The unnamed object is exempt from the limits, and registers no undo.

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import starmap
 from sys import maxsize
-from typing import Any, TypeVar
+from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.definition import Reader, Writer
@@ -37,7 +37,6 @@ from argosy.sql.session.transactions.records import POSTGRES_RULES
 from argosy.sql.storage.login_settings import RELEASED_BEHAVIOR, LoginSettings
 from argosy.txn.protocol.errors import LockLost
 
-T = TypeVar("T")
 GRAMMAR_BYTES_PER_CHAR = 150  # the memory of the grammar's own tree, which is freed after its translation
 _SELF_CONTAINED = (Kind.QUERY, Kind.WRITE, Kind.CONTROL)  # These open no implicit transaction, and retry by themselves.
 
@@ -226,7 +225,7 @@ class PostgresSession:
         yield from self._for_client(portal.copy.finish())
         portal.count = portal.copy.count
 
-    def _for_client(self, coroutine: Coro[T], offset: int | None = None) -> Coro[T]:
+    def _for_client[T](self, coroutine: Coro[T], offset: int | None = None) -> Coro[T]:
         try:
             return (yield from coroutine)
         except (SqlError, LockLost) as error:

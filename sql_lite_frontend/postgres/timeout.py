@@ -1,12 +1,8 @@
 """`statement_timeout` for a session that has no gateway to run its timer."""
 
-from typing import TypeVar
-
 from argosy.node.base.coroutine import Coro, Signal, Spawn, Wait
 from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.session import PostgresSession
-
-T = TypeVar("T")
 
 
 class _Outcome:
@@ -26,13 +22,13 @@ class _Outcome:
         self.is_ready.set()
 
 
-def with_timeout(session: PostgresSession, statement: Coro[T]) -> Coro[T]:
+def with_timeout[T](session: PostgresSession, statement: Coro[T]) -> Coro[T]:
     """Return a coroutine that runs a statement, and raises 57014 at the session's timeout unless it is committing."""
     seconds = session.state.settings.statement_timeout
     return _run_for(seconds, session, statement) if seconds else statement
 
 
-def _run_for(seconds: float, session: PostgresSession, statement: Coro[T]) -> Coro[T]:
+def _run_for[T](seconds: float, session: PostgresSession, statement: Coro[T]) -> Coro[T]:
     """Step the statement here, where Ctrl-C reaches it. Only its waits run in the background."""
     now = session.engine.now
     deadline = now() + seconds

@@ -1,15 +1,11 @@
 """Key-value calls in the open transaction of a session, such as those of queues, mappings and guards."""
 
-from typing import TypeVar
-
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.session.result import sql_error
 from argosy.sql.session.session import Session
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, Unavailable
-
-T = TypeVar("T")
 
 
 def joined_transaction(session: Session) -> KvTransaction:
@@ -23,7 +19,7 @@ def joined_transaction(session: Session) -> KvTransaction:
     return session.transaction
 
 
-def run_joined(session: Session, transaction: KvTransaction, call: Coro[T]) -> Coro[T]:
+def run_joined[T](session: Session, transaction: KvTransaction, call: Coro[T]) -> Coro[T]:
     """Run a call on the `joined_transaction`. An error that ends the transaction does so as in a statement.
 
     One retry loop therefore serves both. The other errors of the call stay as they are.

@@ -3,7 +3,6 @@
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.executor.locks import claim_empty_table
@@ -26,8 +25,7 @@ from argosy.txn.access.privileges import DELETE, INSERT
 from argosy.txn.client.revalidation import ALL_KEYS
 from argosy.txn.protocol.errors import OPERATION_ERRORS, PermissionDenied
 
-T = TypeVar("T")
-Body = Callable[[TransactionState], Coro[T]]
+type Body[T] = Callable[[TransactionState], Coro[T]]
 
 
 def schema_context(state: TransactionState, engine: EngineResources) -> SchemaContext:
@@ -58,7 +56,7 @@ class StorageAttempts:
         self._latest = latest
         self._has_more_time = True
 
-    def run(self, body: Body[T], state: TransactionState) -> Coro[T]:
+    def run[T](self, body: Body[T], state: TransactionState) -> Coro[T]:
         """Give an attempt its unpublished storage, and return the coroutine of `body`."""
         loading = schema_context(state, self._engine).loading
         if self._latest is not None and self._latest is not loading:

@@ -1,7 +1,7 @@
 """Statement results, and the translation of key-value errors to SQL errors."""
 
 from itertools import pairwise
-from typing import Final, TypeVar
+from typing import Final
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
@@ -24,11 +24,10 @@ from argosy.txn.protocol.errors import (
 )
 from argosy.txn.protocol.key_names import name_key
 
-T = TypeVar("T")
 _RETRY_HINT = "nothing was written; retry the transaction"
 
 
-def translate_errors(coroutine: Coro[T], text: str = "") -> Coro[T]:
+def translate_errors[T](coroutine: Coro[T], text: str = "") -> Coro[T]:
     """Run `coroutine`, converting key-value errors to SqlError and attaching `text` to SQL errors."""
     try:
         return (yield from coroutine)

@@ -6,7 +6,7 @@ I/O return coroutines, which the caller runs.
 
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.decimals import call_in_own_context
@@ -41,7 +41,6 @@ from argosy.txn.client.locks.locker import Locker
 from argosy.txn.protocol.errors import ArgosyError
 from argosy.txn.protocol.replies import ReadResponse
 
-T = TypeVar("T")
 Check = Callable[[Result], None]
 AsWritten = Callable[[], CachedStatement]
 
@@ -99,11 +98,11 @@ class Session(Transactions):
             work.commits = True
         return self.run(work)
 
-    def within(self, body: Body[T], writes: bool = False) -> Coro[T]:
+    def within[T](self, body: Body[T], writes: bool = False) -> Coro[T]:
         """Run `body` in the open transaction, or else in one of its own."""
         return self.run(Work(body, writes=writes))
 
-    def change_schema(self, body: Body[T]) -> Coro[T]:
+    def change_schema[T](self, body: Body[T]) -> Coro[T]:
         """Like `within`, for a `body` that may create storage."""
         return self.run(Work(body, writes=True, storage=StorageAttempts(self._engine)))
 

@@ -1,7 +1,5 @@
 """The snapshots and locks around one statement, which starts again if one of its rows or tables has changed."""
 
-from typing import TypeVar
-
 from argosy.node.base.coroutine import Coro
 from argosy.sql.executor.locks import lock_storage
 from argosy.sql.executor.restart import OpenCursors, Restart, StaleSnapshot
@@ -11,10 +9,8 @@ from argosy.sql.session.loading import Body
 from argosy.sql.storage.catalog_dependency import TableChanged
 from argosy.txn.client.revalidation import next_snapshot
 
-T = TypeVar("T")
 
-
-def run_statement(body: Body[T], state: TransactionState) -> Coro[T]:
+def run_statement[T](body: Body[T], state: TransactionState) -> Coro[T]:
     """Run `body` until its snapshot is as new as its locks. If it fails, its changes are undone.
 
     The locks of an earlier run stay held unless the next one has to wait (rule N17). The caller releases those that are

@@ -17,13 +17,12 @@ from contextlib import contextmanager
 from functools import partial
 from math import inf
 from types import FrameType
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from argosy.node.base.coroutine import Coro, Wait
 from argosy.sql.base.errors import SqlError
 from argosy.txn.client.database import KvDatabase
 
-T = TypeVar("T")
 COMMIT_IN_PROGRESS_MESSAGE = b"\nWaiting a few seconds for the outcome of the commit. Press Ctrl-C again to stop.\n"
 WAIT_SLICE_SECONDS = 0.2
 FORCE_INTERRUPT_COUNT = 3  # This many interrupts raise KeyboardInterrupt, wherever the code is.
@@ -32,7 +31,7 @@ FORCE_INTERRUPT_COUNT = 3  # This many interrupts raise KeyboardInterrupt, where
 class Runner(Protocol):
     """An object that runs coroutines to completion in the calling thread."""
 
-    def run(self, coroutine: Coro[T]) -> T:
+    def run[T](self, coroutine: Coro[T]) -> T:
         """Run the coroutine and return its result, or raise its exception."""
         ...
 
@@ -70,7 +69,7 @@ class Canceller:
             signal.signal(signal.SIGINT, previous_handler)
             self._installed = False
 
-    def run(self, coroutine: Coro[T]) -> T:
+    def run[T](self, coroutine: Coro[T]) -> T:
         """Run the coroutine and return its result.
 
         Raises SQLSTATE 57014 if it is cancelled, or 40003 if it is cancelled during a commit.
@@ -82,7 +81,7 @@ class Canceller:
         if self.interrupts:
             raise cancelled_error()
 
-    def _cancellable(self, coroutine: Coro[T]) -> Coro[T]:
+    def _cancellable[T](self, coroutine: Coro[T]) -> Coro[T]:
         reply: Any = None
         error: BaseException | None = None
         self._running, self._committing = True, False

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass
 from itertools import chain, islice
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from argosy.node.base.clock import Clock
 from argosy.node.base.coroutine import Coro
@@ -32,7 +32,6 @@ from argosy.txn.tracing.trace import Trace
 if TYPE_CHECKING:
     from argosy.sql.postgres.direct import DirectSession
 
-T = TypeVar("T")
 MODES_WITH_ROW_COUNT = ("table", "line", "markdown")  # On a terminal, these formats are followed by a row count.
 COPY_KEYWORD = re.compile(r"(?:\\copy|(?i:COPY))\b")
 CANCELLED_STATES = ("57014", "40003")
@@ -88,7 +87,7 @@ class Shell:
         # The host sets this, because mappings belong to a higher layer. It takes a name and a codec.
         self.list_mappings: Callable[[str, str], tuple[Sequence[str], Iterator[Row]]] | None = None
 
-    def run(self, coroutine: Coro[T]) -> T:
+    def run[T](self, coroutine: Coro[T]) -> T:
         """Run a coroutine and return its result. Raises its exception, or SQLSTATE 57014 after Ctrl-C."""
         return self.canceller.run(coroutine)
 
@@ -146,7 +145,7 @@ class Shell:
                         self.execute(statement.text)
                     else:
                         self._execute_postgres(self.postgres, statement.text)
-        except (NodeError, BrokenPipeError):
+        except NodeError, BrokenPipeError:
             raise
         except (ArgosyError, ShellError, OSError) as error:
             self._fail_if_cancelled(error)

@@ -113,7 +113,7 @@ def purge_dropped(database: KvDatabase, progress: ProgressCallback, storage: Seq
                 rows_done += count
                 if start is not None:
                     progress(rows_done, None)
-    except (Aborted, OutcomeUnknown, Unavailable):
+    except Aborted, OutcomeUnknown, Unavailable:
         pass
 
 

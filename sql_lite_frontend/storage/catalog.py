@@ -10,7 +10,6 @@ from collections.abc import Callable, Hashable
 from dataclasses import dataclass, field
 from functools import partial
 from types import FunctionType
-from typing import TypeVar, TypeVarTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_ROWS_MAX
@@ -44,8 +43,6 @@ from argosy.txn.client.transaction import KvTransaction, Row, ScanPage
 
 __all__ = ["Check", "Column", "ForeignKey", "Index", "Sequence", "Table", "View", "decode_table", "encode_table"]
 
-T = TypeVar("T")
-Inputs = TypeVarTuple("Inputs")
 PlanKey = tuple[str, Hashable]  # the text of the statement, and all else that has gone into its plan
 SCHEMA_CACHE_SIZE = 4
 DERIVED_MAX = 8_192  # the results of `Schema.derived` that one catalog version keeps
@@ -83,7 +80,7 @@ class Schema:
     sites: StatementCache = field(default_factory=StatementCache)  # the expressions and statements of stored code
     _derived: dict[Hashable, object] = field(default_factory=dict)
 
-    def fill(self, transaction: KvTransaction, work: Coro[T], keep: Callable[[T], object]) -> Coro[T]:
+    def fill[T](self, transaction: KvTransaction, work: Coro[T], keep: Callable[[T], object]) -> Coro[T]:
         """Return the result of `work`, and `keep` it if the transaction saw this version before and after the work.
 
         A statement can outlast its version, because stored code takes new snapshots and can change the schema.
@@ -103,7 +100,7 @@ class Schema:
         own_version = transaction.state.writes.get(reader.key)
         return (own_version or (yield from reader.committed_version(transaction))) == self.version
 
-    def derived(
+    def derived[*Inputs, T](
         self, transaction: KvTransaction, build: Callable[["Schema", KvTransaction, *Inputs], Coro[T]], *inputs: *Inputs
     ) -> Coro[T]:
         """Return the result of a function of the catalog and of `inputs`. The function and its inputs are the key."""
@@ -116,7 +113,7 @@ class Schema:
         keep = partial(self._derived.__setitem__, key)
         return (yield from self.fill(transaction, build(self, transaction, *inputs), keep))
 
-    def compiled(
+    def compiled[*Inputs, T](
         self, transaction: KvTransaction, build: Callable[["Schema", KvTransaction, *Inputs], Coro[T]], *inputs: *Inputs
     ) -> Coro[T]:
         """Like `derived`, for a plan that has no text. It is large, and so counts against the limits of `plans`."""
@@ -155,7 +152,7 @@ class Schema:
     def _scan(self, transaction: KvTransaction, prefix: bytes) -> Coro[list[Row]]:
         return _peek_all(transaction, prefix) if self._is_shared else transaction.scan(prefix, prefix_end(prefix))
 
-    def _lookup(
+    def _lookup[T](
         self,
         cache: dict[str, T | None],
         transaction: KvTransaction,

@@ -8,7 +8,7 @@ version if they are compatible. docs/internals/schema-changes.md gives the argum
 from collections import defaultdict
 from collections.abc import Callable, Hashable
 from functools import partial
-from typing import TypeVar, cast
+from typing import cast
 
 from argosy.node.base.codec import FastStruct
 from argosy.node.base.coroutine import Coro, Gather
@@ -41,7 +41,6 @@ from argosy.txn.client.transaction import KvTransaction, ScanPage
 from argosy.txn.protocol.errors import Aborted
 
 ROWS_PER_DESCRIPTOR = 200  # Decoding a descriptor takes about as long as scanning this many rows.
-T = TypeVar("T")
 Simplifier = Callable[[Table, Table], Table]  # returns the newer descriptor without changes that are harmless here
 CatalogQuery = Callable[[KvTransaction], Coro[object]]
 
@@ -229,7 +228,7 @@ class CatalogDependency(VersionReader):
             return self._version
         return (yield from self._pinned.read(transaction.database.read_at(transaction.start_ts).state))
 
-    def section(self, transaction: KvTransaction, kind: Kind[T]) -> Coro[Section[T]]:
+    def section[T](self, transaction: KvTransaction, kind: Kind[T]) -> Coro[Section[T]]:
         """Return all descriptors of a kind as the attempt or a snapshot sees them. This adds no dependency."""
         yield from transaction.ensure_start_ts()
         snapshot = transaction.database.read_at(transaction.start_ts)
@@ -242,7 +241,7 @@ class CatalogDependency(VersionReader):
             self._overlays[kind] = Overlay(committed)
         return cast(Section[T], self._overlays[kind].with_writes(writes))
 
-    def indexed_section(self, transaction: KvTransaction, kind: Kind[T], index: Terms[T]) -> Coro[Section[T]]:
+    def indexed_section[T](self, transaction: KvTransaction, kind: Kind[T], index: Terms[T]) -> Coro[Section[T]]:
         """Return a `section` that has an index. Building that pauses for other statements."""
         section = yield from self.section(transaction, kind)
         for entry in section.unindexed(index):
@@ -319,7 +318,7 @@ def dependency_of(transaction: KvTransaction) -> CatalogDependency:
     return dependency
 
 
-def find_by_term(
+def find_by_term[T](
     transaction: KvTransaction, kind: Kind[T], index: Terms[T], term: Hashable, depends: bool = True
 ) -> Coro[list[T]]:
     """Return the descriptors that have a term in an index, ordered by name.
@@ -337,7 +336,7 @@ def find_by_term(
     return search(transaction)
 
 
-def find_in_catalog(
+def find_in_catalog[T](
     transaction: KvTransaction, prefix: bytes, select: Callable[[bytes, bytes], T | None], end: bytes = b""
 ) -> Coro[list[T]]:
     """Return what `select` makes of each key with `prefix` and its value, unless that is None.

@@ -11,7 +11,6 @@ block can be given back as long as the counter is as its reservation left it.
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.node.protocol.versions import WINDOWS_VERSION
@@ -31,7 +30,6 @@ from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 from argosy.txn.sequences.messages import DRAWN_VALUES_MAX, DrawValues
 from argosy.txn.sequences.model import Position, Progression
 
-T = TypeVar("T")
 EXACT_RESERVATIONS = 16  # An engine's first reservations from a counter take no more values than are needed.
 SPARE_VALUES_MIN, SPARE_VALUES_MAX = 16, 1_024
 GIVE_BACK_SECONDS = 1.0  # Closing a connection must not wait long for a cluster that is down.
@@ -438,7 +436,7 @@ class Counters:
         doublings = self._reservations.get(counter.key, 0) - EXACT_RESERVATIONS
         return 0 if doublings < 0 else min(SPARE_VALUES_MIN << min(doublings, 16), SPARE_VALUES_MAX)
 
-    def _run(self, body: Callable[[KvTransaction], Coro[T]], guard: Guard | None) -> Coro[T]:
+    def _run[T](self, body: Callable[[KvTransaction], Coro[T]], guard: Guard | None) -> Coro[T]:
         """Run a counter's transaction. Its unknown outcome must not be mistaken for that of the statement."""
         is_retry = False
 

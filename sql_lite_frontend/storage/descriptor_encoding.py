@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from dataclasses import fields, is_dataclass
 from functools import cache, lru_cache
 from types import UnionType
-from typing import TypeVar, get_args, get_origin, get_type_hints
+from typing import get_args, get_origin, get_type_hints
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.sql.base.datatypes.builtin.enums import Enumeration, EnumType
@@ -32,7 +32,6 @@ from argosy.sql.storage.descriptors import Check, Column, Index, Namespace, Sequ
 from argosy.sql.storage.routines import Overloads
 from argosy.sql.storage.versions import needs_postgres_version
 
-T = TypeVar("T")
 TUPLE_FORMAT, NAMED_FORMAT, POSTGRES_FORMAT, QUALIFIED_FORMAT = 3, 4, 5, 6
 TUPLE_FORMAT_TYPES = frozenset({"BOOLEAN", "INTEGER", "NUMERIC", "REAL", "TEXT", "BLOB", "DATE", "TIMESTAMP"})
 # Format 3 does not tell a UNIQUE constraint from a unique index, except by the generated name.
@@ -69,7 +68,7 @@ def encode_descriptor(descriptor: Table | View | Sequence | Namespace | EnumType
     return encode_plain((QUALIFIED_FORMAT if SEPARATOR in descriptor.name else version, _to_plain(descriptor)))
 
 
-def decode_descriptor(kind: type[T], stored: bytes) -> T:
+def decode_descriptor[T](kind: type[T], stored: bytes) -> T:
     """Decode a descriptor of format 4, 5 or 6. Raises 0A000 if it needs a later release."""
     version, *parts = decode_plain(stored)
     if version not in (NAMED_FORMAT, POSTGRES_FORMAT, QUALIFIED_FORMAT):

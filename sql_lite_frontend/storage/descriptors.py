@@ -11,7 +11,7 @@ from collections.abc import Callable
 from collections.abc import Sequence as Items
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from argosy.node.protocol.versions import (
     APPLICATIONS_VERSION,
@@ -280,9 +280,6 @@ class ForeignKey:
     initially_deferred: bool = False
     validated: bool = True
     comment: str = ""
-
-
-Commentable = TypeVar("Commentable", Column, Index, Check, ForeignKey)
 
 
 def constraint_timing(key: ForeignKey | Index) -> str:

@@ -1,7 +1,6 @@
 """The trailing spaces of `bpchar` without a length, which a row stores apart from the text that keys compare."""
 
 from collections.abc import Iterable, Sequence
-from typing import TypeAlias
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.text import Char, PaddedText, keep_padding
@@ -10,7 +9,7 @@ from argosy.sql.base.datatypes.user_types import Composite
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Typed
 
-Lengths: TypeAlias = int | Sequence["Lengths"]  # 0 for a value without such spaces
+type Lengths = int | Sequence[Lengths]  # 0 for a value without such spaces
 
 
 def can_have_padding(declared: DataType | None) -> bool:

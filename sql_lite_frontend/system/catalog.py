@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import replace
 from functools import cached_property
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from argosy.sql.base.datatypes.builtin.enums import EnumType
 from argosy.sql.base.datatypes.pg_types import ENUM_ARRAY_OFFSET, TYPES_BY_OID, PgType
@@ -31,7 +31,6 @@ from argosy.sql.system.terms import (
     wanted_oids,
 )
 
-T = TypeVar("T")
 Owner = Entry[Descriptor]
 
 
@@ -48,7 +47,7 @@ class Sections(NamedTuple):
     extensions: Section[str]
 
 
-class ByOid(Generic[T]):
+class ByOid[T]:
     """The objects of one kind by OID. `select` returns those of a group."""
 
     def __init__(self, objects: "CatalogObjects", select: Callable[[ObjectGroup], Mapping[int, T]]) -> None:

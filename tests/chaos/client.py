@@ -78,7 +78,7 @@ class Caller:
             self._begin, self._effects = time.monotonic(), {}
             try:
                 await operation(self)
-            except (argosy.Aborted, argosy.Unavailable):
+            except argosy.Aborted, argosy.Unavailable:
                 self._record("failed")
             except argosy.OutcomeUnknown:
                 self._record("unknown")

@@ -32,7 +32,7 @@ class Writer(threading.Thread):
                 self.sent += 1
                 try:
                     db.put(self.key, b"%d" % self.sent)
-                except (argosy.OutcomeUnknown, argosy.Unavailable):
+                except argosy.OutcomeUnknown, argosy.Unavailable:
                     continue
                 self.acknowledged = self.sent
                 self.progress.set()

@@ -45,7 +45,7 @@ def write_until_full(db: argosy.Database) -> tuple[dict[bytes, bytes], int]:
         key = b"%05d" % number
         try:
             db.put(key, VALUE)
-        except (argosy.OutcomeUnknown, argosy.Unavailable):
+        except argosy.OutcomeUnknown, argosy.Unavailable:
             return acknowledged, number
         acknowledged[key] = VALUE
     raise AssertionError("the disk was never full")

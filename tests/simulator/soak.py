@@ -175,7 +175,7 @@ class Worker:
         run, self.run = self.run, None
         try:
             result: SoakResult = self.pipe.recv()
-        except (EOFError, ConnectionError):
+        except EOFError, ConnectionError:
             self.terminate()  # A large process closes its pipe well before it has exited.
             kind = "the run hung" if self.is_hung else "the worker exited without a result"
             result = SoakResult(run, RunFailure(kind, "", 0.0), 1)

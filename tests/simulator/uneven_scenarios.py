@@ -63,7 +63,7 @@ class UnevenCluster(Simulation):
             start = self.world.now
             try:
                 yield from self.db.put(b"%d/%d" % (number % RANGES, number * 7919 % 100_003), value)
-            except (Unavailable, OutcomeUnknown):
+            except Unavailable, OutcomeUnknown:
                 start = float("-inf")
             results.append(self.world.now - start)
 

@@ -98,6 +98,6 @@ def test_schedules_detect_each_disabled_rule(monkeypatch, rule):
         try:
             if find_violations(*run_schedule(seed)):
                 return
-        except (AssertionError, Unavailable):
+        except AssertionError, Unavailable:
             return  # An assertion in the source failed, or an intent can no longer be resolved.
     pytest.fail(f"no schedule detected the disabled rule: {rule}")

@@ -1,7 +1,6 @@
 """Requests on behalf of a user. Nodes accept them only from the holder of a node certificate."""
 
 from functools import partial
-from typing import TypeVar
 
 from argosy.node.base.codec import encode
 from argosy.node.base.coroutine import Coro, Send
@@ -12,10 +11,8 @@ from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps
 from argosy.txn.client.interception import intercept
 from argosy.txn.protocol.errors import BadInput
 
-T = TypeVar("T")
 
-
-def act_as(user: str, coroutine: Coro[T]) -> Coro[T]:
+def act_as[T](user: str, coroutine: Coro[T]) -> Coro[T]:
     """Run a coroutine so that nodes check all its requests as those of `user`. Raises BadInput for an invalid name.
 
     This includes the coroutines that it starts, such as the keep-alives of leases and the polls of watches. Those serve
@@ -26,7 +23,7 @@ def act_as(user: str, coroutine: Coro[T]) -> Coro[T]:
     return intercept(coroutine, partial(_as_user, user, ActAs, ActAs))
 
 
-def act_in_sql(user: str, is_checked: bool, coroutine: Coro[T]) -> Coro[T]:
+def act_in_sql[T](user: str, is_checked: bool, coroutine: Coro[T]) -> Coro[T]:
     """Like `act_as`, for a SQL session. Unless it `is_checked`, the session checks only its role statements."""
     return intercept(coroutine, partial(_as_user, user, ActInSql if is_checked else ActAs, ActInSql))
 

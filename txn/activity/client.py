@@ -1,7 +1,7 @@
 """The caller's side: asks every node, and merges the replies. Nodes that do not answer are reported, not awaited."""
 
 from collections.abc import Iterable, Sequence
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from argosy.node.base.codec import Message
 from argosy.node.base.config import PD_GROUP_ID
@@ -35,11 +35,9 @@ from argosy.txn.protocol.errors import ClusterTooOld, Unavailable
 
 REPLY_SECONDS: Final = ANSWER_SECONDS + 1.0
 RETRY_SECONDS: Final = 0.1
-T = TypeVar("T")
-M = TypeVar("M", bound=Message)
 
 
-class Listing(NamedTuple, Generic[T]):
+class Listing[T](NamedTuple):
     """The gateways' replies, and the nodes whose replies are missing."""
 
     found: T
@@ -82,7 +80,9 @@ class Gateways:
         self._listed_user = 0 if is_monitor else user
         self._router, self._nodes = router, nodes
 
-    def _ask(self, message: Message, expected: type[M], nodes: Sequence[int]) -> Coro[Listing[dict[int, M]]]:
+    def _ask[M: Message](
+        self, message: Message, expected: type[M], nodes: Sequence[int]
+    ) -> Coro[Listing[dict[int, M]]]:
         sends = tuple([Send(node, PD_GROUP_ID, 0, message, REPLY_SECONDS) for node in nodes])
         replies = dict(zip(nodes, (yield from Gather(sends)), strict=True))
         for reply in replies.values():

@@ -1,7 +1,5 @@
 """Admin requests to the placement driver, with the errors of the API."""
 
-from typing import TypeVar
-
 from argosy.node.base.codec import Message
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.protocol.messages import Refused
@@ -11,10 +9,8 @@ from argosy.ranges.placement.protocol.messages import GetRoutes, RoutesResponse
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import BadInput, Unavailable
 
-T = TypeVar("T")
 
-
-def ask_pd(database: KvDatabase, message: Message, kind: type[T]) -> Coro[T]:
+def ask_pd[T](database: KvDatabase, message: Message, kind: type[T]) -> Coro[T]:
     """Send a request to the placement driver, and repeat it after a temporary refusal."""
     router = database.router
     deadline = router.now() + database.timeout

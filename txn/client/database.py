@@ -7,7 +7,7 @@ fast path of a single `Send`, and falls back to the router's retry loop.
 from collections.abc import Callable, Generator, Iterable
 from copy import copy
 from functools import partial
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from mypy_extensions import mypyc_attr
 
@@ -46,7 +46,6 @@ EXPIRING_BATCH_ROWS = 200  # the same for rows with a TTL, which must be committ
 BULK_CONCURRENCY = 8
 GETS_REFUSED_SECONDS = 10.0  # how long reads take timestamps after a node of an earlier release has refused a get
 
-T = TypeVar("T")
 WriteRows = Callable[[dict[bytes, bytes], KvTransaction], Coro[None]]
 
 
@@ -330,7 +329,7 @@ class KvDatabase:
         finally:
             del unknown  # The error's traceback refers to this frame.
 
-    def run(self, body: Callable[[KvTransaction], Coro[T]], timeout: float | None = None) -> Coro[T]:
+    def run[T](self, body: Callable[[KvTransaction], Coro[T]], timeout: float | None = None) -> Coro[T]:
         """Run `body` in a transaction and commit. Aborted is retried, with the original priority.
 
         OutcomeUnknown is raised only if the outcome cannot be looked up either (rule U3).
@@ -369,7 +368,7 @@ class KvDatabase:
         counts = yield from Gather(tuple(workers))
         return sum(counts)
 
-    def _bulk_worker(self, batches: Generator[dict[bytes, bytes], None, None], write: WriteRows) -> Coro[int]:
+    def _bulk_worker(self, batches: Generator[dict[bytes, bytes]], write: WriteRows) -> Coro[int]:
         """Write batches from a generator shared with other workers. Returns the number of rows written here."""
         row_count = 0
         try:
@@ -403,7 +402,7 @@ def _put_all(rows: dict[bytes, bytes], transaction: KvTransaction) -> Coro[None]
     yield from ()
 
 
-def _batch_rows(rows: Iterable[Row], rows_max: int) -> Generator[dict[bytes, bytes], None, None]:
+def _batch_rows(rows: Iterable[Row], rows_max: int) -> Generator[dict[bytes, bytes]]:
     """Split rows into batches of at most `rows_max` rows and about BULK_BATCH_BYTES bytes."""
     batch: dict[bytes, bytes] = {}
     size = 0

@@ -1,15 +1,13 @@
 """The interception of all requests that a coroutine sends, also from the coroutines that it starts."""
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro, Gather, Send, Spawn
 
-T = TypeVar("T")
 Interceptor = Callable[[Send], Send]
 
 
-def intercept(coroutine: Coro[T], interceptor: Interceptor) -> Coro[T]:
+def intercept[T](coroutine: Coro[T], interceptor: Interceptor) -> Coro[T]:
     """Run a coroutine, and send what `interceptor` returns in place of each of its requests."""
     value: object = None
     error: Exception | None = None

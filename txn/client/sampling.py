@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 from math import ceil
 from random import Random
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.base.spans import Span
@@ -30,7 +30,6 @@ from argosy.txn.requests.sample import (
     spread,
 )
 
-T = TypeVar("T")
 CONCURRENT_READS = 4
 BLOCKS_PER_EXTRA_READ = 4  # A sample may continue one unfinished read for so many of its blocks.
 SPILLED_BLOCKS_MAX = 64
@@ -209,7 +208,7 @@ class SpanSampler:
         last, *rest = blocks[len(reply.contents) - 1 :]
         return rest if reply.resume_key is None else [(reply.resume_key, last[1]), *rest]
 
-    def _call(self, key: bytes, request: ChooseBlocks | ReadBlocks, expected: type[T]) -> Coro[T]:
+    def _call[T](self, key: bytes, request: ChooseBlocks | ReadBlocks, expected: type[T]) -> Coro[T]:
         result = yield from self._database.router.call(key, request, self._database.timeout)
         if not isinstance(result.reply, expected):
             raise read_error(result)

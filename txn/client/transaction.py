@@ -6,7 +6,7 @@ Keys in this interface have no keyspace prefix. Every method that may wait is a 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from operator import index
-from typing import TYPE_CHECKING, Final, SupportsIndex, TypeVar
+from typing import TYPE_CHECKING, Final, SupportsIndex
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_BYTES_MAX
@@ -32,7 +32,6 @@ from argosy.txn.requests.versioned import VersionedRead
 if TYPE_CHECKING:
     from argosy.txn.client.database import KvDatabase
 
-T = TypeVar("T")
 _Span = tuple[bytes, bytes]
 Row = tuple[bytes, bytes]
 # The version of a transaction's own write, whose real version is the commit timestamp. No stored version equals it.
@@ -170,7 +169,7 @@ class KvTransaction:
         if self.state.locks is not None:
             yield from self.state.locks.release_unwanted()
 
-    def with_savepoint(self, body: Coro[T]) -> Coro[T]:
+    def with_savepoint[T](self, body: Coro[T]) -> Coro[T]:
         """Run `body`, and undo its writes if it raises. Its reads stay in the read set."""
         savepoint = self.open_savepoint()
         try:

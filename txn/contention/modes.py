@@ -5,7 +5,7 @@ every key that starts with it. A turn is a lock whose mode conflicts only with i
 """
 
 from enum import IntEnum
-from typing import Final, TypeAlias
+from typing import Final
 
 
 class Mode(IntEnum):
@@ -28,7 +28,7 @@ class Mode(IntEnum):
 
 
 # A set of modes, as the union of their bits. It is no `IntFlag`, whose operators each cost several Python calls.
-Modes: TypeAlias = int
+type Modes = int
 
 KEY_SHARE: Final = Mode.KEY_SHARE
 SHARE: Final = Mode.SHARE

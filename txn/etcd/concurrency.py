@@ -68,7 +68,7 @@ class Contender:
                 if not kvs:
                     return CampaignResponse(revision, entry)
                 yield from _next_events(store, WatchCreateRequest(kvs[0].key, b"", revision + 1, False, (PUT,)))
-            except (Unavailable, Compacted):  # Neither error may make the contender lose its place.
+            except Unavailable, Compacted:  # Neither error may make the contender lose its place.
                 yield Sleep(BACKOFF_SECONDS_MAX)
             earlier.revision = 0
 

@@ -1,7 +1,6 @@
 """The evaluation of a Txn in one attempt of a transaction (rule G4). Other requests run as Txns of one operation."""
 
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.transaction import KvTransaction
@@ -27,8 +26,6 @@ from argosy.txn.etcd.view import Cursor, View
 from argosy.txn.evaluation.etcd import Condition, holds, next_version
 from argosy.txn.leases.attachments import is_lease_live, put_expiring
 from argosy.txn.protocol.errors import Aborted
-
-T = TypeVar("T")
 
 
 class Execution:
@@ -194,7 +191,7 @@ def view_at(present: View, revision: int) -> Coro[View]:
     return View(transaction.database.read_at(read_timestamp(revision)), present.counts)
 
 
-def reading_history(read: Coro[T]) -> Coro[T]:
+def reading_history[T](read: Coro[T]) -> Coro[T]:
     """Run a read, and raise Compacted if its revision is below a safe point."""
     try:
         return (yield from read)

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from functools import partial
 from hashlib import blake2b
-from typing import Final, TypeVar
+from typing import Final
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.denials import LeaseIdDenied
@@ -35,8 +35,6 @@ ETCD_TTL_MAX: Final = 9_000_000_000
 # its other choices.
 SMALL_IDS: Final = 1 << (LEASE_OWNER_SHIFT - 1)
 QUARTER: Final = 1 << (LEASE_OWNER_SHIFT - 2)
-
-T = TypeVar("T")
 
 
 def fresh_revision(database: KvDatabase) -> Coro[int]:
@@ -71,7 +69,7 @@ class EtcdLeases:
             return small_id
         return native_id - (native_id >> 63 << 64)
 
-    def with_own_ids(self, operation: Callable[[], Coro[T]]) -> Coro[T]:
+    def with_own_ids[T](self, operation: Callable[[], Coro[T]]) -> Coro[T]:
         """Run an operation, and repeat it if it was denied before the user's range of ids was known."""
         first_id = self._first_id
         try:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import accumulate
-from typing import Final, TypeVar
+from typing import Final
 
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_ROWS_MAX, SKIMMED_BYTES_PER_KEY
 from argosy.ranges.base.keys import decode_key, encode_key
@@ -23,7 +23,6 @@ BLOCK_KEYS_MIN: Final = 256  # A shorter scan leaves no block. Large values coun
 BLOCK_COLUMNS_MAX: Final = 64
 PATCHES_MAX: Final = 2_048  # A block is then filled again, which bounds its rows and corrects its estimated memory.
 JOINED_BLOCKS_MAX: Final = 16  # the blocks that one new block can replace
-T = TypeVar("T")
 
 
 def count_span(machine: RangeStateMachine, first: bytes, last: bytes, read_ts: int) -> tuple[int, ValueScan]:
@@ -244,7 +243,7 @@ def _replace_rows(rows: BlockRows, found: dict[bytes, bytes | None]) -> None:
         edits.append((slice(position, position + had_row), slice(taken, taken + (key in live))))
         taken += key in live
 
-    def edited(old: tuple[T, ...], new: Sequence[T]) -> tuple[T, ...]:
+    def edited[T](old: tuple[T, ...], new: Sequence[T]) -> tuple[T, ...]:
         items = list(old)
         for target, source in reversed(edits):
             items[target] = new[source]

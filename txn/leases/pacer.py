@@ -2,14 +2,12 @@
 
 from collections import OrderedDict, deque
 from collections.abc import Hashable
-from typing import Final, TypeVar
+from typing import Final
 
 from argosy.node.base.coroutine import Coro, Signal, Sleep, Spawn, Wait
 
 PAUSE_SECONDS: Final = 0.005
 BURST_MAX: Final = 16
-
-T = TypeVar("T")
 
 
 class Pacer:
@@ -37,7 +35,7 @@ class Pacer:
             self._is_dispatching = True
             yield Spawn(self._dispatch())
 
-    def run(self, job: Coro[T], group: Hashable = None) -> Coro[T]:
+    def run[T](self, job: Coro[T], group: Hashable = None) -> Coro[T]:
         """Wait for a job's turn, and run it in the caller."""
         may_start, has_ended = Signal(), Signal()
         try:

@@ -117,7 +117,7 @@ def parse_literal(text: str) -> Key:
     """Return the key of a mapping from its `repr`. Nothing is executed. Raises BadInput."""
     try:
         return _literal(ast.parse(text, mode="eval").body)
-    except (SyntaxError, ValueError, TypeError, RecursionError, MemoryError):
+    except SyntaxError, ValueError, TypeError, RecursionError, MemoryError:
         raise BadInput(f"{text} is not a Python literal; write it like 7, 'pear' or ('eu', 7)") from None
 
 

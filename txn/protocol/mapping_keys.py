@@ -14,12 +14,12 @@ terminator, which makes its encoding a prefix of exactly the tuples that extend 
 """
 
 from operator import index
-from typing import Any, SupportsIndex, TypeAlias
+from typing import Any, SupportsIndex
 from uuid import UUID
 
 from argosy.txn.protocol.errors import BadInput, BadType, DecodeError
 
-Key: TypeAlias = str | int | bytes | UUID | tuple["Key", ...]
+type Key = str | int | bytes | UUID | tuple[Key, ...]
 
 END, BYTES, TEXT, NEGATIVE, NON_NEGATIVE, UUID_TAG, TUPLE = 0x00, 0x10, 0x20, 0x30, 0x31, 0x40, 0x50
 # The first byte of every mapping's prefix. It never occurs in UTF-8, so no text key can collide with a mapping.
@@ -96,7 +96,7 @@ def unpack(data: bytes | bytearray | memoryview) -> Any:
         # Packing again detects truncation, trailing bytes, invalid escapes and padded integers.
         if pack(key) == data:
             return key
-    except (ValueError, IndexError):
+    except ValueError, IndexError:
         pass
     shown = f"{data[:SHOWN_BYTES_MAX]!r}{'...' if len(data) > SHOWN_BYTES_MAX else ''}"
     raise DecodeError(f"{shown} is not a packed key; pass exactly the bytes that argosy.pack returned")

@@ -5,13 +5,11 @@ The transaction layer does not interpret a program. The layer that owns a key sp
 
 from collections.abc import Callable, Sequence
 from functools import partial, wraps
-from typing import NamedTuple, ParamSpec, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from argosy.node.base.decimals import call_in_own_context
 from argosy.ranges.state.blocks import ColumnDecoder
 
-P = ParamSpec("P")
-T = TypeVar("T")
 # No program and no value causes these. An assertion does fail on a row that is newer than its program's schema.
 BUGS = (NameError, UnboundLocalError, RuntimeError)
 
@@ -20,7 +18,7 @@ class Declined(Exception):
     """A program cannot run on this node or on these values. The client must then read the values itself."""
 
 
-def declining(function: Callable[P, T]) -> Callable[P, T]:
+def declining[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Wrap a function of untrusted input so that it raises Declined for every error that such input can cause."""
 
     @wraps(function)

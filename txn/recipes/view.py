@@ -1,7 +1,7 @@
 """A client's copy of the rows under a prefix, which is loaded by a scan and kept current by a watch."""
 
 from collections.abc import Callable
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from sortedcontainers import SortedDict
 
@@ -15,7 +15,6 @@ from argosy.txn.recipes.deadline import Deadline
 from argosy.txn.watch.client import KvWatch
 
 READ_SECONDS_MIN: Final = 1.0  # A read near the end of a wait still gets this long.
-T = TypeVar("T")
 
 
 class SpanView:
@@ -55,7 +54,7 @@ class SpanView:
         rows = self.rows
         self.rows = {key: rows[key] for key, value in zip(keys, values, strict=True) if value == rows[key][0]}
 
-    def _read(self, read: Callable[[KvTransaction], Coro[T]], deadline: Deadline | None) -> Coro[T]:
+    def _read[T](self, read: Callable[[KvTransaction], Coro[T]], deadline: Deadline | None) -> Coro[T]:
         self.close()
         while True:
             database = self._database
@@ -67,7 +66,7 @@ class SpanView:
                 result = yield from read(snapshot)
                 self.timestamp = snapshot.start_ts
                 return result
-            except (Aborted, Unavailable):
+            except Aborted, Unavailable:
                 if deadline is None or deadline.passed:
                     raise
             yield Sleep(RETRY_SECONDS)
@@ -110,7 +109,7 @@ class SpanView:
             self._watch = None
 
 
-class Observer(Generic[T]):
+class Observer[T]:
     """A series of the distinct values that `summarize` computes from the rows under a prefix.
 
     It keeps no watch open between two calls, so a caller can drop it at any time.

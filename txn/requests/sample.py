@@ -6,7 +6,7 @@ They have no timestamp, wait for nothing and leave no trace, so no result or wri
 from collections.abc import Sequence
 from itertools import pairwise
 from random import Random
-from typing import ClassVar, Final, NamedTuple, TypeVar
+from typing import ClassVar, Final, NamedTuple
 
 from argosy.node.base.codec import Message
 from argosy.node.base.footprint import Footprint, ScanWindow
@@ -22,7 +22,6 @@ from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.validation import are_valid_spans, require
 from argosy.txn.requests.shapes import ReadsSpan
 
-T = TypeVar("T")
 BOUNDS_MAX: Final = 2_048  # the blocks that one request counts
 BOUND_BYTES_MAX: Final = 500
 BLOCKS_PER_READ_MAX: Final = 16
@@ -30,7 +29,7 @@ SAMPLED_VALUE_BYTES_MAX: Final = 256 << 10  # A larger value is only counted.
 RANKS: Final = 1 << 30  # Each value draws a rank below this. A sample consists of the values with the lowest ranks.
 
 
-def spread(items: Sequence[T], count: int, rng: Random) -> list[T]:
+def spread[T](items: Sequence[T], count: int, rng: Random) -> list[T]:
     """Choose up to `count` items in their order, one from each of as many equal parts."""
     if count >= len(items):
         return list(items)

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Final
 
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.protocol.recorder import Attempt, Recorder, Shares
@@ -10,7 +10,6 @@ from argosy.node.protocol.timing import Timing
 from argosy.ranges.routing.router import Router
 from argosy.txn.protocol.replies import ReadConflict, TxnAborted
 
-T = TypeVar("T")
 REQUESTS_MAX: Final = 1_000
 SNAPSHOTS_MAX: Final = 64
 KEY_BYTES_SHOWN: Final = 128
@@ -58,7 +57,7 @@ class ClientRecorder(Recorder):
         self._calls = 0
         self._shares_before: dict[int, Shares] = {}  # at the first request of each recent snapshot, by its timestamp
 
-    def follow(self, coroutine: Coro[T]) -> Coro[T]:
+    def follow[T](self, coroutine: Coro[T]) -> Coro[T]:
         """Run one call of the program."""
         self._calls += 1
         self.enter(self.working_cause)

@@ -1,12 +1,9 @@
 """An index of spans that may overlap, which finds those that contain a key."""
 
 from bisect import bisect_left, bisect_right
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 
-class _Layer(Generic[T]):
+class _Layer[T]:
     """Disjoint spans in key order, as parallel lists."""
 
     def __init__(self) -> None:
@@ -15,7 +12,7 @@ class _Layer(Generic[T]):
         self.items: list[T] = []
 
 
-class SpanIndex(Generic[T]):
+class SpanIndex[T]:
     """Items by span, in layers of disjoint spans.
 
     A lookup is one binary search per layer. Its cost therefore grows with the depth of overlap, and hardly with the

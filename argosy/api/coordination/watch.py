@@ -5,7 +5,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from numbers import Real
 from types import TracebackType
-from typing import Any, Generic, Protocol, Self, TypeVar
+from typing import Any, Protocol, Self
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_span
 from argosy.api.runners import AsyncRunner, Runner
@@ -17,11 +17,8 @@ from argosy.txn.protocol.errors import BadInput, BadType
 from argosy.txn.watch.buffer import Batch
 from argosy.txn.watch.client import KvWatch
 
-B = TypeVar("B")  # a batch as the caller sees it
-S = TypeVar("S")  # a batch as its source gives it, with a `timestamp`
 
-
-class BatchSource(Protocol[S]):
+class BatchSource[S](Protocol):
     """The coroutines behind a watch. `KvWatch` describes them, and a watch on a table has the same."""
 
     batches: deque[S]
@@ -75,13 +72,14 @@ def _as_timeout(timeout: object) -> float | None:
     return float(timeout)
 
 
-class _WatchBase(Generic[B]):
+class _WatchBase[B]:
     """The part of a watch that does not wait.
 
+    `S` is a batch as its source gives it, with a `timestamp`, and `B` is a batch as the caller sees it.
     Coroutines only move batches into the core's queue. They leave it here, so an interrupted wait loses nothing.
     """
 
-    def __init__(self, core: BatchSource[S], convert: Callable[[S], B]) -> None:
+    def __init__[S](self, core: BatchSource[S], convert: Callable[[S], B]) -> None:
         self._core: BatchSource[Any] = core
         self._convert: Callable[[Any], B] = convert
         self._last_batch_ts = 0
@@ -120,14 +118,14 @@ class _WatchBase(Generic[B]):
         yield Sleep(0.0)  # The driver then runs a step, in which the woken consumers resume.
 
 
-class SyncStream(_WatchBase[B]):
+class SyncStream[B](_WatchBase[B]):
     """An iterator over the batches of changes in a span, and a context manager that closes it.
 
     Iteration waits for the next batch through any outage, and ends when the watch is closed. It raises
     `HistoryCollected` if the watch has fallen behind by more than the retention period.
     """
 
-    def __init__(self, runner: Runner, core: BatchSource[S], convert: Callable[[S], B]) -> None:
+    def __init__[S](self, runner: Runner, core: BatchSource[S], convert: Callable[[S], B]) -> None:
         super().__init__(core, convert)
         self._runner = runner
         runner.run(core.open())
@@ -175,10 +173,10 @@ class SyncStream(_WatchBase[B]):
         self.close()
 
 
-class AsyncStream(_WatchBase[B]):
+class AsyncStream[B](_WatchBase[B]):
     """The async form of `SyncStream`. It starts when its `async with` block is entered, or else at its first use."""
 
-    def __init__(self, runner: AsyncRunner, core: BatchSource[S], convert: Callable[[S], B]) -> None:
+    def __init__[S](self, runner: AsyncRunner, core: BatchSource[S], convert: Callable[[S], B]) -> None:
         super().__init__(core, convert)
         self._runner = runner
         self._is_open = False

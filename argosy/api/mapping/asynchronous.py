@@ -2,20 +2,19 @@
 
 from collections.abc import AsyncIterator, Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, NoReturn, cast, overload
 
 from argosy.api.awaiting import calls_of_reader, checked_at_commit
-from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, K, RowFormat, V
+from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, RowFormat
 from argosy.api.mapping.watch import AsyncMappingWatch, prepare_watch
 from argosy.node.base.clock import Duration
 from argosy.txn.protocol.mapping_keys import Key
 
 if TYPE_CHECKING:
     from argosy.api.asynchronous import AsyncKeyValueBase, AsyncTransaction
-T = TypeVar("T")
 
 
-class AsyncObjectMapping(Generic[K, V]):
+class AsyncObjectMapping[K: Key = Any, V = Any]:
     """A mapping of Python objects in key order, which `mapping(name)` of an async database or transaction returns.
 
     Await every method, also on a transaction, except `scan`, `keys`, `values`, `items` and `watch`, which are for
@@ -41,7 +40,7 @@ class AsyncObjectMapping(Generic[K, V]):
     async def get(self, key: K) -> V | None: ...
 
     @overload
-    async def get(self, key: K, default: T) -> V | T: ...
+    async def get[T](self, key: K, default: T) -> V | T: ...
 
     async def get(self, key: K, default: Any = None) -> Any:
         """Return the value of `key`, or `default` if the key does not exist."""
@@ -156,7 +155,7 @@ class AsyncObjectMapping(Generic[K, V]):
     async def pop(self, key: K) -> V: ...
 
     @overload
-    async def pop(self, key: K, default: T) -> V | T: ...
+    async def pop[T](self, key: K, default: T) -> V | T: ...
 
     @checked_at_commit(calls_of_reader)
     async def pop(self, key: K, default: Any = MISSING) -> Any:
@@ -268,7 +267,7 @@ def _not_awaitable(replacement: str) -> TypeError:
     return TypeError(f"this operation cannot be awaited, so an async mapping does not support it; use `{replacement}`")
 
 
-class _Decoded(Generic[T]):
+class _Decoded[T]:
     """An async iterator that decodes each row of a scan."""
 
     def __init__(self, rows: AsyncIterator[tuple[bytes, bytes]], decode: Callable[[tuple[bytes, bytes]], T]) -> None:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any
 
 from argosy.api.arguments import as_bytes, as_span
 from argosy.api.mapping.values import CodecChoice, choose_codec
@@ -16,10 +16,6 @@ from argosy.txn.protocol.config import LARGE_TRANSACTION_BYTES_MAX, LARGE_TRANSA
 from argosy.txn.protocol.errors import BadInput, BadType, DecodeError
 from argosy.txn.protocol.mapping_keys import MARKER as MARKER
 from argosy.txn.protocol.mapping_keys import Key, pack, pack_prefix, unpack
-
-# The defaults keep an annotation without arguments valid.
-K = TypeVar("K", bound=Key, default=Any)
-V = TypeVar("V", default=Any)
 
 NAME_BYTES_MAX = 100
 SHOWN_CHARACTERS_MAX = 200  # of a key or a codec's message, in an error message

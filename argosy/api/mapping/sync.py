@@ -2,9 +2,9 @@
 
 from collections.abc import ItemsView, Iterable, Iterator, KeysView, Mapping, MutableMapping, ValuesView
 from functools import partial
-from typing import TYPE_CHECKING, Any, Self, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, Self, cast, overload
 
-from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, K, RowFormat, V
+from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, RowFormat
 from argosy.api.mapping.watch import MappingWatch, prepare_watch
 from argosy.node.base.clock import Duration
 from argosy.txn.protocol.mapping_keys import Key
@@ -12,10 +12,8 @@ from argosy.txn.protocol.mapping_keys import Key
 if TYPE_CHECKING:
     from argosy.api.sync import KeyValueBase, Transaction
 
-T = TypeVar("T")
 
-
-class ObjectMapping(MutableMapping[K, V]):
+class ObjectMapping[K: Key = Any, V = Any](MutableMapping[K, V]):
     """A mapping of Python objects in key order, which `mapping(name)` of a database or transaction returns.
 
     On a database, each call is one transaction, and each iteration reads one snapshot. On a transaction, all calls are
@@ -40,7 +38,7 @@ class ObjectMapping(MutableMapping[K, V]):
     def get(self, key: K) -> V | None: ...
 
     @overload
-    def get(self, key: K, default: T) -> V | T: ...
+    def get[T](self, key: K, default: T) -> V | T: ...
 
     def get(self, key: K, default: Any = None) -> Any:
         """Return the value of `key`, or `default` if the key does not exist."""
@@ -178,7 +176,7 @@ class ObjectMapping(MutableMapping[K, V]):
     def pop(self, key: K) -> V: ...
 
     @overload
-    def pop(self, key: K, default: T) -> V | T: ...
+    def pop[T](self, key: K, default: T) -> V | T: ...
 
     def pop(self, key: K, default: Any = MISSING) -> Any:
         """Delete `key` and return its value. If it is missing, return `default`, or raise KeyError without one."""

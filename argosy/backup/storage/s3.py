@@ -13,7 +13,7 @@ from functools import partial
 from hashlib import md5
 from itertools import count
 from threading import Event
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 import boto3
 from botocore import exceptions
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     import types_boto3_s3
     from types_boto3_s3.type_defs import CompletedPartTypeDef
 
-Client: TypeAlias = "types_boto3_s3.S3Client"
+type Client = types_boto3_s3.S3Client
 
 PART_BYTES: Final = 8 << 20
 # Cloudflare R2 needs parts of one size. An object has at most 10,000 parts, so those of a huge one must still grow.

@@ -1,14 +1,14 @@
 """The options `--backup-*` of `argosy start`."""
 
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import partial
 from math import inf
 from typing import Final
 
 import click
 
-from argosy.cli.support.options import Command, TimeSpan
+from argosy.cli.support.options import TimeSpan
 from argosy.cli.support.variables import VariableOption
 from argosy.gateway.base.config import BackupSchedule
 
@@ -16,7 +16,7 @@ FULL_EVERY_INTERVALS: Final = 24
 FULL_EVERY_SECONDS_MAX: Final = 7 * 86_400.0
 
 
-def backup_options(command: Command) -> Command:
+def backup_options[Command: Callable[..., object]](command: Command) -> Command:
     """Add the options to a command."""
     option = partial(click.option, cls=VariableOption)
     for add in (

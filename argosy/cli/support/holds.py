@@ -20,7 +20,7 @@ def fetch_holds(session: AdminSession, status: ClusterStatusResponse) -> HoldLis
         return None
     try:
         reply: HoldList = session.request(ListHolds())
-    except (Unavailable, click.ClickException):
+    except Unavailable, click.ClickException:
         return None
     return reply
 

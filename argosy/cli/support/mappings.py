@@ -43,5 +43,5 @@ def _find_format(db: Database, name: str, codec: str) -> RowFormat:
 def _shown(decode: Callable[[bytes], object], data: bytes) -> str:
     try:
         return repr(decode(data))
-    except (DecodeError, ValueError):  # Python refuses to print an integer with thousands of digits.
+    except DecodeError, ValueError:  # Python refuses to print an integer with thousands of digits.
         return HEX_PREFIX + data.hex()

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from fractions import Fraction
 from functools import wraps
 from math import isnan
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 from click.core import ParameterSource
@@ -30,8 +30,6 @@ DATA_OPTIONS = {
     "prefix": ("KEY", "Select the keys with this prefix: UTF-8 text, or hexadecimal after 0x."),
     "etcd_prefix": ("KEY", "Select the keys of etcd clients that have this prefix."),
 }
-
-Command = TypeVar("Command", bound=Callable[..., Any])
 
 
 class _Unit(NamedTuple):
@@ -105,13 +103,13 @@ class OrderedOptionsCommand(click.Command):
         return rest
 
 
-def data_option(name: str, hidden: bool = False) -> Callable[[Command], Command]:
+def data_option[Command: Callable[..., object]](name: str, hidden: bool = False) -> Callable[[Command], Command]:
     """Return the option that selects one kind of data. `selection_options` adds all of them."""
     metavar, text = DATA_OPTIONS[name]
     return click.option(f"--{name.replace('_', '-')}", metavar=metavar, help=text, hidden=hidden)
 
 
-def address_options(command: Command) -> Command:
+def address_options[Command: Callable[..., object]](command: Command) -> Command:
     """Add --connect and --tls-dir to a command, as the parameters `address` and `tls_dir`."""
     address: dict[str, Any] = {"default": DEFAULT_ADDRESS, "envvar": "ARGOSY_ADDRESS", "metavar": "ADDRESSES"}
     for option in (
@@ -159,13 +157,13 @@ def target_options(data_help: str) -> Callable[[Callable[..., None]], Callable[.
     return decorate
 
 
-def read_only_option(command: Command) -> Command:
+def read_only_option[Command: Callable[..., object]](command: Command) -> Command:
     """Add --read-only to a command with `target_options`, which takes its value."""
     text = "Change nothing in the data directory, which may be on a read-only mount. No node may be running on it."
     return click.option("--read-only", is_flag=True, help=text)(command)
 
 
-def json_option(command: Command) -> Command:
+def json_option[Command: Callable[..., object]](command: Command) -> Command:
     """Add --json to a command, as the parameter `as_json`."""
     return click.option("--json", "as_json", is_flag=True, help="Print JSON instead of text.")(command)
 

@@ -4,7 +4,7 @@ import weakref
 from collections.abc import Iterable
 from contextlib import suppress
 from itertools import islice
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from argosy.api.asynchronous import AsyncDatabase, AsyncTransaction
 from argosy.api.awaiting import UnfinishedCalls, unfinished_calls
@@ -26,7 +26,6 @@ from argosy.sql.session.session import SqlEngine
 from argosy.txn.client.retries.explaining import note_commit, watched_commits
 from argosy.txn.client.transaction import KvTransaction
 
-T = TypeVar("T")
 _users: "weakref.WeakKeyDictionary[SqlEngine, weakref.WeakSet[AsyncConnection]]" = weakref.WeakKeyDictionary()
 
 
@@ -171,7 +170,7 @@ class AsyncConnection(ConnectionBase):
         if self.session.locker.has_unwanted:
             self._runner.spawn(self.session.locker.release_unwanted())
 
-    async def _run(self, coroutine: Coro[T]) -> T:
+    async def _run[T](self, coroutine: Coro[T]) -> T:
         """Run a coroutine of the session. The caller holds the lock."""
         try:
             return await self._runner.run(
@@ -212,7 +211,7 @@ class _JoinedRunner:
     def try_read(self, _: bytes) -> None:
         return None
 
-    async def run(self, coroutine: Coro[T]) -> T:
+    async def run[T](self, coroutine: Coro[T]) -> T:
         connection = self._connection
         try:
             async with connection._lock:

@@ -1,13 +1,9 @@
 """Operations on the gateway's connection with the rights of one user."""
 
-from typing import TypeVar
-
 from argosy.gateway.base.context import Gateway
 from argosy.node.base.coroutine import Coro
 from argosy.txn.access.acting import act_as
 from argosy.txn.client.database import KvDatabase
-
-T = TypeVar("T")
 
 
 class UserSession:
@@ -22,7 +18,7 @@ class UserSession:
         self.database.context.clock = gateway.database.context.clock
         self._gateway = gateway
 
-    async def run(self, coroutine: Coro[T]) -> T:
+    async def run[T](self, coroutine: Coro[T]) -> T:
         """Run a coroutine as the user, with all that it starts in the background. Raises PermissionDenied."""
         return await self._gateway.run(act_as(self.user, coroutine))
 

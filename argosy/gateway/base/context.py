@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from math import inf
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import trio
 
@@ -21,7 +21,6 @@ from argosy.txn.client.connection.client import SEED_NODE
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import OPERATION_ERRORS, PermissionDenied
 
-T = TypeVar("T")
 BURST_SECONDS: Final = 0.008  # While clients are active, trio's tasks, such as logins, get a turn this often.
 BURST_IDLE_SECONDS: Final = 0.002  # A burst ends when nothing has arrived for this long.
 
@@ -104,7 +103,7 @@ class Gateway:
         """The operations on the user key space, as coroutines for `run`."""
         return self.connection.core
 
-    async def run(self, coroutine: Coro[T]) -> T:
+    async def run[T](self, coroutine: Coro[T]) -> T:
         """Run a coroutine on the connection. Cancelling the calling task closes the coroutine."""
         return await self.runner.run(coroutine)
 

@@ -5,7 +5,7 @@ import os
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import Any, TypeAlias
+from typing import Any
 
 import structlog
 from structlog.typing import FilteringBoundLogger
@@ -13,7 +13,7 @@ from structlog.typing import FilteringBoundLogger
 from argosy.node.base.containment import count_error, origin_of
 from argosy.node.base.terminal import escape_control_chars
 
-Log: TypeAlias = FilteringBoundLogger
+type Log = FilteringBoundLogger
 
 
 def first_error(error: BaseException) -> BaseException:

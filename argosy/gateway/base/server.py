@@ -81,7 +81,7 @@ async def serve_application(gateway: Gateway, listener: socket.socket, applicati
             if certificate is not None:
                 stream = trio.SSLStream(stream, certificate.context(), server_side=True, https_compatible=True)
             await TCPServer(wrapper, config, context, state, stream).run()
-        except* (trio.BrokenResourceError, trio.ClosedResourceError, trio.BusyResourceError):
+        except* trio.BrokenResourceError, trio.ClosedResourceError, trio.BusyResourceError:
             pass
         except* Exception:  # One client's malformed input must not end the other connections.
             _log.warning("the gateway closed a connection after an error", exc_info=True)

@@ -2,14 +2,11 @@
 
 from collections.abc import Awaitable, Callable
 from math import inf
-from typing import Generic, TypeVar
 
 import trio
 
-T = TypeVar("T")
 
-
-class SharedQuery(Generic[T]):
+class SharedQuery[T]:
     """A query that runs for one caller at a time. Its result serves all callers until `fresh_seconds` after its end."""
 
     def __init__(self, query: Callable[[], Awaitable[T]], fresh_seconds: float) -> None:

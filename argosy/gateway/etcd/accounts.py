@@ -7,7 +7,7 @@ verifier, so gateways share no state, and a new password ends it. The verifier a
 import hashlib
 import hmac
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
 
@@ -34,7 +34,6 @@ NO_CERTIFICATE_TEXT: Final = (
     "argosy: this cluster uses TLS without access control, so a client needs a certificate; "
     "create one with `argosy cert client`"
 )
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +43,7 @@ class Account:
     user: str
     store: EtcdStore
 
-    def limit(self, coroutine: Coro[T]) -> Coro[T]:
+    def limit[T](self, coroutine: Coro[T]) -> Coro[T]:
         """Return the coroutine with the user's rights. Every coroutine of `store` must pass through this."""
         return act_as(self.user, coroutine) if self.user else coroutine
 

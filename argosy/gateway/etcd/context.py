@@ -1,7 +1,7 @@
 """A call as seen by a handler that runs in a task of its own."""
 
 from dataclasses import dataclass, field
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import trio
 
@@ -18,7 +18,6 @@ from argosy.txn.protocol.errors import ArgosyError
 REQUEST_BYTES_MAX: Final = 3 << 19  # etcd's default, 1.5 MiB
 LARGE_READS_MAX: Final = 16  # Further calls that can return many keys wait, which bounds the responses being built.
 TOO_MANY_REQUESTS: Final = "etcdserver: too many requests"
-T = TypeVar("T")
 
 
 @dataclass(slots=True)
@@ -80,7 +79,7 @@ class CallContext:
             self.account = accounts.identify(self.call, await accounts.logins.rules())
         return self.account
 
-    async def run(self, coroutine: Coro[T]) -> T:
+    async def run[T](self, coroutine: Coro[T]) -> T:
         """Run a coroutine with the rights of the account."""
         assert self.account is not None, "a handler must log in first"
         return await self.services.gateway.run(self.account.limit(coroutine))

@@ -1,6 +1,6 @@
 """The methods that are one coroutine, from a request message to a response message."""
 
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from argosy.gateway.etcd import convert
 from argosy.gateway.etcd.convert import Responses
@@ -11,7 +11,6 @@ from argosy.txn.etcd.errors import EtcdError, InvalidRequest, LeaseNotFound
 from argosy.txn.etcd.store import EtcdStore
 
 FEW_KEYS: Final = 16
-T = TypeVar("T")
 
 
 def reads_many_keys(request: Any) -> bool:
@@ -80,7 +79,7 @@ def list_leases(store: EtcdStore, responses: Responses, _: Any) -> Coro[Any]:
     return responses.new(pb.LeaseLeasesResponse, response.revision, leases=[{"ID": each} for each in response.leases])
 
 
-def relay(coroutine: Coro[T]) -> Coro[T]:
+def relay[T](coroutine: Coro[T]) -> Coro[T]:
     """Run a step of a lock or an election. etcd passes on the text of a refusal there, but with the code Unknown."""
     try:
         return (yield from coroutine)

@@ -3,13 +3,11 @@
 import struct
 from collections.abc import Callable
 from functools import wraps
-from typing import Final, TypeVar
+from typing import Final
 
 from argosy.gateway.postgres.records import Bind
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.text_formats.encodings import Encoding, decode_text
-
-T = TypeVar("T")
 
 SSL_REQUEST: Final = 80877103
 GSSENC_REQUEST: Final = 80877104
@@ -27,12 +25,12 @@ def _malformed() -> SqlError:
     return SqlError("08P01", "invalid message format")
 
 
-def _checked(read: Callable[[bytes], T]) -> Callable[[bytes], T]:
+def _checked[T](read: Callable[[bytes], T]) -> Callable[[bytes], T]:
     @wraps(read)
     def checked(body: bytes) -> T:
         try:
             return read(body)
-        except (ValueError, struct.error):
+        except ValueError, struct.error:
             raise _malformed() from None
 
     return checked
@@ -71,7 +69,7 @@ def read_bind(body: bytes, encoding: Encoding) -> Bind:
             else:
                 raise _malformed()
         result_formats = struct.unpack(_CODES % _UINT16(rest, position), rest[position:])
-    except (ValueError, struct.error):
+    except ValueError, struct.error:
         raise _malformed() from None
     portal_name = portal.decode() if portal.isascii() else decode_text(portal, encoding)
     statement_name = statement.decode() if statement.isascii() else decode_text(statement, encoding)

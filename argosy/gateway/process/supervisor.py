@@ -209,6 +209,6 @@ def cpu_usage(pid: int) -> CpuUsage | None:
             with suppress(OSError):  # The thread has ended.
                 is_runnable |= fields(thread)[0] == b"R"
         user_ticks, system_ticks = map(int, fields(process)[11:13])
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return None
     return CpuUsage((user_ticks + system_ticks) / os.sysconf("SC_CLK_TCK"), is_runnable)

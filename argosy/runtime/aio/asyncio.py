@@ -5,14 +5,12 @@ import sys
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, nullcontext
-from typing import Any, TypeVar
+from typing import Any
 
 from argosy.node.base.interrupts import defer_signals, restore_signals
 from argosy.node.drivers.asyncio import AsyncioDriver
 from argosy.node.drivers.blocking import Drivable
 from argosy.runtime.aio.host import StopCallback
-
-T = TypeVar("T")
 
 
 class AsyncioWaiter:
@@ -109,7 +107,7 @@ class AsyncioHost:
         """Let other tasks run for `seconds`."""
         await asyncio.sleep(seconds)
 
-    async def acquire_in_thread(self, acquire: Callable[[], T], release: Callable[[T], None]) -> T:
+    async def acquire_in_thread[T](self, acquire: Callable[[], T], release: Callable[[T], None]) -> T:
         """Return the result of `acquire` from a worker thread. A cancellation waits for it and calls `release`."""
         return await _outlast_cancellation(self._loop.run_in_executor(None, acquire), release)
 
@@ -125,7 +123,7 @@ class AsyncioHost:
             await _outlast_cancellation(self._loop.run_in_executor(executor, function), lambda _: None)
 
 
-async def _outlast_cancellation(future: asyncio.Future[T], release: Callable[[T], None]) -> T:
+async def _outlast_cancellation[T](future: asyncio.Future[T], release: Callable[[T], None]) -> T:
     """Return the result of a future. A cancellation waits for that result, and passes it to `release`."""
     cancellation: asyncio.CancelledError | None = None
     while not future.done():

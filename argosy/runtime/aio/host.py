@@ -4,11 +4,10 @@ import sys
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from argosy.node.drivers.blocking import Drivable
 
-T = TypeVar("T")
 StopCallback = Callable[[BaseException | None], None]
 
 
@@ -70,7 +69,7 @@ class Host(Protocol):
         """Let other tasks run for `seconds`."""
         ...
 
-    async def acquire_in_thread(self, acquire: Callable[[], T], release: Callable[[T], None]) -> T:
+    async def acquire_in_thread[T](self, acquire: Callable[[], T], release: Callable[[T], None]) -> T:
         """Return the result of `acquire`, which runs in a worker thread.
 
         A cancellation waits for the thread. If the result is not returned after all, it is passed to `release`.

@@ -10,7 +10,6 @@ from contextlib import AbstractAsyncContextManager, ExitStack, asynccontextmanag
 from dataclasses import replace
 from functools import partial
 from types import TracebackType
-from typing import Generic, TypeVar
 
 from argosy.api.asynchronous import AsyncDatabase
 from argosy.node.base.errors import NodeError
@@ -23,13 +22,11 @@ from argosy.runtime.local_node import EMBEDDED_SETTINGS, LocalNode, NodeOptions
 from argosy.runtime.remote import ClusterConnection
 from argosy.txn.client.database import KvDatabase
 
-T = TypeVar("T")
-
 # A program may keep only the database that `__aenter__` returned. The garbage collector must not close it then.
 _entered: set[object] = set()
 
 
-class HostedContext(Generic[T]):
+class HostedContext[T]:
     """A context manager that is bound to the event loop that enters it."""
 
     def __init__(

@@ -2,7 +2,7 @@
 
 import logging
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from argosy.node.base.coroutine import Coro, DoneCallback
 from argosy.node.base.errors import AddressError, NodeError
@@ -20,7 +20,6 @@ WRONG_LOOP_MESSAGE = (
     "the original loop with asyncio.run_coroutine_threadsafe or trio.from_thread.run"
 )
 LOCAL_READS_SECONDS = 0.002  # Reads that need no waiting let the other tasks and the node run this often.
-T = TypeVar("T")
 
 _log = logging.getLogger("argosy")
 
@@ -44,7 +43,7 @@ class TaskRunner:
         self._driver = host.drive(loop, self._on_stop)
         fork_registry.add(self)
 
-    async def run(self, coroutine: Coro[T]) -> T:
+    async def run[T](self, coroutine: Coro[T]) -> T:
         """Run a coroutine and return its result. After a cancellation, writes already sent may still be applied."""
         notice_fork()
         host = self._host
@@ -85,7 +84,7 @@ class TaskRunner:
             raise_deferred()
         return reply
 
-    async def run_in_thread(self, function: Callable[[], T]) -> T:
+    async def run_in_thread[T](self, function: Callable[[], T]) -> T:
         """Call a function in a worker thread, and return its result. A cancellation waits for it."""
         return await self._host.acquire_in_thread(function, lambda _: None)
 
@@ -93,7 +92,7 @@ class TaskRunner:
         """Start a coroutine that no task waits for. Its result or error is dropped, as is the call after a close."""
         self.start(coroutine, lambda value, error: None)
 
-    def start(self, coroutine: Coro[T], done: DoneCallback) -> None:
+    def start[T](self, coroutine: Coro[T], done: DoneCallback) -> None:
         """Start a coroutine without a task. `done` runs within a step, must not raise, and is dropped by a close."""
         notice_fork()
         if self._loop.stop_reason is None and self._host.is_current():
@@ -112,7 +111,7 @@ class TaskRunner:
         self._stopped = True
 
     @uninterruptible
-    def _start(self, coroutine: Coro[T], done: DoneCallback) -> None:
+    def _start[T](self, coroutine: Coro[T], done: DoneCallback) -> None:
         try:
             if self._loop.spawn(coroutine, done):
                 self._driver.flush()

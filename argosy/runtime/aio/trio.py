@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, nullcontext
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import trio
 from trio.lowlevel import checkpoint_if_cancelled, current_trio_token, enable_ki_protection, in_trio_task
@@ -15,8 +15,6 @@ from argosy.runtime.aio.host import StopCallback, has_block
 from argosy.runtime.aio.lifetime import HostedContext
 from argosy.runtime.aio.runner import TaskRunner
 
-T = TypeVar("T")
-
 # Trio delays Ctrl-C until the next checkpoint inside these functions. They cannot carry the decorator, because asyncio
 # programs run them too and do not import trio. The decorator marks a function's code, so it also works afterwards.
 enable_ki_protection(TaskRunner.run)
@@ -24,7 +22,7 @@ enable_ki_protection(HostedContext.__aenter__)
 enable_ki_protection(HostedContext.__aexit__)
 
 
-class TrioFuture(Generic[T]):
+class TrioFuture[T]:
     """A single result for a single task, which is rescheduled directly instead of through a `trio.Event`.
 
     Cancellation unregisters the task first, so a late result never reschedules it.
@@ -137,7 +135,7 @@ class TrioHost:
         """Let other tasks run for `seconds`."""
         await trio.sleep(seconds)
 
-    async def acquire_in_thread(self, acquire: Callable[[], T], release: Callable[[T], None]) -> T:
+    async def acquire_in_thread[T](self, acquire: Callable[[], T], release: Callable[[T], None]) -> T:
         """Return the result of `acquire` from a worker thread. A cancellation waits for it and calls `release`."""
         result = await trio.to_thread.run_sync(acquire)
         try:

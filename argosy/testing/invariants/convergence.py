@@ -77,7 +77,7 @@ def _rewrite_key(database: KvDatabase, key: bytes) -> Coro[None]:
     while True:
         try:
             yield from database.run(rewrite)
-        except (Aborted, OutcomeUnknown, Unavailable):
+        except Aborted, OutcomeUnknown, Unavailable:
             yield Sleep(RETRY_SECONDS)
         else:
             return

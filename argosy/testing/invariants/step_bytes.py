@@ -1,7 +1,6 @@
 """The bound on the stored values that a node reads in one step, however long the histories of its keys are."""
 
 from collections.abc import Callable
-from typing import ParamSpec
 
 from argosy.node.protocol.events import Effects
 from argosy.testing.checkers.history import Violation
@@ -10,10 +9,8 @@ from argosy.testing.sim.cluster import SimNode
 STEP_BYTES = 12 << 20
 STEP_VALUES = 12  # Each request or entry of a step may exceed its own limit by a value.
 
-P = ParamSpec("P")
 
-
-def check_step_bytes(node: SimNode, step: Callable[P, Effects]) -> Callable[P, Effects]:
+def check_step_bytes[**P](node: SimNode, step: Callable[P, Effects]) -> Callable[P, Effects]:
     """Return the `step` of a node's new store, with a check of the bytes that it reads."""
     state = node.state_store
 

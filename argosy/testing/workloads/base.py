@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Generator
 from random import Random
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import USER_SPACE
@@ -16,7 +16,6 @@ from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
 if TYPE_CHECKING:
     from argosy.testing.sim.mvcc_model import MvccModel
 
-T = TypeVar("T")
 OperationFields = tuple[float, float, Outcome, int]  # the fields of an `Operation`
 
 
@@ -79,7 +78,9 @@ class Workload:
         self._last_unique_id += 1
         return self._last_unique_id
 
-    def run_operation(self, client: int, coroutine: Coro[T]) -> Generator[Any, Any, tuple[OperationFields, T | None]]:
+    def run_operation[T](
+        self, client: int, coroutine: Coro[T]
+    ) -> Generator[Any, Any, tuple[OperationFields, T | None]]:
         """Run a coroutine, and return its `Operation` fields and its result, which is None if it failed."""
         begin = self.clock()
         result = None
@@ -95,7 +96,9 @@ class Workload:
         self.count(name)
         return (begin, self.clock(), outcome, client), result
 
-    def retry_until_ok(self, make_coroutine: Callable[[], Coro[T]]) -> Generator[Any, Any, tuple[OperationFields, T]]:
+    def retry_until_ok[T](
+        self, make_coroutine: Callable[[], Coro[T]]
+    ) -> Generator[Any, Any, tuple[OperationFields, T]]:
         """Retry an idempotent operation until it succeeds. Use this only where no fault lasts long."""
         while True:
             op_fields, result = yield from self.run_operation(0, make_coroutine())

@@ -56,7 +56,7 @@ class ExpiryWorkload(Workload):
         operation = self.rng.choice((self._set, self._set, self._keep, self._keep, self._remove, self._revoke))
         try:
             yield from self.run_operation(client, operation(database, self.rng.choice(self.keys)))
-        except (VersionMismatch, LeaseExpired):
+        except VersionMismatch, LeaseExpired:
             self.count("refused")
 
     def finish(self, database: KvDatabase) -> Coro[None]:

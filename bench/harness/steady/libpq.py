@@ -19,7 +19,7 @@ from argosy.bench.workloads.tpcc.transactions import STATEMENTS, Call, Mix, Rows
 
 RETRYABLE = (b"40001", b"40P01")  # a serialization failure and a deadlock
 STALL_SECONDS_MAX = 60.0
-Client = Generator[Call, Rows, None]
+Client = Generator[Call, Rows]
 
 
 class _Conflict(Exception):

@@ -51,7 +51,7 @@ def _requests(operation: str, keys: int) -> list[tuple[bytes, bytes]]:
     return [(encode_fields((1, key)), value) for key, value in rows]
 
 
-def run(params: EtcdApiParams, peer: str | None, progress: ProgressFn) -> Generator[list[ResultRow], None, None]:
+def run(params: EtcdApiParams, peer: str | None, progress: ProgressFn) -> Generator[list[ResultRow]]:
     """Yield the rows of the puts, and then those of the gets."""
     if not PROTOCOLS["etcd"].is_installed:
         raise BenchFailed("the `etcd` extra is not installed; run pip install '.[etcd]' in a clone of Argosy")

@@ -35,7 +35,7 @@ class _System:
     pids: Sequence[int]
 
 
-def run(params: CoordinationParams, peer: str | None, progress: ProgressFn) -> Generator[list[ResultRow], None, None]:
+def run(params: CoordinationParams, peer: str | None, progress: ProgressFn) -> Generator[list[ResultRow]]:
     """Yield the rows of each load, and then those of the idle measurement."""
     if peer:
         require_etcd()

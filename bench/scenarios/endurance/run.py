@@ -113,7 +113,7 @@ class _Load:
                 return  # Stopping another node could cost the majority.
 
 
-def run(params: EnduranceParams, output: Path, progress: ProgressFn) -> Generator[ResultRow, None, None]:
+def run(params: EnduranceParams, output: Path, progress: ProgressFn) -> Generator[ResultRow]:
     """Yield a row for each fifth and one for the whole run. An interrupt or a problem is raised only after those."""
     with EnduranceCluster(params.retention_seconds) as cluster, ExitStack() as resources:
         resources.callback(_keep_logs, cluster, output)

@@ -138,7 +138,7 @@ def _mib(size: int) -> float:
 def _memory_bytes(pid: int) -> int:
     try:
         return anonymous_bytes(pid) + sum(map(_memory_bytes, child_pids(pid)))
-    except (OSError, StopIteration):  # The process has exited.
+    except OSError, StopIteration:  # The process has exited.
         return 0
 
 

@@ -149,7 +149,7 @@ CONNECTORS: dict[str, Callable[[Path], Any]] = {"argosy": connect_argosy, "sqlit
 OPS_PER_CLOCK_CHECK = {"select": 64, "update": 16, "join": 16, "aggregate": 1, "load": 1}
 
 
-def run(seconds: float, runs: int, seed: int, progress: ProgressFn) -> Generator[Sequence[ResultRow], None, None]:
+def run(seconds: float, runs: int, seed: int, progress: ProgressFn) -> Generator[Sequence[ResultRow]]:
     """Measure each operation in alternating runs, and yield Argosy's row, SQLite's row and their ratios."""
     with ExitStack() as stack:
         base = os.environ.get("ARGOSY_BENCH_DIR")

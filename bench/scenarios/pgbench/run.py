@@ -131,9 +131,7 @@ def unmet_requirement() -> str:
     return "" if can_retry() else "this pgbench cannot retry transactions; install that of PostgreSQL 15 or later"
 
 
-def run(
-    params: PgbenchParams, progress: ProgressFn, scripts: tuple[str, ...] = SCRIPTS
-) -> Generator[list[ResultRow], None, None]:
+def run(params: PgbenchParams, progress: ProgressFn, scripts: tuple[str, ...] = SCRIPTS) -> Generator[list[ResultRow]]:
     """Yield the rows of Argosy, of PostgreSQL and of their ratio, for each script."""
     if reason := unmet_requirement():
         raise BenchFailed(reason)

@@ -107,7 +107,7 @@ class Outages:
             try:
                 yield from probe.operation()
                 probe.successes.append(self._now())
-            except (Aborted, OutcomeUnknown, Unavailable):
+            except Aborted, OutcomeUnknown, Unavailable:
                 probe.failed += 1
             yield Sleep(INTERVAL_SECONDS)
 

@@ -19,7 +19,7 @@ from argosy.runtime.monitoring.messages import NodeMetricsResponse
 WORKLOADS = ("put", "transfer")
 
 
-def run(params: ScalingParams, progress: ProgressFn) -> Generator[list[ResultRow], None, None]:
+def run(params: ScalingParams, progress: ProgressFn) -> Generator[list[ResultRow]]:
     """Yield the rows of each cluster size, and then those of the outages."""
     for nodes in params.sizes:
         with split_cluster(params, nodes, progress) as cluster:

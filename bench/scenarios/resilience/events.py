@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Generator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from argosy.bench.harness import runner
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
@@ -34,7 +34,6 @@ CONNECTIONS = 4
 CLUSTER_SETTINGS = ClusterSettings(replicas=3, split_bytes=1 << 40, dead_milliseconds=3_000)
 EVENT_SECONDS_MAX = 60.0
 BUCKET_SECONDS = 0.1
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,7 +91,9 @@ class SteadyWorkload(YcsbWorkload):
         super().__init__(rng, time.perf_counter, MIXES["A"], records, uniform(rng))
         self.failed: list[tuple[float, str]] = []
 
-    def run_operation(self, client: int, coroutine: Coro[T]) -> Generator[Any, Any, tuple[OperationFields, T | None]]:
+    def run_operation[T](
+        self, client: int, coroutine: Coro[T]
+    ) -> Generator[Any, Any, tuple[OperationFields, T | None]]:
         """Run the operation, and record it if it fails."""
         fields, result = yield from super().run_operation(client, coroutine)
         if fields[2] is not Outcome.OK:

@@ -24,7 +24,7 @@ def run_trial(cluster: ProcessCluster, db: argosy.Database, number: int) -> floa
         try:
             db.put(b"after", b"%d" % number)
             break
-        except (argosy.Unavailable, argosy.OutcomeUnknown):
+        except argosy.Unavailable, argosy.OutcomeUnknown:
             continue
     elapsed = time.monotonic() - killed
     cluster.restart(slot)

@@ -48,7 +48,7 @@ class ScaleParams:
         )
 
 
-def run(params: ScaleParams, progress: ProgressFn) -> Generator[ResultRow, None, None]:
+def run(params: ScaleParams, progress: ProgressFn) -> Generator[ResultRow]:
     """Yield one row per size, then the ratio of the last size to three nodes (or to the first size)."""
     rows = []
     for nodes in params.sizes:

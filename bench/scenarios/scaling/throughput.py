@@ -47,7 +47,7 @@ PLACEMENT_SECONDS_MAX = 600.0
 
 def run(
     params: ScalingParams, progress: ProgressFn, end_stage: Callable[[], None] = lambda: None
-) -> Generator[list[ResultRow], None, None]:
+) -> Generator[list[ResultRow]]:
     """Yield, for each workload, a row for each size, then those of etcd, then the ratios.
 
     `end_stage` is called after each of `duration.stages`.

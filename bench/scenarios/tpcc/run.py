@@ -31,7 +31,7 @@ class TpccParams:
     seed: int = 1
 
 
-def run(params: TpccParams, progress: ProgressFn) -> Generator[list[ResultRow], None, None]:
+def run(params: TpccParams, progress: ProgressFn) -> Generator[list[ResultRow]]:
     """Yield, for each isolation level, the rows of Argosy, of PostgreSQL and of their ratio."""
     if reason := unmet_requirement(params.with_postgres):
         raise BenchFailed(reason)

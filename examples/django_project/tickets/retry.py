@@ -4,17 +4,14 @@ import functools
 import random
 import time
 from collections.abc import Callable
-from typing import ParamSpec, TypeVar
 
 from django.db import OperationalError, transaction
 
-P = ParamSpec("P")
-T = TypeVar("T")
 SERIALIZATION_FAILURE = "40001"
 ATTEMPTS_MAX = 10
 
 
-def retry_atomic(function: Callable[P, T]) -> Callable[P, T]:
+def retry_atomic[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Run a function or a view in a transaction, and again after a conflict. It must have no other effects."""
 
     @functools.wraps(function)

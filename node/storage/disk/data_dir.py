@@ -301,7 +301,7 @@ def store_directories(root: DataPath, count: int = 0) -> dict[int, DataPath]:
     """
     try:
         names = set(os.listdir(root))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         names = set()  # Opening the directory reports the problem.
     # A store whose link is broken, or whose identity is lost, counts too. It must not be replaced silently.
     numbers = range(2, CORES_MAX + 1)

@@ -123,7 +123,7 @@ def measure_usage(environment: Any, databases: Sequence[Any]) -> LmdbUsage:
         with environment.begin() as transaction:
             stats = [transaction.stat(each) for each in databases] or [environment.stat()]
         file_bytes = os.stat(Path(environment.path()) / DATA_FILE).st_size
-    except (lmdb.Error, OSError):
+    except lmdb.Error, OSError:
         return LmdbUsage()
     pages = META_PAGES + sum([each["branch_pages"] + each["leaf_pages"] + each["overflow_pages"] for each in stats])
     page_bytes = stats[0]["psize"]

@@ -233,7 +233,7 @@ class WriterClient:
             buffers = [outgoing[position] for position in range(min(len(outgoing), BUFFERS_PER_WRITE))]
             try:
                 written = os.writev(self._write_fd, buffers)
-            except (BlockingIOError, BrokenPipeError):
+            except BlockingIOError, BrokenPipeError:
                 return
             while written:
                 first = outgoing.popleft()

@@ -6,13 +6,10 @@ and spread, so that the scheduler visits only those that need attention.
 
 from collections import Counter
 from collections.abc import Container
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.scheduler.topology import DEFAULT_POLICY, Penalty, Policy, Topology
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 
 class Placement(NamedTuple):
@@ -210,11 +207,11 @@ def _leader_pairs(placement: Placement) -> list[tuple[int, int]]:
     )
 
 
-def _copy_index(index: dict[K, set[V]]) -> dict[K, set[V]]:
+def _copy_index[K, V](index: dict[K, set[V]]) -> dict[K, set[V]]:
     return {key: members.copy() for key, members in index.items()}
 
 
-def _remove_from_index(index: dict[K, set[Placement]], key: K, placement: Placement) -> None:
+def _remove_from_index[K](index: dict[K, set[Placement]], key: K, placement: Placement) -> None:
     placements = index[key]
     placements.discard(placement)
     if not placements:

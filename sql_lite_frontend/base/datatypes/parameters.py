@@ -84,7 +84,7 @@ def _to_builtin(value: Value) -> Value:
                 return timedelta(value.days, value.seconds, value.microseconds)
             case UUID():
                 return UUID(int=value.int)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         pass  # A numpy array has `__index__` and pandas' NaT is a datetime, but neither converts.
     supported_hint = f"supported types are {PARAMETER_TYPE_NAMES}"
     hint = "call .item() to get a plain Python value" if hasattr(value, "item") else supported_hint

@@ -113,7 +113,7 @@ def _make_cast(kind: DataType) -> Converter:
             return convert(value)
         try:
             return parse(value)
-        except (ValueError, LookupError, ArithmeticError):
+        except ValueError, LookupError, ArithmeticError:
             hint = "use now() for the present time" if value.strip().lower() == "now" else kind.format_hint
             raise SqlError("22P02", f"{value[:40]!r} is not a valid {target} value", hint=hint) from None
 

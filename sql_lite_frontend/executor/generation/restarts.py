@@ -1,7 +1,7 @@
 """The order between the restart of a sequence and the draws of other transactions (rule N12)."""
 
 from collections.abc import Callable
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.executor.restart import Restart, StaleSnapshot
@@ -16,8 +16,6 @@ from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention.modes import KEY_SHARE, UPDATE
 from argosy.txn.protocol.errors import Aborted, LockTimeout
 
-T = TypeVar("T")
-
 
 def lock_restarted_counters(transaction: KvTransaction) -> Coro[None]:
     """Lock the counters that were deleted since the newest savepoint.
@@ -31,7 +29,9 @@ def lock_restarted_counters(transaction: KvTransaction) -> Coro[None]:
         yield from locks_of(transaction, fences=False).acquire_unread(key, UPDATE)
 
 
-def after_restart(transaction: KvTransaction, counter: Counter, change: Callable[[Guard | None], Coro[T]]) -> Coro[T]:
+def after_restart[T](
+    transaction: KvTransaction, counter: Counter, change: Callable[[Guard | None], Coro[T]]
+) -> Coro[T]:
     """Change a counter once no restart of its sequence is open. Raises Restart or Aborted after one."""
     locker = transaction.state.locker
     if locker is None or not locker.is_firm:

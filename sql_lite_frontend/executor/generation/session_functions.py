@@ -6,7 +6,7 @@ A statement that calls them runs on a stack, on which they wait for their reques
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SEPARATOR, SqlError
@@ -30,7 +30,6 @@ from argosy.txn.access.privileges import SELECT, UPDATE, USAGE
 if TYPE_CHECKING:
     from argosy.sql.executor.system.context import StatementContext
 
-T = TypeVar("T")
 SINGLE_DRAWS = 4  # A statement draws this many values of a sequence one by one, before it draws ahead.
 _UNSTEADY = frozenset(("set_config", "currval", "lastval"))
 
@@ -63,7 +62,7 @@ class SessionCalls:
         self._drawn: dict[str, _Drawn] = {}
         self._permitted: set[tuple[str, str]] = set()  # the sequences and privileges that were checked
 
-    def run(self, body: Coro[T]) -> Coro[T]:
+    def run[T](self, body: Coro[T]) -> Coro[T]:
         """Run a statement on its stack, which is that of the outer statement if there is one."""
         state = self._state
         self._path = yield from state.search_path(self._schema)
@@ -239,7 +238,7 @@ class SessionCalls:
         return self._state.setting(name.lower())
 
 
-def with_calls(body: Coro[T], prepared: PreparedPlan, schema: Schema, state: TransactionState) -> Coro[T]:
+def with_calls[T](body: Coro[T], prepared: PreparedPlan, schema: Schema, state: TransactionState) -> Coro[T]:
     """Run a statement that has not begun, with the functions of the session if its plan uses any."""
     return SessionCalls(schema, state, prepared).run(body) if prepared.uses_session else body
 

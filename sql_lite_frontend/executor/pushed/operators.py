@@ -71,7 +71,7 @@ class _Caller:
             with Recovery(execution.code_state) as recovery:
                 (values,) = self._arguments(execution.params)
                 arguments = encode_arguments(self._pushdown.slots, values)
-        except (TypeError, OverflowError):  # MessagePack has no form for `NAN`, a named OID or a huge limit.
+        except TypeError, OverflowError:  # MessagePack has no form for `NAN`, a named OID or a huge limit.
             return None
         if recovery.error is not None:  # It counts only if a row needs the value, which a plain scan finds out.
             return None

@@ -7,14 +7,12 @@ time, and they alternate only at reads.
 
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from itertools import islice
-from typing import TYPE_CHECKING, NamedTuple, TypeVar, cast
+from typing import TYPE_CHECKING, NamedTuple, cast
 
 from argosy.node.base.coroutine import Coro, Gather
 
 if TYPE_CHECKING:
     from argosy.txn.client.reads.metering import ReadMeter
-
-T = TypeVar("T")
 
 
 class ReadKind(NamedTuple):
@@ -46,7 +44,7 @@ class _SharedReads(tuple[Coro[Results]]):
     reads: list[Read]
 
 
-def all_of(reads: Iterable[Coro[T]]) -> Coro[tuple[T, ...]]:
+def all_of[T](reads: Iterable[Coro[T]]) -> Coro[tuple[T, ...]]:
     """Return the results of concurrent reads."""
     return (yield from Gather(tuple(reads)))
 
@@ -65,7 +63,7 @@ def perform(reads: list[Read], is_shared: bool) -> Coro[Results]:
     return [list(islice(results[kind], len(items))) for kind, items in reads]
 
 
-def interleave(runs: Sequence[Coro[T]], is_shared: bool) -> Coro[list[T]]:
+def interleave[T](runs: Sequence[Coro[T]], is_shared: bool) -> Coro[list[T]]:
     """Return the results of all runs, or close them when one fails. `is_shared` is as in `perform`."""
     replies: dict[Coro[T], object] = dict.fromkeys(runs)
     finished: dict[Coro[T], T] = {}
@@ -84,7 +82,7 @@ def interleave(runs: Sequence[Coro[T]], is_shared: bool) -> Coro[list[T]]:
             run.close()
 
 
-def _until_read(run: Coro[T], reply: object, finished: dict[Coro[T], T]) -> Coro[list[Read] | None]:
+def _until_read[T](run: Coro[T], reply: object, finished: dict[Coro[T], T]) -> Coro[list[Read] | None]:
     """Resume a run, and return its next shared reads, or None at its end. Other instructions are passed on."""
     error: Exception | None = None
     while True:

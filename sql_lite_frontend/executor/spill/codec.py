@@ -53,7 +53,7 @@ class BlockCodec:
         columns = [self._encode_column(column) for column in zip(*rows, strict=True)]
         try:
             return msgpack.encode((len(rows), columns))
-        except (OverflowError, UnicodeEncodeError):
+        except OverflowError, UnicodeEncodeError:
             return json.dumps((len(rows), columns), ensure_ascii=False).encode(errors="surrogatepass")
 
     def decode(self, block: bytes) -> Rows:

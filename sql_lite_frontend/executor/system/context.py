@@ -3,7 +3,7 @@
 from collections.abc import Callable, Hashable
 from contextlib import suppress
 from functools import partial
-from typing import NamedTuple, TypeVar, cast
+from typing import NamedTuple, cast
 from zlib import crc32
 
 from argosy.node.base.coroutine import Coro
@@ -46,8 +46,6 @@ from argosy.txn.size_limits.measurement import measure_database
 
 SIZE_SAMPLE_ROWS = 64  # entries whose average size stands for that of all
 SINGLE_READS = 2  # After the statistics of this many tables, a statement reads those of all in one request.
-T = TypeVar("T")
-D = TypeVar("D", bound=Descriptor)
 
 
 class _KnownPosition(NamedTuple):
@@ -79,7 +77,7 @@ class StatementContext(SystemContext):
         self._positions: dict[int, _KnownPosition] = {}
         self._moves: tuple[int, ...] = ()  # This differs after the statement has moved a sequence.
 
-    def _once(self, read: Callable[..., Coro[T]], *arguments: Hashable) -> T:
+    def _once[T](self, read: Callable[..., Coro[T]], *arguments: Hashable) -> T:
         """Return the result of a read, which stays the same for the rest of the statement."""
         key = read.__name__, arguments
         if key not in self._results:
@@ -225,7 +223,7 @@ class StatementContext(SystemContext):
         )
         return CatalogCache(CatalogObjects(found), (yield from read_records(self._state)))
 
-    def _read_section(self, kind: sections.Kind[D]) -> Coro[sections.Section[D]]:
+    def _read_section[D: Descriptor](self, kind: sections.Kind[D]) -> Coro[sections.Section[D]]:
         return self._state.catalog.indexed_section(self._state.transaction, kind, system_terms)
 
     def _read_with_c_ctype(self) -> Coro[set[str]]:

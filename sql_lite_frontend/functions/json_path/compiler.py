@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable
 from functools import lru_cache, partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.json_text import load
@@ -13,7 +13,6 @@ from argosy.sql.functions.json_path import items
 from argosy.sql.functions.json_path.items import Accessor, Condition, Expression, Mode
 from argosy.sql.functions.pg_library.patterns import find_all
 
-T = TypeVar("T")
 TOKENS_MAX = 400  # The parser and the evaluation recurse for each operator and accessor.
 NESTING_MAX = 32
 
@@ -96,7 +95,7 @@ class _Parser:
         place = f'at or near "{self._tokens[-1][:40]}"' if self._tokens[-1] else "at end"
         return SqlError("42601", f"syntax error {place} of jsonpath input")
 
-    def _inside(self, kind: str, parse: Callable[[], T]) -> T:
+    def _inside[T](self, kind: str, parse: Callable[[], T]) -> T:
         if len(self._enclosing) == NESTING_MAX:
             raise SqlError("54000", f"a JSON path can be nested at most {NESTING_MAX} levels deep")
         self._enclosing.append(kind)

@@ -130,7 +130,7 @@ def select(mode: Mode, condition: Condition, item: Value, scope: Scope) -> Items
 def _double(item: Value) -> Decimal:
     try:
         number = math.nan if isinstance(item, str) and ("_" in item or not item.isascii()) else float(item)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         number = math.nan
     if not math.isfinite(number):
         raise SqlError("22036", "the argument of the jsonpath item method .double() is not a double precision number")

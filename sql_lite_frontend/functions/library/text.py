@@ -57,7 +57,7 @@ def _unistr(text: str) -> str:
 
     try:
         return join_surrogates(paced_sub(_UNICODE_ESCAPE, decode, text))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         hint = r"write \\, \XXXX, \uXXXX, \+XXXXXX or \UXXXXXXXX"
         raise SqlError("22P02", f"{text[:40]!r} has an invalid Unicode escape", hint=hint) from None
 

@@ -1,13 +1,11 @@
 """The choice among the overloads of one of PostgreSQL's functions or operators."""
 
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 
 from argosy.sql.base.datatypes.pg_types import PgType, named_type
 from argosy.sql.functions.pg_library.conversions import is_implicit
 from argosy.sql.functions.registry import Overload
 
-T = TypeVar("T")
 ANY = named_type("any")  # An argument of this type is passed as it is.
 UNKNOWN = named_type("unknown")
 Types = tuple[PgType, ...]
@@ -25,7 +23,7 @@ def best_overloads(name: str, overloads: Sequence[Overload], actual: Types) -> S
     return best_candidates(name, [(each, types) for each, types in expected if types is not None], actual)
 
 
-def best_candidates(name: str, candidates: list[tuple[T, Types]], actual: Types) -> list[tuple[T, Types]]:
+def best_candidates[T](name: str, candidates: list[tuple[T, Types]], actual: Types) -> list[tuple[T, Types]]:
     """Like `best_overloads`, for any candidates that have the right number of argument types."""
     candidates = [each for each in candidates if all(map(_accepts, actual, each[1]))]
     known = {each for each in actual if each is not UNKNOWN}
@@ -50,14 +48,14 @@ def _is_preferred(given: PgType, wanted: PgType) -> bool:
     return given is wanted or (wanted.preferred and wanted.category == given.category)
 
 
-def _with_most(
+def _with_most[T](
     candidates: list[tuple[T, Types]], actual: Types, test: Callable[[PgType, PgType], bool]
 ) -> list[tuple[T, Types]]:
     counts = [sum(map(test, actual, types)) for _, types in candidates]
     return [each for each, count in zip(candidates, counts, strict=True) if count == max(counts)]
 
 
-def _for_unknown(candidates: list[tuple[T, Types]], position: int) -> list[tuple[T, Types]]:
+def _for_unknown[T](candidates: list[tuple[T, Types]], position: int) -> list[tuple[T, Types]]:
     """Keep the candidates that take a string at `position`, or the preferred type if all agree on a category."""
     categories = {types[position].category for _, types in candidates}
     if "S" in categories:

@@ -155,7 +155,7 @@ def find_all(text: str, pattern: str, flags: str = "", start: int = 1) -> Iterat
             return
         is_long = len(text) * len(pattern) > INLINE_WORK_MAX
         yield from find_in_batches(compiled, text, start - 1, MATCH_SECONDS_MAX, in_threads=is_long)
-    except (TimeoutError, MemoryError):
+    except TimeoutError, MemoryError:
         raise _too_slow() from None
 
 
@@ -164,11 +164,11 @@ def _matches(text: str, pattern: str, flags: str = "") -> bool:
     try:
         if len(text) * len(pattern) <= INLINE_WORK_MAX:
             return compiled.search(text, timeout=INLINE_SECONDS) is not None
-    except (TimeoutError, MemoryError):
+    except TimeoutError, MemoryError:
         pass
     try:
         return any(find_in_batches(compiled, text, 0, MATCH_SECONDS_MAX, in_threads=True))
-    except (TimeoutError, MemoryError):
+    except TimeoutError, MemoryError:
         raise _too_slow() from None
 
 

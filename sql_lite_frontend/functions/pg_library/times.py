@@ -87,7 +87,7 @@ def _scale(operation: Callable[[float, float], float], value: Interval, number: 
         return Interval(int(months), int(days) + int(extra_days) + carried, round(micros))
     except ZeroDivisionError:
         raise division_by_zero() from None
-    except (OverflowError, ValueError, SqlError):
+    except OverflowError, ValueError, SqlError:
         raise SqlError(OVERFLOW, "interval out of range") from None
 
 

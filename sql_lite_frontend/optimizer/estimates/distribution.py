@@ -59,6 +59,6 @@ def _place(low: Value, value: Value, high: Value) -> float:
         low, value, high = map(int.from_bytes, parts)
     try:
         place = float((value - low) / (high - low))
-    except (TypeError, ValueError, ArithmeticError):
+    except TypeError, ValueError, ArithmeticError:
         return 0.5
     return place if 0 <= place <= 1 else 0.5

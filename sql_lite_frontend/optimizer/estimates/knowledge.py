@@ -99,5 +99,5 @@ def _evaluate(
     """Return the estimate, or None if an operand is invalid or cannot be compared with the values of its column."""
     try:
         return rows(*[each(values) for each in readers])
-    except (SqlError, TypeError, ValueError, ArithmeticError):
+    except SqlError, TypeError, ValueError, ArithmeticError:
         return None

@@ -7,7 +7,7 @@ rejected by name, so that no syntax is silently ignored.
 
 import re
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from argosy.sql.base.absent import unsupported as unsupported
 from argosy.sql.base.dialect import Dialect
@@ -16,9 +16,8 @@ from argosy.sql.parser import ast
 if TYPE_CHECKING:
     from argosy.sql.parser.pg_query.translator import Translator
 
-Tree: TypeAlias = Any  # any part of the JSON
+type Tree = Any  # any part of the JSON
 Node = dict[str, Tree]
-T = TypeVar("T")
 
 POSTGRES = Dialect.POSTGRES
 SCHEMAS = ("public", "pg_catalog", "information_schema")
@@ -41,14 +40,14 @@ _WORD = re.compile(r"[A-Z]?[a-z]+")
 _FILLER_WORDS = ("stmt", "expr", "clause", "constructor")
 
 
-class Rule(NamedTuple, Generic[T]):
+class Rule[T](NamedTuple):
     """The translation of one kind of node, which takes the translator and the node's fields."""
 
     translate: Callable[["Translator", Node], T]
     fields: frozenset[str]
 
 
-def rule(translate: Callable[["Translator", Node], T], *fields: str) -> Rule[T]:
+def rule[T](translate: Callable[["Translator", Node], T], *fields: str) -> Rule[T]:
     """Return the rule for a translation that understands `fields`."""
     return Rule(translate, frozenset((*fields, "location")))
 

@@ -4,7 +4,6 @@ import re
 from array import array
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterable, Mapping
-from typing import TypeVar
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import EXPRESSION_DEPTH_MAX, EXPRESSION_NODES_MAX
@@ -18,7 +17,6 @@ from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, syntax_name, 
 from argosy.sql.parser.pg_query.queries import QueryTranslator
 from argosy.sql.parser.query.budget import ExpressionBudget, expression_too_deep
 
-T = TypeVar("T")
 _EXPRESSION_RULES: dict[str, Rule[ast.Expression]] = {
     **values.RULES,
     **casts.RULES,
@@ -73,7 +71,7 @@ class Translator(ExpressionBudget):
         location = self.location(fields[name]) if isinstance(fields[name], dict) else -1
         return unsupported(f"{syntax_name(name)} in {context}", self.location(fields) if location < 0 else location)
 
-    def apply(self, rules: Mapping[str, Rule[T]], node: Node) -> T:
+    def apply[T](self, rules: Mapping[str, Rule[T]], node: Node) -> T:
         """Translate a node by the rule for its kind. Raises 0A000 if there is none, or if it lacks a field."""
         allow_pause()
         ((kind, fields),) = node.items()
@@ -150,7 +148,7 @@ class Translator(ExpressionBudget):
         self._qualifiers.setdefault((schema, table), location)
         return f"{schema}.{table}" if schema in self._namesakes.get(table, ()) else table
 
-    def whole(self, translate: Callable[[], T]) -> T:
+    def whole[T](self, translate: Callable[[], T]) -> T:
         """Run the translation of a whole statement. Raises 42P01 if a column has a schema that its table lacks.
 
         If columns tell tables of the same name apart by their schemas, a second run gives each an alias of its own.

@@ -7,7 +7,6 @@ the size could otherwise double with each level of nesting.
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import (
@@ -20,8 +19,6 @@ from argosy.sql.base.limits import (
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.query.recursion import recursive_query
-
-T = TypeVar("T")
 
 
 def expression_too_deep(location: int) -> SqlError:
@@ -61,7 +58,7 @@ class ExpressionBudget:
             raise expression_too_deep(location)
         self._max_depth = max(self._max_depth, self._depth + depth)
 
-    def long_chain(
+    def long_chain[T](
         self, first: T, links: Sequence[tuple[ast.Call, T]], convert: Callable[[T], ast.Expression]
     ) -> ast.Call:
         """Convert a chain, given each operator without arguments and its right operand. Raises 54001.

@@ -2,14 +2,12 @@
 
 from collections.abc import Callable
 from dataclasses import fields, is_dataclass, replace
-from typing import TypeVar, cast
+from typing import cast
 
 from argosy.sql.base.pausing import allow_pause
 
-T = TypeVar("T")
 
-
-def rewrite(node: T, replacer: Callable[[object], object]) -> T:
+def rewrite[T](node: T, replacer: Callable[[object], object]) -> T:
     """Replace each part of an AST for which `replacer` does not return None. Unchanged parts keep their identity.
 
     A part that appears several times has one replacement, because the binder recognizes copies by their identity.
@@ -32,7 +30,7 @@ def rewrite(node: T, replacer: Callable[[object], object]) -> T:
     return cast(T, visit(node))  # A replacement must be valid in the place of the part that it replaces.
 
 
-def find_nodes(node: object, kind: type[T]) -> list[T]:
+def find_nodes[T](node: object, kind: type[T]) -> list[T]:
     """Return the parts of an AST that have this type. A shared part, such as the operand of BETWEEN, counts once."""
     visited: set[int] = set()
     found: list[T] = []
@@ -60,7 +58,7 @@ def _reversed_fields(kind: type) -> list[str] | None:
     return [each.name for each in reversed(fields(kind))] if is_dataclass(kind) else None
 
 
-def without_locations(node: T) -> T:
+def without_locations[T](node: T) -> T:
     """Return an AST that equals those of the same text in other places."""
 
     def moved(part: object) -> object:

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
-from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.absent import missing_type
@@ -14,7 +13,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Typed, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
-from argosy.sql.parser.utility.trees import T, find_nodes, rewrite
+from argosy.sql.parser.utility.trees import find_nodes, rewrite
 from argosy.sql.storage.catalog import Column, Schema
 from argosy.sql.storage.catalog_dependency import find_by_term
 from argosy.sql.storage.catalog_searches import table_with_id
@@ -22,7 +21,6 @@ from argosy.sql.storage.mirror.sections import ENUMS, USER_TYPES, Kind
 from argosy.txn.client.transaction import KvTransaction
 
 NamedType = EnumType | TypeDescriptor
-D = TypeVar("D", bound=NamedType)
 
 
 def load_types(references: Iterable[Enumeration], schema: Schema, transaction: KvTransaction) -> Coro[list[NamedType]]:
@@ -50,7 +48,7 @@ def _id_and_name(descriptor: NamedType) -> tuple[int, str]:
     return descriptor.id, descriptor.name
 
 
-def resolve_types(
+def resolve_types[T](
     statement: T, param_types: Sequence[TypeInfo], schema: Schema, transaction: KvTransaction
 ) -> Coro[tuple[T, tuple[TypeInfo, ...]]]:
     """Return an AST and the types of its parameters with the types in place of their references. Raises 42704."""
@@ -75,7 +73,7 @@ def _is_meant(wanted: Enumeration, candidate: NamedType) -> bool:
     return candidate.id == wanted.id or (not wanted.id and candidate.name == wanted.name)
 
 
-def find_enum(wanted: Enumeration, enums: Iterable[D]) -> D:
+def find_enum[D: NamedType](wanted: Enumeration, enums: Iterable[D]) -> D:
     """Return the type that a reference stands for. Raises 42704."""
     for each in enums:
         if _is_meant(wanted, each):
@@ -91,7 +89,7 @@ def references_in(node: object) -> list[Enumeration]:
     return list(filter(None, map(reference_of, typed)))
 
 
-def resolve_enums(statement: T, enums: Sequence[NamedType]) -> T:
+def resolve_enums[T](statement: T, enums: Sequence[NamedType]) -> T:
     """Return the AST with the types in place of its references. Raises 42704.
 
     The expressions that a table stores keep theirs. They are bound as they will be later, without the catalog.

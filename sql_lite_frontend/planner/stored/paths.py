@@ -13,7 +13,7 @@ from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.system.qualified import SearchPath, bare_name, schema_of, written_name
 from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.parser import ast
-from argosy.sql.parser.utility.trees import T, rewrite
+from argosy.sql.parser.utility.trees import rewrite
 from argosy.sql.planner.stored.views import relation_literal, with_relation_literal
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import TABLES_PREFIX
@@ -66,7 +66,7 @@ def find_uses(
     return names
 
 
-def with_names(tree: T, names: Mapping[Use, str], with_literals: bool = False) -> T:
+def with_names[T](tree: T, names: Mapping[Use, str], with_literals: bool = False) -> T:
     """Return an AST with the stored names, each of which counts as qualified, in place of the written ones."""
 
     def resolve(node: object) -> object:

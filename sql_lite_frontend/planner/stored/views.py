@@ -17,7 +17,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import parse
 from argosy.sql.parser.stored import parse_postgres_query, postgres_source
-from argosy.sql.parser.utility.trees import T, find_nodes, rewrite
+from argosy.sql.parser.utility.trees import find_nodes, rewrite
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.stored.expressions import PARSE_CACHE_SIZE
 from argosy.sql.planner.stored.sequences import ROW_KEY_SUFFIX, row_key_sequence, row_key_view, sequence_view
@@ -73,7 +73,7 @@ def relation_literals(tree: object) -> dict[int, str]:
     }
 
 
-def with_relation_literal(node: T, stored: str) -> T:
+def with_relation_literal[T](node: T, stored: str) -> T:
     """Return a node that has a `relation_literal` with this object in its place, unless that was not found."""
     found = relation_literal(node)
     if found is None or not schema_of(stored):
@@ -93,7 +93,7 @@ def pin_literal(node: object) -> object:
     return None if found is None or SEPARATOR in found[0] else with_relation_literal(node, found[0])
 
 
-def expand_views(
+def expand_views[T](
     statement: T,
     views: Mapping[str, View],
     query_of: Callable[[View], ast.Query] = lambda view: parse_view_query(view.text),

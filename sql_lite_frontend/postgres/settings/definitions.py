@@ -177,7 +177,7 @@ def _time_zone(name: str, value: str) -> str:
         value = f"<-{amount}>+{amount}" if minutes < 0 else f"<+{amount}>-{amount}"
     try:
         zone = zone_of(value)
-    except (SqlError, ValueError):
+    except SqlError, ValueError:
         raise _invalid(name, value, "use a name such as 'Europe/Paris'") from None
     key: str = getattr(zone, "key", "Etc/UTC")
     return key if key.upper() == value.upper() else value.upper()

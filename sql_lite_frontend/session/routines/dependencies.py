@@ -3,8 +3,6 @@
 Each such body is planned before and after a schema change. It depends on the change if only the first plan succeeds.
 """
 
-from typing import TypeVar
-
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.fractions import value_type
 from argosy.sql.base.datatypes.user_types import base_type
@@ -24,7 +22,6 @@ from argosy.sql.statements.schema.context import CASCADE_HINT, SchemaContext
 from argosy.sql.storage.namespaces import RELATIONS
 from argosy.sql.storage.routines import INPUT_MODES
 
-T = TypeVar("T")
 _DROPS = changes.Drop | ast.DropSequence | enums_and_extensions.DropEnum | namespaces.DropSchema | routines.DropFunction
 _ALTERS = (
     changes.Alter
@@ -36,7 +33,7 @@ _ALTERS = (
 )
 
 
-def keeping_bodies_valid(context: SchemaContext, statement: Statement, change: Coro[T]) -> Coro[T]:
+def keeping_bodies_valid[T](context: SchemaContext, statement: Statement, change: Coro[T]) -> Coro[T]:
     """Make a schema change. With CASCADE, drop the functions that it breaks. Otherwise raise 2BP01 or 0A000."""
     if not isinstance(statement, _DROPS | _ALTERS) or (yield from context.transaction.get(BOUND_BODIES_KEY)) is None:
         return (yield from change)

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from contextlib import ExitStack, nullcontext
 from dataclasses import replace
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
@@ -34,7 +34,6 @@ from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.revalidation import next_snapshot
 from argosy.txn.protocol.errors import LockTimeout
 
-T = TypeVar("T")
 _UTILITIES = ast.Explain | ast.SetConstraints | ast.LockTables | Listen | Notify | Maintenance
 
 
@@ -54,7 +53,7 @@ def new_spool(state: TransactionState) -> Spool:
     return Spool(SpillFile(workspace), workspace.reserve(), workspace.allowance // CACHED_BLOCKS)
 
 
-def _on_own_snapshot(body: Callable[[TransactionState], Coro[T]], state: TransactionState) -> Coro[T]:
+def _on_own_snapshot[T](body: Callable[[TransactionState], Coro[T]], state: TransactionState) -> Coro[T]:
     """Run `body` like a statement, and then give the outer statement its snapshot back."""
     transaction = state.transaction
     attempt, kept_reads, outer_ts = transaction.state, state.statement.kept_reads, transaction.start_ts

@@ -1,7 +1,7 @@
 """One transaction over all its attempts: the retry loop and the commit."""
 
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import HeldError
@@ -22,8 +22,6 @@ from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, Deadlock, PermissionDenied, Unavailable
-
-T = TypeVar("T")
 
 
 class Failure(NamedTuple):
@@ -65,7 +63,7 @@ class Transaction:
         lasting = engine.sources, engine.workspace, engine.statistics, engine.checks, session, session.undo
         self.state = TransactionState(*lasting, self.scope, SqlTransaction(attempt), catalog, start_time)
 
-    def run(self, work: Work[T], may_retry: bool) -> Coro[T]:
+    def run[T](self, work: Work[T], may_retry: bool) -> Coro[T]:
         """Execute work, and commit it if it is the whole transaction. If it `may_retry`, a conflict repeats it."""
         engine, session, rules, _, _ = self._client
         if work.writes and engine.database.context.cluster_version < rules.write_version:
@@ -103,7 +101,7 @@ class Transaction:
                 for participant in session.participants:
                     participant.end_statement()
 
-    def _retry_or_raise(self, work: Work[T], held: HeldError, start: Position | None) -> Coro[None]:
+    def _retry_or_raise[T](self, work: Work[T], held: HeldError, start: Position | None) -> Coro[None]:
         """Begin another attempt at `start` after an error, if one can succeed."""
         engine, session, _, _, _ = self._client
         self.note_error(held.error)
@@ -124,7 +122,7 @@ class Transaction:
             yield from reclaim(engine, session.progress)
         raise held.take()
 
-    def _earns_more_time(self, work: Work[T]) -> bool:
+    def _earns_more_time[T](self, work: Work[T]) -> bool:
         """Return whether the next attempt would keep out the writers that have used up the time for retries."""
         contested = self._client.session.locker.contested
         if contested > self._contested:  # It raises barriers on more tables.
@@ -167,7 +165,7 @@ class Transaction:
         self._client.cancellation.enter(is_committing=False)
         try:
             yield from self.retries.prepare_retry(self.attempt, conflict)
-        except (Aborted, Unavailable):
+        except Aborted, Unavailable:
             return False
         return True
 

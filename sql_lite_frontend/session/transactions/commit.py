@@ -59,7 +59,7 @@ def audited_commit(commit: Coro[object], state: TransactionState) -> Coro[None]:
 
     try:
         yield from commit
-    except (OutcomeUnknown, GeneratorExit):
+    except OutcomeUnknown, GeneratorExit:
         log("unknown")
         raise
     log("committed")

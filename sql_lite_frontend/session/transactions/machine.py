@@ -1,6 +1,6 @@
 """The phases of a session, and the steps between them."""
 
-from typing import Final, TypeVar
+from typing import Final
 
 from argosy.node.base.codec import FastStruct
 from argosy.node.base.coroutine import Coro
@@ -31,7 +31,6 @@ from argosy.txn.protocol.errors import (
 
 __dir__ = hide_date_classes(globals())
 
-T = TypeVar("T")
 _ROLLBACK_HINT: Final = "run ROLLBACK, then retry the transaction"
 
 
@@ -105,7 +104,7 @@ class Transactions:
 
     # -- Statements --------------------------------------------------------------------------------------------------
 
-    def run(self, work: Work[T]) -> Coro[T]:
+    def run[T](self, work: Work[T]) -> Coro[T]:
         """Run work in the open transaction, or else in one of its own."""
         phase = self.phase
         assert not isinstance(phase, Committing), "a statement cannot start during a commit"
@@ -120,7 +119,7 @@ class Transactions:
         except ArgosyError as error:
             raise self._sql_error(error, work.text) from cause_of(error)
 
-    def _run_alone(self, work: Work[T]) -> Coro[T]:
+    def _run_alone[T](self, work: Work[T]) -> Coro[T]:
         transaction = Transaction(self._client, autocommit=True, commits=work.writes or work.commits)
         try:
             result = yield from transaction.run(work, may_retry=True)
@@ -132,7 +131,7 @@ class Transactions:
             yield from after_commit(state, self._engine, self.cancellation)
         return result
 
-    def _run_first(self, work: Work[T], transaction: Transaction) -> Coro[T]:
+    def _run_first[T](self, work: Work[T], transaction: Transaction) -> Coro[T]:
         """Run work in a fresh transaction. If the client itself is retrying that, it keeps its priority."""
         may_retry = work.params is not None and self._client.rules.retries_blocks
         if may_retry:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from argosy.node.base.codec import FastStruct
 from argosy.node.protocol.versions import POSTGRES_VERSION
@@ -10,8 +10,6 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.session_state import SessionState
 from argosy.sql.session.loading import Body, StorageAttempts
 from argosy.sql.session.resources import EngineResources
-
-T = TypeVar("T")
 
 
 class Rules(NamedTuple):
@@ -27,7 +25,7 @@ ARGOSY_RULES: Final = Rules(survives_deadlock=False, retries_blocks=False, write
 POSTGRES_RULES: Final = Rules(survives_deadlock=True, retries_blocks=True, write_version=POSTGRES_VERSION)
 
 
-class Work(FastStruct, Generic[T]):
+class Work[T](FastStruct):
     """A statement, or a step of one, for `Transactions.run`.
 
     1. A read-only transaction refuses work that `writes`. Outside a transaction, the work is committed and retried if

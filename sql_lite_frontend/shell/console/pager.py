@@ -124,7 +124,7 @@ def _start_pager() -> "subprocess.Popen[str] | None":
         return subprocess.Popen(
             words, stdin=subprocess.PIPE, text=True, encoding="utf-8", env={"LESS": LESS_OPTIONS, **os.environ}
         )
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return None
 
 

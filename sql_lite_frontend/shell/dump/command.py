@@ -117,7 +117,7 @@ def _script(
             for statement in insert_statements(table, _rows(context, table, on_rows), staging_table):
                 context.raise_if_cancelled()
                 yield f"{statement};\n"
-    except (ArgosyError, ShellError):
+    except ArgosyError, ShellError:
         yield INCOMPLETE_LINE
         raise
     yield f"{_paragraph(outline.last)}\n{DUMP_END}\n"

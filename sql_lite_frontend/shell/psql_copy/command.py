@@ -109,7 +109,7 @@ def _copy_from(context: TransferContext, copy: Copy, path: Path) -> int:
                 context.run(context.session.execute_many(target.insert, batch.rows))
                 count += len(batch.rows)
                 progress(count, total)
-        except (SqlError, ShellError, OSError):
+        except SqlError, ShellError, OSError:
             if count:
                 _report_partial_copy(context, path, count)
             raise

@@ -40,7 +40,7 @@ class InlineCopy:
         try:
             count = self._insert_all()
             self._execute(f"RELEASE {SAVEPOINT}" if self._is_nested else "COMMIT")
-        except (SqlError, ShellError, OSError, UnicodeError):
+        except SqlError, ShellError, OSError, UnicodeError:
             self._undo()
             raise
         return count

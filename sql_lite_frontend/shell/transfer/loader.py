@@ -83,7 +83,7 @@ class Loader:
                 self._context.raise_if_cancelled()
                 self._load_batch(batch)
                 self._progress.update(batch.bytes_read, format_row_count(self.imported))
-        except (ArgosyError, NodeError, OSError, ShellError, KeyboardInterrupt):
+        except ArgosyError, NodeError, OSError, ShellError, KeyboardInterrupt:
             self._report_interruption()
             raise
         seconds = max(clock.now() - started, 1e-9)

@@ -134,7 +134,7 @@ def _encoding(value: str) -> str:
     try:
         name = codecs.lookup(re.sub(r"(?i)^win(?=[0-9])", "cp", _text(value))).name
         "\n".encode(name)  # Raises LookupError for codecs that are not text encodings, such as zlib.
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         raise ValueError("the name of an encoding, such as 'utf-8', 'windows-1252' or 'shift-jis'") from None
     if name in ("idna", "punycode", "unicode-escape", "raw-unicode-escape"):
         raise ValueError("the name of a character encoding")

@@ -12,7 +12,7 @@ from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.index_definition import choose_index_name, suffix_columns
 from argosy.sql.statements.schema.key_forms import with_key_form
-from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Column, Commentable, Index, Table, View
+from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Check, Column, ForeignKey, Index, Table, View
 
 _SEQUENCE_OPTIONS = ("start", "increment", "minimum", "maximum", "cycle", "cache")
 
@@ -99,6 +99,8 @@ def _moved(index: Index, positions: Mapping[int, int], table: Table) -> Index:
     return replace(copy, columns=columns, suffix_columns=suffix, inputs=inputs, included=included)
 
 
-def _commented(parts: tuple[Commentable, ...], originals: tuple[Commentable, ...]) -> tuple[Commentable, ...]:
+def _commented[Commentable: (Column, Index, Check, ForeignKey)](
+    parts: tuple[Commentable, ...], originals: tuple[Commentable, ...]
+) -> tuple[Commentable, ...]:
     comments = {each.name: each.comment for each in originals}
     return tuple(replace(each, comment=comments.get(each.name, each.comment)) for each in parts)

@@ -62,7 +62,7 @@ def locate_scans(prepared: plan.PreparedPlan, database: KvDatabase, params: Sequ
             qualifier = "some of " if node.key_sources or id(node) in lookup_scans else ""
             try:
                 bounds = _stored_bounds(node, params)
-            except (IndexError, SqlError):  # A parameter is not known yet or is invalid.
+            except IndexError, SqlError:  # A parameter is not known yet or is invalid.
                 qualifier, bounds = "some of ", [(node.prefix, prefix_end(node.prefix))]
             descriptions[id(node)] = qualifier + (yield from _describe_ranges(bounds, database))
             if id(node) not in lookup_scans:

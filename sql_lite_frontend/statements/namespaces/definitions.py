@@ -14,7 +14,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
 from argosy.sql.parser.schema.enums_and_extensions import AlterEnum, CreateEnum, CreateType, DropEnum
-from argosy.sql.parser.utility.trees import T, find_nodes, rewrite
+from argosy.sql.parser.utility.trees import find_nodes, rewrite
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.planner.stored.paths import Use, find_uses, uses_in, with_names
 from argosy.sql.planner.stored.views import parse_view_query
@@ -166,7 +166,7 @@ def _require_same_lifetime(statement: Any) -> None:
                 raise SqlError("42P16", message, key.parent.location)
 
 
-def with_qualified_texts(statement: T, names: Mapping[Use, str]) -> T:
+def with_qualified_texts[T](statement: T, names: Mapping[Use, str]) -> T:
     """Write the schemas of the objects outside `public` into the texts that a statement stores."""
     qualified = {use: name for use, name in names.items() if SEPARATOR in name[1:] and name != use.written}
 

@@ -1,7 +1,6 @@
 """OWNER TO, the owners and names of databases, REASSIGN OWNED and DROP OWNED."""
 
 from collections.abc import Collection
-from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.sql.base.errors import SqlError
@@ -33,11 +32,10 @@ from argosy.txn.access.grants_follower import scan_records
 from argosy.txn.access.privileges import Acl, Record
 from argosy.txn.activity.client import RETRY_SECONDS, describe_silence, find_gateways
 
-T = TypeVar("T")
 DISCONNECT_SECONDS = 2.0  # for the sessions that are ending when their database is renamed
 
 
-def run_with_owner(context: SchemaContext, statement: privileges.WithOwner, rest: Coro[T]) -> Coro[T]:
+def run_with_owner[T](context: SchemaContext, statement: privileges.WithOwner, rest: Coro[T]) -> Coro[T]:
     """Run the `rest` of a statement, and then give its object the new owner. Raises SqlError."""
     state = context.state
     inner = statement.statement

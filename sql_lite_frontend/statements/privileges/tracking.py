@@ -4,7 +4,7 @@ Both come from a comparison of the descriptors before and after the change, so n
 """
 
 from collections.abc import Iterable
-from typing import Final, TypeVar
+from typing import Final
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
@@ -44,7 +44,6 @@ from argosy.txn.access import privileges as p
 from argosy.txn.access.privileges import Record
 from argosy.txn.client.transaction import KvTransaction
 
-T = TypeVar("T")
 # The statements that change a table with a privilege, and need no ownership.
 _TABLE_PRIVILEGES: Final[dict[type, str]] = {
     changes.Truncate: p.TRUNCATE,
@@ -67,7 +66,7 @@ def start_tracking(context: SchemaContext) -> Coro["Tracker | None"]:
     return None
 
 
-def keeping_records(context: SchemaContext, change: Coro[T]) -> Coro[T]:
+def keeping_records[T](context: SchemaContext, change: Coro[T]) -> Coro[T]:
     """Run a change that creates nothing and needs no privilege, and update the records."""
     tracker = yield from start_tracking(context)
     result = yield from change

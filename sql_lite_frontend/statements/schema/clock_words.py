@@ -3,7 +3,6 @@
 import re
 from dataclasses import replace
 from datetime import timedelta
-from typing import TypeVar
 
 from argosy.node.base.dates import datetime, hide_date_classes
 from argosy.sql.base.types import Type
@@ -16,11 +15,10 @@ from argosy.sql.statements.schema.source_text import replace_whole_names
 
 __dir__ = hide_date_classes(globals())
 
-T = TypeVar("T")
 _ORDERED_DATE = re.compile(r"\b[0-9]{1,2}([-/.])[0-9]{1,2}\1[0-9]")  # DateStyle decides on its order.
 
 
-def with_clock_words(tree: T) -> T | None:
+def with_clock_words[T](tree: T) -> T | None:
     """Return the tree of a stored text with a `ClockWord` for each such literal, or None if it has none."""
 
     def mark(node: object) -> ast.Constant | None:

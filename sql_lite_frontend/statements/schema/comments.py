@@ -13,7 +13,7 @@ from argosy.sql.planner.binding.coercion import assignment_cast
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.catalog_writes import put_sequence, put_view
-from argosy.sql.storage.descriptors import Column, Commentable
+from argosy.sql.storage.descriptors import Check, Column, ForeignKey, Index
 
 COMMENT_BYTES_MAX = 8_192
 
@@ -67,5 +67,7 @@ def _on_column(columns: tuple[Column, ...], column: ast.Column, text: str) -> tu
     return _commented(columns, column.name, text)
 
 
-def _commented(items: tuple[Commentable, ...], name: str, text: str) -> tuple[Commentable, ...]:
+def _commented[Commentable: (Column, Index, Check, ForeignKey)](
+    items: tuple[Commentable, ...], name: str, text: str
+) -> tuple[Commentable, ...]:
     return tuple(replace(each, comment=text) if each.name == name else each for each in items)

@@ -1,7 +1,7 @@
 """The update of sections to the catalog version of a snapshot, and to a transaction's own writes (rule SC2)."""
 
 from collections.abc import Mapping
-from typing import NamedTuple, TypeVar, cast
+from typing import NamedTuple, cast
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.storage.key_encoding import prefix_end
@@ -10,8 +10,6 @@ from argosy.sql.storage.mirror.sections import Kind, Section
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.catalog_log import Change, keys_between
-
-T = TypeVar("T")
 
 
 class _Committed(NamedTuple):
@@ -27,7 +25,7 @@ class CatalogMirror:
         self._log: list[Change] = []
         self._log_read_for: bytes | None = None  # the version for which the log was read last
 
-    def section(self, kind: Kind[T], version: bytes | None, snapshot: KvTransaction) -> Coro[Section[T]]:
+    def section[T](self, kind: Kind[T], version: bytes | None, snapshot: KvTransaction) -> Coro[Section[T]]:
         """Return a section as of a read-only `snapshot`, whose catalog has `version`."""
         known = self._latest.get(kind)
         section = Section(kind) if known is None else cast(Section[T], known.section)
@@ -60,7 +58,7 @@ class CatalogMirror:
         return self._log
 
 
-def _scanned_again(section: Section[T], snapshot: KvTransaction) -> Coro[Section[T]]:
+def _scanned_again[T](section: Section[T], snapshot: KvTransaction) -> Coro[Section[T]]:
     prefix = section.kind.prefix
     # A scan of a created database returns its keys with the prefix of that database.
     skipped = len(snapshot.range_key(prefix)) - len(snapshot.keyspace.prefix) - len(prefix)

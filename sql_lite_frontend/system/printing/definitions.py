@@ -50,7 +50,7 @@ def print_expression(table: Relation, stored: str, style: Style, target_oid: int
         kind = PortablePrinter if style.portable and source is None else ExpressionPrinter
         printer = kind(binder, source or EXPRESSION_PREFIX + stored, style)
         return printer.print(parse_stored_expression(stored), target_oid)
-    except (UnprintableError, SqlError):
+    except UnprintableError, SqlError:
         return Fragment(f"({qualified_source(stored, style.routines if style.qualified else None)})", ATOM, 0)
 
 

@@ -104,7 +104,7 @@ class Instance:
             try:
                 connection.request("GET", request["path"])
                 return connection.getresponse().status == 200
-            except (OSError, HTTPException):
+            except OSError, HTTPException:
                 return False
 
     def stop(self) -> None:

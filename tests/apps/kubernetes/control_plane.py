@@ -79,7 +79,7 @@ def status_of(path: str) -> int:
             return response.status
     except ApiError as error:
         return error.args[0]
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return 0
 
 

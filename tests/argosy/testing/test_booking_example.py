@@ -46,7 +46,7 @@ async def sale(c: argosy.testing.AsyncSimulatedCluster, book: Book) -> list[str]
             try:
                 if await book(c.database, seat, buyer):
                     confirmed[seat].add(buyer)
-            except (argosy.OutcomeUnknown, argosy.Unavailable):
+            except argosy.OutcomeUnknown, argosy.Unavailable:
                 pass  # The buyer gets no confirmation.
 
     async def inject_faults() -> None:

@@ -88,7 +88,7 @@ class ProbedCluster(ClusterHarness):
                 try:
                     yield from operation()
                     times.append(self.world.now)
-                except (Aborted, OutcomeUnknown, Unavailable):
+                except Aborted, OutcomeUnknown, Unavailable:
                     pass
                 yield Sleep(0.2)
 

@@ -40,7 +40,7 @@ def start_writers(harness: ClusterHarness) -> list[float]:
             try:
                 yield from harness.admin_client.database.put(b"%04d/key" % rng.randrange(RANGES), b"value")
                 successes.append(world.now)
-            except (Unavailable, OutcomeUnknown):
+            except Unavailable, OutcomeUnknown:
                 pass
             yield Sleep(0.5)
 

@@ -73,7 +73,7 @@ class Group(ClusterHarness):
             while True:
                 try:
                     yield from self.admin_client.database.put(b"busy", value)
-                except (OutcomeUnknown, Unavailable):
+                except OutcomeUnknown, Unavailable:
                     return
 
         self.admin_client.spawn(write())

@@ -43,7 +43,7 @@ def connect(driver, tmp_path):
 def fails(call, *arguments):
     try:
         call(*arguments)
-    except (sqlite3.Error, dbapi.Error):
+    except sqlite3.Error, dbapi.Error:
         return True
     return False
 

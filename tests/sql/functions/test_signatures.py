@@ -34,7 +34,7 @@ def samples(kind):
     for text in TEXTS if kind.type else ():
         try:
             values.append(Decimal(text) if kind.name == "exact" else data_type(kind.info).reader()(text))
-        except (SqlError, ArithmeticError):
+        except SqlError, ArithmeticError:
             continue
     return values
 

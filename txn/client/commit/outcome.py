@@ -51,7 +51,7 @@ def resolve_unknown(router: Router, error: OutcomeUnknown, timeout: float) -> Co
     """Return the outcome of the write that raised `error`, or raise `error` again if it remains unknown."""
     try:
         return (yield from find_outcome(router, error.ticket, timeout))
-    except (Unavailable, HistoryCollected, RequestRejected):
+    except Unavailable, HistoryCollected, RequestRejected:
         pass
     try:
         raise error

@@ -4,7 +4,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Collection, Container, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import ClusterTooOld, PermissionDenied, RequestRejected
@@ -46,7 +46,6 @@ if TYPE_CHECKING:
 LOCK_RPC_SECONDS: Final = 3 * POLL_SECONDS + RPC_TIMEOUT_SECONDS
 BRIEF_SECONDS: Final = 2.0  # The timeout of a renewal or a release. A lock that a release misses expires.
 
-R = TypeVar("R")
 # One step of a wait, which lasts for about the message's `wait_seconds`. It returns None if the range has changed.
 Poll = Callable[["KvDatabase", LockKeys], Coro[KeysLocked | LockBlocked | None]]
 
@@ -78,7 +77,7 @@ def find_range(router: Router, key: bytes, timeout: float) -> Coro[RangeDescript
     return descriptor
 
 
-def in_batches(
+def in_batches[R](
     router: Router, keys: Collection[bytes], process: Callable[[tuple[bytes, ...]], Coro[R | EpochNotMatch]]
 ) -> Coro[list[R]]:
     """Run `process` in parallel on batches of `keys`, each of which suits one request."""

@@ -2,15 +2,13 @@
 
 from collections.abc import Iterator
 from math import inf
-from typing import Final, TypeVar
+from typing import Final
 
 from argosy.txn.client.reads.holds import HoldClient, WorkHold
 
 # Work reports its activity at most this often, and shorter work never. It suits a retention period of one second.
 REPORT_SECONDS: Final = 0.25
 ROWS_PER_NOTE: Final = 32
-
-T = TypeVar("T")
 
 
 class Activity:
@@ -46,7 +44,7 @@ class Activity:
                 self._hold = WorkHold(self._client, self.timestamp, self._began_at, self.is_historical)
             self._hold.on_activity(now, self.process_id)
 
-    def slices(self, rows: list[T]) -> Iterator[list[T]]:
+    def slices[T](self, rows: list[T]) -> Iterator[list[T]]:
         """Yield a page in slices, so that an application which takes long over its rows counts as reading."""
         for start in range(0, len(rows), ROWS_PER_NOTE):
             self.note()

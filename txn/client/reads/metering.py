@@ -6,7 +6,7 @@ has skipped. The meter therefore asks for that afterwards, for the spans that we
 
 from collections import Counter
 from dataclasses import dataclass, replace
-from typing import Final, TypeVar
+from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather, Send, Spawn, Wait
 from argosy.node.base.spans import Span
@@ -20,7 +20,6 @@ from argosy.txn.requests.skipped import CountSkipped, SkippedCounts
 from argosy.txn.requests.spans import ScanSpans
 from argosy.txn.requests.versioned import ProbeScan
 
-T = TypeVar("T")
 PENDING_SPANS_MAX: Final = 16_384
 CONCURRENT_COUNTS: Final = 32
 
@@ -43,11 +42,11 @@ class ReadMeter:
         self._database = database
         self._pending = Counter[Span]()
 
-    def measure(self, coroutine: Coro[T]) -> Coro[T]:
+    def measure[T](self, coroutine: Coro[T]) -> Coro[T]:
         """Wrap a coroutine. Coroutines that are wrapped before any of them runs count as concurrent."""
         return self._run(coroutine, _Chain(self.round_trips))
 
-    def _run(self, coroutine: Coro[T], chain: _Chain) -> Coro[T]:
+    def _run[T](self, coroutine: Coro[T], chain: _Chain) -> Coro[T]:
         value: object = None
         error: Exception | None = None
         try:

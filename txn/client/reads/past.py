@@ -82,7 +82,7 @@ def age_of(at: datetime | timedelta, wall_time: float) -> float:
         return at.total_seconds()
     try:
         age = wall_time - at.timestamp()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise BadInput(f"the time {at} is out of range") from None
     if age < -ROUNDING_SECONDS:
         raise BadInput(f"the time {at} is in the future; it is now {datetime.fromtimestamp(int(wall_time), at.tzinfo)}")

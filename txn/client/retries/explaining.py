@@ -8,7 +8,7 @@ from collections import deque
 from contextlib import suppress
 from itertools import islice
 from types import FrameType
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 from weakref import ref
 
 from argosy.node.base.coroutine import Coro
@@ -18,7 +18,6 @@ from argosy.node.base.terminal import escape_control_chars
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention.messages import GetRival, RivalResponse
 
-T = TypeVar("T")
 SITES_MAX: Final = 10_000  # for keys, and likewise for spans
 COMMITS_MAX: Final = 128
 COMMIT_KEYS_MAX: Final = 256  # Further keys of a commit are not remembered.
@@ -88,13 +87,13 @@ class ReadTrace:
         self._spans: dict[Span, str] = {}
         self._commits = _shared_commits()
 
-    def follow(self, call: Coro[T]) -> Coro[T]:
+    def follow[T](self, call: Coro[T]) -> Coro[T]:
         """Return a coroutine that runs `call`, and credits its reads to the line of the program that is running now."""
         frame = _program_frame()
         site = "" if frame is None else f"{frame.f_code.co_filename}:{frame.f_lineno} in {frame.f_code.co_qualname}"
         return self._record(call, site)
 
-    def _record(self, call: Coro[T], site: str) -> Coro[T]:
+    def _record[T](self, call: Coro[T], site: str) -> Coro[T]:
         try:
             return (yield from call)
         finally:

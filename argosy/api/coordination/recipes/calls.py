@@ -6,18 +6,15 @@ caller's side therefore starts the cleanup.
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from contextlib import AbstractAsyncContextManager, suppress
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from argosy.api.runners import AsyncRunner, Runner
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import NodeError
 from argosy.txn.recipes.view import Observer
 
-T = TypeVar("T")
-Manager = TypeVar("Manager", bound=AbstractAsyncContextManager[Any])
 
-
-def run_or_undo(runner: Runner, coroutine: Coro[T], undo: Callable[[], Coro[None]]) -> T:
+def run_or_undo[T](runner: Runner, coroutine: Coro[T], undo: Callable[[], Coro[None]]) -> T:
     """Run a coroutine. After any exception, including Ctrl-C, run `undo` before raising it."""
     try:
         return runner.run(coroutine)
@@ -27,7 +24,7 @@ def run_or_undo(runner: Runner, coroutine: Coro[T], undo: Callable[[], Coro[None
         raise
 
 
-async def await_or_undo(runner: AsyncRunner, coroutine: Coro[T], undo: Callable[[], Coro[None]]) -> T:
+async def await_or_undo[T](runner: AsyncRunner, coroutine: Coro[T], undo: Callable[[], Coro[None]]) -> T:
     """Run a coroutine. After any exception, including a cancellation, start `undo` in the background."""
     try:
         return await runner.run(coroutine)
@@ -36,7 +33,7 @@ async def await_or_undo(runner: AsyncRunner, coroutine: Coro[T], undo: Callable[
         raise
 
 
-class Changes(Iterator[T]):
+class Changes[T](Iterator[T]):
     """The present value of an observer, and then each different one. An interrupted wait can be repeated."""
 
     def __init__(self, runner: Runner, observer: Observer[T]) -> None:
@@ -48,7 +45,7 @@ class Changes(Iterator[T]):
         return self._observer.deliver()
 
 
-class AsyncChanges(AsyncIterator[T]):
+class AsyncChanges[T](AsyncIterator[T]):
     """The present value of an observer, and then each different one. A cancelled wait can be repeated."""
 
     def __init__(self, runner: AsyncRunner, observer: Observer[T]) -> None:
@@ -60,7 +57,7 @@ class AsyncChanges(AsyncIterator[T]):
         return self._observer.deliver()
 
 
-class Pending(Coroutine[Any, Any, Manager], Generic[Manager]):
+class Pending[Manager: AbstractAsyncContextManager[Any]](Coroutine[Any, Any, Manager]):
     """A call whose result is an async context manager. It can be awaited, run as a task, or entered directly."""
 
     def __init__(self, call: Coroutine[Any, Any, Manager]) -> None:

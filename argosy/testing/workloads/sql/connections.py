@@ -133,7 +133,7 @@ class SessionWorkload(GatewayWorkload):
         session = self._gateways.connect(database, {"lock_timeout": "2s"}, self.has_defaults)
         try:
             yield from work(session)
-        except (Aborted, OutcomeUnknown):
+        except Aborted, OutcomeUnknown:
             yield from session.close()
             raise
         yield from session.close()

@@ -6,7 +6,6 @@ In every snapshot, each order has its key, has its job until it is shipped, and 
 from collections.abc import Callable
 from functools import partial
 from random import Random
-from typing import TypeVar
 
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.spans import after_prefix
@@ -27,7 +26,6 @@ from argosy.txn.recipes.lock import Contender
 from argosy.txn.recipes.names import LOCK, QUEUE, name_prefix
 from argosy.txn.recipes.queue import Claim, KvQueue
 
-T = TypeVar("T")
 NAME = "orders"
 JOB_VALUES = name_prefix(QUEUE, NAME) + b"value/"
 KEY_PREFIX = b"order/"
@@ -41,7 +39,7 @@ SCHEMA_STATEMENTS = (
 )
 
 
-def _call(session: Session, call: Callable[[KvTransaction], Coro[T]]) -> Coro[T]:
+def _call[T](session: Session, call: Callable[[KvTransaction], Coro[T]]) -> Coro[T]:
     """Run a key-value call in the session's transaction, as the drivers do."""
     transaction = joined_transaction(session)
     return run_joined(session, transaction, call(transaction))

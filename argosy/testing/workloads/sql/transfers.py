@@ -13,7 +13,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from random import Random
-from typing import Any, TypeVar
+from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
@@ -197,8 +197,6 @@ ERRORS_BY_SQLSTATE = {"40001": Aborted, "40003": OutcomeUnknown, "08006": Unavai
 # The index was dropped by another session, already exists, or has an unfinished backfill.
 EXPECTED_DDL_SQLSTATES = ("42704", "42P07", "55000")
 
-T = TypeVar("T")
-
 
 class BackfillInterrupted(Exception):
     """A simulated client abandons an index backfill."""
@@ -288,7 +286,7 @@ class SqlWorkload(Workload):
             session = self._sessions[database] = engine.session()
         return session
 
-    def _run_in_session(self, database: KvDatabase, work: Callable[[Session], Coro[T]]) -> Coro[T]:
+    def _run_in_session[T](self, database: KvDatabase, work: Callable[[Session], Coro[T]]) -> Coro[T]:
         """Run `work` in this client's session, and translate SQL errors into the key-value API's exceptions.
 
         Unexpected errors are recorded for `check` rather than raised, because they are not bugs if clocks exceed their
@@ -486,7 +484,7 @@ class SqlWorkload(Workload):
         self._require(begin, unrecorded == 0, f"{unrecorded} transfers were sent but not recorded")
 
 
-def _with_backfill_batch_size(coroutine: Coro[T], rows: int) -> Coro[T]:
+def _with_backfill_batch_size[T](coroutine: Coro[T], rows: int) -> Coro[T]:
     """Run a CREATE INDEX coroutine with a backfill batch size of `rows`, which applies only while it is running."""
     resume: Callable[[], Any] = partial(coroutine.send, None)
     while True:

@@ -9,7 +9,6 @@ from contextlib import suppress
 from datetime import timedelta
 from math import inf
 from random import Random
-from typing import TypeVar
 
 from argosy.backup.copies.job import Copy, SourceOptions, copy_job
 from argosy.backup.copies.keys import KeyCopy
@@ -28,7 +27,6 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.reads.past import open_snapshot
 from argosy.txn.protocol.errors import Aborted, HistoryCollected, OutcomeUnknown, Unavailable
 
-T = TypeVar("T")
 SCHEMA = "CREATE TABLE IF NOT EXISTS notes (id int PRIMARY KEY, body text UNIQUE)"
 MARKS = (b"mark/", b"mark0")
 ROUNDING_SECONDS = 0.005
@@ -75,7 +73,7 @@ class SqlUndoWorkload(GatewayWorkload):
         session = self._gateways.connect(database, {"lock_timeout": "2s"})
         try:
             rows = yield from query(session, text, (*TRANSIENT_STATES, "72000"))
-        except (Aborted, OutcomeUnknown):
+        except Aborted, OutcomeUnknown:
             yield from session.close()
             raise
         yield from session.close()
@@ -117,7 +115,7 @@ class SqlUndoWorkload(GatewayWorkload):
 
         try:
             yield from _as_coroutine(copy_job(database, copy, SourceOptions(timestamp), progress))
-        except (_Interrupt, Aborted, Unavailable):
+        except _Interrupt, Aborted, Unavailable:
             return False
         except OutcomeUnknown:
             return None
@@ -157,7 +155,7 @@ class SqlUndoWorkload(GatewayWorkload):
                 self._errors.append(f"table {name} has {found} instead of {expected}")
 
 
-def _as_coroutine(job: Job[T]) -> Coro[None]:
+def _as_coroutine[T](job: Job[T]) -> Coro[None]:
     """Run a job that reads no files."""
     with suppress(StopIteration):
         step = next(job)

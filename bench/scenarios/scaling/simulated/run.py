@@ -35,7 +35,7 @@ class SimulatedParams:
     seed: int = 1
 
 
-def run(params: SimulatedParams, progress: ProgressFn) -> Generator[ResultRow, None, None]:
+def run(params: SimulatedParams, progress: ProgressFn) -> Generator[ResultRow]:
     """Yield the calibration, a row for each size, and the size at which timestamps become the limit."""
     real = calibration.measure_costs(params.inflight, params.seconds, params.seed, progress)
     gc_tuner = GcTuner(Clock())

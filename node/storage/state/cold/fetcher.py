@@ -101,7 +101,7 @@ class PageFetcher:
                 disable_read_ahead(fd)
                 new_thread("argosy-fetch", partial(self._run, fd)).start()
                 self._threads += 1
-            except (OSError, RuntimeError):
+            except OSError, RuntimeError:
                 os.close(fd)
 
     def _run(self, fd: int) -> None:

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 from operator import itemgetter
 from struct import Struct
-from typing import Final, NamedTuple, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol
 from zlib import crc32
 
 from argosy.node.storage.disk.lmdb_pages import BIG_DATA, HEADER_BYTES, LEAF, NODE_BYTES, NUMBER_BYTES, CorruptPageError
@@ -14,7 +14,6 @@ from argosy.node.storage.state.compressed_rows import COMPRESSED_RESIDUE, PLAIN_
 from argosy.node.storage.state.format import CHECKSUM_BYTES, CRC_RESIDUE, INTACT_RESIDUES, encode_row
 
 _checksum_at: Final = Struct("<I").unpack_from
-T = TypeVar("T")
 
 
 class _LargeRow(NamedTuple):
@@ -89,7 +88,7 @@ class CheckedRows:
 
 
 class _Permutation(Protocol):
-    def __call__(self, items: Sequence[T], /) -> Sequence[T]: ...
+    def __call__[T](self, items: Sequence[T], /) -> Sequence[T]: ...
 
 
 class _UniformLayout(NamedTuple):

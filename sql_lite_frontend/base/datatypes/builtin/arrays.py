@@ -127,7 +127,7 @@ def checked_receiver(receive: Receiver, type_name: str) -> Receiver:
     def checked(data: bytes) -> Value:
         try:
             return receive(data)
-        except (struct.error, ValueError):
+        except struct.error, ValueError:
             raise SqlError("22P03", f"incorrect binary data format for type {type_name}") from None
         except OverflowError:
             raise SqlError("22008", f"{type_name} out of range", hint="use a year from 1 to 9999") from None

@@ -81,7 +81,7 @@ def _encode_date(value: date | Infinity) -> int:
 def _decode_date(origin: int, days: int) -> date | Infinity:
     try:
         return date.fromordinal(origin + days)
-    except (OverflowError, ValueError):
+    except OverflowError, ValueError:
         if days not in INFINITE_DAYS:
             raise OverflowError from None
         return INFINITE_DAYS[days]

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import lru_cache, partial
 from io import BytesIO
 from struct import pack, unpack
-from typing import Literal, NamedTuple, TypeVar
+from typing import Literal, NamedTuple
 from zlib import crc32
 
 from argosy.node.protocol.versions import TEXT_SEARCH_VERSION
@@ -20,7 +20,6 @@ from argosy.sql.base.pausing import paced
 from argosy.sql.base.text_formats.encodings import Encoding, encode_text
 from argosy.sql.base.types import Type
 
-T = TypeVar("T")
 NODES_MAX = 4_096
 DISTANCE_MAX = 16_384
 CACHED_QUERIES = 16
@@ -81,7 +80,7 @@ def operands(query: Query) -> list[Operand]:
     return [each for each in query if isinstance(each, Operand)]
 
 
-def fold(query: Query, values: Iterable[T], negate: Callable[[T], T], join: Callable[[Connective, T, T], T]) -> T:
+def fold[T](query: Query, values: Iterable[T], negate: Callable[[T], T], join: Callable[[Connective, T, T], T]) -> T:
     """Evaluate a query that is not empty, given a value for each of its operands."""
     remaining = iter(values)
     stack: list[T] = []

@@ -1,7 +1,7 @@
 """The translation of function calls, aggregates, windows and sort keys."""
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.errors import SqlError
@@ -28,7 +28,6 @@ from argosy.sql.parser.query.lowering import INTERVAL_ARGUMENTS, OPERATOR_NAMES,
 if TYPE_CHECKING:
     from argosy.sql.parser.pg_query.translator import Translator
 
-T = TypeVar("T")
 # The names under which the AST has syntax other than a call. Quotes would make them valid function names.
 RESERVED_NAMES = frozenset(
     (
@@ -253,7 +252,7 @@ def window(translator: "Translator", fields: Node) -> ast.Window:
     return ast.Window(fields.get("refname", ""), partition, order, frame, translator.location(fields))
 
 
-def _flag(options: int, meanings: dict[int, T], default: T) -> T:
+def _flag[T](options: int, meanings: dict[int, T], default: T) -> T:
     return next((meaning for bit, meaning in meanings.items() if options & bit), default)
 
 

@@ -47,7 +47,7 @@ def number(text: str, location: int) -> ast.Constant | ast.Cast:
         text = str(value)
     try:
         rounded = normalize_numeric(Decimal(text))
-    except (SqlError, InvalidOperation):
+    except SqlError, InvalidOperation:
         raise SqlError("22003", f"{text[:40]} is out of range for type numeric", location) from None
     return ast.Constant(rounded, Type.NUMERIC, location)
 

@@ -72,7 +72,7 @@ class ColumnConverter:
             raw = list(map(special.get, raw, raw))
         try:
             return self._convert_in_bulk(raw)
-        except (ValueError, KeyError, SqlError):
+        except ValueError, KeyError, SqlError:
             pass
         values = []
         for position, each in enumerate(raw):
@@ -198,7 +198,7 @@ class ColumnConverter:
             return self._parse_time(text) if sql_type in TIME_TYPES else self._parse_number(text)
         except UnicodeEncodeError:
             raise SqlError("22P02", "the text is not valid UTF-8") from None
-        except (ValueError, KeyError):
+        except ValueError, KeyError:
             raise SqlError("22P02", f"{show(text)} is not a valid {sql_type} value") from None
 
     def _parse_number(self, text: str) -> Value:

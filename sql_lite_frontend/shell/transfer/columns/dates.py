@@ -73,7 +73,7 @@ def read_timestamp(text: str, order: str = "", epoch: str = "") -> datetime | No
         if day is None and not order and len(set(readings.values())) == 1:
             day = next(iter(readings.values()))
         return None if day is None else _add_time(day, time)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

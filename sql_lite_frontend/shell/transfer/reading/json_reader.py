@@ -225,7 +225,7 @@ def _parse_roughly(texts: list[str]) -> Sequence[dict[str, Value]] | None:
     """Return the objects like `_parse_whole_lines`, but faster, with rounded fractions and no check of the keys."""
     try:
         records: list[dict[str, Value]] = list(map(msgspec.json.Decoder(dict).decode, texts))
-    except (msgspec.DecodeError, ValueError, RecursionError):
+    except msgspec.DecodeError, ValueError, RecursionError:
         return None
     return records
 
@@ -235,7 +235,7 @@ def _parse_whole_lines(texts: list[str], decoder: Value) -> Sequence[dict[str, V
     try:
         # For a line that starts with no value, the scanner raises StopIteration, which shortens the list.
         results = list(map(decoder.scan_once, texts, repeat(0)))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     if len(results) < len(texts):
         return None

@@ -99,6 +99,12 @@ class ExpressionGrammar(parser.Parser):
                 this = self.expression(exp.Collate(this=this, expression=self._parse_id_var()))
         return this
 
+    def _parse_limit(
+        self, this: exp.Expr | None = None, top: bool = False, skip_limit_token: bool = False
+    ) -> exp.Expr | None:
+        # Stored views can have their FETCH clause directly after SELECT, where sqlglot looks only for TOP.
+        return super()._parse_limit(this, top and self._curr.token_type != TokenType.FETCH, skip_limit_token)
+
     def _parse_types(self, check_func: bool = False, *_: object, **__: object) -> exp.Expr | None:
         return read_type(self, in_expression=check_func)
 

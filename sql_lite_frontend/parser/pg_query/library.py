@@ -104,8 +104,10 @@ def _parse(text: str, nodes: list[Node]) -> list[Node]:
         nodes.append(node)
         return node
 
-    with suppress(RecursionError):
-        return list(json.loads(document, object_hook=note)["stmts"])
+    # Python's decoder accepts any depth that fits the stack. `larg` links a chain of set operations or joins.
+    if document.count(b'"larg"') <= TREE_DEPTH_MAX:
+        with suppress(RecursionError):
+            return list(json.loads(document, object_hook=note)["stmts"])
     return list(_decode_deep(document, note)["stmts"])
 
 

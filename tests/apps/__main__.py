@@ -49,7 +49,8 @@ def prepare(application: Application, root: Path) -> bool:
         return all(prepare(each, root) for each in choose(",".join(application.tenants)))
     environment = application.environment
     is_ready = environment.is_installed(root) or (application.provided and all(map(shutil.which, application.provided)))
-    installers = () if is_ready or environment.installer == "pip" else (environment.installer,)
+    installer = environment.python if environment.installer == "pip" else environment.installer
+    installers = () if is_ready else (installer,)
     for program in (*application.programs, *installers):
         if shutil.which(program) is None:
             click.echo(f"SKIPPED {application.name}: {program} is not on the PATH; {INSTALL_HINTS[program]}")

@@ -5,31 +5,34 @@ from pathlib import Path
 
 from tests.apps.environments import Environment
 
+EARLIER_PYTHON = "python3.11"  # dbt and Dagster do not run on Python 3.15.
 PSYCOPG = ("psycopg[binary]==3.3.11", "psycopg2-binary==2.9.13")
 LIBRARIES = Environment(
-    "libraries", (*PSYCOPG, "sqlalchemy==2.1.10", "optuna==5.1.0", "celery==5.7.0", "django==5.2.20")
+    "libraries", (*PSYCOPG, "sqlalchemy==2.1.11", "optuna==5.1.0", "celery==5.7.0", "django==6.1.4")
 )
-DBT = Environment("dbt", (*PSYCOPG, "dbt-core==1.10.23", "dbt-postgres==1.11.0"))
+# The installer of dbt 1.12 downloads a program from outside PyPI.
+DBT = Environment("dbt", (*PSYCOPG, "dbt-core==1.11.17", "dbt-postgres==1.11.0"), python=EARLIER_PYTHON)
 AIRFLOW = Environment(
     "airflow", (*PSYCOPG, "asyncpg==0.32.0", "apache-airflow-core==3.3.2", "apache-airflow-providers-postgres==7.1.1")
 )
-NODE = Environment("node", ("pg@8.23.1", "knex@3.3.0", "sequelize@6.37.8", "postgres@4.3.0"), installer="npm")
+NODE = Environment("node", ("pg@8.23.1", "knex@3.3.0", "sequelize@6.37.8", "postgres@4.4.0"), installer="npm")
 PIPELINES = Environment(
     "pipelines",
     (
         *PSYCOPG,
-        "sqlalchemy==2.1.10",
-        "alembic==1.20.1",
+        "sqlalchemy==2.1.11",
+        "alembic==1.21.0",
         "pandas==3.1.2",
         "flask==3.1.3",
         "cryptography==51.0.1",
         "mlflow-skinny==3.19.0",
         "dagster-postgres==0.29.27",
     ),
+    python=EARLIER_PYTHON,
 )
-PROCRASTINATE = Environment("procrastinate", ("psycopg[binary,pool]==3.3.11", "procrastinate==3.10.0"))
-JUPYTERHUB = Environment("jupyterhub", (*PSYCOPG, "sqlalchemy==2.1.10", "jupyterhub==6.1.1"))
-WAGTAIL = Environment("wagtail", ("psycopg[binary]==3.3.11", "django==5.2.20", "wagtail==8.1.1", "modelsearch==1.3.2"))
+PROCRASTINATE = Environment("procrastinate", ("psycopg[binary,pool]==3.3.11", "procrastinate==3.12.0"))
+JUPYTERHUB = Environment("jupyterhub", (*PSYCOPG, "sqlalchemy==2.1.11", "jupyterhub==6.3.0"))
+WAGTAIL = Environment("wagtail", ("psycopg[binary]==3.3.11", "django==6.1.4", "wagtail==8.1.1", "modelsearch==1.3.2"))
 GITEA = Environment("gitea", ("gitea=1.25.5", "python=3.12"), installer="micromamba")
 KUBERNETES = Environment("kubernetes", ("kubernetes-server=1.34.3", "kubernetes-node=1.34.3"), installer="micromamba")
 CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubeadm")
@@ -64,6 +67,7 @@ INSTALL_HINTS = {
     "unshare": "it is in util-linux, and this check needs Linux",
     "nsenter": "it is in util-linux, and this check needs Linux",
     "ip": "install it with `apt-get install iproute2`",
+    EARLIER_PYTHON: "install it, because this application does not run on Python 3.15",
     "micromamba": "install it, or put the programs of this check on the PATH",
     "sysbench": "install it with `apt-get install sysbench` or `brew install sysbench`",
 }

@@ -25,6 +25,7 @@ class Environment:
     name: str
     packages: tuple[str, ...]
     installer: Literal["pip", "npm", "micromamba"] = "pip"
+    python: str = sys.executable  # the interpreter that pip installs for
 
     def is_installed(self, root: Path) -> bool:
         record = self._record(root)
@@ -41,7 +42,7 @@ class Environment:
             folder.mkdir()
             command = ["npm", "install", "--prefix", folder, "--loglevel=error", "--no-audit", "--no-fund"]
         else:
-            subprocess.run([sys.executable, "-m", "venv", folder], check=True)
+            subprocess.run([self.python, "-m", "venv", folder], check=True)
             command = [self.interpreter(root), "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
             command.append("--no-compile")  # The checks import only a small part of the modules.
         subprocess.run([*command, *self.packages], env=self.variables(root), check=True, timeout=INSTALL_SECONDS_MAX)

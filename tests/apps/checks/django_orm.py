@@ -1,5 +1,7 @@
 """Django's test runner with cloned databases, and the methods of its ORM that rely on waiting."""
 
+import multiprocessing
+
 import django
 from django.conf import settings
 from django.core.cache import cache
@@ -59,6 +61,7 @@ def work(worker):
     return created
 
 
+multiprocessing.set_start_method("fork")  # With any other method, each worker would run this program again.
 assert DiscoverRunner(interactive=False, parallel=2).run_tests([__name__]) == 0
 call_command("migrate", verbosity=0)
 call_command("createcachetable")

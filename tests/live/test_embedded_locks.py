@@ -72,6 +72,7 @@ def test_connection_that_is_never_closed_releases_its_row(connect):
         wait_for("the lock to be released", is_free)
 
 
+@pytest.mark.filterwarnings("ignore:This process:DeprecationWarning")  # Python warns about a fork with threads.
 def test_close_in_a_forked_child_leaves_the_lock_of_its_parent(connect):
     with connect() as holder, connect() as other:
         holder.execute(LOCK_ROW)

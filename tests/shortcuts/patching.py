@@ -4,8 +4,6 @@ A target is `module:function` or `module:Class.method`, without the prefix `argo
 gets other code, so the change also reaches bound methods, tables of functions and modules that are imported later.
 """
 
-import __future__
-
 import ast
 import inspect
 import re
@@ -91,8 +89,11 @@ def _intercepting_code(target: str, filename: str, names: tuple[str, ...]) -> Co
         interception.visit(definition)
         assert interception.count == 1, f"expected one match of {name!r}, but found {interception.count}"
     module = ast.fix_missing_locations(ast.Module([definition], []))
-    compiled = compile(module, filename, "exec", __future__.annotations.compiler_flag)
-    return next(each for each in compiled.co_consts if isinstance(each, CodeType) and each.co_name == definition.name)
+    code = compile(module, filename, "exec")
+    scopes = (definition.name, f"<generic parameters of {definition.name}>")  # The latter encloses a generic function.
+    while code.co_name != definition.name:
+        code = next(each for each in code.co_consts if isinstance(each, CodeType) and each.co_name in scopes)
+    return code
 
 
 class _Interception(ast.NodeTransformer):

@@ -7,6 +7,7 @@ from sqlalchemy import create_engine, func, insert, select, text
 from sqlalchemy.exc import IntegrityError, OperationalError
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, scoped_session, sessionmaker
+from sqlalchemy.pool import NullPool
 
 import argosy
 from argosy import dbapi
@@ -107,6 +108,7 @@ def test_a_session_shares_its_transaction():
             assert jobs.pop(connection).value == b"1"
             connection.commit()
         assert jobs.count() == 0
-        with create_engine("sqlite://").connect() as foreign, pytest.raises(argosy.BadType, match="not sqlite"):
+        sqlite = create_engine("sqlite://", poolclass=NullPool)  # A pool would leave the connection open.
+        with sqlite.connect() as foreign, pytest.raises(argosy.BadType, match="not sqlite"):
             jobs.put("x", tx=foreign)
         engine.dispose()

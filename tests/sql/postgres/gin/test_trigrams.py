@@ -5,6 +5,7 @@ import sys
 from random import Random
 
 from argosy.node.protocol.versions import TRIGRAMS_VERSION
+from argosy.sql.base.values import ilike
 from argosy.sql.storage.descriptor_encoding import decode_table
 from argosy.sql.storage.key_encoding import table_key
 from argosy.sql.storage.terms import OPERATOR_CLASSES
@@ -31,7 +32,8 @@ def test_characters_that_match_have_the_same_terms():
     terms = OPERATOR_CLASSES["gin_trgm_ops"].terms
     cased = "".join(each for each in map(chr, range(sys.maxunicode)) if each.lower() != each or each.upper() != each)
     for each in cased:
-        assert all(terms(other) == terms(each) for other in re.findall(each, cased, re.IGNORECASE)), each
+        matches = [other for other in re.findall(each, cased, re.IGNORECASE) if ilike(other, each)]
+        assert each in matches and all(terms(other) == terms(each) for other in matches), each
 
 
 def test_a_key_without_entries_is_not_read_until_it_is_built(pg, lookups, at_version):

@@ -205,6 +205,8 @@ import contextlib, itertools, signal, sys
 from argosy.sql.base.pausing import Threads
 
 def interrupt(frame, event, argument):
+    if event == "c_return" and argument.__name__ == "__enter__":
+        return  # Python handles no signal between this call and the block that it protects.
     if event in ("call", "c_return") and next(events) == position:
         raise KeyboardInterrupt
 

@@ -3,7 +3,7 @@
 import shlex
 from typing import NamedTuple
 
-LAST_RELEASE = "8c2dbdbd"
+LAST_RELEASE = "00c2b952"
 DIFFERENTIAL = "python -m tests.postgres_differential"
 COMPILED_BENCH = "python -m argosy.bench"
 PLAIN_BENCH = f"ARGOSY_BENCH_PLAIN=1 {COMPILED_BENCH}"

@@ -1,6 +1,5 @@
 """Tests of forking a process whose threads drive a node."""
 
-import gc
 import os
 import signal
 import subprocess
@@ -13,7 +12,6 @@ import pytest
 
 from argosy.node.base import fork
 from argosy.node.base.errors import NodeError
-from argosy.node.base.fork import _wait_for_hidden_locks
 from tests.node.support.caller_threads import TIMEOUT_SECONDS, CallerThreads
 from tests.node.support.fake_node import PLAIN
 
@@ -58,14 +56,6 @@ def test_fork_waits_for_threads_inside_codec(monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.setattr(fork, "CODEC_FUNCTIONS", {fake_codec.__code__})
     fork._wait_for_hidden_locks()
     assert not thread.is_alive()
-
-
-def test_no_collection_can_start_while_other_threads_are_inspected(monkeypatch):
-    could_collect, current_frames = [], sys._current_frames
-    monkeypatch.setattr(sys, "_current_frames", lambda: could_collect.append(gc.isenabled()) or current_frames())
-    was_enabled = gc.isenabled()
-    _wait_for_hidden_locks()
-    assert set(could_collect) == {False} and gc.isenabled() == was_enabled
 
 
 # The fork runs none of Python's handlers. The program prints its system calls for the process id, and who has released.

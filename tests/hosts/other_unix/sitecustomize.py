@@ -30,13 +30,10 @@ F_GETPATH = 50
 
 
 class OtherSystem(ModuleType):
-    @property
-    def platform(self):
-        return "darwin" if sys._getframe(1).f_code.co_filename.startswith(FOLDERS) else vars(self)["platform"]
-
-    @platform.setter
-    def platform(self, name):
-        vars(self)["platform"] = name
+    def __getattribute__(self, name):  # The interpreter bypasses a module's properties in code that runs often.
+        if name == "platform" and sys._getframe(1).f_code.co_filename.startswith(FOLDERS):
+            return "darwin"
+        return super().__getattribute__(name)
 
 
 def without_kernel_files(function, /, *arguments, **options):

@@ -20,6 +20,7 @@ from setuptools import build_meta
 from setuptools.build_meta import *  # noqa: F403 - re-exports the other build hooks
 
 MODULE_LIST = Path(__file__).with_name("compiled_modules.txt")
+CORRECTED_RUNTIME = Path("build/runtime")
 TYPED_EXTRAS = ("compile", "sql", "etcd", "postgres")  # The compiled modules reach these libraries.
 OPTIMIZATION_LEVELS = ("0", "1", "2", "3")
 DEFAULT_OPTIMIZATION = "1"
@@ -58,16 +59,29 @@ def get_requires_for_build_wheel(config_settings: dict[str, Any] | None = None) 
     return requirements
 
 
+def _write_corrected_runtime(original: Path) -> None:
+    """Write a copy of mypyc's runtime file in which `yield from` calls `throw` with one argument.
+
+    Python warns about the form with three. In a program that turns warnings into errors, that warning would replace
+    every exception that a compiled coroutine passes to an interpreted one.
+    """
+    source = original.read_text("utf-8").replace("(_m, type, value, traceback, NULL)", "(_m, value, NULL)")
+    CORRECTED_RUNTIME.mkdir(parents=True, exist_ok=True)
+    (CORRECTED_RUNTIME / original.name).write_text(source, "utf-8")
+
+
 def build_wheel(
     wheel_directory: str, config_settings: dict[str, Any] | None = None, metadata_directory: str | None = None
 ) -> str:
     """Build the wheel, compiled if `compile=yes` is set, and return its file name."""
     if _compile_requested(config_settings):
-        from mypyc.build import mypycify
+        from mypyc.build import include_dir, mypycify
 
         level = optimization_level(config_settings)
         compiled = mypycify([*MYPYC_OPTIONS, *compiled_modules()], opt_level=level, debug_level="0")
         shared_library = next(each for each in compiled if each.name.endswith("__mypyc"))  # The others import it.
+        _write_corrected_runtime(Path(include_dir(), "misc_ops.c"))
+        shared_library.include_dirs = [str(CORRECTED_RUNTIME), *shared_library.include_dirs]
         shared_library.extra_compile_args = [*shared_library.extra_compile_args, *C_FLAGS]
         shared_library.extra_link_args = [*shared_library.extra_link_args, *C_FLAGS]
         setuptools.setup = partial(setuptools.setup, ext_modules=compiled)

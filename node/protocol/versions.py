@@ -58,6 +58,7 @@ EXACT_RECORDS_VERSION: Final = 16  # the one whose indexes record all rules of t
 ROUNDED_ONCE_VERSION: Final = 17  # the one whose indexes and programs round an arithmetic expression only once
 STEADY_GROUPS_VERSION: Final = 17  # the one whose busy Raft groups have no timers
 ADDS_VERSION: Final = 17  # the one that has adds in transactions, and adds with bounds
+SAFE_DEFAULTS_VERSION: Final = 18  # the one that stores the retention period, and whose adds keep a TTL
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
 FRAGMENTS_WIRE_VERSION: Final = 2  # the wire version that sends large messages in fragments
@@ -79,7 +80,7 @@ class VersionRange(NamedTuple):
 
 # Each range must include the highest version of the previous release.
 WIRE_VERSIONS: Final = VersionRange(1, 2)
-CLUSTER_VERSIONS: Final = VersionRange(1, 17)
+CLUSTER_VERSIONS: Final = VersionRange(1, 18)
 
 
 def incompatibility(supported: VersionRange, version: int, promised: int) -> str:

@@ -31,12 +31,13 @@ from argosy.node.protocol.versions import CLUSTER_VERSIONS, FIRST_VERSION, PLANE
 from argosy.node.storage.disk.ballast import Ballast
 from argosy.node.storage.disk.space import DISK_FULL_ERRNOS, low_space_reason
 
-FORMAT_VERSION = 21
+FORMAT_VERSION = 22
 FORMAT_VERSION_MIN = 5  # Format 5 has no digests in its state store. node/storage/integrity/repair.py adds them.
 # The format of each supported cluster version whose format is not FORMAT_VERSION. A directory keeps it until its node
 # promises a later version, so that the previous release can still open it (rule UP5).
 EARLIER_FORMATS = {
     1: 7, 2: 8, 3: 8, 4: 8, 5: 8, 6: 9, 7: 9, 8: 10, 9: 11, 10: 12, 11: 12, 12: 13, 13: 14, 14: 17, 15: 18, 16: 20,
+    17: 21,
 }  # fmt: skip
 IDENTITY_BYTES_MAX = 1 << 20
 CLUSTER_ID_BYTES = 16

@@ -16,7 +16,6 @@ from argosy.sql.storage.databases import (
     DEFAULT_DATABASE_ID,
     DEFAULT_NAMES,
     keyspace_of,
-    missing_database,
     resolve_database,
 )
 from argosy.sql.storage.login_settings import RELEASED_BEHAVIOR, LoginSettings, read_login_settings
@@ -56,11 +55,9 @@ class SqlTarget:
         """Return a copy with the database's id and settings. Raises 3D000 for any name that does not exist."""
         sql = core.with_keyspace(SQL_SPACE)
         database_id = yield from resolve_database(sql, self.database)
-        if database_id is None:
-            raise missing_database(self.database)
         if database_id != DEFAULT_DATABASE_ID:
             sql.keyspace = keyspace_of(database_id)
-        login = (yield from read_login_settings(sql.begin())) if self.dialect == "postgres" else self.login
+        login = (yield from read_login_settings(sql)) if self.dialect == "postgres" else self.login
         return replace(self, database_id=database_id, login=login)
 
     def new_engine(self, core: KvDatabase, nearest: bool, now: Callable[[], float] | None) -> SqlEngine:

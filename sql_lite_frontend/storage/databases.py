@@ -40,6 +40,10 @@ EMPTY_TEMPLATES = ("template0", "template1")
 RESERVED_NAMES = (*DEFAULT_NAMES, *EMPTY_TEMPLATES)
 DATABASES_MAX = 1_000
 
+_NEVER_CREATED_HINT = (
+    'create it with CREATE DATABASE, or connect to "argosy". If an earlier release accepted this name on the '
+    'PostgreSQL port, it put the tables in "argosy"'
+)
 _SEPARATOR = SEPARATOR.encode()
 _NAMES_PREFIX = part_key(CatalogPart.DATABASE_NAMES)
 _DROPPED_NAMES_PREFIX = part_key(CatalogPart.DROPPED_DATABASE_NAMES)
@@ -57,19 +61,21 @@ def keyspace_of(database_id: int) -> Keyspace:
     return RedirectingKeyspace(SQL_SPACE, catalog, _SHARED_PREFIXES, catalog_prefix(database_id))
 
 
-def missing_database(name: str) -> SqlError:
+def missing_database(name: str, hint: str = "") -> SqlError:
     """Return the error for a name that no created database has."""
-    return SqlError("3D000", f'database "{name}" does not exist')
+    return SqlError("3D000", f'database "{name}" does not exist', hint=hint)
 
 
-def resolve_database(database: KvDatabase, name: str) -> Coro[int | None]:
-    """Return the id of the database called `name`, or None if there never was one. Raises 3D000 if it was dropped."""
+def resolve_database(database: KvDatabase, name: str) -> Coro[int]:
+    """Return the id of the database called `name`. Raises 3D000."""
     if name in RESERVED_NAMES:
         return DEFAULT_DATABASE_ID
     stored, dropped = yield from database.get_many((name_key(name), _dropped_name_key(name)))
     if dropped is not None:
         raise missing_database(name).for_postgres(detail="It was dropped or renamed.")
-    return None if stored is None else int(decode_plain(stored)[1])
+    if stored is None:
+        raise missing_database(name, _NEVER_CREATED_HINT)
+    return int(decode_plain(stored)[1])
 
 
 def created_databases(transaction: KvTransaction) -> Coro[dict[str, int]]:

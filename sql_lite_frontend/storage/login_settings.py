@@ -28,11 +28,9 @@ class LoginSettings(NamedTuple):
 RELEASED_BEHAVIOR = LoginSettings(False)
 
 
-def read_login_settings(transaction: KvTransaction) -> Coro[LoginSettings]:
-    """Return the settings for the database of the transaction's keyspace."""
-    switch, settings, limit = yield from transaction.get_many(
-        (POSTGRES_DEFAULTS_KEY, DATABASE_SETTINGS_KEY, SIZE_LIMIT_KEY)
-    )
+def read_login_settings(source: KvDatabase | KvTransaction) -> Coro[LoginSettings]:
+    """Return the settings for the database of the source's keyspace."""
+    switch, settings, limit = yield from source.get_many((POSTGRES_DEFAULTS_KEY, DATABASE_SETTINGS_KEY, SIZE_LIMIT_KEY))
     return LoginSettings(switch == POSTGRES_DEFAULTS_ON, _decode_settings(settings), decode_limit(limit).size)
 
 

@@ -36,10 +36,8 @@ def sql_database(core: KvDatabase, name: str | None) -> Coro[KvDatabase]:
         return database
     try:
         database_id = yield from resolve_database(database, name)
-    except SqlError:  # It was dropped.
-        database_id = None
-    if database_id is None:
-        raise BadInput(f"database {name[:80]!r} does not exist; omit `database` for the default one")
+    except SqlError:
+        raise BadInput(f"database {name[:80]!r} does not exist; omit `database` for the default one") from None
     if database_id:
         database.keyspace = keyspace_of(database_id)
     return database

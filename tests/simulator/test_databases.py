@@ -46,9 +46,7 @@ class DatabasesWorkload(Workload):
     def _send(self, database, name, text):
         sql = database.with_keyspace(SQL_SPACE)
         try:
-            engine = PostgresEngine(database.router, (yield from resolve_database(sql, name)) or 0)
-            if name in NAMES and not engine.database_id:
-                return
+            engine = PostgresEngine(database.router, (yield from resolve_database(sql, name)))
             sql.keyspace = engine.database.keyspace
             engine.sources, engine.database = simulated_sources(database.router), sql
             yield from simple_query(PostgresSession(engine, "argosy", name, 1, {}), text)

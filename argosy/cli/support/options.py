@@ -14,8 +14,8 @@ if TYPE_CHECKING:
     from argosy.cli.support.target import Target
 
 POSTGRES_DEFAULTS_HELP = (
-    "Give the cluster's new PostgreSQL connections PostgreSQL's defaults: READ COMMITTED, locks that wait, sequences "
-    "in call order, and an error for an unknown database."
+    "Give the cluster's new PostgreSQL connections PostgreSQL's defaults: READ COMMITTED, writers that wait, and "
+    "sequences in call order."
 )
 DEFAULT_ADDRESS = "127.0.0.1:4480"
 COUNT_TYPE = click.IntRange(0, 1 << 50)

@@ -227,7 +227,7 @@ class _Server:
 
     async def _serve_client(self, channel: Channel, client: Client) -> None:
         gateway = self._shared.gateway
-        database_id, settings, warning = await gateway.run(self._databases.find(gateway.database, client.database))
+        database_id, settings = await gateway.run(self._databases.find(gateway.database, client.database))
         user = client.user or self._shared.logins.follower.rules.find(client.name)
         if user is not None and user.sql is not None:
             try:
@@ -249,8 +249,6 @@ class _Server:
         session = PostgresSession(
             engine, client.name, client.database, int.from_bytes(pid), client.options, rights, settings
         )
-        if warning:
-            session.warn(warning)
         key = pid + os.urandom(KEY_BYTES - PID_BYTES)
         connection = self._connections[pid] = Connection(self._shared, channel, client, session, key)
         try:

@@ -37,7 +37,7 @@ class Node:
         self.db.runner.run(editing.change_rules(self.db.router, partial(edit, *arguments), 30.0))
 
     def connect(self, user="root", password=PASSWORD, **options):
-        options = {"sslmode": "verify-full", "sslrootcert": str(self.tls_dir / "ca.crt"), **options}
+        options = {"dbname": "argosy", "sslmode": "verify-full", "sslrootcert": str(self.tls_dir / "ca.crt"), **options}
         return psycopg.connect(
             host="127.0.0.1", port=self.port, user=user, password=password, autocommit=True, **options
         )

@@ -9,9 +9,11 @@ from click.testing import CliRunner
 from argosy.bench.harness.cluster import wait_for
 from argosy.cli import main
 from argosy.gateway.access.logins import FREE_FAILURES_PER_NAME
+from argosy.gateway.postgres import databases
 from argosy.gateway.postgres import server as server_module
 from argosy.ranges.placement.protocol.access import Grant
 from argosy.txn.access import editing
+from argosy.txn.protocol.errors import Unavailable
 from tests.argosy.gateway.postgres import wire
 from tests.live.postgres.logins_support import VERIFIER, access_control, fails, postgres_defaults
 from tests.live.postgres.logins_support import node as node
@@ -39,6 +41,16 @@ def test_public_listener_needs_tls_and_a_password_without_access_control(node, m
         for _ in range(FREE_FAILURES_PER_NAME):
             node.refusal("root", "wrong")
         wait_for("the throttle", lambda: "too many failed logins" in node.refusal("root", "wrong"))
+
+
+def test_login_is_refused_if_its_settings_cannot_be_read(node, monkeypatch):
+    def fail(_):
+        raise Unavailable("no quorum")
+
+    with node.gateway():
+        node.connect().close()
+        monkeypatch.setattr(databases, "read_login_settings", fail)
+        assert 'cannot look up the database "argosy": no quorum' in node.refusal()
 
 
 def test_roles_apply_to_open_connections(node):
@@ -89,8 +101,9 @@ def test_user_who_cannot_write_takes_no_lock(node, has_defaults):
     [
         (wire.startup(2 << 16, user="a"), "E(0A000)"),
         (wire.startup(database="a"), "E(28000)"),
+        (wire.startup(user="a"), "E(3D000)"),
         (wire.startup(user="a", replication="database"), "E(0A000)"),
-        (wire.startup(user="a", options="-c no_such_setting=1"), "E(42704)"),
+        (wire.startup(user="argosy", options="-c no_such_setting=1"), "E(42704)"),
         (wire.packet(3 << 16, b"user\0a"), "E(08P01)"),
         (wire.packet(3 << 16, b"user\0caf\xe9\0\0"), "E(22021)"),
         (b"GET / HTTP/1.1\r\n\r\n", "E(08P01)"),
@@ -108,7 +121,7 @@ def test_unavailable_features_are_negotiated_away(server):
         for request in (GSSENC_REQUEST, SSL_REQUEST):
             client.send(request)
             assert client.input.read(1) == b"N"
-        client.send(wire.startup((3 << 16) + 2, user="a", options="-c application_name=x", **{"_pq_.new": "1"}))
+        client.send(wire.startup((3 << 16) + 2, user="argosy", options="-c application_name=x", **{"_pq_.new": "1"}))
         assert client.read_until("Z").startswith("vR")
         assert client.messages[0][1] == b"\0\3\0\0\0\0\0\1_pq_.new\0"
         assert ("S", b"application_name\0x\0") in client.messages
@@ -117,7 +130,7 @@ def test_unavailable_features_are_negotiated_away(server):
 @pytest.mark.parametrize("parameter", [b"application_name\0caf\xe9", b"options\0-c application_name=caf\xe9"])
 def test_application_name_may_be_in_any_encoding(server, parameter):
     with wire.Client(server.port, log_in=False) as client:
-        client.send(wire.packet(3 << 16, b"user\0a\0%b\0\0" % parameter))
+        client.send(wire.packet(3 << 16, b"user\0argosy\0%b\0\0" % parameter))
         assert client.read_until("Z").endswith("Z")
         assert ("S", b"application_name\0caf?\0") in client.messages
 
@@ -140,7 +153,7 @@ def test_direct_tls_needs_alpn(node, protocols, answer):
         node.gateway(),
         context.wrap_socket(socket.create_connection(("127.0.0.1", node.port)), server_hostname="127.0.0.1") as secure,
     ):
-        secure.sendall(wire.startup(user="a"))
+        secure.sendall(wire.startup(user="argosy"))
         assert secure.recv(1) == answer
 
 

@@ -41,9 +41,7 @@ def test_rules_turns_the_setting_off_and_on_for_later_logins(defaults_cluster):
             assert json.loads(rules(address, "--json"))["postgres_defaults"] is False
             with wire.Client(defaults_cluster.ports[2], log_in=False) as client:
                 client.send(wire.startup(user="argosy", database="mistyped"))
-                client.read_until("Z")
-                (warning,) = [body for kind, body in client.messages if kind == "N"]
-                assert b"WARNING" in warning and b'database "mistyped" does not exist' in warning
+                assert client.read_until().endswith("E(3D000)")
             with defaults_cluster.connect(2) as later:
                 assert (isolation(earlier), isolation(later)) == ("read committed", "serializable")
         finally:

@@ -18,7 +18,7 @@ def connect(pg):
     """Yield a function that connects to a database by name. All created databases are dropped afterwards."""
 
     def open_client(name):
-        engine = PostgresEngine(pg.engine.database.router, pg.wait(resolve_database(pg.engine.database, name)) or 0)
+        engine = PostgresEngine(pg.engine.database.router, pg.wait(resolve_database(pg.engine.database, name)))
         client = PostgresClient(engine, pg.wait)
         client.session = PostgresSession(engine, "argosy", name, 1, {})
         return client
@@ -54,12 +54,13 @@ def test_databases_have_their_own_objects(pg, run, shop):
     assert pg.value("SELECT count(*) FROM names") == 2
 
 
-def test_a_name_that_was_never_created_means_the_default_database(pg, connect):
-    pg(ITEMS)
+def test_a_name_that_was_never_created_is_refused(pg, connect):
     assert pg("DROP DATABASE IF EXISTS alias") == "DROP DATABASE"
     assert pg.notices() == ['database "alias" does not exist, skipping']
     assert pg.error("DROP DATABASE alias").state == "3D000"
-    assert connect("alias")("TABLE items") == []
+    with pytest.raises(SqlError, match='put the tables in "argosy"') as caught:
+        connect("alias")
+    assert caught.value.state == "3D000"
 
 
 def test_a_schema_change_aborts_only_the_writers_of_its_table_in_its_database(pg, shop, connect):

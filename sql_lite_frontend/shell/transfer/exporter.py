@@ -6,17 +6,18 @@ never appears under the target name, and an existing file survives any failure.
 
 import os
 import re
-import shutil
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
+from stat import S_IMODE
+from tempfile import mkstemp
 from typing import TextIO
 
 from argosy.node.base.files import sync_file
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_identifier
-from argosy.sql.base.rows import Rows
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.types import JSON_TYPES
 from argosy.sql.parser import ast
 from argosy.sql.session.result import Result
@@ -25,12 +26,11 @@ from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import Formatter, format_csv, format_json_lines, format_markdown, format_row_count
 from argosy.sql.shell.console.progress import progress_bar
 from argosy.sql.shell.transfer.context import TransferContext
-from argosy.sql.shell.transfer.formula_guard import FormulaGuard
+from argosy.sql.shell.transfer.formula_guard import FormulaGuard, refuse_formulas
 
-USAGE = "[OVERWRITE] [NESTED] [GUARD FORMULAS] FILE TABLE|SELECT …"
-OVERWRITE = re.compile(r"\bOVERWRITE\s+", re.IGNORECASE)
-GUARD_FORMULAS = re.compile(r"\bGUARD\s+FORMULAS\b", re.IGNORECASE)
-LEADING_OPTIONS = re.compile(r"^(?:(?:OVERWRITE|NESTED|GUARD\s+FORMULAS)\s+)*", re.IGNORECASE)
+USAGE = "[OVERWRITE] [NESTED] [GUARD FORMULAS|EXACT] FILE TABLE|SELECT …"
+FORMULA_OPTION = re.compile(r"\b(?:GUARD\s+FORMULAS|EXACT\s*$)", re.IGNORECASE)
+LEADING_OPTIONS = re.compile(r"^(?:(?:OVERWRITE|NESTED|EXACT|GUARD\s+FORMULAS)\s+)*", re.IGNORECASE)
 SPREADSHEET_SUFFIXES = (".csv", ".tsv")
 FORMATTERS_BY_SUFFIX: dict[str, Formatter] = {
     ".csv": format_csv,
@@ -40,13 +40,13 @@ FORMATTERS_BY_SUFFIX: dict[str, Formatter] = {
     ".json": format_json_lines,
     ".md": format_markdown,
 }
+RowCheck = Callable[[Sequence[Value]], Row]
 
 
 def export_rows(context: TransferContext, argument: str) -> None:
     """Run `.export`. On `ShellError`, `ArgosyError` or `OSError`, no file is created."""
     rest = LEADING_OPTIONS.sub("", argument)
-    options = argument.removesuffix(rest)
-    overwrite, guard_formulas = bool(OVERWRITE.search(options)), bool(GUARD_FORMULAS.search(options))
+    options = argument.removesuffix(rest).upper().split()
     file, source = split_word(rest)
     if not source:
         raise ShellError(".export needs a file, and a table or query", f"usage: .export {USAGE}")
@@ -54,17 +54,16 @@ def export_rows(context: TransferContext, argument: str) -> None:
     formatter = FORMATTERS_BY_SUFFIX.get(path.suffix.lower())
     if formatter is None:
         raise ShellError(f"{path} has an unsupported extension; use one of {', '.join(FORMATTERS_BY_SUFFIX)}")
-    guard = FormulaGuard(guard_formulas) if path.suffix.lower() in SPREADSHEET_SUFFIXES else None
-    if guard_formulas and guard is None:
-        raise ShellError("GUARD FORMULAS applies only to .csv and .tsv files", f"omit it to write {path}")
-    is_nested = "NESTED" in options.upper()
+    guard = FormulaGuard(True)
+    check_row = _row_check(path, options, guard)
+    is_nested = "NESTED" in options
     if is_nested and formatter is not format_json_lines:
         raise ShellError("NESTED applies only to JSON files", f"omit it to write {path}")
     if not path.parent.is_dir():
         raise ShellError(f"directory {path.parent} does not exist")
     if path.exists() and not path.is_file():
         raise ShellError(f"{path} is {'a directory' if path.is_dir() else 'not a regular file'}")
-    if path.exists() and not overwrite:
+    if path.exists() and "OVERWRITE" not in options:
         raise ShellError(f"{path} already exists", f"to replace it, run .export OVERWRITE {argument[:60]}")
     result = context.run(context.session.execute(_query_text(context, source)))
     if duplicates := [each for each in result.columns if result.columns.count(each) > 1]:
@@ -73,10 +72,21 @@ def export_rows(context: TransferContext, argument: str) -> None:
         nested = {position for position, each in enumerate(result.column_types) if each.type in JSON_TYPES}
         formatter = partial(format_json_lines, nested=nested)
     with atomic_write(path) as output:
-        count = _write(context, output, formatter, result, guard)
+        count = _write(context, output, formatter, result, check_row)
     context.screen.print_status(f"exported {format_row_count(count)} to {path}")
-    if guard is not None:
-        context.screen.write_error(guard.message())
+    context.screen.write_error(guard.message())
+
+
+def _row_check(path: Path, options: Sequence[str], guard: FormulaGuard) -> RowCheck:
+    """Return the function that treats the formulas in a row as the options ask. Raises `ShellError`."""
+    is_spreadsheet = path.suffix.lower() in SPREADSHEET_SUFFIXES
+    if "GUARD" not in options:
+        return refuse_formulas if is_spreadsheet and "EXACT" not in options else tuple
+    if "EXACT" in options:
+        raise ShellError("GUARD FORMULAS and EXACT exclude each other")
+    if not is_spreadsheet:
+        raise ShellError("GUARD FORMULAS applies only to .csv and .tsv files", f"omit it to write {path}")
+    return guard.check_row
 
 
 def _query_text(context: TransferContext, source: str) -> str:
@@ -86,17 +96,15 @@ def _query_text(context: TransferContext, source: str) -> str:
     try:
         statement = context.engine.parse(text).statement
     except SqlError:
-        if GUARD_FORMULAS.search(source):
-            raise ShellError("GUARD FORMULAS must come before the file", f"usage: .export {USAGE}") from None
+        if option := FORMULA_OPTION.search(source):
+            raise ShellError(f"{option[0].upper()} must come before the file", f"usage: .export {USAGE}") from None
         raise
     if not isinstance(statement, ast.Query):
         raise ShellError("only the rows of a table or a query can be exported")
     return text
 
 
-def _write(
-    context: TransferContext, output: TextIO, formatter: Formatter, result: Result, guard: FormulaGuard | None
-) -> int:
+def _write(context: TransferContext, output: TextIO, formatter: Formatter, result: Result, check_row: RowCheck) -> int:
     count = 0
     with progress_bar(context.screen, "writing", None) as progress:
 
@@ -105,25 +113,35 @@ def _write(
             for rows in context.batches(result):
                 count += len(rows)
                 progress.update(count, format_row_count(count))
-                yield rows if guard is None else [guard.check_row(row) for row in rows]
+                yield list(map(check_row, rows))
 
-        columns = result.columns if guard is None else guard.check_row(result.columns)
-        output.writelines(formatter(columns, counted(), False))
+        output.writelines(formatter(check_row(result.columns), counted(), False))
     return count
 
 
 @contextmanager
 def atomic_write(path: Path) -> Iterator[TextIO]:
-    """Yield a temporary file that replaces `path` if the block succeeds, and is deleted otherwise."""
+    """Yield a private temporary file that replaces `path` if the block succeeds, and is deleted otherwise.
+
+    The complete file gets the permissions of the one that it replaces, or else those of any new file.
+    """
     target = path.resolve()
-    temporary = target.with_name(f".{target.name}.{os.getpid()}")
+    descriptor, name = mkstemp(prefix=f".{target.name}.", dir=target.parent)
+    temporary = Path(name)
     try:
-        with temporary.open("x", encoding="utf-8", newline="") as output:
+        with open(descriptor, "w", encoding="utf-8", newline="") as output:
             yield output
             output.flush()
-            sync_file(output.fileno())
-        if target.exists():
-            shutil.copymode(target, temporary)
-        temporary.replace(target)
+            sync_file(descriptor)
+            mode = S_IMODE(target.stat().st_mode) if target.exists() else _new_file_mode()
+            temporary.replace(target)
+            with suppress(PermissionError):  # Some file systems have no permissions.
+                os.fchmod(descriptor, mode)
     finally:
         temporary.unlink(missing_ok=True)
+
+
+def _new_file_mode() -> int:
+    umask = os.umask(0o077)  # The mask can be read only by setting it.
+    os.umask(umask)
+    return 0o666 & ~umask

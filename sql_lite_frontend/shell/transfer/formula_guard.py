@@ -1,13 +1,28 @@
-"""Detection of exported text that a spreadsheet would run as a formula, and the optional protection against it."""
+"""Detection of exported text that a spreadsheet would run as a formula, and the protection against it."""
 
 import re
 from collections.abc import Sequence
 
 from argosy.sql.base.rows import Row, Value
+from argosy.sql.shell.console.errors import ShellError
+from argosy.sql.shell.transfer.batch import show
 
 # Some spreadsheets trim a cell before they look at its first character.
 FORMULA_START = re.compile(r"[\t\r]|\s*[=+\-@]")
+HARMLESS = re.compile(r"[+-](?:[0-9]+(?:\.[0-9]+)?)?")  # A spreadsheet has nothing to run in a sign or a number.
 TEXT_PREFIX = "'"  # Quoting does not help, because a spreadsheet removes the quotes first.
+
+
+def refuse_formulas(row: Sequence[Value]) -> Row:
+    """Return the row or header unchanged. Raises `ShellError` if a spreadsheet would run a part of it."""
+    for each in row:
+        if type(each) is str and FORMULA_START.match(each) and not HARMLESS.fullmatch(each):
+            raise ShellError(
+                f"a spreadsheet could run the text {show(each)} as a formula; nothing was exported",
+                f"use .export GUARD FORMULAS FILE … to put {TEXT_PREFIX} before such text, or .export EXACT FILE … "
+                "to write it unchanged for another program",
+            )
+    return tuple(row)
 
 
 class FormulaGuard:

@@ -1,9 +1,11 @@
 """Tests of `.export`: file contents, round trips through `.import`, and failures."""
 
 import csv
+import os
 
 import pytest
 
+from argosy.sql.shell.transfer.exporter import atomic_write
 from tests.sql.shell.import_output import import_succeeded
 
 COLUMNS = "k INTEGER PRIMARY KEY, r REAL, n NUMERIC, t TEXT, b BLOB, o BOOLEAN, d DATE, s TIMESTAMP"
@@ -141,10 +143,24 @@ def test_guard_prefixes_text_and_headers_but_not_numbers(formulas, tmp_path, nam
     assert [row[1] for row in rows] == [*["'" + each for each in FORMULAS], "a=b", "'quoted"]
 
 
-def test_unguarded_formulas_are_unchanged_and_cause_one_warning(formulas, tmp_path):
-    output = formulas.run_command(f".export {tmp_path}/f.csv f")
-    assert output.startswith("ok Warning: ") and output.count("\n") == 1
-    assert "8 text cells" in output and "GUARD FORMULAS" in output
+@pytest.mark.parametrize("name", ["f.csv", "f.TSV"])
+@pytest.mark.parametrize("query", ['SELECT 1 AS "=t"', 'SELECT "=t" AS t FROM f', "SELECT CAST('-1+2' AS ANY) AS t"])
+def test_formula_needs_an_option(formulas, tmp_path, name, query):
+    output = formulas.run_command(f".export {tmp_path}/{name} {query}")
+    assert output.startswith("ERROR") and "GUARD FORMULAS" in output and "EXACT" in output
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_temporary_file_is_private(tmp_path):
+    (tmp_path / "ordinary").touch()
+    with atomic_write(tmp_path / "f.csv") as output:
+        assert os.fstat(output.fileno()).st_mode & 0o077 == 0
+    assert (tmp_path / "f.csv").stat().st_mode == (tmp_path / "ordinary").stat().st_mode
+
+
+def test_exact_formulas_are_unchanged(formulas, tmp_path):
+    assert formulas.run_command(f".export EXACT {tmp_path}/f.csv f") == "ok "
+    assert formulas.run_command(f".export {tmp_path}/signs.csv SELECT '-5' AS a, '-' AS b") == "ok "
     assert [row[1] for row in read_cells(tmp_path / "f.csv")] == ["=t", *FORMULAS, "a=b", "'quoted"]
     assert formulas.run_command(f".export {tmp_path}/f.jsonl f") == "ok "
     assert formulas.run_command(f".export {tmp_path}/numbers.csv SELECT k, r, n FROM f") == "ok "

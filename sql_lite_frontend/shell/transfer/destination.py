@@ -41,7 +41,7 @@ def file_columns(path: Path, reader: RowReader, scan: Scan, options: Options, ta
         if not field.strip() and not profile.has_values and not reader.typed and (table is None or name is None):
             continue
         if not _is_valid_unicode(field):
-            raise ShellError(f"a column name in {path} is not valid UTF-8", "name the encoding with ENCODING 'NAME'")
+            raise ShellError(f"a column name in {path} is not valid Unicode")
         if name is None:
             assert table is not None, "every field has a name in a new table"
             hint = f"the table's columns are: {', '.join(each.name for each in table.writable_columns)}"
@@ -54,7 +54,9 @@ def file_columns(path: Path, reader: RowReader, scan: Scan, options: Options, ta
         raise ShellError(f"{path} has {len(used)} columns, but a table can have at most {COLUMNS_MAX}")
     if unknown := [each for each in (*(options.primary_key or ()), *options.types) if each not in used and not table]:
         raise ShellError(f"{path} has no column {', '.join(unknown)}", f"the file's columns are: {', '.join(used)}")
-    chooser = FormatChooser(str(path), scan.profiles, options, reader.delimiter)
+    # A file with one column has no delimiter that could tell anything about its commas.
+    delimiter = reader.delimiter if reader.typed or len(reader.fields) > 1 else options.delimiter or ","
+    chooser = FormatChooser(str(path), scan.profiles, options, delimiter)
     return [
         FileColumn(position, name, chooser.choose(name, scan.profiles[position]), scan.profiles[position])
         for name, position in used.items()

@@ -23,14 +23,16 @@ from argosy.sql.shell.transfer.loader import Destination, Loader
 from argosy.sql.shell.transfer.options import NO_LAST_LINE, SYNTAX, Options, parse_arguments
 from argosy.sql.shell.transfer.reading.csv_reader import CsvReader
 from argosy.sql.shell.transfer.reading.json_reader import JsonReader
-from argosy.sql.shell.transfer.reading.source import CHUNK_BYTES, Source, open_source
+from argosy.sql.shell.transfer.reading.source import Source, open_source
 from argosy.sql.shell.transfer.scan import RowReader, Scan
 from argosy.sql.storage.catalog import Table
 
+CHUNK_BYTES = 1 << 20
 STANDARD_INPUT = ("-", "/dev/stdin")
 USAGE = "FILE TABLE [OPTIONS]"
 HELP = f"""\
-.import reads CSV, TSV, JSON and JSON lines, also compressed. It prints the encoding, dialect and formats it detected.
+.import reads CSV, TSV, JSON and JSON lines, also compressed. It prints the dialect and the formats that it found.
+  The file must be UTF-8, unless ENCODING names another encoding.
   If the file can be read in two ways, nothing is imported, and the message names the option that settles it.
   OPTIONS, in any order, are {SYNTAX}.
   A missing table is created with inferred types. Its key is the first unique column, or else the line number.

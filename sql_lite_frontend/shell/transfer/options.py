@@ -1,4 +1,4 @@
-"""The arguments of `.import`. An option that is not given is detected from the file."""
+"""The arguments of `.import`. Except for ENCODING, an option that is not given is detected from the file."""
 
 import codecs
 import re

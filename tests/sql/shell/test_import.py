@@ -147,7 +147,8 @@ def test_semicolon_delimiter_is_detected(shell, load):
 def test_possible_thousands_separator_is_ambiguous_in_semicolon_files(shell, load):
     text = "k;whole;either;real\n1;950;1.234;1.234\n2;12.500;7.125;0.5\n3;7;2.250;7\n"
     assert "column whole: '12.500' may be 12.500 or 12500" in load("f.csv", text, "t")
-    assert import_succeeded(load("f.csv", text, "t TYPES (whole TEXT)"))
+    assert "column either: '1.234' may be" in load("f.csv", text, "t TYPES (whole TEXT)")
+    assert import_succeeded(load("f.csv", text, "t TYPES (whole TEXT) DECIMAL '.'"))
     assert table_schema(shell)[0] == {"k": "INTEGER", "whole": "TEXT", "either": "REAL", "real": "REAL"}
     assert import_succeeded(load("g.csv", "k,v\n1,1.234\n", "u")) and shell.rows("SELECT v FROM u") == [(1.234,)]
 
@@ -170,11 +171,11 @@ def test_tab_delimiter_is_detected(shell, load):
 
 
 @pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be"])
-def test_utf_16_is_detected_by_its_byte_order_mark(shell, load, encoding):
-    assert import_succeeded(load("f.csv", '\ufeffk,v\r\n1,é\r\n2,""\r\n'.encode(encoding), "t"))
-    assert import_succeeded(load("f.jsonl", '\ufeff{"k": 3, "v": "€"}\r\n'.encode(encoding), "t"))
+def test_byte_order_mark_of_utf_16_is_skipped(shell, load, encoding):
+    assert import_succeeded(load("f.csv", '\ufeffk,v\r\n1,é\r\n2,""\r\n'.encode(encoding), "t ENCODING 'utf-16'"))
+    assert import_succeeded(load("f.jsonl", '\ufeff{"k": 3, "v": "€"}\r\n'.encode(encoding), f"t ENCODING {encoding}"))
     assert shell.rows("SELECT k, v FROM t") == [(1, "é"), (2, ""), (3, "€")]
-    assert "starts with a UTF-16 byte order mark" in load("g.csv", "\ufeffk,v\n4,€\n".encode(encoding) + b"5", "t")
+    assert "not valid UTF-16" in load("g.csv", "\ufeffk,v\n4,€\n".encode(encoding) + b"5", "t ENCODING 'utf-16'")
 
 
 # -- Rows and values -------------------------------------------------------------------------------------------------
@@ -305,11 +306,10 @@ def test_rejected_rows_beyond_the_report_limit_are_counted(shell, load):
     assert "imported 0 rows" in stderr and "50 rows rejected: 50 invalid value" in stderr
 
 
-def test_invalid_utf_8_is_rejected_and_bom_is_skipped(shell, load):
-    stderr = load("f.csv", b"\xef\xbb\xbfk,v\r\n1,\xc3\xa4\r\n2,\xff\r\n", "t")
-    assert rejected_lines(stderr) == [3] and "column v: the text is not valid UTF-8" in stderr
+def test_lone_surrogate_is_rejected_and_bom_is_skipped(shell, load):
+    assert import_succeeded(load("f.csv", b"\xef\xbb\xbfk,v\r\n1,\xc3\xa4\r\n", "t"))
     assert shell.rows("SELECT k, v FROM t") == [(1, "ä")]
-    stderr = load("f.jsonl", b'\xef\xbb\xbf{"k": 1, "v": "\xff"}\n', "u")
+    stderr = load("f.jsonl", b'\xef\xbb\xbf{"k": 1, "v": "\\udcff"}\n', "u")
     assert rejected_lines(stderr) == [1] and "column v: the text is not valid UTF-8" in stderr
 
 

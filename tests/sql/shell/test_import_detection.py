@@ -52,16 +52,13 @@ def small_batches(monkeypatch):
     monkeypatch.setattr(csv_reader, "SAMPLE_LINES", 3)
     monkeypatch.setattr(line_reader, "BATCH_ROWS", 2)
     monkeypatch.setattr(line_reader, "BLOCK_CHARACTERS", 5)
-    monkeypatch.setattr(source, "CHUNK_BYTES", 7)
+    monkeypatch.setattr(source, "HEAD_BYTES", 7)
     monkeypatch.setattr(json_stream, "BLOCK_CHARACTERS", 3)
 
 
 TWINS = {
-    "cp1252.csv": CLEAN.encode("cp1252"),
-    "utf16le.csv": CLEAN.encode("utf-16-le"),
-    "utf16be.csv": CLEAN.encode("utf-16-be"),
-    "utf32.csv": CLEAN.encode("utf-32"),
-    "excel.txt": CLEAN.replace(",", "\t").replace("\n", "\r\n").encode("utf-16"),
+    "marked.csv": CLEAN.encode("utf-8-sig"),
+    "excel.txt": CLEAN.replace(",", "\t").replace("\n", "\r\n"),
     "f.csv.gz": gzip.compress(CLEAN.encode(), mtime=0),
     "f.csv.bz2": bz2.compress(CLEAN.encode()),
     "f.xz": lzma.compress(json.dumps(RECORDS).encode()),
@@ -103,7 +100,7 @@ def test_file_gives_the_table_of_its_clean_twin(shell, load, name):
 
 def test_one_line_says_what_was_detected(load):
     text = "Kasse\n\nnr;preis;tag\n1;2,5;31.01.2024\n2;3;01.02.2024\n# Größe\n"
-    assert load("f.csv.gz", gzip.compress(text.encode("cp1252")), "t").splitlines()[0] == (
+    assert load("f.csv.gz", gzip.compress(text.encode("cp1252")), "t ENCODING WIN1252").splitlines()[0] == (
         "ok f.csv.gz: gzip, Windows-1252, decimal commas (preis), dates with the day first (tag), delimiter ';', "
         "1 comment skipped, header in line 3."
     )
@@ -117,7 +114,9 @@ def test_one_line_says_what_was_detected(load):
         (["2.1", "7.5", "8.5", "2.10"], "NUMERIC", None),
         (["2.50", "7.25"], "REAL", ["2.5", "7.25"]),
         (["25.000", "3", "4", "0,5"], "REAL", ["25000.0", "3.0", "4.0", "0.5"]),
-        (["25.000", "1.250.000"], "INTEGER", ["25000", "1250000"]),
+        (["25.000", "1.250.000"], "TEXT", None),
+        (["1,200,300", "101,102,103"], "TEXT", None),
+        (["1.1", "1.2", "2.10"], "NUMERIC", None),
         (["1\xa0234,5", "\u22122", "(3,5)", "4,5-"], "REAL", ["1234.5", "-2.0", "-3.5", "-4.5"]),
         (["1,5", "2,5", "3,5", "2.5"], "TEXT", None),
         (["10.100.200.123"], "TEXT", None),
@@ -165,12 +164,19 @@ AMBIGUOUS = {
         "f.csv",
         f"k,v\n{FILLER}1,Łódź\n".encode("cp1250"),
         "TEXT",
-        "line 8",
+        r"1,\xa3",
         "not valid UTF-8",
         "ENCODING 'windows-1250'",
     ),
-    "cyrillic": ("f.csv", "k,v\n1,да\n".encode("cp1251"), "TEXT", "line 2", "encoding is unknown", "ENCODING 'cp1251'"),
-    "mixed encodings": ("f.csv", f"k,v\n1,é\n{FILLER}".encode() + b"2,\xe9\n", "TEXT", "line 9", "mixes", None),
+    "cyrillic": ("f.csv", "k,v\n1,да\n".encode("cp1251"), "TEXT", r"1,\xe4", "not valid UTF-8", "ENCODING 'cp1251'"),
+    "mixed encodings": (
+        "f.csv",
+        f"k,v\n1,é\n{FILLER}".encode() + b"2,\xe9\n",
+        "TEXT",
+        r"2,\xe9",
+        "not valid UTF-8",
+        None,
+    ),
     "late quote in TSV": (
         "f.tsv",
         f'k,v\n{FILLER}1,"Open\n2,b\n3,7"\n'.replace(",", "\t"),
@@ -213,9 +219,18 @@ def test_ambiguous_file_imports_nothing_until_an_option_settles_it(shell, load, 
         assert import_succeeded(stderr := load(name, text, f"t {option}")) and contents(shell)[1], stderr
 
 
-def test_late_windows_1252_byte_is_decoded(shell, load, small_batches):
-    assert import_succeeded(load("f.csv", f"k,v\n{FILLER}99,Crème brûlée 5 €\n".encode("cp1252"), "t"))
-    assert shell.rows("SELECT v FROM t WHERE k = 99") == [("Crème brûlée 5 €",)]
+@pytest.mark.parametrize("encoding", ["cp1252", "mac-roman", "utf-16", "utf-16-le", "utf-16-be", "utf-32"])
+def test_another_encoding_must_be_named(shell, load, encoding):
+    assert "ENCODING" in load("f.csv", CLEAN.encode(encoding), "t").partition("HINT")[2]
+    assert contents(shell) == ({}, [])
+    assert import_succeeded(load("f.csv", CLEAN.encode(encoding), f"t ENCODING '{encoding}'"))
+    assert contents(shell) == TWIN
+
+
+@pytest.mark.parametrize(("start", "options"), [(b"", ""), (b"\xef\xbb\xbf", ""), (b"", "ENCODING 'utf-8'")])
+def test_late_invalid_byte_refuses_the_file(shell, load, small_batches, start, options):
+    assert "not valid UTF-8" in load("f.csv", start + f"k,v\n{FILLER * 999}9,Kovač\n".encode("cp1250"), f"t {options}")
+    assert contents(shell) == ({}, [])
 
 
 def test_number_in_a_date_column_is_never_a_day_of_1701(shell, load):
@@ -224,15 +239,78 @@ def test_number_in_a_date_column_is_never_a_day_of_1701(shell, load):
     assert rejected_lines(load("f.csv", column_file(["2024-01-01", "1701021200", "2024-01-01 10:00"]), "t")) == [3, 4]
 
 
-def test_other_columns_settle_a_format(shell, load):
-    assert import_succeeded(load("f.csv", "a;b;c;d\n25.000;0,5;01/02/2024;13/02/2024\n", "t"))
-    assert [list(map(str, row)) for row in contents(shell)[1]] == [["25000", "0.5", "2024-02-01", "2024-02-13"]]
+@pytest.mark.parametrize(
+    ("text", "option"),
+    [
+        ("lat;share\n48.137;0,5\n", "DECIMAL"),
+        ("lat\tshare\n48.137\t0,5\n", "DECIMAL"),
+        ("n;share\n1,234;0.5\n", "DECIMAL"),
+        ('n,share\n"1,234",0.5\n', "DECIMAL"),
+        ("shipped,born\n01/31/2024,03/04/1990\n", "DATES"),
+    ],
+)
+def test_other_columns_do_not_settle_a_format(shell, load, text, option):
+    assert f"add {option}" in load("f.csv", text, "t")
+    assert contents(shell) == ({}, [])
 
 
-def test_versions_lists_and_units_stay_text(shell, load):
-    stderr = load("f.csv", 'version,ids,fee\n3.10,"1,2",$5\n3.9,3,$6\n', "t")
-    assert contents(shell)[1] == [("3.10", "1,2", "$5"), ("3.9", "3", "$6")]
-    assert "Column fee is TEXT because '$5' in line 2" in stderr
+@pytest.mark.parametrize(("one", "other"), [("version", "ids"), ("amount", "price")])
+def test_versions_lists_and_units_keep_their_spelling_under_any_name(shell, load, one, other):
+    text = f'{one},{other},fee\n3.10,"2,2",$5\n3.9,3,$6\n'
+    stderr = load("f.csv", text, "t")
+    assert [list(map(str, row)) for row in contents(shell)[1]] == [["3.10", "2,2", "$5"], ["3.9", "3", "$6"]]
+    assert "Column fee is TEXT because '$5' in line 2" in stderr and "a list (see the option DECIMAL)" in stderr
+    assert import_succeeded(load("f.csv", text, "u DECIMAL ','"))
+    assert shell.rows(f"SELECT {other} FROM u ORDER BY 1") == [(2.2,), (3.0,)]
+
+
+@pytest.mark.parametrize(
+    ("delimiter", "value", "expected"),
+    [("\t", "2,2", "2.2"), ("|", "2,2", "2,2"), (",", '"1.200,5"', "1200.5"), (",", "48.137", "48.137")],
+)
+def test_delimiter_tells_whether_a_comma_may_be_a_list(shell, load, delimiter, value, expected):
+    assert import_succeeded(load("f.csv", column_file([value], delimiter), "t"))
+    assert column(shell)[1] == [expected]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Town Hall,TWH\nPine Ridge,PNR\nRiver Walk,RVW\n",
+        "ann,ann@example.com\nbo,bo@example.com\n",
+        "apple,red\nlime,green\ncherry,red\n",
+        "Ann,Oslo\nBo,Rome\n",
+        "user1,tea\nuser2,milk\n",
+        "Town Hall,TWH,\\N\nPine Ridge,PNR,4\n",
+    ],
+)
+def test_first_line_that_looks_like_the_rows_needs_an_option(shell, load, text):
+    assert "NO HEADER" in load("f.csv", text, "t") and contents(shell) == ({}, [])
+    assert import_succeeded(load("f.csv", text, "t NO HEADER")) and len(contents(shell)[1]) == text.count("\n")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Name,Town\nAnn,Oslo\n",
+        "fruit,colour\nlime,green\n",
+        "FRUIT,COLOUR\nLime,Green\n",
+        "ISO,Size\nNOR,5\n",
+        "who,address1\nann,12 High St\n",
+    ],
+)
+def test_ordinary_header_above_text_needs_no_option(shell, load, text):
+    assert import_succeeded(load("f.csv", text, "t")) and len(contents(shell)[1]) == 1
+
+
+@pytest.mark.parametrize("path", ["*", "parts.*"])
+def test_json_object_of_records_needs_an_option(shell, load, path):
+    records = {"a": {"n": 1}, "b": {"n": 2}}
+    text = json.dumps(records if path == "*" else {"count": 2, "parts": records})
+    assert f"RECORDS '{path}'" in load("f.json", text, "t") and contents(shell) == ({}, [])
+    assert import_succeeded(load("f.json", text, f"t RECORDS '{path}'"))
+    assert contents(shell) == ({"key": "TEXT", "n": "INTEGER"}, [("a", 1), ("b", 2)])
+    assert import_succeeded(load("f.json", text, "u RECORDS NONE")) and len(shell.rows("SELECT * FROM u")) == 1
 
 
 def test_rounding_by_the_column_is_reported(shell, load):
@@ -272,7 +350,7 @@ def test_row_of_nulls_survives_export_and_import(shell, tmp_path, columns):
     assert shell.rows("SELECT count(*) FROM u") == [(2,)]
 
 
-@pytest.mark.parametrize(("text", "rows"), [("v\na|b\nc|d\n", ["a|b", "c|d"]), ("v\n1,5\n2,25\n", [1.5, 2.25])])
+@pytest.mark.parametrize(("text", "rows"), [("v\na|b\nc|d\n", ["a|b", "c|d"]), ("v\n1,5\n2,25\n", ["1,5", "2,25"])])
 def test_one_column_is_not_split(shell, load, text, rows):
     assert import_succeeded(load("f.csv", text, "t")) and shell.rows("SELECT v FROM t") == [(each,) for each in rows]
 
@@ -377,7 +455,7 @@ def test_fast_path_agrees_with_the_csv_module(pieces):
         ("a,b\n", "line a b", []),
         ("country,2020,2021\nNO,1,2\nSE,3,4\n", "country _2020 _2021", [("NO", 1, 2), ("SE", 3, 4)]),
         ("id,phone\n1,555.123.456\n2,600.700.800\n", "id phone", [(1, "555.123.456"), (2, "600.700.800")]),
-        ("id,total\n1,555.123.456\n2,1.700.800\n", "id total", [(1, 555123456), (2, 1700800)]),
+        ("id;total\n1;555.123.456\n2;0,5\n", "id total", [(1, 555123456), (2, 0.5)]),
     ],
     ids=["short rows", "row names", "only a header", "years as names", "phone numbers", "thousands points"],
 )

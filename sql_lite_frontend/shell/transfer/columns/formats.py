@@ -1,8 +1,8 @@
 """The decision of each column's type and format, from the evidence of the whole file.
 
-A column's own values decide its decimal mark and its date order. If they cannot, the other columns do, provided that
-they agree. Otherwise `ShellError` names the value with two readings and the option that settles it. An inferred type
-never changes a value: a column stays TEXT unless one type keeps all its values.
+Only a column's own values, or an option, settle its decimal mark and its date order. Otherwise `ShellError` names the
+value with two readings and the option. An inferred type never changes a value: a column stays TEXT unless one type
+keeps all its values, and also if they may be codes or lists.
 """
 
 import re
@@ -17,8 +17,7 @@ from argosy.sql.shell.transfer.columns.numbers import OTHER_MARK, read_number
 from argosy.sql.shell.transfer.columns.profile import TIME_TYPES, ColumnProfile
 from argosy.sql.shell.transfer.options import Options
 
-LABEL_NAME = re.compile(r"(?:^|_)(?:ver|release|rev|revision|section|chapter|clause|code)s?(?:_|$)|version")
-LIST_NAME = re.compile(r"(?:s|list)$")
+DECIMAL_COMMA_DELIMITERS = (";", "\t")  # Spreadsheets use these where the comma is the decimal mark.
 UNIT = re.compile(r"\s*-?(?:[$€£¥] ?-?[0-9][0-9.,]*|[0-9][0-9.,]*\s?[$€£¥%])\s*")
 ORDER_WORDS = {"dmy": "day first", "mdy": "month first", "ymd": "year first"}
 
@@ -44,11 +43,7 @@ class FormatChooser:
 
     def __init__(self, file: str, profiles: Sequence[ColumnProfile], options: Options, delimiter: str) -> None:
         self._file, self._options, self._delimiter = file, options, delimiter
-        numeric = [each for each in profiles if each.text is None and not each.numbers.doubtful]
-        self._marks = {mark for each in numeric for mark in each.numbers.only}
-        # Values such as 1,2 in a TEXT column may be lists. They cast doubt on 1.234, but they do not settle it.
-        self._sure_marks = {mark for each in numeric if each.declared is not Type.TEXT for mark in each.numbers.only}
-        self._orders = {order for each in profiles if each.text is None for order in each.dates.only}
+        self._has_decimal_commas = any(each.text is None and "," in each.numbers.only for each in profiles)
 
     def choose(self, name: str, profile: ColumnProfile) -> ColumnFormat:
         """Return the format of a column. Raises `ShellError` if its values can be read in two ways."""
@@ -78,14 +73,14 @@ class FormatChooser:
             return _text(name, profile, misfit, "has another decimal mark")
         if numbers.doubtful and not numbers.has_fraction:
             return _text(name, profile, numbers.doubtful, "may be a code rather than a number")
-        is_list = "," in numbers.only.get(",", "") and self._delimiter == "," and LIST_NAME.search(name)
-        if is_list and not given:
-            return _text(
-                name, profile, numbers.only[","], "may be a list rather than a number (see the option DECIMAL)"
-            )
+        if not given and numbers.grouped and not numbers.has_fraction:
+            return _text(name, profile, numbers.grouped, "may be a code or a list (see the option DECIMAL)")
+        is_list = "," in numbers.only and not numbers.has_grouped_fraction
+        if not given and is_list and self._delimiter not in DECIMAL_COMMA_DELIMITERS:
+            return _text(name, profile, numbers.only[","], "may be a code or a list (see the option DECIMAL)")
         mark = given or self._decimal_mark(name, profile)
         sql_type = numbers.sql_type(mark)
-        if sql_type is Type.TEXT or (numbers.has_significant_zeros() and LABEL_NAME.search(name)):
+        if sql_type is Type.TEXT:
             return TEXT
         return ColumnFormat(sql_type, mark, summary=_describe_mark(mark, profile))
 
@@ -97,8 +92,9 @@ class FormatChooser:
             return next(iter(only))
         if not either:
             return "" if only else "."
-        if not only and (mark := self._mark_of_file(profile)):
-            return mark
+        # 1.234 is read as SQL and `.export` write it, unless the file gives a reason for doubt.
+        if not only and "," not in either and self._delimiter != ";" and not self._has_decimal_commas:
+            return "."
         value = next(iter(either.values()))
         raise self._ambiguity(
             name,
@@ -106,22 +102,6 @@ class FormatChooser:
             value,
             f"may be {read_number(value, '.')} or {read_number(value, ',')}",
             "add DECIMAL '.' if the file has decimal points, or DECIMAL ',' if it has decimal commas",
-        )
-
-    def _mark_of_file(self, profile: ColumnProfile) -> str:
-        """Return the decimal mark for a column that shows none itself, or empty text if the file does not show it."""
-        delimiter, declared, ambiguous = self._delimiter, profile.declared, set(profile.numbers.either)
-        # Spreadsheets separate fields with semicolons in the countries where 950 and 12.500 are both whole numbers.
-        if self._marks == self._sure_marks == {"."}:
-            return "" if delimiter == ";" and "." in ambiguous and profile.numbers.has_integer else "."
-        if self._marks == self._sure_marks == {","} and (delimiter != "," or ambiguous == {","}):
-            return ","
-        if ambiguous == {"."} and delimiter != ";" and "," not in self._marks:
-            return "."
-        return (
-            "."
-            if ambiguous == {","} and declared is Type.INTEGER and delimiter == "," and "," not in self._marks
-            else ""
         )
 
     def _infer_time(self, name: str, profile: ColumnProfile) -> ColumnFormat:
@@ -153,9 +133,8 @@ class FormatChooser:
             other = dates.only["mdy"]
             reason = f"has the day first, but {show(other)} in line {profile.lines[other]:,} has the month first"
             raise self._ambiguity(name, profile, dates.only["dmy"], reason, hint + "; the other rows are then rejected")
-        orders = set(dates.only) or self._orders
-        if len(orders) == 1:
-            return next(iter(orders))
+        if dates.only:
+            return next(iter(dates.only))
         if not dates.either:
             return ""
         readings = (f"{read_timestamp(dates.either, order):%Y-%m-%d}" for order in ("dmy", "mdy"))

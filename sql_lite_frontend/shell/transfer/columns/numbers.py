@@ -13,7 +13,6 @@ from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, NUMERIC_CHARS_MAX, SHORT_DIGITS
 
 REAL_DIGITS = 15  # REAL keeps any number with this many digits.
-SPELLINGS_MAX = 10_000  # The maximum number of fractions that are kept per column, to find 3.1 beside 3.10.
 MINUS_SIGNS = "-\u2212\u2013"
 OTHER_MARK = {".": ",", ",": "."}
 
@@ -40,8 +39,9 @@ PADDED_FRACTION = re.compile(r"\.[0-9]+0$", re.MULTILINE)
 CODE = re.compile(r"\+.*|-?0[0-9].*|-0|-?[0-9]+E[0-9]+|-?,.*")
 # These may be footnotes, grades, phone numbers or IP addresses, unless the column also has fractions.
 DOUBTFUL = re.compile(r"\([0-9]+\)|[0-9]+-|[0-9]+(?: [0-9]+)+|[0-9]+(?:\.[0-9]+){3}")
-# These are taken for amounts with thousands points only if the column also has numbers of another form.
-DOTTED_PHONE = re.compile(r"[0-9]{3}\.[0-9]{3}\.[0-9]{3}")
+# These may be build numbers or lists, unless the column also has fractions or the user names the decimal mark.
+GROUPED = re.compile(r"[0-9]+(?:[.,][0-9]+){2,}")
+GROUPED_FRACTION = re.compile(r"[0-9][^0-9,][0-9]{3},")  # Unlike 2,5, the number 1.234,5 cannot be a list.
 
 
 def read_number(text: str, mark: str) -> str | None:
@@ -61,7 +61,7 @@ class NumberProfile:
 
     `only[mark]` is the first value that is a number only if `mark` is the decimal mark. `either[mark]` is the first
     value that contains `mark` and has two readings. With `infer`, codes are not numbers, and the digits are examined to
-    choose a type.
+    choose a type. `doubtful` and `grouped` are then the first values that match the patterns of those names.
     """
 
     def __init__(self, infer: bool) -> None:
@@ -69,23 +69,17 @@ class NumberProfile:
         self.seen = False
         self.only: dict[str, str] = {}
         self.either: dict[str, str] = {}
-        self._doubtful = self._dotted_phone = ""
-        self._has_other_than_phones = False
+        self.doubtful = self.grouped = ""
+        self.has_grouped_fraction = False
         self.has_fraction = self.has_integer = False  # Values with two readings do not count.
         self._has_long_integer = self._needs_numeric = self._too_long = self._padded = False
         self._scales: set[int] = set()
-        self._fractions: set[str] = set()
-
-    @property
-    def doubtful(self) -> str:
-        """The first value that may be a code, or an empty string."""
-        return self._doubtful or ("" if self._has_other_than_phones else self._dotted_phone)
 
     def observe(self, texts: Sequence[str]) -> Sequence[str]:
         """Record the numbers among `texts`, and return the other texts."""
         joined = "\n".join(texts) + "\n"
         if PLAIN_NUMBERS.fullmatch(joined) and joined.count("\n") == len(texts):
-            self.seen = self._has_other_than_phones = True
+            self.seen = True
             self.has_integer = self.has_integer or joined.count(".") < len(texts)
             if "." in joined:
                 self._observe_plain_fractions(texts, joined)
@@ -107,8 +101,6 @@ class NumberProfile:
         self._padded = self._padded or PADDED_FRACTION.search(joined) is not None
         if len(self._scales) < 2:
             self._scales.update(map(len, FRACTION.findall(joined)))
-        if len(self._fractions) < SPELLINGS_MAX:
-            self._fractions.update(texts)
 
     def _observe_one(self, text: str) -> bool:
         stripped = text.strip()
@@ -117,10 +109,6 @@ class NumberProfile:
         if number is None or (self._infer and CODE.fullmatch(stripped)):
             return False
         self.seen = True
-        if self._infer and DOTTED_PHONE.fullmatch(stripped):
-            self._dotted_phone = self._dotted_phone or text
-        else:
-            self._has_other_than_phones = True
         if with_point and with_comma and with_point != with_comma:
             self.either.setdefault("." if "." in stripped else ",", text)
             return True
@@ -131,7 +119,9 @@ class NumberProfile:
         else:
             self.has_fraction = True
         if self._infer:
-            self._doubtful = self._doubtful or (text if DOUBTFUL.fullmatch(stripped) else "")
+            self.doubtful = self.doubtful or (text if DOUBTFUL.fullmatch(stripped) else "")
+            self.grouped = self.grouped or (text if GROUPED.fullmatch(stripped) else "")
+            self.has_grouped_fraction = self.has_grouped_fraction or GROUPED_FRACTION.search(stripped) is not None
             self._observe_digits(number)
         return True
 
@@ -149,23 +139,14 @@ class NumberProfile:
         if "e" not in digits.lower():
             self._padded = self._padded or PADDED_FRACTION.search(number) is not None
             self._scales.add(len(number) - number.index("."))
-            if len(self._fractions) < SPELLINGS_MAX:
-                self._fractions.add(number)
-
-    def has_significant_zeros(self) -> bool:
-        """Return whether some fractions end with a zero although the number of decimal places varies, as in 3.10."""
-        return self._padded and len(self._scales) > 1
 
     def sql_type(self, mark: str) -> Type:
         """Return the simplest type that keeps all the numbers, and keeps different numbers apart."""
-        if self._too_long or (self.doubtful and not self.has_fraction):
+        if self._too_long:
             return Type.TEXT
         if not self.has_fraction and mark not in self.either:
             return Type.INTEGER
         if self._has_long_integer:
             return Type.TEXT  # Such integers are identifiers, which a fraction does not belong with.
-        if self.has_significant_zeros():
-            fractions = [each for each in self._fractions if "." in each]
-            if len(self._fractions) >= SPELLINGS_MAX or len(set(map(float, fractions))) < len(fractions):
-                return Type.NUMERIC
-        return Type.NUMERIC if self._needs_numeric else Type.REAL
+        has_significant_zeros = mark != "," and self._padded and len(self._scales) > 1  # as in 3.10 beside 3.9
+        return Type.NUMERIC if self._needs_numeric or has_significant_zeros else Type.REAL

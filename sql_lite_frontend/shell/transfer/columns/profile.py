@@ -23,7 +23,7 @@ class ColumnProfile:
     """The evidence of all the values of one column.
 
     `declared` is the column's type, or None if it is to be inferred. A declared TEXT column of a CSV file is examined
-    like an inferred one, because its numbers show the decimal mark of the file. Such a column is examined only until
+    like an inferred one, because its decimal commas cast doubt on other columns. Such a column is examined only until
     `text`, its first value that is not a number, date, boolean or NULL marker. `lines` holds the line of each value
     that was kept as evidence.
     """
@@ -60,7 +60,8 @@ class ColumnProfile:
             self._observe_texts(texts)
         numbers, dates = self.numbers, self.dates
         evidence = (*numbers.only.values(), *numbers.either.values(), *dates.only.values(), *dates.units.values())
-        for each in (*evidence, numbers.doubtful, dates.either, dates.short_year, dates.inexact, self.text):
+        doubts = (numbers.doubtful, numbers.grouped, dates.either, dates.short_year, dates.inexact)
+        for each in (*evidence, *doubts, self.text):
             if each and each not in self.lines:
                 self.lines[each] = next(
                     (line for line, value in zip(lines, values, strict=True) if str(value) == each), lines[0]

@@ -2,7 +2,6 @@
 
 source.py       opens a file: format, encoding and compression
 compression.py  decompresses, with a limit on the size
-encoding.py     detects the encoding and checks the whole file against it
 lines.py        reads lines in bounded batches
 records.py      splits CSV lines into fields
 dialect.py      detects the delimiter, the quoting and the padding

@@ -162,7 +162,8 @@ class CsvReader:
         """Return whether the file has the form that `.export` writes, which spreadsheets do not write."""
         plain = self._dialect == replace(Dialect(self.delimiter), null=self._options.null) and self.delimiter in ",\t"
         named = bool(self._header) and all(self._header) and self._layout.first.first == 1
-        return plain and named and not self._has_cr and not self._source.has_byte_order_mark
+        is_bare_utf8 = self._source.encoding == "utf-8" and not self._source.has_byte_order_mark
+        return plain and named and not self._has_cr and is_bare_utf8
 
     def batches(self) -> Iterator[RowBatch]:
         """Yield the rows. Raises `ShellError` if a line is too long, or if the end of a row is in doubt."""

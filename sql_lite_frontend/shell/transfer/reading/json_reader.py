@@ -1,7 +1,8 @@
 """The reader for JSON files, whose values have types.
 
 The records are objects: one per line, one after another, in an array, or in an array under a key of one enclosing
-object. Except with one per line, the records are numbered from 1, and that number takes the place of the line.
+object. On request, they are the members of an object. Except with one per line, the records are numbered from 1, and
+that number takes the place of the line.
 """
 
 import re
@@ -14,7 +15,7 @@ from argosy.sql.base.limits import COLUMNS_MAX
 from argosy.sql.base.rows import Value
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.transfer.batch import MISSING, RowBatch, show
-from argosy.sql.shell.transfer.columns.names import find_column
+from argosy.sql.shell.transfer.columns.names import find_column, unused_name
 from argosy.sql.shell.transfer.options import Options
 from argosy.sql.shell.transfer.reading import lines
 from argosy.sql.shell.transfer.reading.json_stream import (
@@ -28,6 +29,8 @@ from argosy.sql.shell.transfer.reading.source import Source
 from argosy.sql.storage.catalog import Table
 
 KEY_DEPTH_MAX = 4  # How deep in nested objects the records are looked for.
+MEMBERS = "*"  # The last part of a path that takes the members of an object as the records.
+KEY_COLUMN = "key"  # The column for the name of such a member.
 NEXT_OBJECT = re.compile(r"\}\s*\{")
 CSV_OPTIONS = ("NULL", "HEADER", "DELIMITER", "QUOTE", "ESCAPE", "TRIM", "SKIP", "COMMENT", "COLUMNS")
 Item = tuple[int, Value, str]  # A record's number, its value, and the reason if it is invalid.
@@ -50,6 +53,7 @@ class JsonReader:
         self._names = [each.name for each in table.writable_columns] if table else []
         self.fields: list[str] = []
         self._key = options.records or ""
+        self._members_path = ""  # The path of an object that may hold records by name.
         self._by_line = False
         self._is_flat = True  # No line so far has had a nested object or a duplicate key.
         if not self._key:
@@ -74,8 +78,15 @@ class JsonReader:
             raise
         named = [find_column(each.partition(".")[0], self._names) for each in (*arrays, *others)]
         is_row = self._options.records == "" or all(named) or (self._source.format == "jsonl" and len(named) > 1)
-        if stream.peek() or not arrays or is_row:
+        if stream.peek() or is_row or not (arrays or self._members_path):
             return self._has_object_lines(first=True)
+        if self._members_path and (not arrays or self._members_path == MEMBERS):
+            records = f"RECORDS '{arrays[0]}' for that array, " if arrays else ""
+            raise ShellError(
+                f"{self._source.path} is one JSON object that may hold records by name",
+                f"add RECORDS '{self._members_path}' to import a row for each name, {records}or RECORDS NONE to import "
+                "the object as one row",
+            )
         # For an existing table, other keys are metadata if they name none of its columns.
         if len(arrays) > 1 or (others and (any(named) or not self._names)):
             beside = ", ".join(map(show, [*arrays[1:], *others][:3]))
@@ -107,7 +118,9 @@ class JsonReader:
         """Consume an object. Returns the first paths of its arrays of objects, and of its other values."""
         arrays: list[str] = []
         others: list[str] = []
+        count = objects = 0
         for key in stream.members():
+            count, objects = count + 1, objects + (stream.peek() == "{")
             if stream.peek() == "{" and depth < KEY_DEPTH_MAX and self._source.format != "jsonl":
                 nested_arrays, nested_others = self._find_arrays(stream, f"{prefix}{key}.", depth + 1)
                 arrays += nested_arrays
@@ -115,6 +128,8 @@ class JsonReader:
             else:
                 (arrays if self._skip_value(stream) else others).append(prefix + key)
             del arrays[COLUMNS_MAX:], others[COLUMNS_MAX:]
+        if objects > 1 and 2 * objects > count and self._source.format != "jsonl":
+            self._members_path = prefix + MEMBERS  # An enclosing object replaces the path of a nested one.
         return arrays, others
 
     def _skip_value(self, stream: JsonStream) -> bool:
@@ -161,8 +176,10 @@ class JsonReader:
         stream = JsonStream(reader.file, str(self._source.path))
         items: list[Item] = []
         start = number = 0
-        for number, _ in enumerate(self._under_key(stream, self._key) if self._key else _top_level(stream), 1):
+        for number, name in enumerate(self._under_key(stream, self._key) if self._key else _top_level(stream), 1):
             value, reason = stream.value()
+            if name is not None and type(value) is dict:
+                value = {unused_name(KEY_COLUMN, value): name} | value
             items.append((number, value, reason or ("" if type(value) is dict else "the record is not a JSON object")))
             if len(items) == lines.BATCH_ROWS or stream.characters - start > lines.BATCH_CHARACTERS:
                 yield items
@@ -173,12 +190,14 @@ class JsonReader:
             raise stream.error("expected the end of the file")
         yield items
 
-    def _under_key(self, stream: JsonStream, path: str) -> Iterator[None]:
-        """Stop before each item of the array at `path`, in each of the objects that follow."""
+    def _under_key(self, stream: JsonStream, path: str) -> Iterator[str | None]:
+        """Stop before each record at `path`, in each of the objects that follow. Yields the name of a member."""
         while stream.peek() == "{":
             for key in stream.members():
                 if key == path and stream.peek() == "[":
                     yield from stream.items("[]")
+                elif path == MEMBERS:
+                    yield key
                 elif path.startswith(f"{key}.") and stream.peek() == "{":
                     yield from self._under_key(stream, path[len(key) + 1 :])
                 else:

@@ -5,6 +5,7 @@ can be a header, a title or a row, `ShellError` names the options that settle it
 """
 
 import re
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 from difflib import get_close_matches
@@ -27,6 +28,9 @@ HEADER_WORDS = re.compile(
     r"(?:\w+ ){0,2}(?:id|name)|(?:sur|first|last|full|user|f|l|vor|nach)name|e ?mail(?: address)?|address|title"
     r"|description|date|city|country|phone|code|category|status"
 )
+# The forms of text that the values of a column may share.
+SHAPE = re.compile(r"(?P<code>[A-Z0-9_./+-]+\Z)|(?P<address>\S+(?:@|://)\S+\Z)|(?P<stem>[^0-9]*)[0-9]")
+CAPITALIZED = "capitalized"
 YEAR = re.compile(r"\s*(?:1[89]|2[01])[0-9]{2}\s*")
 
 
@@ -80,12 +84,16 @@ def positional_names(count: int, table: Table | None, options: Options) -> list[
 def value_columns(rows: Sequence[Record], width: int) -> list[int]:
     """Return the positions of the columns that hold only numbers, dates or booleans in the first rows."""
     columns = zip(*(each.fields[:width] for each in rows[:EXAMINED_ROWS] if len(each.fields) >= width), strict=True)
-    filled = ([each for each in _filled(column) if each not in NULL_MARKERS] for column in columns)
+    filled = map(_present, columns)
     return [position for position, values in enumerate(filled) if values and all(map(looks_like_value, values))]
 
 
 def _filled(fields: Sequence[str]) -> list[str]:
     return [each.strip() for each in fields if each.strip() and each not in (EMPTY_TEXT, QUOTED_NULL)]
+
+
+def _present(fields: Sequence[str]) -> list[str]:
+    return [each for each in _filled(fields) if each not in NULL_MARKERS]
 
 
 def _used_width(record: Record) -> int:
@@ -194,6 +202,11 @@ def _check_new_header(path: Path, first: Record, rows: Sequence[Record], options
     hint = f"add SKIP {first.last} if it is a title, or HEADER after the table name if it names the columns"
     if width > 2 and len(_filled(first.fields)) == 1:
         raise ShellError(f"{line} of {path} may be a title: only one of its {width} fields has text", hint)
+    if value := _value_like_rows(first, rows):
+        raise ShellError(
+            f"{line} of {path} may be a row: {show(value)} looks like the values below it",
+            "add HEADER after the table name if the line names the columns, or NO HEADER if it is a row",
+        )
     if len(rows) < 2 or options.from_line > rows[0].first or any(map(looks_like_value, rows[0].fields)):
         return
     second = rows[0]
@@ -208,6 +221,38 @@ def _check_new_header(path: Path, first: Record, rows: Sequence[Record], options
             f"add SKIP {second.first - 1} if {line} is a title, FROM LINE {second.last + 1} if line {second.first:,} "
             "holds units, or HEADER if it is a row",
         )
+
+
+def _value_like_rows(first: Record, rows: Sequence[Record]) -> str:
+    """Return a field that makes a line of text look like the rows below it, or an empty string.
+
+    A single field is enough if it recurs in its column, or has the column's form of code or address. Capitalized words
+    count only if the line has nothing else. Text above a column of numbers or dates always shows a header.
+    """
+    names = list(map(loose_name, first.fields))
+    rows = [each for each in rows[:EXAMINED_ROWS] if list(map(loose_name, each.fields)) != names]
+    typed = value_columns(rows, len(first.fields))
+    shared: dict[str, str] = {}  # The shape that each field shares with its column, if there is one.
+    for position, field in enumerate(first.fields):
+        text = field.strip()
+        below = _present([each.fields[position] for each in rows if position < len(each.fields)])
+        if not below or not _present([field]):
+            continue
+        shape, shapes = _shape(text), Counter(map(_shape, below))
+        is_uniform = len(shapes) == 1 and len(below) > 2 and shapes.keys().isdisjoint(("", CAPITALIZED))
+        if position in typed or (is_uniform and shape in ("", CAPITALIZED) and text not in below):
+            return ""
+        is_repeated = len(first.fields) > 1 and text in below
+        shared[text] = "repeated" if is_repeated else shape if 2 * shapes[shape] > len(below) else ""
+    if all(shared.values()) and not any(_resembles_name(each, ()) for each in shared):
+        return next(iter(shared), "")
+    return next((text for text, shape in shared.items() if shape not in ("", CAPITALIZED)), "")
+
+
+def _shape(text: str) -> str:
+    if match := SHAPE.match(text):
+        return f"code of {len(text)}" if match["code"] else f"{match.lastgroup} {match['stem']}"
+    return CAPITALIZED if text[0].isupper() else ""
 
 
 def _names_years(first: Record, rows: Sequence[Record]) -> bool:

@@ -8,7 +8,9 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
+from argosy.node.base.coroutine import Coro
 from argosy.sql.base.arrays import Array
+from argosy.sql.base.datatypes.user_types import TypeDescriptor
 from argosy.sql.base.errors import shown
 from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.rows import Row
@@ -20,12 +22,14 @@ from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.progress import lazy_progress
 from argosy.sql.shell.console.splitter import DUMP_END, DUMP_START
 from argosy.sql.shell.dump.outline import Outline, outline_dump
-from argosy.sql.shell.dump.statements import dumped_columns, insert_statements, staging_table_name
+from argosy.sql.shell.dump.statements import dumped_columns, insert_statements, omitted_indexes, staging_table_name
 from argosy.sql.shell.transfer.context import TransferContext
 from argosy.sql.statements.reflection.definitions import schema_statement
 from argosy.sql.statements.reflection.objects import read_catalog
 from argosy.sql.storage.catalog import Table, all_enums, all_routines
+from argosy.sql.storage.descriptor_encoding import decode_descriptor
 from argosy.sql.storage.descriptors import Namespace
+from argosy.sql.storage.key_encoding import USER_TYPES_PREFIX, prefix_end
 from argosy.sql.storage.namespaces import all_namespaces
 from argosy.sql.storage.padding import padded_positions
 from argosy.sql.storage.routines import Routine
@@ -36,7 +40,10 @@ INCOMPLETE_LINE = "-- INCOMPLETE: the dump was interrupted here.\n"
 
 
 def dump_tables(context: TransferContext, argument: str) -> None:
-    """Run `.dump`. An unknown table or a definition that cannot be dumped raises `ShellError` before any output."""
+    """Run `.dump`. An unknown table or a definition that cannot be dumped raises `ShellError` before any output.
+
+    If the dump leaves out an object, `ShellError` is raised after the rest has been written.
+    """
     names, screen = parse_name_list(argument), context.screen
     with _snapshot(context.session) as transaction, lazy_progress(screen, "dumping") as progress:
         catalog = context.run(translate_errors(read_catalog(transaction)))
@@ -50,7 +57,11 @@ def dump_tables(context: TransferContext, argument: str) -> None:
             context.run(translate_errors(all_namespaces(transaction))), outline, not names
         )
         routines = context.run(translate_errors(all_routines(transaction)))
-        for warning in (*outline.warnings, *_function_warnings(routines, outline, not names)):
+        omissions = _omitted_functions(routines, outline, not names)
+        omissions += [each for table, _ in outline.tables for each in omitted_indexes(catalog.tables[table.name])]
+        if not names:
+            omissions += context.run(translate_errors(_omitted_types(transaction)))
+        for warning in (*outline.warnings, *omissions):
             screen.warn(shown(warning))
         count = 0
 
@@ -61,6 +72,11 @@ def dump_tables(context: TransferContext, argument: str) -> None:
                 progress(count, None)
 
         screen.show_script(_script(context, outline, staging_table_name(catalog.names), on_rows))
+    if omissions:
+        raise ShellError(
+            f"the dump leaves out {len(omissions):,} object{'s' * (len(omissions) > 1)}",
+            "use pg_dump or a backup for a complete copy, or name only the tables that you need after .dump",
+        )
 
 
 def _definitions(outline: Outline) -> str:
@@ -69,14 +85,20 @@ def _definitions(outline: Outline) -> str:
     )
 
 
-def _function_warnings(routines: list[Routine], outline: Outline, is_whole: bool) -> list[str]:
-    """Return a warning for each stored function, or for those that a partial dump calls. A script cannot create one."""
+def _omitted_functions(routines: list[Routine], outline: Outline, is_whole: bool) -> list[str]:
+    """Return a message for each stored function, or for those that a partial dump calls. A script cannot create one."""
     text = _definitions(outline)
     return [
-        f"function {name} is not in the dump, and what calls it cannot be loaded without it; use pg_dump or a backup"
+        f"function {name} is not in the dump, and what calls it cannot be loaded without it"
         for name in dict.fromkeys(each.name for each in routines if not is_temporary(each.name))
         if is_whole or re.search(rf'(?<!\w){re.escape(bare_name(name))}"?\s*\(', text, re.IGNORECASE)
     ]
+
+
+def _omitted_types(transaction: KvTransaction) -> Coro[list[str]]:
+    rows = yield from transaction.scan(USER_TYPES_PREFIX, prefix_end(USER_TYPES_PREFIX))
+    names = (decode_descriptor(TypeDescriptor, value).name for _, value in rows)
+    return [f"type {name} is not in the dump" for name in names if not is_temporary(name)]
 
 
 def _schema_statements(namespaces: list[Namespace], outline: Outline, is_whole: bool) -> list[str]:

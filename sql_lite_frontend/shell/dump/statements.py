@@ -27,17 +27,19 @@ INLINE_BYTES_MAX = 600
 STAGING_TABLE = "argosy_dump_long_row"
 
 
-def loadable_table(table: Table) -> tuple[Table, list[str]]:
-    """Return the table as a dump can create it, and warnings about what that leaves out."""
+def omitted_indexes(table: Table) -> list[str]:
+    """Return a message for each index that a dump leaves out."""
     # A unique index that is still being built may have duplicates, which would stop the load.
-    warnings = [
-        f"index {each.name} is not dumped, because it is not built yet" for each in table.indexes if each.building
-    ]
-    warnings += [
-        f"index {each.name} is not dumped, because it uses {each.method}"
+    return [
+        f"index {each.name} is not dumped, because it {'is not built yet' if each.building else f'uses {each.method}'}"
         for each in table.indexes
-        if not has_statement(table, each)
+        if each.building or not has_statement(table, each)
     ]
+
+
+def loadable_table(table: Table) -> tuple[Table, list[str]]:
+    """Return the table as a dump can create it, and warnings about the definitions that it spells differently."""
+    warnings = []
     checks = []
     for check in table.checks:
         # The parser accepts a few forms of comments that the splitter reads differently, such as `{# ; #}`. Loading one

@@ -184,15 +184,17 @@ def test_after_triggers_get_every_row_of_a_statement_that_spills(either, monkeyp
     assert either(COUNTS) == [("ROW DELETE", 50), ("ROW INSERT", 100), ("STATEMENT INSERT", 1)]
 
 
-def test_the_shell_dump_warns_of_the_functions_that_it_leaves_out(tmp_path):
+def test_the_shell_dump_fails_if_it_leaves_out_functions_or_types(tmp_path):
     with argosy.open(tmp_path) as database:
         engine = SqlEngine(database.router)
         pg = PostgresClient(PostgresEngine(database.router), database.runner.run)
         pg("CREATE FUNCTION one() RETURNS int RETURN 1; CREATE FUNCTION two() RETURNS int RETURN 2")
-        pg("CREATE VIEW v AS SELECT ONE() AS n")
+        pg("CREATE VIEW v AS SELECT ONE() AS n; CREATE DOMAIN code AS text")
         for command, expected in ((".dump", ["one", "two"]), (".dump v", ["one"])):
             shell = ShellHarness(engine, database.runner, Screen(io.StringIO(), io.StringIO(), interactive=False))
-            assert re.findall(r"function (\w+) is not in the dump", shell.run_command(command)) == expected
+            printed = shell.run_command(command)
+            assert re.findall(r"function (\w+) is not in the dump", printed) == expected
+            assert not printed.startswith("ok ") and ("type code is not" in printed) == (command == ".dump")
 
 
 @pytest.mark.parametrize("change", ["RENAME TO u", "RENAME n TO m"])

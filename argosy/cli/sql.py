@@ -19,11 +19,14 @@ from argosy.cli.support.mappings import list_mappings
 from argosy.cli.support.options import CREATE_DATA_HELP, OrderedOptionsCommand, read_only_option, target_options
 from argosy.cli.support.target import Target
 from argosy.node.base.clock import Clock
+from argosy.node.base.coroutine import Coro
 from argosy.node.base.terminal import escape_control_chars
 from argosy.runtime.entry import is_address
 
 if TYPE_CHECKING:
     from argosy.runtime.sql_target import DialectName, SqlTarget
+    from argosy.sql.postgres.direct import DirectSession
+    from argosy.sql.session.session import SqlEngine
     from argosy.sql.shell.shell import Shell
 
 Source = tuple[TextIO | str, str]  # A script, and its name for error messages.
@@ -69,7 +72,8 @@ def sql_command(target: Target, directory: str | None, **options: Any) -> None:
     DIRECTORY is short for --data DIRECTORY.
 
     A script stops at its first error, unless you pass --keep-going. A transaction that is still open at the end is
-    rolled back. The exit status is 0 on success, 1 if a statement failed, 2 for wrong usage, and 130 after Ctrl-C.
+    rolled back. The exit status is 0 on success, 1 if a statement failed or such a transaction had written, 2 for wrong
+    usage, and 130 after Ctrl-C.
     """
     if directory is not None:
         connects = click.get_current_context().get_parameter_source("address") is ParameterSource.COMMANDLINE
@@ -90,22 +94,22 @@ def run(target: Target, **options: Any) -> None:
         if is_new and exists(target.name):
             click.echo(escape_control_chars(f"Created the new data directory {target.name}."), err=True)
         shell = _make_shell(database, sql_target, options["mode"])
-        _describe_connection(shell, target)
+        _describe_connection(shell, target, sql_target.database)
         shell.list_mappings = partial(list_mappings, database)
         shell.reads_standard_input = not sources or any(each.name == "<stdin>" for each in options["file"])
         if not sources and shell.screen.interactive:
             _run_interactive(shell, target.name)
             return
         ok = _run_scripts(shell, sources or [(_reconfigure_utf8(sys.stdin), "")], options["keep_going"])
-        shell.close()
+        ok = shell.close() and ok
     if not ok:
         sys.exit(EXIT_INTERRUPTED if shell.canceller.interrupts else 1)
 
 
-def _describe_connection(shell: "Shell", target: Target) -> None:
+def _describe_connection(shell: "Shell", target: Target, database: str) -> None:
     from argosy.sql.shell.shell import ConnectionInfo
 
-    shell.connection = ConnectionInfo(target.name, target.data is not None, target.tls_dir)
+    shell.connection = ConnectionInfo(target.name, target.data is not None, target.tls_dir, database)
 
 
 def _run_interactive(shell: "Shell", target: str) -> None:
@@ -144,7 +148,7 @@ def _run_scripts(shell: "Shell", sources: Iterable[Source], keep_going: bool) ->
             ok = script.run_script(shell, lines, name, keep_going) and ok
         except UnicodeDecodeError as error:
             raise click.ClickException(f"{name or 'standard input'} is not valid UTF-8: {error}") from error
-        if shell.quit_requested or shell.canceller.interrupts or not (ok or keep_going):
+        if shell.quit_requested or shell.must_stop or not (ok or keep_going):
             break
     return ok
 
@@ -168,10 +172,21 @@ def _make_shell(database: Database, target: "SqlTarget", mode: str | None) -> "S
     if isinstance(sys.stdout, TextIOWrapper) and not sys.stdout.isatty():
         # Write piped rows as unescaped UTF-8, regardless of the locale.
         sys.stdout.reconfigure(encoding="utf-8", errors="strict")
+    open_database = partial(_open_database, database, target.dialect)
+    try:
+        engine, postgres = database.runner.run(open_database(target.database))
+    except SqlError as error:
+        raise click.ClickException(escape_control_chars(f"{error.message}; \\l lists the databases")) from error
+    shell = Shell(engine, database.runner, Screen(), mode or "", postgres)
+    shell.open_database = open_database
+    return shell
+
+
+def _open_database(
+    database: Database, dialect: "DialectName", name: str
+) -> Coro[tuple["SqlEngine", "DirectSession | None"]]:
+    target = _sql_target(name, dialect)
     if target.needs_lookup:
-        try:
-            target = database.runner.run(target.resolve(database._core))
-        except SqlError as error:
-            raise click.ClickException(escape_control_chars(f"{error.message}; \\l lists the databases")) from error
+        target = yield from target.resolve(database._core)
     engine = target.new_engine(database._core, nearest=False, now=Clock().now)
-    return Shell(engine, database.runner, Screen(), mode or "", target.postgres_session(engine, for_display=True))
+    return engine, target.postgres_session(engine, for_display=True)

@@ -48,7 +48,7 @@ class Canceller:
 
     def __init__(self, runner: Runner, database: KvDatabase) -> None:
         self._runner = runner
-        self._database = database  # Consulted to detect a commit in progress.
+        self.database = database  # Consulted to detect a commit in progress.
         self._running = False
         self._installed = False
         self._committing = False
@@ -94,7 +94,7 @@ class Canceller:
                     result: T = end.value
                     return result
                 reply = error = None
-                self._committing = self._committing or self._database.is_committing
+                self._committing = self._committing or self.database.is_committing
                 try:
                     reply = (yield from self._wait(instruction)) if type(instruction) is Wait else (yield instruction)
                 except Exception as raised:
@@ -105,19 +105,19 @@ class Canceller:
 
     def _wait(self, wait: Wait) -> Coro[bool]:
         """Perform a wait in slices, because a signal handler cannot wake it. It ends early for a cancellation."""
-        now = self._database.router.now
+        now = self.database.router.now
         deadline = inf if wait.timeout is None else now() + wait.timeout
         while (remaining := deadline - now()) > WAIT_SLICE_SECONDS:
             if (yield from Wait(wait.signal, WAIT_SLICE_SECONDS)):
                 return True
-            if self.interrupts > (1 if self._database.is_committing else 0):
+            if self.interrupts > (1 if self.database.is_committing else 0):
                 return False
         return (yield from Wait(wait.signal, remaining))
 
     def _check_interrupts(self) -> None:
         if not self.interrupts:
             return
-        if not self._database.is_committing:
+        if not self.database.is_committing:
             raise cancelled_error()
         if self.interrupts > 1:
             raise SqlError(
@@ -132,7 +132,7 @@ class Canceller:
             return
         if self.interrupts >= FORCE_INTERRUPT_COUNT:
             raise KeyboardInterrupt
-        if self._database.is_committing:
+        if self.database.is_committing:
             if self.interrupts == 1:
                 os.write(sys.__stderr__.fileno() if sys.__stderr__ else 2, COMMIT_IN_PROGRESS_MESSAGE)
         elif not self._committing and _is_in_sql_code(frame):

@@ -42,8 +42,10 @@ FOREIGN_COMMANDS = {
     "\\dt+": "\\dt",
     "\\d+": "\\d",
 }
-ALIASES = {".read": "\\i", ".help": "\\?", ".quit": "\\q", ".exit": "\\q"}
+ALIASES = {"\\connect": "\\c", ".read": "\\i", ".help": "\\?", ".quit": "\\q", ".exit": "\\q"}
 COMMAND_NAME = re.compile(r"[^\s(]*")
+# pg_dump writes a name with special characters as a connection string.
+DUMPED_DATABASE = re.compile(r"""-reuse-previous=on "dbname='(.*)'"\Z""")
 TOGGLE_VALUES = {"": None, "on": True, "off": False}
 
 
@@ -78,6 +80,19 @@ def _suggest_command(name: str) -> str:
 
 def _quit(shell: "Shell", _: str) -> None:
     shell.quit_requested = True
+
+
+def _connect(shell: "Shell", argument: str) -> None:
+    shell.connect_failed = True
+    name, rest = split_word(argument)
+    if dumped := DUMPED_DATABASE.match(argument):
+        name, rest = re.sub(r"\\(.)", r"\1", dumped[1].replace('""', '"')), ""
+    if rest:
+        raise ShellError("\\c takes only the name of a database", "for another user or cluster, start another shell")
+    if name:
+        shell.connect(name)
+    shell.connect_failed = False
+    shell.screen.print_status(escape_control_chars(f"using the database {shell.connection.database}"))
 
 
 def _help(shell: "Shell", _: str) -> None:
@@ -219,7 +234,8 @@ HELP_FOOTER = f"""\
 {importer.HELP}
 .export writes .csv, .tsv, .md, and .jsonl, .ndjson or .json with one object per line.
   NESTED writes a JSON column as JSON instead of as a string.
-  GUARD FORMULAS puts ' before .csv and .tsv text that starts with =, +, -, @, tab or CR. This changes the values.
+  A spreadsheet may run .csv and .tsv text that starts with =, +, -, @, tab or CR, so such text needs an option.
+  GUARD FORMULAS puts ' before it, which changes the values. EXACT writes it unchanged.
 The prompt is => when ready, -> inside a statement, *=> in a transaction, and !=> in a failed transaction.
 Ctrl-C cancels a statement, and Ctrl-D exits. FILE and TABLE can be quoted. .help, .read, .quit and .exit work too.
 """
@@ -240,6 +256,7 @@ COMMANDS: dict[str, MetaCommand] = {
     ".mappings": MetaCommand("[NAME [cbor|json]]", "list the mappings, or the items of one", _mappings),
     "\\nodes": MetaCommand("", "list the nodes", _nodes),
     "\\l": MetaCommand("", "list the databases and their tables", describe.list_databases),
+    "\\c": MetaCommand("[DATABASE]", "show the database, or continue in another one", _connect),
     "\\conninfo": MetaCommand("", "show the data directory or the cluster's address", describe.show_connection),
     "\\ranges": MetaCommand("[TABLE]", "list the ranges of the cluster or of a table", _ranges),
     ".mode": MetaCommand(f"[{'|'.join(FORMATTERS)}]", "show or set the output format", _mode),

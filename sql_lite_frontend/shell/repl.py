@@ -40,7 +40,6 @@ def run(shell: Shell, welcome: str, **prompt_options: Any) -> None:
     shell.screen.print_status(welcome)
     session: PromptSession[str] = PromptSession(
         history=_open_history(shell),
-        completer=SqlCompleter(shell.catalog),
         complete_while_typing=True,
         lexer=PygmentsLexer.from_filename("statement.sql"),
         multiline=True,
@@ -55,7 +54,9 @@ def run(shell: Shell, welcome: str, **prompt_options: Any) -> None:
             shell.catalog.refresh()
         draft, shell.draft = shell.draft or "", ""
         try:
-            text = session.prompt(f"{_transaction_marker(shell)}=> ", default=draft)
+            text = session.prompt(
+                f"{_transaction_marker(shell)}=> ", default=draft, completer=SqlCompleter(shell.catalog)
+            )
         except KeyboardInterrupt:
             continue
         except EOFError:

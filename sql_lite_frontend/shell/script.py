@@ -4,7 +4,6 @@ import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
 from io import TextIOWrapper, UnsupportedOperation
 from typing import TYPE_CHECKING, TextIO
 
@@ -19,9 +18,9 @@ def run_script(shell: "Shell", script: TextIO | str, source: str = "", keep_goin
     """Run the statements and commands in `script`, and return whether all of them succeeded.
 
     A stream must have been opened with `newline=""`. The script stops at the first failure unless `keep_going` is set,
-    and always stops after Ctrl-C. `source` names the script in error messages.
+    and always stops after Ctrl-C or a failed `\\c`. `source` names the script in error messages.
     """
-    succeeded, adapter = True, DumpAdapter(partial(_notify, shell), is_postgres=shell.postgres is not None)
+    succeeded, adapter = True, DumpAdapter(shell.notify_once, is_postgres=shell.postgres is not None)
     for written in split_statements(_read(script, adapter)):
         statement = adapter.adapt(written)
         if statement is None:
@@ -30,7 +29,7 @@ def run_script(shell: "Shell", script: TextIO | str, source: str = "", keep_goin
             statement = replace(statement, data=CopyData(_standard_input(adapter), 1))
         if not shell.try_execute(statement, source):
             succeeded = False
-            if not keep_going or shell.canceller.interrupts:
+            if not keep_going or shell.must_stop:
                 return False
         if shell.quit_requested:
             break
@@ -57,9 +56,3 @@ def _standard_input(adapter: DumpAdapter) -> Iterator[str]:
         if line.rstrip("\r\n") == COPY_END:
             return
         yield line
-
-
-def _notify(shell: "Shell", notice: str) -> None:
-    if notice not in shell.notices:
-        shell.notices.add(notice)
-        shell.screen.write_error(f"NOTICE: {notice}\n")

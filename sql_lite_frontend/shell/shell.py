@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import nullcontext, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import chain, islice
 from typing import TYPE_CHECKING
 
@@ -13,11 +13,18 @@ from argosy.node.base.errors import NodeError
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Row, Rows
+from argosy.sql.executor.transaction_state import NO_WORK
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import strip_comments
 from argosy.sql.parser.schema import changes
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import SqlEngine
+from argosy.sql.shell.administration import (
+    SKIPPED_NOTICE,
+    administration_kind,
+    is_harmless_failure,
+    open_postgres_session,
+)
 from argosy.sql.shell.cancellation import Canceller, Runner
 from argosy.sql.shell.catalog_cache import CatalogCache
 from argosy.sql.shell.console.errors import ShellError, format_error
@@ -45,11 +52,12 @@ CANCELLED_DDL_HINTS = {
 
 @dataclass(frozen=True, slots=True)
 class ConnectionInfo:
-    """The data directory or the addresses that the user gave, and the directory of the client certificate."""
+    """The data directory or the addresses that the user gave, the client certificate's directory and the database."""
 
     target: str = ""
     is_embedded: bool = True
     tls_dir: str | None = None
+    database: str = "argosy"
 
 
 class Shell:
@@ -65,13 +73,10 @@ class Shell:
         self, engine: SqlEngine, runner: Runner, screen: Screen, mode: str = "", postgres: "DirectSession | None" = None
     ) -> None:
         self.connection = ConnectionInfo()
-        self.engine = engine
-        self.postgres = postgres
-        self.session = engine.session() if postgres is None else postgres.transactions
         self.screen = screen
         self.clock = Clock()
         self.canceller = Canceller(runner, engine.database)
-        self.catalog = CatalogCache(engine, self.canceller.run)
+        self._attach(engine, postgres)
         self.mode = self.unexpanded_mode = "table" if screen.is_terminal else "tabs"
         self.set_mode(mode or self.mode)
         self.headers: bool | None = None
@@ -83,9 +88,42 @@ class Shell:
         self.script_depth = 0
         self.notices: set[str] = set()  # those that were printed, since each is printed only once
         self.quit_requested = False
+        self.connect_failed = False  # whether the last command left the shell in another database than it named
         self.reads_standard_input = True  # whether the statements come from there
         # The host sets this, because mappings belong to a higher layer. It takes a name and a codec.
         self.list_mappings: Callable[[str, str], tuple[Sequence[str], Iterator[Row]]] | None = None
+        # The host sets this too. It takes the name of a database, and raises `SqlError` if there is none.
+        self.open_database: Callable[[str], Coro[tuple[SqlEngine, DirectSession | None]]] | None = None
+
+    def _attach(self, engine: SqlEngine, postgres: "DirectSession | None") -> None:
+        self.engine = engine
+        self.postgres = postgres
+        self.session = engine.session() if postgres is None else postgres.transactions
+        self.canceller.database = engine.database
+        self.catalog = CatalogCache(engine, self.canceller.run)
+        self._administration = postgres  # In Argosy's dialect, this session opens at its first use.
+
+    def connect(self, name: str) -> None:
+        """Replace the session by one in the named database. After an error, the shell keeps its session."""
+        if self.open_database is None:
+            raise ShellError("this shell cannot change its database", "run argosy sql --database NAME")
+        if self.session.transaction is not None:
+            raise ShellError("the database cannot change inside a transaction", "run COMMIT or ROLLBACK first")
+        engine, postgres = self.run(self.open_database(name))
+        self._end_session()
+        self._attach(engine, postgres)
+        self.connection = replace(self.connection, database=name)
+
+    @property
+    def must_stop(self) -> bool:
+        """Whether the last failure ends all running scripts, even with `--keep-going`."""
+        return bool(self.canceller.interrupts) or self.connect_failed
+
+    def notify_once(self, notice: str, severity: str = "NOTICE") -> None:
+        """Print a notice, unless it has been printed before."""
+        if notice not in self.notices:
+            self.notices.add(notice)
+            self.screen.write_error(escape_control_chars(f"{severity}: {notice}") + "\n")
 
     def run[T](self, coroutine: Coro[T]) -> T:
         """Run a coroutine and return its result. Raises its exception, or SQLSTATE 57014 after Ctrl-C."""
@@ -110,24 +148,32 @@ class Shell:
         if mode != "line":
             self.unexpanded_mode = mode
 
-    def close(self) -> None:
-        """Close the output file, and warn if a transaction is still open. Its writes are discarded with the session."""
+    def close(self) -> bool:
+        """Close the output file and the session. Returns False if that discards the writes of an open transaction."""
         self.screen.redirect(None)
+        state = self.session.state
+        has_written = state is not None and (
+            state.transaction.has_writes or state.pending is not NO_WORK or bool(state.outbox)
+        )
+        if self.session.transaction is not None:
+            self.screen.write_error("The open transaction was rolled back because it was not committed.\n")
+        self._end_session()
+        return not has_written
+
+    def _end_session(self) -> None:
         if self.engine.counters.has_unused:
             with suppress(ArgosyError, NodeError):
                 self.run(self.engine.counters.give_back())
-        if self.session.transaction is not None:
-            self.screen.write_error("The open transaction was rolled back because it was not committed.\n")
-        if self.postgres is not None:
+        if self._administration is not None:
             with suppress(ArgosyError, NodeError):
-                self.run(self.postgres.close())
+                self.run(self._administration.close())
 
     def try_execute(self, statement: Statement, source: str = "") -> bool:
         """Run a statement or command, print any error, and return whether it succeeded.
 
         `NodeError` and `BrokenPipeError` are raised instead of printed.
         """
-        started = self.clock.now()
+        started, self.connect_failed = self.clock.now(), False
         trace = Trace(self.engine.database.router, self._runner.run) if self.tracing else None
         try:
             with self.canceller.catch_interrupts(), trace or nullcontext():
@@ -140,11 +186,7 @@ class Shell:
 
                     meta_commands.run_command(self, statement.text)
                 else:
-                    self.last_statement = statement.text
-                    if self.postgres is None:
-                        self.execute(statement.text)
-                    else:
-                        self._execute_postgres(self.postgres, statement.text)
+                    self._execute_sql(statement)
         except NodeError, BrokenPipeError:
             raise
         except (ArgosyError, ShellError, OSError) as error:
@@ -159,6 +201,33 @@ class Shell:
             if self.timing:
                 self.screen.write_error(f"Time: {(self.clock.now() - started) * 1000:.1f} ms\n")
         return True
+
+    def _execute_sql(self, statement: Statement) -> None:
+        self.last_statement = text = statement.text
+        if kind := administration_kind(text):
+            try:
+                self._administer(statement)
+            except SqlError as error:
+                has_ended_transaction = self.postgres is not None and self.postgres.has_failed
+                if has_ended_transaction or not (statement.in_pg_dump and is_harmless_failure(kind, error)):
+                    raise
+                self.notify_once(SKIPPED_NOTICE)
+        elif self.postgres is None:
+            self.execute(text)
+        else:
+            self._execute_postgres(self.postgres, text)
+
+    def _administer(self, statement: Statement) -> None:
+        if self.postgres is None and self.session.transaction is not None:
+            hint = "run it after COMMIT, or start the shell with --dialect postgres"
+            raise SqlError("0A000", "this statement cannot run inside a transaction of Argosy's dialect", hint=hint)
+        if self._administration is None:
+            self._administration = open_postgres_session(self.engine, self.connection.database)
+        self.canceller.database = self._administration.session.engine.database
+        try:
+            self._execute_postgres(self._administration, statement.text, statement.in_pg_dump)
+        finally:
+            self.canceller.database = self.engine.database
 
     def _copy(self, statement: Statement, keyword: re.Match[str]) -> None:
         is_meta = is_command(statement.text)
@@ -192,20 +261,23 @@ class Shell:
             raise
         self._show_result(name, result)
 
-    def _execute_postgres(self, postgres: "DirectSession", text: str) -> None:
+    def _execute_postgres(self, postgres: "DirectSession", text: str, notifies_once: bool = False) -> None:
         try:
-            with lazy_progress(self.screen, "statement") as self.session.session_state.progress:
+            with lazy_progress(self.screen, "statement") as postgres.transactions.session_state.progress:
                 result = self.run(postgres.execute(text))
         except SqlError:
-            self.session.fail()  # Ctrl-C closes the coroutine, which then cannot do this.
+            postgres.transactions.fail()  # Ctrl-C closes the coroutine, which then cannot do this.
             raise
         finally:
-            self._show_notices(postgres)
+            self._show_notices(postgres, notifies_once)
         self._show_result(postgres.command, result)
 
-    def _show_notices(self, postgres: "DirectSession") -> None:
+    def _show_notices(self, postgres: "DirectSession", once: bool = False) -> None:
         for notice in postgres.take_notices():
-            self.screen.write_error(escape_control_chars(f"{notice.severity}: {notice.message}") + "\n")
+            if once:
+                self.notify_once(notice.message, notice.severity)
+            else:
+                self.screen.write_error(escape_control_chars(f"{notice.severity}: {notice.message}") + "\n")
 
     def _show_result(self, name: str, result: Result) -> None:
         if result.columns:

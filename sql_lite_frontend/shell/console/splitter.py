@@ -34,6 +34,8 @@ LOOKAHEAD_CHARS = 129  # A token is recognized by at most this many characters a
 # The first and last line of a dump. A script that has the first but not the last was cut short.
 DUMP_START = "-- Argosy SQL dump"
 DUMP_END = "-- End of Argosy SQL dump"
+POSTGRES_DUMP_END = "-- PostgreSQL database dump complete"
+DUMP_ENDS = {DUMP_START: DUMP_END, "-- PostgreSQL database dump": POSTGRES_DUMP_END}
 COPY_END = "\\."
 COPY_BLOCK_CHARS = 1 << 16
 _SPACE = re.compile(r"(?>\s+|--[^\r\n]*)*+")
@@ -58,12 +60,14 @@ class Statement:
     """A statement without its terminator, or a command, and the number of its first line.
 
     If `error` is set, the input cannot be run and `text` is empty. `data` must be read before the next statement is.
+    `in_pg_dump` is true between the first and the last comment that pg_dump writes.
     """
 
     text: str
     line: int
     error: SqlError | None = None
     data: CopyData | None = None
+    in_pg_dump: bool = False
 
 
 class StatementSplitter:
@@ -76,6 +80,7 @@ class StatementSplitter:
       of an oversized command is.
     - `_unscanned` is the end of the last piece, which may be the start of a token.
     - `_last_char` is the last character that was fed.
+    - `_dump_end` is the line that ends the dump that has started, and empty outside one.
     - `_open_copies` counts the COPY statements whose rows have not ended.
     - `_body_part` is the position in `_parts` after the last semicolon in the body of a trigger, and 0 outside one.
     """
@@ -83,9 +88,9 @@ class StatementSplitter:
     def __init__(self) -> None:
         self._parts: list[str] = []
         self._size = self._comment_depth = self._open_copies = self._body_part = 0
-        self._open_delimiter = self._unscanned = ""
+        self._open_delimiter = self._unscanned = self._dump_end = ""
         self._last_char = "\n"
-        self._has_content = self._refused = self._in_long_command = self._in_dump = False
+        self._has_content = self._refused = self._in_long_command = False
         self._line = self._first_line = 1
 
     @property
@@ -126,7 +131,7 @@ class StatementSplitter:
 
     def flush(self) -> list[Statement]:
         """Return the unterminated last statement, if there is one, or an error if a dump has no end."""
-        if self._in_dump:  # The last statement may have been cut anywhere, so it must not run.
+        if self._dump_end:  # The last statement may have been cut anywhere, so it must not run.
             return [self._incomplete_dump()]
         return self._scan(self._unscanned, is_piece=False) + self._end_statement()
 
@@ -141,7 +146,7 @@ class StatementSplitter:
 
     def _statement(self, text: str, line: int) -> Statement:
         if not _COPY_FROM_STDIN.match(text, content_start(text)):
-            return Statement(text, line)
+            return Statement(text, line, in_pg_dump=self._dump_end == POSTGRES_DUMP_END)
         self._open_copies += 1
         return Statement(text, line, data=CopyData((), 0))
 
@@ -166,13 +171,12 @@ class StatementSplitter:
 
     def _track_dump(self, line: str) -> list[Statement]:
         """Note the start or end of a dump. Returns an error if a dump starts before the previous one has ended."""
-        if line not in (DUMP_START, DUMP_END):
-            return []
-        was_in_dump, self._in_dump = self._in_dump, line == DUMP_START
-        return [self._incomplete_dump()] if was_in_dump and self._in_dump else []
+        errors = [self._incomplete_dump()] if self._dump_end and line in DUMP_ENDS else []
+        self._dump_end = "" if line == self._dump_end else DUMP_ENDS.get(line, self._dump_end)
+        return errors
 
     def _incomplete_dump(self) -> Statement:
-        message = f"the dump is incomplete: its last line, {DUMP_END!r}, is missing"
+        message = f"the dump is incomplete: its last line, {self._dump_end!r}, is missing"
         hint = "only a part of the data was loaded; drop the loaded tables and make a new dump"
         return Statement("", self._line, SqlError("42601", message, hint=hint))
 

@@ -2,5 +2,5 @@
 
 adapter.py            `DumpAdapter`, which follows a script's encoding and origin, and adapts each statement
 skipped.py            the statements that are skipped with a notice
-enums_and_domains.py  enum types and domains, which are replaced by their definitions
+enums_and_domains.py  enum types and domains, which are rewritten in Argosy's dialect
 """

@@ -7,13 +7,12 @@ from dataclasses import replace
 from argosy.sql.base.errors import SqlError
 from argosy.sql.copying.options import codec_name
 from argosy.sql.shell.console.splitter import Statement, content_start, is_command
-from argosy.sql.shell.foreign_dumps.enums_and_domains import ScriptTypes
-from argosy.sql.shell.foreign_dumps.skipped import DATABASES, skip_notice
+from argosy.sql.shell.foreign_dumps.enums_and_domains import DOMAIN_NOTICE, ScriptTypes
+from argosy.sql.shell.foreign_dumps.skipped import skip_notice
 
 SQLITE_DUMP_START = ["PRAGMA foreign_keys=OFF", "BEGIN TRANSACTION"]
 _RESTRICT = re.compile(r"\\(un)?restrict\s+(\w+)\Z")
-_CONNECT = re.compile(r'\\(?:c|connect)\s+"?([\w-]+)"?;?\Z')
-_CREATE_DATABASE = re.compile(r'CREATE\s+DATABASE\s+"?([\w-]+)', re.IGNORECASE)
+_DATABASE_OPTIONS = re.compile(r'(CREATE DATABASE (?:"(?:[^"]|"")+"|\S+)) WITH TEMPLATE = template0 ')
 # Only encodings with one byte per character are listed, because a long line is read in pieces.
 _SET_ENCODING = re.compile(
     r"SET\s+client_encoding\s*(?:=|TO)\s*'?(?:(LATIN[0-9]+|WIN[0-9]+|ISO_8859_[0-9])|UTF-?8)'?\s*\Z", re.IGNORECASE
@@ -31,7 +30,7 @@ class DumpAdapter:
         self._notify = notify
         self._encoding = "utf-8"
         self._first_statements: list[str] = []
-        self._restrict_key = self._database = ""
+        self._restrict_key = ""
         self._types = ScriptTypes()
 
     def decode(self, lines: Iterable[str]) -> Iterator[str]:
@@ -44,7 +43,7 @@ class DumpAdapter:
         if len(self._first_statements) < len(SQLITE_DUMP_START):
             self._first_statements.append(statement.text)
         try:
-            text = self._command(statement.text) if is_command(statement.text) else self._sql(statement.text)
+            text = self._command(statement.text) if is_command(statement.text) else self._sql(statement)
         except SqlError as error:
             return Statement("", statement.line, error.with_text(statement.text))
         return None if text is None else statement if text is statement.text else replace(statement, text=text)
@@ -57,20 +56,23 @@ class DumpAdapter:
         if restrict:
             self._restrict_key = "" if restrict[1] else restrict[2]
             return None
-        if (connect := _CONNECT.match(text)) and connect[1].lower() == self._database:
-            return None
-        return text
+        # pg_dump writes this before a `\connect` with a quoted name.
+        return None if text == "\\encoding SQL_ASCII" else text
 
-    def _sql(self, text: str) -> str | None:
+    def _sql(self, statement: Statement) -> str | None:
+        text = statement.text
         start = content_start(text)
+        if statement.in_pg_dump and not self._is_postgres and (database := _DATABASE_OPTIONS.match(text, start)):
+            return database[1]  # The tables get Argosy's encoding and collation, as those of any other dump do.
         if self._is_postgres and not _SET_ENCODING.match(text, start):  # That dialect runs a dump as it is.
             return text
-        notice = skip_notice(text, start) or (self._types.define(text) if _TYPE_STATEMENT.match(text, start) else "")
-        if notice:
-            if notice == DATABASES and (database := _CREATE_DATABASE.match(text, start)):
-                self._database = database[1].lower()
+        if notice := skip_notice(text, start):
             self._notify(notice)
             return None
+        if _TYPE_STATEMENT.match(text, start):
+            if (definition := self._types.define(text)) is None:
+                self._notify(DOMAIN_NOTICE)
+            return definition
         if encoding := _SET_ENCODING.match(text, start):
             self._encoding = codec_name(encoding[1] or "utf-8")
             return "SET client_encoding = 'UTF8'"

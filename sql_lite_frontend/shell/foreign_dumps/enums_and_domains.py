@@ -1,17 +1,18 @@
-"""Enum types and domains, which last for one script and are replaced by their definitions where it uses them.
+"""The enum types and domains that a script defines, which are rewritten where it uses them.
 
-An enum column becomes TEXT with a CHECK of its labels. A domain column gets the domain's type and constraints.
+An enum type is stored, under its spelling in Argosy's dialect. A domain column gets the domain's type and constraints.
 """
 
 from dataclasses import dataclass, replace
 from itertools import accumulate
 
+from argosy.sql.base.datatypes.builtin.enums import ENUM_SPELLING
 from argosy.sql.parser.conversion import SCHEMA_NAMES
 from argosy.sql.parser.parser import token_reader
 from argosy.sql.parser.tokens import TokenReader
 from argosy.sql.parser.utility.table_definition import COLUMN_CONSTRAINT_WORDS
+from argosy.sql.statements.sql_text import format_literal
 
-ENUM_NOTICE = "Enum columns become TEXT with a CHECK of their labels. They sort as text, not in the labels' order."
 DOMAIN_NOTICE = "Columns of a domain get its type and constraints. The domain itself is not stored."
 
 
@@ -29,25 +30,24 @@ class ScriptTypes:
     def __init__(self) -> None:
         self._types: dict[str, Definition] = {}
 
-    def define(self, text: str) -> str:
-        """Take a statement that creates or drops a type, and return its notice. Returns nothing for any other."""
+    def define(self, text: str) -> str | None:
+        """Take a statement that creates or drops a type. Returns the one to run, or None for a domain."""
         reader = token_reader(text)
-        if kind := reader.accept_any("DROP TYPE IF EXISTS", "DROP DOMAIN IF EXISTS"):
+        if reader.accept("DROP", "TYPE"):
+            return f"DROP {ENUM_SPELLING}{text[reader.tokens[1].end + 1 :]}"
+        if reader.accept("DROP", "DOMAIN", "IF", "EXISTS"):
             name = reader.table_name().name
-            is_harmless = reader.at_end and name not in self._types
-            return "" if not is_harmless else ENUM_NOTICE if "TYPE" in kind else DOMAIN_NOTICE
+            return None if reader.at_end and name not in self._types else text
         if reader.accept("CREATE", "DOMAIN"):
             name = reader.table_name().name
             self._types[name] = self._read_domain(reader)
-            return DOMAIN_NOTICE
+            return None
         name = reader.table_name().name if reader.accept("CREATE", "TYPE") else ""
+        written = reader.text_since(2) if name else ""
         if not name or not reader.accept("AS", "ENUM"):
-            return ""
-        start = reader.index
-        reader.bracketed(reader.string)
-        reader.expect_end()
-        self._types[name] = Definition("TEXT", (" CHECK (", f" IN {reader.text_since(start)})"))
-        return ENUM_NOTICE
+            return text
+        self._types[name] = Definition(f"{ENUM_SPELLING}({format_literal(name)})", ("",))
+        return f"CREATE {ENUM_SPELLING} {written}{text[reader.tokens[reader.index - 1].end + 1 :]}"
 
     def _read_domain(self, reader: TokenReader) -> Definition:
         reader.accept("AS")
@@ -97,12 +97,20 @@ class ScriptTypes:
             if (is_cast or _is_column_type(words, depths, index)) and (definition := self._read_use(reader)):
                 column = reader.tokens[index - 1]
                 clauses = "" if is_cast else text[column.start : column.end + 1].join(definition.clauses)
-                parts += (text[end : reader.tokens[index].start], definition.base)
+                if is_cast and definition.base.startswith(ENUM_SPELLING) and _is_literal(reader, index - 2):
+                    parts.append(text[end : column.start])  # The dialect has no such cast, and a literal needs none.
+                    reader.accept("[", "]")
+                else:
+                    parts += (text[end : reader.tokens[index].start], definition.base)
                 end = reader.tokens[reader.index - 1].end + 1
                 # An array takes none of the clauses. The column's own DEFAULT comes later, so it wins.
                 if reader.at_end or reader.peek() in (*COLUMN_CONSTRAINT_WORDS, ",", ")"):
                     parts.append(clauses)
         return "".join(parts) + text[end:]
+
+
+def _is_literal(reader: TokenReader, index: int) -> bool:
+    return reader.tokens[index].token_type.name in ("STRING", "NULL")
 
 
 def _is_column_type(words: list[str], depths: list[int], index: int) -> bool:

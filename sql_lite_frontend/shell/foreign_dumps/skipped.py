@@ -1,25 +1,18 @@
-"""The statements of dumps that concern things which Argosy does not have, and which cannot affect any row."""
+"""The statements of dumps that concern things which Argosy does not have, and which cannot affect any row or right."""
 
 import re
 
-_NAME = r'(?:"(?:[^"]|"")+"|[\w$]+)'
-_OWNED = r"TABLE(?:\s+ONLY)?|VIEW|SEQUENCE|SCHEMA|DATABASE|TYPE|DOMAIN|FUNCTION|AGGREGATE|(?:PROCEDURAL\s+)?LANGUAGE"
-_PRIVILEGES = "Ownership and privilege statements are skipped. To keep them, load the script with psql."
 _STATISTICS = "VACUUM, ANALYZE with arguments, and SQLite's statistics are skipped. ANALYZE alone covers all tables."
 _COMMENTS = "Comments on the database, its schema, extensions and types are skipped."
 _SETUP = "The creation of the schema public and of the language plpgsql is skipped."
-DATABASES = "Statements that create, drop or select a database are skipped. The script runs in this database."
 
 _NOTICES = {
-    r"(?:GRANT|REVOKE|ALTER\s+DEFAULT\s+PRIVILEGES|(?:RE)?SET\s+SESSION\s+AUTHORIZATION)\b": _PRIVILEGES,
-    rf"ALTER\s+(?:{_OWNED})\s+(?:{_NAME}\.)?{_NAME}(?:\(.*\))?\s+OWNER\s+TO\s+{_NAME}\s*\Z": _PRIVILEGES,
     r"VACUUM\b(?!\s+ANALYZE\b|.*\bINTO\b)": _STATISTICS,
     r"(?:VACUUM\s+)?ANALYZE\b\s*\S": _STATISTICS,
     r'(?:INSERT\s+INTO|DELETE\s+FROM|CREATE\s+TABLE)\s+"?sqlite_stat[1-4]\b': _STATISTICS,
     r"COMMENT\s+ON\s+(?:DATABASE|SCHEMA|EXTENSION|TYPE|DOMAIN)\b": _COMMENTS,
     r'CREATE\s+SCHEMA\s+(?:IF\s+NOT\s+EXISTS\s+)?"?public"?\s*\Z': _SETUP,
     r'CREATE\s+(?:OR\s+REPLACE\s+)?(?:PROCEDURAL\s+LANGUAGE|EXTENSION(?:\s+IF\s+NOT\s+EXISTS)?)\s+"?plpgsql\b': _SETUP,
-    r"(?:CREATE\s+DATABASE|DROP\s+DATABASE\s+IF\s+EXISTS)\b": DATABASES,
 }
 _SKIPPED = re.compile("|".join(f"({each})" for each in _NOTICES), re.IGNORECASE | re.DOTALL)
 

@@ -77,7 +77,7 @@ def test_script_stops_at_its_first_error(sql, tmp_path):
 
 
 def test_open_transaction_is_rolled_back_at_exit(sql):
-    assert sql("-c", "BEGIN; DELETE FROM fruit").exit_code == 0
+    assert sql("-c", "BEGIN; DELETE FROM fruit").exit_code == 1
     assert sql("-c", "SELECT count(*) FROM fruit").output == "2\n"
 
 

@@ -56,7 +56,7 @@ def test_pg_dump_loads_with_the_values_that_postgresql_prints(shell, name, runs)
         succeeded, printed = load(shell, (FIXTURES / f"postgres_{name}.sql").read_bytes())
         assert succeeded, printed
         messages += printed
-    assert messages.count("Ownership and privilege statements are skipped") == 1
+    assert messages.count("such as those of unknown roles, are skipped") == 1
     plain = (FIXTURES / "postgres_plain.sql").read_bytes().decode()
     blocks = re.findall(r"^(COPY [^\n]*) FROM stdin;\n(.*?)^\\\.$", plain, re.MULTILINE | re.DOTALL)
     assert len(blocks) == 6
@@ -71,7 +71,7 @@ def test_pg_dump_loads_with_the_values_that_postgresql_prints(shell, name, runs)
     new = "INSERT INTO ship (home, tons) VALUES (2, 2) RETURNING id, ticket, kilos, crew, tag"
     assert shell.rows(new) == [(12, 110, 2000, "happy", "none")]
     for assignment, state in [
-        ("crew = 'x'", "23514"),
+        ("crew = 'x'", "22P02"),
         ("made = 1", "23514"),
         ("tag = NULL", "23502"),
         ("home = 9", "23503"),
@@ -139,9 +139,19 @@ def test_no_command_runs_while_a_dump_is_restricted(shell):
     assert not succeeded and printed.count("ERROR") == 2 and not shell.quit_requested
 
 
-def test_only_the_database_that_the_script_creates_can_be_selected(shell):
-    succeeded, printed = load(shell, "DROP DATABASE IF EXISTS a;\nCREATE DATABASE a;\n\\c a;\n\\c b\n")
-    assert not succeeded and printed.count("NOTICE") == 1 and "dump:4: ERROR" in printed
+def test_pg_dump_that_was_cut_short_fails(shell):
+    succeeded, printed = load(shell, "--\n-- PostgreSQL database dump\n--\nCREATE TABLE t (n INT);\n")
+    assert not succeeded and "the dump is incomplete" in printed
+
+
+def test_enum_type_of_a_script_is_stored(shell):
+    script = """DROP TYPE IF EXISTS public."Mood"; CREATE TYPE public."Mood" AS ENUM ('sad', 'ok');
+        CREATE TABLE t (m public."Mood" DEFAULT 'ok'::public."Mood", ms public."Mood"[] DEFAULT '{}'::public."Mood"[]);
+        CREATE VIEW v AS SELECT m FROM t WHERE m = ANY (ARRAY['ok'::public."Mood"]) AND m <> 'sad'::public."Mood";
+        INSERT INTO t DEFAULT VALUES;"""
+    assert load(shell, script) == (True, "")
+    assert shell.rows("SELECT m FROM v") == [("ok",)]
+    assert "PG_ENUM('Mood')" in shell.rows("SHOW CREATE TABLE t")[0][-1]
 
 
 def test_rename_of_a_column_called_owner_is_not_skipped(shell):

@@ -134,6 +134,7 @@ class Manifest(msgspec.Struct, frozen=True):
     access_max_age: Count = 0
     placement_rules: tuple[PlacementRule, ...] = ()
     unrestored_rows: Count = 0
+    gateway_only: bool = False
 
     @property
     def size(self) -> int:
@@ -169,8 +170,9 @@ class Manifest(msgspec.Struct, frozen=True):
                 users[user.name] = users[user.name].replace(sql=user.sql)
         ordered = tuple(users[name] for name in sorted(users))
         revoked = tuple(sorted({*rules.revoked_keys, *self.revoked_keys}))
+        checked_at = rules.checked_at or ("gateways" if self.gateway_only else "")
         rules = AccessRules(rules.version + 1, rules.enabled or self.access_control, ordered, number, revoked).marked()
-        rules = rules.replace(max_age=self.access_max_age)
+        rules = rules.replace(max_age=self.access_max_age, checked_at=checked_at)
         rules.check()
         return rules
 

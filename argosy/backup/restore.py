@@ -187,8 +187,17 @@ class Restore:
                 )
         if database.router.cluster.hex() == self._target.chain[-1].cluster_id:
             raise BackupError("the target is the cluster that was backed up; restore into a new cluster or directory")
+        if status.lacks_tls and self._target.chain[-1].access_control:
+            yield from self._require_gateway_only(database)
         yield from check_rules(database, self._placement_rules())
         return marker
+
+    def _require_gateway_only(self, database: KvDatabase) -> Coro[None]:
+        if (yield from self._access_rules(database)).needs_tls:
+            raise BackupError(
+                "the backup has access control, which the target cannot enforce without TLS; start its nodes with "
+                "--tls-dir, or with --gateway-only to require passwords only at the gateways"
+            )
 
     def _placement_rules(self) -> tuple[PlacementRule, ...]:
         return () if self._options.ignore_placement else rules_at(self._target)

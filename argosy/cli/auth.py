@@ -17,12 +17,14 @@ from argosy.cli.support.admin_client import AdminSession
 from argosy.cli.support.options import WholeTimeSpan, cluster_options
 from argosy.node.base.permissions import USER_NAME_RULE, is_user_name
 from argosy.node.drivers.blocking import BlockingDriver
+from argosy.node.protocol.versions import SAFE_DEFAULTS_VERSION
 from argosy.ranges.placement.protocol.access import KEY_ID, VALID_SECONDS, VALID_SECONDS_MAX, AccessRules, Grant, User
 from argosy.ranges.placement.protocol.admin import ListNodes, NodeStatus
 from argosy.ranges.placement.protocol.messages import GetTimestamps
 from argosy.runtime import remote
 from argosy.txn.access import editing
 from argosy.txn.access.passwords import PASSWORD_BYTES_MAX, SALT_BYTES, derive_verifier
+from argosy.txn.client.cluster_version import fetch_cluster_version
 
 ROLES = click.Choice(("admin", "write", "read"))
 PROBE_SECONDS = 2.0
@@ -95,8 +97,9 @@ def status(session: AdminSession) -> None:
     if session.as_json:
         revoked = {"revoked_keys": list(rules.revoked_keys)} if rules.revoked_keys else {}
         max_age = {"max_age_seconds": rules.max_age} if rules.max_age else {}
+        gateway_only = {"gateway_only": True} if rules.checked_at == "gateways" else {}
         users = [_user_json(user) for user in rules.users]
-        output.print_json({"enabled": rules.enabled, "users": users, **revoked, **max_age})
+        output.print_json({"enabled": rules.enabled, "users": users, **revoked, **max_age, **gateway_only})
         return
     click.echo(f"access control is {'enabled' if rules.enabled else 'disabled'}")
     rows = [
@@ -107,6 +110,8 @@ def status(session: AdminSession) -> None:
         output.console().print(output.make_table("", ("user", "roles", "password"), rows))
     if rules.max_age:
         click.echo(_describe_max_age(rules.max_age))
+    if rules.checked_at == "gateways":
+        click.echo("nodes may serve without TLS, and then only the gateways check users (--gateway-only)")
     for key_id in rules.revoked_keys:
         click.echo(f"the certificates with the key id {key_id} are revoked")
 
@@ -123,6 +128,7 @@ def enable(session: AdminSession, gateway_only: bool, force: bool) -> None:
     """
     with _connect(session) as (connection, driver):
         listing = driver.run(connection.admin_request(ListNodes(), remote.ADMIN_TIMEOUT_SECONDS))
+        can_record = driver.run(fetch_cluster_version(connection.core)) >= SAFE_DEFAULTS_VERSION
     nodes: list[NodeStatus] = [each for each in listing.nodes if each.state != "removed"]
     silent = [each.node for each in nodes if each.dead or each.silent_milliseconds > SILENT_MILLISECONDS]
     if silent and not force:
@@ -135,7 +141,13 @@ def enable(session: AdminSession, gateway_only: bool, force: bool) -> None:
             "this cluster does not use TLS, so anyone who reaches a node's port has full access. Start the nodes with "
             "--tls-dir, or pass --gateway-only to require passwords only at the gateway"
         )
-    rules = _change(session, partial(editing.set_enabled, True), "enabled access control")
+
+    def edit(rules: AccessRules) -> AccessRules:
+        return editing.set_enabled(True, editing.set_gateway_only(gateway_only and can_record, rules))
+
+    rules = _change(session, edit, "enabled access control")
+    if gateway_only and not can_record:
+        click.echo("the upgrade is not finalized, so pass --gateway-only to `argosy start` too", err=True)
     if gateway_only and not any(user.is_admin and user.verifier for user in rules.users):
         click.echo("no admin has a password for the console; set one with `argosy auth user password`", err=True)
 
@@ -143,7 +155,7 @@ def enable(session: AdminSession, gateway_only: bool, force: bool) -> None:
 @auth_command.command(short_help="Stop enforcing the roles.")
 @cluster_options
 def disable(session: AdminSession) -> None:
-    """Stop enforcing the roles. Every client certificate has full access again, and the users are kept."""
+    """Give every client certificate full access again. The users are kept, and still apply on the PostgreSQL port."""
     _change(session, partial(editing.set_enabled, False), "disabled access control")
 
 

@@ -7,7 +7,7 @@ This module handles the signals, the log and the shutdown sequence. `argosy/runt
 import os
 import resource
 import signal
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import replace
 from functools import partial
@@ -25,7 +25,7 @@ from argosy.cli.node_log.event_observer import EventObserver
 from argosy.cli.node_log.monitors import MONITOR_INTERVAL_SECONDS, CertificateMonitor, HealthMonitor, PeerMonitor
 from argosy.cli.support.backup_schedule import backup_options, backup_schedule
 from argosy.cli.support.memory_option import choose_budget, parse_bytes
-from argosy.cli.support.options import DEFAULT_ADDRESS, POSTGRES_DEFAULTS_HELP, TimeSpan
+from argosy.cli.support.options import ALLOW_USER_HELP, DEFAULT_ADDRESS, POSTGRES_DEFAULTS_HELP, TimeSpan
 from argosy.cli.support.variables import VariableOption
 from argosy.gateway.base.config import BackupSchedule, GatewayConfig
 from argosy.gateway.base.log import node_log
@@ -46,6 +46,7 @@ from argosy.node.raftstore.store import Store
 from argosy.node.replica.leader_drain import drain_leaders_for_shutdown
 from argosy.node.storage.disk.data_dir import CORES_MAX
 from argosy.node.storage.disk.space import UNLIMITED_BYTES
+from argosy.node.transport.accounts import account_ids
 from argosy.node.transport.address import (
     format_address,
     is_ip_literal,
@@ -121,6 +122,13 @@ option = partial(click.option, cls=VariableOption)
     is_flag=True,
     help="Allow a non-loopback address without TLS. Anyone who can connect can then read and write.",
 )
+@option(
+    "--gateway-only",
+    is_flag=True,
+    help="Serve without TLS although access control is on, which then applies only at the gateways. The cluster stores "
+    "this choice.",
+)
+@option("--allow-user", "allow_users", metavar="ACCOUNT", multiple=True, help=ALLOW_USER_HELP)
 @option(
     "--retention-seconds",
     default=3_600.0,
@@ -236,20 +244,25 @@ def _node_options(
     etcd: str | None = None,
     etcd_advertise: str | None = None,
     max_hold_seconds: float = MAX_HOLD_SECONDS,
+    allow_users: Sequence[str] = (),
+    gateway_only: bool = False,
     **_others: object,
 ) -> NodeOptions:
     """Check the command's options, and return those of the node."""
     host, _ = parse_address(listen)
     if tls_dir is None and not insecure and is_ip_literal(host) and not is_loopback(host):
         raise AddressError(f"other machines can reach {listen}; pass --tls-dir, or --insecure to run without TLS")
+    if gateway_only and tls_dir is not None:
+        raise click.UsageError("--gateway-only is for a cluster without TLS; omit it, or omit --tls-dir")
     _check_etcd_advertise(etcd_advertise, etcd)
     if join is not None:
         parse_address_list(join)
     parsed_labels = tuple(map(_parse_label, labels))
     retention = retention_for(retention_seconds, max_hold_seconds)
     return NodeOptions(
-        data, listen, advertise, join, parsed_labels, tls_dir, insecure, retention, join_seconds=inf, cores=cores
-    )
+        data, listen, advertise, join, parsed_labels, tls_dir, insecure, retention, join_seconds=inf, cores=cores,
+        allowed_accounts=account_ids(allow_users), gateway_only=gateway_only,
+    )  # fmt: skip
 
 
 def _open_listeners(options: NodeOptions, addresses: dict[str, str | None]) -> AbstractContextManager[Listeners]:
@@ -304,6 +317,7 @@ def _run_gateway(
         data_descriptors=data_descriptors,
         tls_dir=None if options.tls_dir is None else os.path.abspath(options.tls_dir),
         insecure=options.insecure,
+        allowed_accounts=options.allowed_accounts,
         log_json=log_json,
         listeners={name: listener.fileno() for name, listener in listeners.items()},
         hosts=[parse_address(address)[0] for address in addresses.values() if address is not None],

@@ -116,6 +116,7 @@ def open(
     reads: ReadMode = "leader",
     locality: str | None = None,
     read_only: bool = False,
+    allow_users: Sequence[str] = (),
 ) -> DatabaseHandle:
     """Open the data directory `path`, creating it if needed. `":memory:"` gives a throw-away database.
 
@@ -132,10 +133,12 @@ def open(
     - `reads` is the same as for `connect`. The nearest replica is the one on this node, or else the closest to it.
     - `advertise`, `tls_dir` and `insecure` match the options of `argosy start`, and `locality` its labels.
     - `read_only=True` changes nothing in the directory, which no writer may have open. Writes raise `PermissionDenied`.
+    - `allow_users` lists the other accounts of this machine that may connect to `listen`, like `--allow-user`.
 
     Raises `DirectoryError` if the directory is in use or belongs to something else, or if `path` is a network address.
     """
     import_tree("argosy.runtime.embedded")
+    from argosy.node.transport.accounts import account_ids
     from argosy.runtime.local_node import NodeOptions
 
     _check_path(path, read_only, shared=shared, listen=listen is not None, join=join is not None)
@@ -146,7 +149,7 @@ def open(
     directory, tls_dir = (path if path == MEMORY_PATH else Path(path).absolute()), _absolute(tls_dir)
     node = listen, advertise, join, _check_locality(locality).labels(), tls_dir, bool(insecure), retention, join_seconds
     options = NodeOptions(directory, *node, attachable=not read_only, shared=bool(shared), read_only=bool(read_only))
-    return _directory_handle(options, nearest, timeout)
+    return _directory_handle(replace(options, allowed_accounts=account_ids(allow_users)), nearest, timeout)
 
 
 def _directory_handle(options: "NodeOptions", nearest: bool, timeout: float) -> DatabaseHandle:

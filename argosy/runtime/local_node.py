@@ -49,6 +49,8 @@ from argosy.ranges.placement.protocol.decommission import duplicate_node_message
 from argosy.ranges.placement.protocol.messages import JoinCluster, JoinResponse
 from argosy.ranges.placement.protocol.requests import require_labels
 from argosy.ranges.placement.recovery.quarantine import affected_groups
+from argosy.ranges.routing.range_cache import RangeCache
+from argosy.ranges.routing.router import Router
 from argosy.runtime import remote
 from argosy.runtime.addresses import NodeAddresses, SavedAddresses
 from argosy.runtime.init_request import InitRequest, find_objection
@@ -79,6 +81,8 @@ class NodeOptions:
     shared: bool = False  # whether that socket is required, and is a file in the directory
     cores: int = 1  # the number of stores that run on the directory, including this one
     read_only: bool = False
+    allowed_accounts: tuple[int, ...] = ()  # the further user ids that may connect over loopback without TLS
+    gateway_only: bool = False  # whether the node may listen without TLS although access control is on
 
     def pinned_path(self) -> PinnedPath:
         """Return the data directory. Its path is absolute, because the node's messages also reach other machines."""
@@ -198,6 +202,7 @@ class LocalNode:
         self, options: NodeOptions, settings: NodeSettings, on_event: Callable[..., None], inspect_first: bool
     ) -> None:
         validate_options(options)
+        settings = replace(settings, listens_without_tls=options.listen is not None and options.tls_dir is None)
         contexts = None
         if options.tls_dir is not None:
             contexts = load_tls(options.tls_dir, is_node=True)
@@ -232,6 +237,8 @@ class LocalNode:
         log_store = LogStore(directory.log_path, self.event_loop.notify, read_only=options.read_only)
         self._closers.append(log_store.close)
         self._start_store(directory, stored, log_store, options, settings)
+        if settings.listens_without_tls:
+            self._accept_lack_of_tls(options.gateway_only)
         if settings.is_embedded and not _knows_peers(stored) and not self._other_voters():
             # The directory of a node that is not attachable is temporary, read-only, or in the hands of a tool.
             if options.attachable and options.listen is None and not options.shared:
@@ -340,6 +347,18 @@ class LocalNode:
         self.store.clock = self.event_loop.clock.now
         self.event_loop.attach(self.store, log_store, state_store)
 
+    def _accept_lack_of_tls(self, is_gateway_only: bool) -> None:
+        """Raise `NodeError`, or stop the node later, if access control needs TLS."""
+        from argosy.runtime.tls_requirement import record_gateway_only, require_tls_if_needed
+
+        routes = self.store.hooks.routes
+        assert isinstance(routes, RangeCache), "a node's route table must be a RangeCache"
+        router = Router(routes, random.Random(os.urandom(16)).random, self.event_loop.clock.now)
+        if is_gateway_only:
+            self.store.start_task(record_gateway_only(self.store, router))
+        else:
+            require_tls_if_needed(self.store, router)
+
     def _limit_input(self, scale: float) -> None:
         """Bound the memory of the snapshots and the requests that are still arriving."""
         store = self.store
@@ -358,8 +377,9 @@ class LocalNode:
         return nodes - {self.identity.node}
 
     def _listen(self, options: NodeOptions) -> None:
-        transport = self.event_loop.transport
-        listening = EMBEDDED_ADDRESS if options.listen is None else transport.listen(options.listen, options.insecure)
+        listening = EMBEDDED_ADDRESS
+        if options.listen is not None:
+            listening = self.event_loop.transport.listen(options.listen, options.insecure, options.allowed_accounts)
         self.listen_address = listening
         self.address = format_address(*parse_address(options.advertise)) if options.advertise else listening
 

@@ -280,6 +280,7 @@ def _configure_catalog(
     catalog.node_of_connection = lambda conn_id: (
         store().identity.node if conn_id == LOCAL_CONNECTION else store().outbox.node_by_connection.get(conn_id, 0)
     )
+    catalog.lacks_tls = lambda: store().settings.listens_without_tls
     catalog.relay_limits = relay_limits
     catalog.inherited_silence = silent_seconds
     catalog.cluster_view.merge_idle_seconds = cold_seconds

@@ -122,6 +122,7 @@ class NodeSettings(RaftSettings):
     saturated_busy: float = 0.6
     saturated_entries: float = 6.0
     is_embedded: bool = False  # The node runs inside a program, which may exit at any moment.
+    listens_without_tls: bool = False
 
 
 assert ENTRY_BYTES_MAX < MESSAGE_BYTES_MAX

@@ -19,11 +19,15 @@ UNCONFIRMED: Final = Busy("this node is confirming the timestamp of the request"
 
 
 class Sender(NamedTuple):
-    """The origin of a request. `key_id` identifies the key of its client certificate, if it has one."""
+    """The origin of a request. `key_id` identifies the key of its client certificate, if it has one.
+
+    `is_login` means that the user has logged in at a gateway, which acts for it.
+    """
 
     user: str
     key_id: str = ""
     is_sql_gateway: bool = False
+    is_login: bool = False
 
 
 class ActAs(ServiceRequest, Message, frozen=True, tag=Tag.ACT_AS):

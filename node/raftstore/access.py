@@ -4,7 +4,8 @@
     a node, or any peer over TCP without TLS  all; its requests do not come here, except inside `ActAs`
     a client with a node certificate          all
     the socket of the data directory          all that a client may have
-    a client certificate, or `ActAs`          the same while access control is off, and otherwise the user's roles
+    a client certificate                      the same while access control is off, and otherwise the user's roles
+    `ActAs`                                   the user's roles
 
 Each request class declares its permission (node/base/permissions.py). A request that this node proxies is checked here,
 because its target sees only a request from a node.
@@ -100,7 +101,7 @@ class AccessControl:
             request.message, request.body = decode_request(message.body), message.body
         except Malformed as error:
             return Refused(str(error))
-        sender = Sender(message.user, is_sql_gateway=type(message) is ActInSql)
+        sender = Sender(message.user, is_sql_gateway=type(message) is ActInSql, is_login=True)
         self._store.handle_requests(self.authorize(sender, [request]))
         return None
 

@@ -10,6 +10,7 @@ redial.py             the delays between dials to a node that does not answer
 sockets.py            sockets, their options and the selector
 readiness.py          epoll, and a stand-in for systems without it
 local_socket.py       the Unix socket of a data directory, for clients on the same machine
+accounts.py           the check of the account behind a loopback connection
 address.py            parsing of `host:port` addresses
 resolver.py           DNS lookups in a background thread
 descriptor_limits.py  the budget of file descriptors for clients

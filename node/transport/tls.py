@@ -15,7 +15,7 @@ from stat import S_ISREG
 from typing import Any
 
 from argosy.node.base.errors import Malformed, NodeError
-from argosy.node.base.permissions import NAMELESS, is_user_name
+from argosy.node.base.permissions import NAMELESS, NODE_CERTIFICATE, is_user_name
 
 READ_BYTES_MAX = 256 << 10  # The limit of one read of decrypted bytes.
 _DIFFERENT_CA_MESSAGE = (
@@ -129,6 +129,24 @@ def _allows_serving(certificate: bytes) -> bool:
     return x509.oid.ExtendedKeyUsageOID.SERVER_AUTH in usage.value
 
 
+def certificate_identity(certificate: bytes) -> tuple[str, str]:
+    """Return the user and the key id of a verified certificate in DER. The user may be NODE_CERTIFICATE or NAMELESS."""
+    from cryptography import x509
+
+    from argosy.node.transport.certificates import parse_peer_certificate
+
+    key_id = parse_peer_certificate(certificate).key_id
+    if _allows_serving(certificate):
+        return NODE_CERTIFICATE, key_id
+    subject = x509.load_der_x509_certificate(certificate).subject
+    names = [str(each.value) for each in subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)]
+    return _only_user(names), key_id
+
+
+def _only_user(common_names: list[str]) -> str:
+    return common_names[0] if len(common_names) == 1 and is_user_name(common_names[0]) else NAMELESS
+
+
 def _load_contexts(paths: list[Path]) -> tuple[ssl.SSLContext, ssl.SSLContext]:
     try:
         for path in paths:
@@ -240,7 +258,7 @@ class TlsPipe:
         """Return the user that the peer's certificate names as its only common name, or NAMELESS."""
         certificate: Any = self._ssl_object.getpeercert() or {}
         names = [value for part in certificate.get("subject", ()) for kind, value in part if kind == "commonName"]
-        return str(names[0]) if len(names) == 1 and is_user_name(names[0]) else NAMELESS
+        return _only_user(names)
 
     def peer_key_id(self) -> str:
         """Return the id of the key in the peer's certificate, or an empty string if it has presented none."""

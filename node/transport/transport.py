@@ -32,6 +32,7 @@ from argosy.node.protocol.events import (
     SendBacklog,
 )
 from argosy.node.protocol.messages import OVERLOADED
+from argosy.node.transport.accounts import account_refusal
 from argosy.node.transport.address import is_ip_literal
 from argosy.node.transport.connection import TRUST_CHECK_SECONDS, Connection, distrusted
 from argosy.node.transport.descriptor_limits import descriptor_budget
@@ -122,6 +123,7 @@ class Transport:
         self._buffer = bytearray(RECEIVED_BYTES_MAX)
         self._view = memoryview(self._buffer)
         self._listener: Listener | None = None
+        self._allowed_accounts: tuple[int, ...] = ()
         self._local_listener: Listener | None = None
         self._listeners: list[Listener] = []  # Those of the two that exist.
         self._now = 0.0
@@ -205,12 +207,14 @@ class Transport:
 
     # -- listening -------------------------------------------------------------------------------------------------
 
-    def listen(self, address: str, insecure: bool = False) -> str:
+    def listen(self, address: str, insecure: bool = False, allowed_accounts: tuple[int, ...] = ()) -> str:
         """Listen at an address, and return it with the actual port. Raises `AddressError`.
 
-        An address that other machines can reach requires TLS or `insecure`.
+        An address that other machines can reach requires TLS or `insecure`. Without TLS, the peers on this machine must
+        run under this process's account, under root, or under one of the `allowed_accounts`.
         """
         assert self._listener is None, "already listening"
+        self._allowed_accounts = allowed_accounts
         sock = open_listening_socket(address, self.tls is not None or insecure)
         self._listener = Listener(sock, self._poller, lambda: self._accept(self._listener))
         self._listeners.append(self._listener)
@@ -350,6 +354,11 @@ class Transport:
         remote, local = decode_hello(payload), self._hello()
         if remote is None:
             raise Malformed("malformed handshake")
+        # A node also checks the peers that it dials, because any account can listen on the port of a stopped node.
+        is_anonymous = self._listener is not None and conn.tls is None and not conn.is_local_client
+        if is_anonymous and (refusal := account_refusal(conn.socket, self._allowed_accounts)):
+            self._refuse(conn, refusal)
+            return
         reason = check_handshake(local, remote, conn.outbound, conn.node) or self._admit_peer(conn, local, remote)
         if reason is None:
             if not conn.outbound:
@@ -361,6 +370,10 @@ class Transport:
                 self.foreign_hello = remote
             elif is_misdirected(local, remote) and remote.node not in self._by_node and conn.peer_may_be_node():
                 self.dial(remote.node, remote.address, self._now)
+        self._refuse(conn, reason)
+
+    def _refuse(self, conn: Connection, reason: str) -> None:
+        if not conn.outbound:
             self._enqueue_frame(conn, FrameKind.REFUSED, reason)
             conn.try_flush()
         self._drop(conn, reason)

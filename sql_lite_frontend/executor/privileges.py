@@ -1,6 +1,6 @@
 """The rights of a session's user, and the check of a query or a write before it is planned (rule AC5)."""
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
@@ -19,6 +19,20 @@ from argosy.sql.storage.mirror.sections import PRIVILEGES
 from argosy.sql.storage.privileges import Access, FindRecord, database_id_of, record_key
 from argosy.txn.access import privileges as p
 from argosy.txn.access.privileges import Record
+
+
+class _ChangedRecord(Record):
+    """The record of a relation that had another one at the snapshot. It permits only what both permit (rule AC11)."""
+
+    then: Record | None = None
+
+    def allows(self, roles: Container[int], letters: str) -> bool:
+        then = self.then
+        held = [each for each in letters if then is None or then.allows(roles, each)]
+        return super().allows(roles, "".join(held))
+
+    def hides_rows(self, roles: Container[int]) -> bool:
+        return super().hides_rows(roles) or (self.then is not None and self.then.hides_rows(roles))
 
 
 def committed_rules(state: TransactionState) -> AccessRules:
@@ -41,9 +55,8 @@ def is_limited(state: TransactionState) -> bool:
     backend = state.session.backend
     if backend is None or not backend.role_id:
         return False
-    rules = committed_rules(state)
-    user = rules.find_role(backend.role_id)
-    return rules.enabled and not (user is not None and user.writes_all_tables)
+    user = committed_rules(state).find_role(backend.role_id)
+    return user is None or not user.writes_all_tables
 
 
 def access_under(rules: AccessRules, find: FindRecord, state: TransactionState) -> Access:
@@ -60,8 +73,8 @@ def access_under(rules: AccessRules, find: FindRecord, state: TransactionState) 
 def read_records(state: TransactionState) -> Coro[FindRecord]:
     """Return the records of the session's database. A limited user gets the present ones, however old its snapshot is.
 
-    An object that has been dropped since the snapshot keeps its owner, and loses its grants. A view may have had
-    another query then, so it keeps its owner too, and has only the grants of both times.
+    An object that has been dropped since the snapshot keeps its owner, and loses its grants. A relation has only the
+    grants of both times. A view may have had another query then, so it keeps its owner too.
     """
     transaction = state.transaction
     database_id = database_id_of(transaction)
@@ -78,10 +91,12 @@ def read_records(state: TransactionState) -> Coro[FindRecord]:
         if now is None:
             return None if then is None else then.descriptor._replace(acl=None)
         record = now.descriptor
-        if record.kind != "view" or (then is not None and then.descriptor == record):
+        if record.kind not in p.RELATION_KINDS or (then is not None and then.descriptor == record):
             return record
         old = record._replace(owner=p.NO_OWNER, acl=()) if then is None else then.descriptor
-        return old._replace(acl=tuple(each for each in record.items if old.allows((each.grantee,), each.letter)))
+        changed = _ChangedRecord(*(old._replace(acl=record.items) if record.kind == "view" else record))
+        changed.then = old
+        return changed
 
     return find
 

@@ -188,12 +188,16 @@ def test_tls_follows_renewals_and_console_needs_an_admin(tmp_path):
         cli("cert", "node", node, "--authority", authority, "--days", "100")
         assert json.loads(cli("cert", "show", node, "--json"))[1]["hosts"] == ["127.0.0.1", "db1.example"]
         wait_for("readiness", lambda: get("/health/ready")[0] == 200)
+        assert get("/api/overview")[0] == 401
+        anonymous, context = context, ssl.create_default_context(cafile=authority / "ca.crt")
+        context.load_cert_chain(admin / "client.crt", admin / "client.key")
         wait_for("the console", lambda: '"healthy":true' in get("/api/overview")[1])
+        context = anonymous
 
         data = f"--data={cluster.directory / 'n1'}"
         cli("auth", "user", "add", "ada", "--role=admin", "--password-stdin", data, stdin="correct horse")
         cli("auth", "enable", data)
-        wait_for("the login", lambda: get("/")[0] == 401)
+        wait_for("the login", lambda: "log in with a user name" in get("/")[1])
         assert {get(path)[0] for path in ("/api/overview", "/api/ranges", "/api/activity", "/static/main.js")} <= {
             401,
             503,

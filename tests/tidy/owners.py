@@ -83,6 +83,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/transport/transport.py",
         "node/transport/sockets.py",
         "node/transport/local_socket.py",
+        "node/transport/accounts.py",
         "node/storage/state/export_client.py",
         "node/storage/state/snapshot_export.py",
         "argosy/cli/dev/layout.py",

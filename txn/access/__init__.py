@@ -10,6 +10,7 @@ The placement driver stores the users (`ranges/placement/protocol/access.py`). A
 - `grants`: the tables and sequences that those records open to a role.
 - `sql_spans`: the span that those grants permit around a key.
 - `grants_follower`: a node's copy of the records.
+- `history`: the earlier records of a table, for reads of the past.
 - `schema_audit`: the audit of the schema changes of client certificates.
 - `acting`: requests on behalf of a user, for the holder of a node certificate.
 - `editing`: reading and changing the rules.

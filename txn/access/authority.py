@@ -18,6 +18,7 @@ from argosy.ranges.base.messages import Intent
 from argosy.ranges.placement.protocol.access import GetAccessRules, SetAccessRules
 from argosy.txn.access.follower import RulesFollower
 from argosy.txn.access.grants_follower import GrantsFollower
+from argosy.txn.access.history import reach_of
 from argosy.txn.access.privileges import MONITOR, roles_of
 from argosy.txn.access.rights import Rights
 from argosy.txn.access.schema_audit import SchemaChangeCaller, catalog_changes
@@ -32,12 +33,13 @@ from argosy.txn.protocol.holds import HoldTerms
 from argosy.txn.protocol.replies import Locked, TxnStatusResponse
 from argosy.txn.requests.clear import PushWriters
 from argosy.txn.requests.sample import ChooseBlocks, ReadBlocks
-from argosy.txn.watch.messages import ChangesResponse, PollResponse, PollWatches
+from argosy.txn.watch.messages import ChangesRequest, ChangesResponse, PollResponse, PollWatches
 
 WAIT_SECONDS: Final = 0.5  # how long a request waits for current rules; below the timeout of one attempt
 # A SQL gateway checks role statements itself, and shows no keys in pg_locks. It lists the sessions of other users
 # only to refuse the rename of their database.
 _GATEWAY_REQUESTS: Final = (GetAccessRules, SetAccessRules, ListLocks, ListSessions)
+_READ_PAST: Final = "read this table as of a time at which the user lacked SELECT on it; use a later time"
 _MONITORING_REQUESTS: Final = frozenset((ListSessions, ListStatements, ChooseBlocks, ReadBlocks))
 _FILTERED_REPLIES: Final = frozenset(
     (Locked, TxnStatusResponse, ConflictKeyResponse, PollResponse, MemberList, HoldTerms)
@@ -75,10 +77,13 @@ class NodeAuthority:
         return self.issued.refresh(WAIT_SECONDS)
 
     def caller(self, sender: Sender, is_refreshed: bool = False, has_timestamp: bool = False) -> "UserCaller | None":
-        """Return the checks for a sender's requests, or None if access control is off and its key is not revoked."""
-        rules = self.follower.rules
-        is_checked = rules.enabled or sender.key_id in rules.revoked_keys
+        """Return the checks for a sender's requests, or None if it is not limited and its key is not revoked."""
+        is_checked = self.limits(sender) or sender.key_id in self.follower.rules.revoked_keys
         return UserCaller(self, sender, is_refreshed, has_timestamp) if is_checked else None
+
+    def limits(self, sender: Sender) -> bool:
+        """Return whether a sender has only its user's rights. A gateway's user has them even without access control."""
+        return self.follower.rules.enabled or sender.is_login
 
     def rights(self, sender: Sender) -> Rights | None:
         """Return a sender's present rights, or None if it may not connect."""
@@ -100,6 +105,22 @@ class NodeAuthority:
             rights = Rights(user, partial(find, self._rules, user.sql.id))
         self._rights[sender] = rights
         return rights
+
+    def had_grants(self, sender: Sender, rights: Rights, message: Message, access: KeyAccess) -> bool | None:
+        """Return whether a client could read the tables of a permitted request at its timestamp too (rule AC11).
+
+        Returns None if that needs `refresh_grants`. A gateway checks this itself.
+        """
+        if not rights.reads_by_role_id or sender.is_sql_gateway:
+            return True
+        answer: bool | None = True
+        for database_id, storage in self._spans.storage_in(access):
+            roles = self._spans.databases[database_id].roles(self._rules, rights.reads_by_role_id)
+            showed = self.grants.showed_rows(database_id, storage, roles, reach_of(message))
+            if showed is False:
+                return False
+            answer = answer and showed
+        return answer
 
     def audit_schema_change(self, user: str, message: Message, caller: Caller | None) -> Caller | None:
         """Return `caller`, or one that also logs the request if that changes a SQL catalog."""
@@ -153,11 +174,9 @@ class UserCaller:
             return None
         if type(message) in _MONITORING_REQUESTS and self._may_monitor(message):
             return None
-        may_change = rights.depends_on_grants and not self._is_refreshed
         if permission == "user":
-            if may_change and type(message) is PollWatches:  # The watch service checks these too, but cannot wait.
-                return UNDECIDED if any(rights.refused_action(each.key_access()) for _, each in message.add) else None
-            return None
+            added = message.add if rights.depends_on_grants and type(message) is PollWatches else ()
+            return UNDECIDED if [each for _, each in added if self._must_wait(rights, each)] else None
         if permission == "own":
             is_own = message.user == rights.number
             return None if is_own else self._deny(f"send {type(message).__name__} for other users")
@@ -165,8 +184,12 @@ class UserCaller:
         if access is None:
             return self._deny(f"send {type(message).__name__}, which needs the admin role")
         action = rights.refused_action(access)
-        if not action or (self._sender.is_sql_gateway and _holds_off_writers(message)):
+        if not action:
+            had_grants = self._authority.had_grants(self._sender, rights, message, access)
+            return None if had_grants else UNDECIDED if had_grants is None else self._deny(_READ_PAST)
+        if self._sender.is_sql_gateway and _holds_off_writers(message):
             return None
+        may_change = rights.depends_on_grants and not self._is_refreshed
         if may_change and not (type(message) is GrantLease and rights.first_lease_id):
             return UNDECIDED
         if type(message) is GrantLease:
@@ -177,6 +200,13 @@ class UserCaller:
             return Denied(self.user, reason, rights.first_lease_id)
         return self._deny(action)
 
+    def _must_wait(self, rights: Rights, watch: ChangesRequest) -> bool:
+        """Return whether a watch needs `refresh_grants`. The watch service checks it too, but cannot wait."""
+        access = watch.key_access()
+        if rights.refused_action(access):
+            return not self._is_refreshed
+        return self._authority.had_grants(self._sender, rights, watch, access) is None
+
     def filter_reply(self, reply: Any) -> Any:
         """Remove from a reply what the user may not know.
 
@@ -185,7 +215,7 @@ class UserCaller:
         which the user needs for its own sessions and holds.
         """
         kind = type(reply)
-        if kind not in _FILTERED_REPLIES or not self._authority.follower.rules.enabled:
+        if kind not in _FILTERED_REPLIES or not self._authority.limits(self._sender):
             return reply
         if kind is PollResponse and not self._authority.is_current():
             return NotLeader(0, 0)

@@ -115,6 +115,13 @@ def set_enabled(enabled: bool, rules: AccessRules) -> AccessRules:
     return rules.replace(enabled=enabled)
 
 
+def set_gateway_only(is_gateway_only: bool, rules: AccessRules) -> AccessRules:
+    """Let nodes serve without TLS while access control is on, or take that back."""
+    if is_gateway_only:
+        return rules.replace(checked_at="gateways")
+    return rules.replace(checked_at="nodes") if rules.checked_at else rules
+
+
 def set_max_age(seconds: int, rules: AccessRules) -> AccessRules:
     """Set for how long a node may decide by rules that it cannot confirm."""
     return rules.replace(max_age=seconds)

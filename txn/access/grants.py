@@ -26,6 +26,7 @@ class DatabaseGrants:
         self.records = records
         self._relations = {each.name: each for each in records.values() if each.kind in p.RELATION_KINDS}
         self.storage = _storage_of(self._relations.values())
+        self.counters = _storage_of(each for each in self._relations.values() if each.kind == "sequence")
         # The results by role id, under the users of `_rules_version`. They outlast the changes of other databases.
         self._rules_version = 0
         self._memberships: dict[int, frozenset[int]] = {}
@@ -44,6 +45,11 @@ class DatabaseGrants:
             self._memberships[role_id] = roles_of(rules, role_id, self.records[p.DATABASE].owner)
         return self._memberships[role_id]
 
+    def roles(self, rules: AccessRules, role_id: int) -> frozenset[int]:
+        """Return the roles whose privileges a role has in this database."""
+        self._use_rules(rules)
+        return self._roles(rules, role_id)
+
     def for_client(self, rules: AccessRules, role_id: int) -> Storage | None:
         """Return the rights of a client that runs its own SQL, or None if it may not connect."""
         self._use_rules(rules)
@@ -58,9 +64,10 @@ class DatabaseGrants:
         schemas = {each.id for each in self.records.values() if each.kind == "schema" and each.allows(roles, p.USAGE)}
         visible = [each for each in self._relations.values() if each.schema_id in schemas]
         readable = [each for each in visible if each.shows_rows(roles)]
-        tables = [each for each in readable if each.kind == "table" and each.allows(roles, _WRITES)]
+        # A node cannot tell an insert from an update or a delete, so a direct write needs all three.
+        tables = [each for each in readable if each.kind == "table" and all(each.allows(roles, one) for one in _WRITES)]
         sequences = [each for each in visible if each.kind == "sequence" and each.allows(roles, p.USAGE + p.UPDATE)]
-        sequences += [each for table in tables if table.allows(roles, p.INSERT) for each in self._own_sequences(table)]
+        sequences += [each for table in tables for each in self._own_sequences(table)]
         return Storage(_storage_of(readable + sequences), frozenset(each.storage for each in tables + sequences))
 
     def for_gateway(self, rules: AccessRules, role_id: int) -> Storage:

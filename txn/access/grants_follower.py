@@ -1,6 +1,6 @@
 """A node's copy of the owners and grants of all databases (rule AC4)."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from math import inf
@@ -16,6 +16,7 @@ from argosy.ranges.placement.protocol.access import VALID_SECONDS
 from argosy.ranges.routing.router import Router
 from argosy.txn.access.follower import POLL_TIMEOUT_SECONDS, RulesFollower
 from argosy.txn.access.grants import DatabaseGrants
+from argosy.txn.access.history import Reach, RecordHistory
 from argosy.txn.access.privileges import DATABASE, Record, decode_record, records_prefix, version_key
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
@@ -59,6 +60,8 @@ class _Copy:
         self._prefix = records_prefix(database_id)
         self._records: dict[bytes, Record] = {}
         self._scan: _Scan | None = None
+        self._histories: dict[bytes, RecordHistory] = {}  # those of the tables, by the keys of their records
+        self.history_by_storage: dict[bytes, RecordHistory] = {}
 
     def confirm(self, poll: _Poll, version: bytes | None) -> bool:
         """Note a poll if the copy has the version that it found, and return whether it has."""
@@ -76,7 +79,7 @@ class _Copy:
                     records = dict(self._records)
                     for key in keys:
                         records.pop(key, None)
-                    self._replace(poll, version, records | changed)
+                    self._replace(poll, version, records | changed, snapshot.start_ts)
                     return
                 self._scan = _Scan(poll, version, snapshot, self._prefix, {})
             yield from self._read_page(self._scan)
@@ -96,13 +99,18 @@ class _Copy:
         page = yield from scan.snapshot.scan_page(scan.next_key, self._prefix + PREFIX_END, PAGE_RECORDS)
         scan.records |= _decoded(page.rows)
         if page.resume_key is None:
-            self._replace(scan.poll, scan.version, scan.records)
+            self._replace(scan.poll, scan.version, scan.records, scan.snapshot.start_ts)
         else:
             scan.next_key = page.resume_key
 
-    def _replace(self, poll: _Poll, version: bytes | None, records: dict[bytes, Record]) -> None:
-        if records != self._records:
-            self._records = records
+    def _replace(self, poll: _Poll, version: bytes | None, records: dict[bytes, Record], read_ts: int) -> None:
+        # A record that was read again may have changed and changed back, so only the same object keeps its history.
+        kept = {key: each for key, each in self._histories.items() if records.get(key) is each.record}
+        tables = {key: each for key, each in records.items() if each.kind == "table"}
+        self._histories = {key: kept.get(key) or RecordHistory(key, each, read_ts) for key, each in tables.items()}
+        self.history_by_storage = {prefix: each for each in self._histories.values() for prefix in each.prefixes}
+        earlier, self._records = self._records, records
+        if records != earlier:
             by_id = {each.id: each for each in records.values()}
             self.grants = DatabaseGrants(by_id) if DATABASE in by_id else None
         self.version = version
@@ -124,6 +132,7 @@ class GrantsFollower:
         self._complete_poll = 0  # `databases` has every change that was committed before the poll of this number.
         self._lacks_database = False
         self._confirmed_at = -inf
+        self._undecided: dict[RecordHistory, tuple[bytes, Reach]] = {}
         self._wanted = Signal()
         self._polled = Signal()
 
@@ -135,8 +144,27 @@ class GrantsFollower:
         """Return whether some grants permit nothing only because their copy is too old."""
         return self._is_running and (self._lacks_database or not self.is_current())
 
+    def showed_rows(self, database_id: int, storage: bytes, roles: Container[int], reach: Reach) -> bool | None:
+        """Return whether `roles` could read a storage at the time of a request, or None if that needs a `refresh`."""
+        copy = self._copies.get(database_id)
+        history = None if copy is None else copy.history_by_storage.get(storage)
+        if history is None:  # It is a sequence's counter, or its table has just been dropped.
+            return storage in self.databases[database_id].counters
+        if (answer := history.shows_rows(roles, storage, reach)) is None:
+            self._undecided[history] = storage, reach
+        return answer
+
     def refresh(self, timeout: float) -> Coro[bool]:
-        """Wait for all changes that were committed before this call. Returns False after `timeout`."""
+        """Wait for all changes that were committed before this call. Returns False after `timeout`.
+
+        This first reads the earlier records that `showed_rows` has lacked, and returns False if it cannot.
+        """
+        undecided, self._undecided = self._undecided, {}
+        try:
+            for history, (storage, reach) in undecided.items():
+                yield from history.read_back(self._database, storage, reach)
+        except OPERATION_ERRORS:
+            return False
         last_begun = self._poll_count
         deadline = self._now() + timeout
         self._wanted.set()

@@ -34,6 +34,10 @@ _ETCD_COMPACTION: Final = (ETCD_SPACE, ETCD_SPACE + b"\x00")  # Every read of an
 ADVISORY_LOCK_KEYS: Final = COORDINATION_SPACE + kind_prefix(LOCK) + ADVISORY_LOCKS.encode()
 _BACKUP_LOCK: Final = COORDINATION_SPACE + name_prefix(LOCK, BACKUP_LOCK)
 _NEXT_ID: Final = SQL_SPACE + part_key(CatalogPart.NEXT_ID)
+_WRITE_TABLE: Final = (
+    "write SQL data on this connection, which needs all of SELECT, INSERT, UPDATE and DELETE on the table; the "
+    "PostgreSQL port accepts each privilege by itself"
+)
 
 Span = tuple[bytes, bytes]
 # The function takes whether the access is a write, and a key. It returns a granted span around the key, or None.
@@ -82,6 +86,7 @@ class Rights:
         writable = [span for grant in user.grants if grant.role == "write" for span in _spans_of(grant)]
         writable = without_prefixes(writable, [_BACKUP_LOCK])
         self.depends_on_grants = user.sql is not None and not user.writes_all_tables
+        self.reads_by_role_id = 0 if user.sql is None or user.reads_all_tables else user.sql.id
         self.first_lease_id = user.number << LEASE_OWNER_SHIFT if writable or find_grant else 0
         if self.first_lease_id:
             owner = self.first_lease_id.to_bytes(ID_BYTES)[: ID_BYTES - LEASE_OWNER_SHIFT // 8]
@@ -97,6 +102,8 @@ class Rights:
             if not self.writable.has_key(key):
                 if self.depends_on_grants and any(each == _NEXT_ID or is_pinnable(each) for each, _ in access.writes):
                     return "change the schema on this connection; connect to the PostgreSQL port instead"
+                if self.depends_on_grants and key.startswith(SQL_SPACE):
+                    return _WRITE_TABLE
                 return f"write {_describe(key)}"
             if value is not None and key.startswith(COORDINATION_SPACE):
                 if key.startswith(_RECORDS):
@@ -106,7 +113,8 @@ class Rights:
                     return f"attach {_describe(value)} to a lease"
         for start, end in access.write_spans:
             if not self.writable.has_span(start, end):
-                return f"write {_describe_span(start, end)}"
+                is_table = self.depends_on_grants and start.startswith(SQL_SPACE)
+                return _WRITE_TABLE if is_table else f"write {_describe_span(start, end)}"
         for key in access.reads:
             if not self.readable.has_key(key):
                 return f"read {_describe(key)}"

@@ -4,9 +4,11 @@ A lookup consults only the database that holds the key, so its cost does not dep
 """
 
 from bisect import bisect_right
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import chain
 from typing import Final, NamedTuple
 
+from argosy.node.base.permissions import KeyAccess
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.sql_layout import (
     DEFAULT_DATABASE_ID,
@@ -88,6 +90,19 @@ class SqlSpans:
                 else:
                     self._created.remove(each)
         self.databases = databases
+
+    def storage_in(self, access: KeyAccess) -> Iterator[tuple[int, bytes]]:
+        """Yield the database and the prefix of each recorded storage that a request reads, perhaps repeatedly."""
+        start = end = b""
+        for key, last in chain(((key, key) for key in access.reads), access.spans):
+            while key.startswith(SQL_SPACE):
+                if not start <= key < end:
+                    (start, end), database_id = self._storage.locate(key)
+                    if database_id is not None:
+                        yield database_id, start.removeprefix(SQL_SPACE)
+                if last <= end:
+                    break
+                key = end
 
     def for_gateway(self, rules: AccessRules, role_id: int, is_write: bool, key: bytes) -> Span | None:
         """Return a permitted span around a key. A gateway gets all of SQL, except storage that the role cannot need."""

@@ -7,7 +7,7 @@ import trio
 
 from argosy.cli.dev.layout import DEFAULT_NODES, NODES_MAX, PORT_MAX
 from argosy.cli.dev.supervisor import run_cluster
-from argosy.cli.support.options import DEFAULT_ADDRESS, POSTGRES_DEFAULTS_HELP
+from argosy.cli.support.options import ALLOW_USER_HELP, DEFAULT_ADDRESS, POSTGRES_DEFAULTS_HELP
 from argosy.gateway.process.protocols import PROTOCOLS
 from argosy.node.transport.address import parse_address
 
@@ -44,8 +44,14 @@ from argosy.node.transport.address import parse_address
     help="Serve etcd's v3 API on this port, usually 2379, and on the following ones; 0 picks free ports.",
 )
 @click.option("--postgres-defaults", is_flag=True, help=POSTGRES_DEFAULTS_HELP)
+@click.option("--allow-user", "allow_users", metavar="ACCOUNT", multiple=True, help=ALLOW_USER_HELP)
 def dev_command(
-    nodes: int | None, data: Path | None, port: int, postgres_defaults: bool, **gateway_ports: int | None
+    nodes: int | None,
+    data: Path | None,
+    port: int,
+    postgres_defaults: bool,
+    allow_users: tuple[str, ...],
+    **gateway_ports: int | None,
 ) -> None:
     """Run a local cluster in this terminal, until Ctrl-C or SIGTERM.
 
@@ -55,5 +61,6 @@ def dev_command(
     ports = {name: first for name, first in gateway_ports.items() if first is not None}
     for name in ports:
         PROTOCOLS[name].require_installed()
-    if failure := trio.run(run_cluster, nodes, data, port, ports, postgres_defaults):
+    options = [f"--allow-user={each}" for each in allow_users] + ["--postgres-defaults"] * postgres_defaults
+    if failure := trio.run(run_cluster, nodes, data, port, ports, tuple(options)):
         raise click.ClickException(failure)

@@ -44,9 +44,9 @@ class NodeProcess:
 
 
 async def run_cluster(
-    count: int | None, data: Path | None, port: int, gateway_ports: dict[str, int], postgres_defaults: bool = False
+    count: int | None, data: Path | None, port: int, gateway_ports: dict[str, int], options: tuple[str, ...] = ()
 ) -> str | None:
-    """Run a cluster until a signal arrives. Returns the reason if it failed instead."""
+    """Run a cluster until a signal arrives, with `options` for each node. Returns the reason if it failed instead."""
     hangup = [] if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN else [signal.SIGHUP]  # nohup ignores it.
     # The signals are caught first, so that none of them can prevent the removal of the temporary directory.
     with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM, *hangup) as signals, ExitStack() as stack:
@@ -58,7 +58,7 @@ async def run_cluster(
             else f"The data is in the temporary directory {root}, which is deleted on exit; pass --data to keep it."
         )
         messages.print_notice(f"Starting {format_count(len(plans), 'node')}. {storage}")
-        supervisor = Supervisor(plans, ("--postgres-defaults",) if postgres_defaults else ())
+        supervisor = Supervisor(plans, options)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(supervisor.handle_signals, signals)
             await supervisor.run()

@@ -17,6 +17,10 @@ POSTGRES_DEFAULTS_HELP = (
     "Give the cluster's new PostgreSQL connections PostgreSQL's defaults: READ COMMITTED, writers that wait, and "
     "sequences in call order."
 )
+ALLOW_USER_HELP = (
+    "Let this account of the machine connect over loopback without a password or a certificate, as the node's own "
+    "account and root can. Give a name, a user id, or '*' for all; can be repeated."
+)
 DEFAULT_ADDRESS = "127.0.0.1:4480"
 COUNT_TYPE = click.IntRange(0, 1 << 50)
 ID_TYPE = click.IntRange(1, 1 << 50)  # Node and range ids. Messages cannot encode much larger integers.

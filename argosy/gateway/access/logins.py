@@ -89,7 +89,7 @@ class Logins:
         self._accepted: dict[str, bytes] = {}
 
     async def rules(self) -> AccessRules:
-        """Return the current rules. Logins are needed only if they are `enabled`. Raises Unavailable."""
+        """Return the current rules. Raises Unavailable."""
         if self._follower is None:
             self._follower = RulesFollower(self._gateway.database.router)
             self._gateway.spawn(_follow(self._follower))

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import parse_qsl
 
 import trio
@@ -19,11 +19,20 @@ FOREIGN_HOST_TEXT = (
 )
 
 
+class Credentials(NamedTuple):
+    """The user and the key of a connection's verified certificate, or else why the connection needs a password."""
+
+    user: str = ""
+    key_id: str = ""
+    refusal: str = ""
+
+
 @dataclass(frozen=True, slots=True)
 class Request:
     """A GET or HEAD request. Header names are in lower case.
 
-    `host` is the peer's address. `user` is set after a login (argosy/gateway/access/basic.py).
+    `host` is the peer's address, and `credentials` examines its connection. `user` is set after a login
+    (argosy/gateway/access/basic.py).
     """
 
     path: str
@@ -31,6 +40,7 @@ class Request:
     headers: Mapping[str, str]
     host: str = ""
     user: str = ""
+    credentials: Callable[[], Credentials] = Credentials
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +80,8 @@ def route(handlers: Mapping[str, Handler], local_names: Collection[str] | None =
         if scope["method"] not in ("GET", "HEAD"):
             return Response(b"this endpoint is read-only\n", status=405, headers={"allow": "GET, HEAD"})
         query = dict(parse_qsl(scope["query_string"].decode("latin-1")))
-        return await handler(Request(scope["path"], query, headers, (scope.get("client") or ("",))[0]))
+        host = (scope.get("client") or ("",))[0]
+        return await handler(Request(scope["path"], query, headers, host, credentials=scope["state"]["credentials"]))
 
     async def application(scope: Any, receive: Any, send: Any) -> None:
         if scope["type"] == "websocket":

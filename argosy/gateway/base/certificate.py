@@ -42,3 +42,7 @@ class ServerCertificate:
             with suppress(OSError, NodeError):
                 self._context = self._load()
         return self._context
+
+    def has_authorities_of(self, earlier: ssl.SSLContext) -> bool:
+        """Return whether `ca.crt` still has all the authorities of an earlier context."""
+        return set(earlier.get_ca_certs(binary_form=True)) <= set(self.context().get_ca_certs(binary_form=True))

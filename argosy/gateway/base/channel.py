@@ -5,12 +5,14 @@ coroutines write, so a request wakes no task.
 """
 
 import socket
+from collections.abc import Collection
 from contextlib import suppress
 from typing import Final
 
 import trio
 
 from argosy.node.base.errors import Malformed
+from argosy.node.transport.accounts import account_refusal
 from argosy.node.transport.tls import TlsPipe
 
 READ_BYTES: Final = 64 << 10
@@ -54,6 +56,10 @@ class Channel:
         except OSError:
             return None
         return client[0], client[1], server[0], server[1]
+
+    def account_refusal(self, allowed: Collection[int]) -> str:
+        """Return why the client needs a password or a certificate, or an empty string if its account is admitted."""
+        return account_refusal(self._socket, allowed)
 
     def fileno(self) -> int:
         """Return the socket's descriptor."""

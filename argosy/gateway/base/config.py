@@ -47,6 +47,7 @@ class GatewayConfig:
     memory_scale: float = 1.0  # See argosy/runtime/memory/budget.py.
     backups: BackupSchedule | None = None
     data_descriptors: Sequence[int] = ()
+    allowed_accounts: Sequence[int] = ()  # the user ids of `--allow-user`
 
     @property
     def protocols(self) -> str:

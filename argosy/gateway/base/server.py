@@ -6,6 +6,8 @@ renewed certificate, so this module accepts them.
 
 import logging
 import socket
+from collections.abc import Collection
+from functools import partial
 from typing import Any, Final
 
 import trio
@@ -14,13 +16,16 @@ from hypercorn.config import Config
 from hypercorn.trio.tcp_server import TCPServer
 from hypercorn.trio.worker_context import WorkerContext
 
-from argosy.gateway.base.asgi import HEADER_BYTES_MAX, Application
+from argosy.gateway.base.asgi import HEADER_BYTES_MAX, Application, Credentials
 from argosy.gateway.base.certificate import ServerCertificate
 from argosy.gateway.base.context import Gateway
+from argosy.node.transport.accounts import account_refusal
+from argosy.node.transport.tls import certificate_identity
 
 CONNECTIONS_MAX: Final = 256
 STREAMS_MAX: Final = 16  # concurrent HTTP/2 requests on one connection
 IDLE_SECONDS: Final = 20  # for a TLS handshake, for the headers of the next request, and for a client to read
+NO_CERTIFICATE: Final = Credentials(refusal="present a client certificate, or log in with an admin's password")
 
 _log = logging.getLogger("argosy.gateway")
 
@@ -60,14 +65,26 @@ def _hypercorn_config() -> Config:
     )
 
 
+def _plain_credentials(stream: Any, allowed_accounts: Collection[int]) -> Credentials:
+    return Credentials(refusal=account_refusal(stream.socket, allowed_accounts))
+
+
+def _tls_credentials(stream: Any, certificate: ServerCertificate) -> Credentials:
+    """Return the client's certificate, unless an authority has been removed from `ca.crt` since the handshake."""
+    der = stream.getpeercert(binary_form=True)
+    if der is None or not certificate.has_authorities_of(stream.context):
+        return NO_CERTIFICATE
+    return Credentials(*certificate_identity(der))
+
+
 async def serve_application(gateway: Gateway, listener: socket.socket, application: Application) -> None:
     """Serve HTTP/1.1 and HTTP/2 on a listening socket until cancelled, with TLS if the node uses it.
 
     At the limit, a new connection displaces the oldest one. Idle clients therefore cannot fail a health check.
     """
     config, context, tls_dir = _hypercorn_config(), WorkerContext(None), gateway.config.tls_dir
-    certificate = None if tls_dir is None else ServerCertificate(tls_dir, config.alpn_protocols)
-    wrapper, state = ASGIWrapper(application), dict[str, Any]()
+    certificate = None if tls_dir is None else ServerCertificate(tls_dir, config.alpn_protocols, clients=True)
+    wrapper = ASGIWrapper(application)
     connections: dict[trio.SocketStream, None] = {}  # oldest first
 
     async def serve_connection(accepted: trio.SocketStream) -> None:
@@ -78,9 +95,12 @@ async def serve_application(gateway: Gateway, listener: socket.socket, applicati
         connections[accepted] = None
         try:
             stream: Any = _TimedStream(accepted)
-            if certificate is not None:
+            if certificate is None:
+                credentials = partial(_plain_credentials, stream, gateway.config.allowed_accounts)
+            else:
                 stream = trio.SSLStream(stream, certificate.context(), server_side=True, https_compatible=True)
-            await TCPServer(wrapper, config, context, state, stream).run()
+                credentials = partial(_tls_credentials, stream, certificate)
+            await TCPServer(wrapper, config, context, {"credentials": credentials}, stream).run()
         except* trio.BrokenResourceError, trio.ClosedResourceError, trio.BusyResourceError:
             pass
         except* Exception:  # One client's malformed input must not end the other connections.

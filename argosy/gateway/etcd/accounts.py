@@ -99,6 +99,8 @@ class Accounts:
         if not rules.enabled:
             if certificate is None and self._gateway.config.tls_dir is not None:
                 raise RpcError(Code.UNAUTHENTICATED, NO_CERTIFICATE_TEXT)
+            if call.peer.account_refusal:
+                raise RpcError(Code.UNAUTHENTICATED, f"argosy: {call.peer.account_refusal}")
             return self.unlimited
         headers = call.exchange.headers
         token = headers.get(b"token") or headers.get(b"authorization") or headers.get(b"grpc-metadata-token")

@@ -92,6 +92,5 @@ async def serve(gateway: Gateway, listener: socket.socket) -> None:
             report_metrics,
         ):
             nursery.start_soon(restarting, gateway.log, task)
-        await serve_rpc(
-            listener, gateway.connection, certificate, routes.on_request, routes.dispatcher.meter.count_connections
-        )
+        count = routes.dispatcher.meter.count_connections
+        await serve_rpc(listener, gateway.connection, certificate, routes.on_request, count, config.allowed_accounts)

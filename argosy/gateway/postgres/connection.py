@@ -136,9 +136,8 @@ class Connection:
             self._rules = rules
             self.engine.note_rules(rules.version)
             if not self._client.is_admitted_by(rules):
-                change = (
-                    "access control was enabled" if self._client.user is None else "its user was removed or disabled"
-                )
+                needs_password = rules.enabled and not self._client.has_password
+                change = "access control was enabled" if needs_password else "its user was removed or disabled"
                 self.terminate(SqlError("28000", f"terminating connection because {change}"))
 
     def fail(self, error: Exception) -> None:

@@ -1,6 +1,7 @@
 """The startup of a connection: TLS, the startup packet, and the proof of the password."""
 
 import os
+from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Final
 
@@ -34,18 +35,21 @@ class CancelRequest:
 
 @dataclass(frozen=True, slots=True)
 class Client:
-    """A client that has logged in. `user` is None if it needed no password. `unread` is its further input."""
+    """A client that has logged in. `user` is None if no user has its name. `unread` is its further input."""
 
     name: str
     user: User | None
+    has_password: bool
     database: str
     options: dict[str, str]
     unread: bytes
 
     def is_admitted_by(self, rules: AccessRules) -> bool:
         """Return whether the login still holds. A user that was removed and added again has another number."""
+        if rules.enabled and not self.has_password:
+            return False
         if self.user is None:
-            return not rules.enabled
+            return True
         user = rules.find(self.name)
         return user is not None and user.number == self.user.number and user.can_login
 
@@ -54,9 +58,15 @@ class Login:
     """The startup of one connection. A listener that `is_public` requires TLS and a password."""
 
     def __init__(
-        self, channel: Channel, logins: Logins, certificate: ServerCertificate | None, is_public: bool
+        self,
+        channel: Channel,
+        logins: Logins,
+        certificate: ServerCertificate | None,
+        is_public: bool,
+        allowed_accounts: Collection[int],
     ) -> None:
         self._channel, self._logins, self._certificate, self._is_public = channel, logins, certificate, is_public
+        self._allowed_accounts = allowed_accounts
         self._unread = self._end_point = b""
 
     async def run(self) -> Client | CancelRequest:
@@ -75,8 +85,16 @@ class Login:
             hint = "connect with sslmode=verify-full and the cluster's ca.crt as sslrootcert, or with sslmode=require"
             raise SqlError("28000", "this server requires TLS, because other machines can reach it", hint=hint)
         rules = await self._rules()
-        user = await self._authenticate(name, rules) if rules.enabled or self._is_public else None
-        return Client(name, user, database, options, self._unread)
+        user = rules.find(name)
+        needs_password = rules.enabled or self._is_public or (user is not None and bool(user.verifier))
+        if needs_password:
+            await self._authenticate(name, rules)
+        elif refusal := self._channel.account_refusal(self._allowed_accounts):
+            raise SqlError("28000", refusal)
+        if user is not None and not user.can_login:
+            self._logins.audit.refused(name, f"a login from {self._channel.host} is for a role with NOLOGIN")
+            raise SqlError("28000", f'role "{name}" is not permitted to log in')
+        return Client(name, user, needs_password, database, options, self._unread)
 
     def _startup_options(self, version: int, body: bytes) -> dict[str, str]:
         """Return the options of a startup packet, and decline a newer minor version and all protocol extensions."""
@@ -131,8 +149,8 @@ class Login:
         except Unavailable as error:
             raise SqlError("57P03", str(error)) from None
 
-    async def _authenticate(self, claimed: str, rules: AccessRules) -> User:
-        """Return the user whose password the client proves. An unknown user gets the same exchange, and fails."""
+    async def _authenticate(self, claimed: str, rules: AccessRules) -> None:
+        """Make the client prove its user's password. An unknown user gets the same exchange, and fails."""
         logins, channel = self._logins, self._channel
         name = claimed if is_user_name(claimed) else NAMELESS
         exchange = ScramExchange(logins.verifier(rules, name), os.urandom(NONCE_BYTES), self._end_point)
@@ -144,16 +162,12 @@ class Login:
             logins.require_unthrottled(name, channel.host)
         except LoginThrottled as error:
             raise SqlError("28000", str(error)) from None
-        signature, user = exchange.verify(proof), rules.find(name)
-        if signature is None or user is None:
+        signature = exchange.verify(proof)
+        if signature is None or rules.find(name) is None:
             logins.record_failure(name, channel.host)
             hint = "`argosy auth user add NAME --role write --sql --password` adds a user"
             raise SqlError("28P01", f'password authentication failed for user "{claimed}"', hint=hint)
-        if not user.can_login:
-            logins.audit.refused(name, f"a login from {channel.host} is for a role with NOLOGIN")
-            raise SqlError("28000", f'role "{name}" is not permitted to log in')
         channel.write(out.authentication(out.SASL_FINAL, signature))
-        return user
 
     async def _read_password_message(self) -> bytes:
         kind, length = HEADER.unpack(await self._read(HEADER.size))

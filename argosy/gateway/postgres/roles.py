@@ -19,7 +19,7 @@ VERSIONS_SECONDS = 3.0
 
 def require_connect(database: KvDatabase, rules: AccessRules, user: User, database_id: int, name: str) -> Coro[None]:
     """Raise 42501 if a user may not connect to a database, or 57P03 if the cluster cannot tell."""
-    if user.sql is None or not rules.enabled or user.reads_all_tables:
+    if user.sql is None or user.reads_all_tables:
         return
     try:
         record = yield from RecordStore(database.begin(), database_id).get(DATABASE)

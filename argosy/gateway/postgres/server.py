@@ -173,7 +173,8 @@ class _Server:
         with trio.move_on_after(STARTUP_SECONDS) as scope:
             self._starting[scope] = None
             try:
-                return await Login(channel, self._shared.logins, self._certificate, self._is_public).run()
+                accounts = self._shared.gateway.config.allowed_accounts
+                return await Login(channel, self._shared.logins, self._certificate, self._is_public, accounts).run()
             finally:
                 self._starting.pop(scope, None)
         raise Disconnected
@@ -228,7 +229,7 @@ class _Server:
     async def _serve_client(self, channel: Channel, client: Client) -> None:
         gateway = self._shared.gateway
         database_id, settings = await gateway.run(self._databases.find(gateway.database, client.database))
-        user = client.user or self._shared.logins.follower.rules.find(client.name)
+        user = client.user
         if user is not None and user.sql is not None:
             try:
                 await self._admit(user, database_id, client.database)
@@ -272,8 +273,8 @@ class _Server:
             return Backend(rules=lambda: follower.rules)
         return Backend(
             user_number=user.number,
-            is_admin=user.is_admin or not follower.rules.enabled,
-            can_write=user.writes_all_tables or not follower.rules.enabled,
+            is_admin=user.is_admin,
+            can_write=user.writes_all_tables,
             role_id=0 if user.sql is None else user.sql.id,
             rules=lambda: follower.rules,
         )

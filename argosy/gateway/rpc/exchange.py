@@ -14,11 +14,15 @@ OUTPUT_BYTES_MAX: Final = 192 << 10
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """The client of a connection. `certificate` is the user in its verified certificate, or NODE_CERTIFICATE."""
+    """The client of a connection. `certificate` is the user in its verified certificate, or NODE_CERTIFICATE.
+
+    Without TLS, `account_refusal` says why the client's account on this machine needs a password, if it does.
+    """
 
     host: str
     certificate: str | None = None
     key_id: str = ""
+    account_refusal: str = ""
 
 
 class Receiver:

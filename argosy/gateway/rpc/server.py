@@ -6,7 +6,7 @@ therefore wakes no task of its own, unless its client reads slowly.
 
 import logging
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import closing, suppress
 from functools import partial
 from math import inf
@@ -79,7 +79,9 @@ class _Client:
 
     def _peer(self) -> Peer:
         host, tls = self._channel.host, self._channel.tls
-        if tls is None or tls.peer_certificate() is None:
+        if tls is None:
+            return Peer(host, account_refusal=self._channel.account_refusal(self._server.allowed_accounts))
+        if tls.peer_certificate() is None:
             return Peer(host)
         return Peer(host, NODE_CERTIFICATE if tls.peer_is_node() else tls.peer_user(), tls.peer_key_id())
 
@@ -143,8 +145,15 @@ def _keep_alive(accepted: socket.socket) -> None:
 class _Server:
     """The connections of one listener."""
 
-    def __init__(self, poller: NodeConnection, certificate: ServerCertificate | None, on_request: OnRequest) -> None:
+    def __init__(
+        self,
+        poller: NodeConnection,
+        certificate: ServerCertificate | None,
+        on_request: OnRequest,
+        allowed_accounts: Collection[int],
+    ) -> None:
         self.poller, self.on_request, self.streams = poller, on_request, StreamCount()
+        self.allowed_accounts = allowed_accounts
         self._certificate = certificate
         self._clients: dict[_Client, None] = {}  # oldest first
         self._unflushed: dict[_Client, None] = {}
@@ -213,9 +222,10 @@ async def serve_rpc(
     certificate: ServerCertificate | None,
     on_request: OnRequest,
     count_connections: Callable[[int], None] = lambda change: None,
+    allowed_accounts: Collection[int] = (),
 ) -> None:
     """Serve until cancelled. `count_connections` gets 1 for each new connection, and -1 at its end."""
-    server = _Server(poller, certificate, on_request)
+    server = _Server(poller, certificate, on_request, allowed_accounts)
     listener.setblocking(False)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(server.flush)

@@ -20,26 +20,26 @@ class AccessCatalog:
 
     def __init__(self, storage: CatalogStorage) -> None:
         self._storage = storage
-        self._rules = storage.access_rules()
+        self.rules = storage.access_rules()
 
     def read(self, query: GetAccessRules, arrived_at: float, now: float) -> Answer | Wait:
         """Return the rules, or wait for a change if the sender has them already."""
-        if query.known_version != self._rules.version:
-            return Answer(self._rules)
+        if query.known_version != self.rules.version:
+            return Answer(self.rules)
         remaining = arrived_at + RULES_WAIT_SECONDS - now
         return Wait(CHANGED_TOKEN, None, remaining) if remaining > 0 else Answer(Done())
 
     def apply(self, command: SetAccessRules) -> ApplyResult:
         """Store the next version of the rules. A repeated command succeeds without a change."""
-        old, new = self._rules, command.rules
+        old, new = self.rules, command.rules
         if old.is_extended and not new.is_extended:
             new = _with_extensions(new, old)
-        new = new.replace(max_age=new.max_age or old.max_age)
+        new = new.replace(max_age=new.max_age or old.max_age, checked_at=new.checked_at or old.checked_at)
         if new == old:
             return ApplyResult(AccessRulesChanged(()))
         if new.version != old.version + 1:
             return ApplyResult(Refused("the users were changed at the same time; try again", retryable=True))
-        self._rules = new
+        self.rules = new
         self._storage.put_access_rules(new)
         return ApplyResult(AccessRulesChanged(describe_changes(old, new)), wake_tokens=(CHANGED_TOKEN,))
 
@@ -60,6 +60,8 @@ def describe_changes(old: AccessRules, new: AccessRules) -> tuple[str, ...]:
     changes = []
     if new.enabled != old.enabled:
         changes.append(f"{'enabled' if new.enabled else 'disabled'} access control")
+    if new.checked_at != old.checked_at:
+        changes.append(f"turned --gateway-only {'on' if new.checked_at == 'gateways' else 'off'}")
     if new.valid_seconds != old.valid_seconds:
         changes.append(f"set the maximum age of the rules to {new.valid_seconds:g} s")
     for key_id in sorted(set(old.revoked_keys) ^ set(new.revoked_keys)):

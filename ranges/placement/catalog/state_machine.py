@@ -142,6 +142,7 @@ class ClusterCatalog:
         # The maximum age of a stale read, and the retention period of old versions.
         self.max_staleness_seconds = self.retention_seconds = STALENESS_SECONDS_MAX
         self.is_connected: Callable[[int], bool] = lambda node: True  # whether this node is connected to `node`
+        self.lacks_tls: Callable[[], bool] = bool
         self.node_of_connection: Callable[[int], int] = lambda conn_id: 0  # That of a client has none.
         self.leader_state: CatalogLeaderState | None = None
         self.inherited_silence: dict[int, float] = {}  # node -> seconds of silence, from the previous leader
@@ -702,6 +703,7 @@ class ClusterCatalog:
             fixed_pd_voters=self._fixed_pd_voters,
             unavailable_ranges=_unavailable_ranges(self.cluster_view) if status.unavailable else (),
             snapshot_rate=self._snapshot_rate,
+            lacks_tls=self.lacks_tls(),
         )
         return Answer(status.replace(healthy=status.healthy and not marker and not problems))
 

@@ -326,11 +326,11 @@ def _encode_settings(settings: ClusterSettings) -> bytes:
 
 
 def _encode_access_rules(rules: AccessRules) -> bytes:
-    """Encode the rules. Without a `max_age`, the bytes are those that a replica of an earlier release stores."""
-    if rules.max_age:
+    """Encode the rules. Empty later fields are left out, so a replica of an earlier release stores the same."""
+    if rules.checked_at:
         return encode(rules)
     fields = rules.version, rules.enabled, rules.users, rules.last_number, rules.revoked_keys, rules.is_extended
-    return encode((Tag.ACCESS_RULES, *fields))
+    return encode((Tag.ACCESS_RULES, *fields, *([rules.max_age] if rules.max_age else [])))
 
 
 def _encode_node(row: NodeRecord) -> CatalogRow:

@@ -172,6 +172,7 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     - `warnings`: sentences about a coming lack of room, and unmet rules. They do not make the cluster unhealthy.
     - `snapshot_rate`: the limit that `SetSnapshotRate` has stored.
     - `unavailable_ranges`: the first few ranges without a live majority, each of which holds back the safe point.
+    - `lacks_tls`: whether the leader's node listens without TLS, as all nodes of its cluster then do.
     """
 
     healthy: bool
@@ -211,3 +212,4 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     warnings: tuple[str, ...] = ()
     snapshot_rate: int = 0
     unavailable_ranges: tuple[int, ...] = ()
+    lacks_tls: bool = False

@@ -51,7 +51,6 @@ def change_roles(context: SchemaContext, statement: privileges.RoleChange) -> Co
         case privileges.CreateRole():
             _create(context, statement)
             yield from manage(RecordStore(context.transaction, DEFAULT_DATABASE_ID))  # Every role can connect to it.
-            users.warn_if_unenforced(state, ())
         case privileges.AlterRole():
             _alter(state, statement)
         case privileges.SetRoleDefault():
@@ -95,7 +94,7 @@ def _require_manager(state: TransactionState, action: str, target: str = "", nee
     """Raise 42501 unless the session may manage a role. Only an admin manages one with cluster-wide rights."""
     rules = committed_rules(state)
     backend = state.session.backend
-    if not rules.enabled or backend is None or not backend.user_number:  # The nodes require an admin of such a client.
+    if backend is None or not backend.user_number:  # The nodes require an admin of such a client.
         return
     user = rules.find(backend.user)
     if user is not None and user.number == backend.user_number:
@@ -142,7 +141,6 @@ def _alter(state: TransactionState, statement: privileges.AlterRole) -> None:
         _check_name(statement.new_name)
         users.edit_user(state, name, lambda user: user.replace(name=statement.new_name))
     _apply_options(state, name, options)
-    users.warn_if_unenforced(state, ())
 
 
 def _apply_options(state: TransactionState, name: str, options: privileges.RoleOptions) -> None:

@@ -147,12 +147,8 @@ def store_edits(state: TransactionState) -> Coro[None]:
 
 
 def warn_if_unenforced(state: TransactionState, names: Collection[str]) -> None:
-    """Warn if the nodes do not limit some roles to their privileges."""
-    rules = rules_of(state)
-    if not rules.enabled:
-        state.session.warn("access control is off, so this limits no one until `argosy auth enable`")
-        return
-    for user in rules.users:
+    """Warn of the named users whom a cluster-wide role exempts from their privileges."""
+    for user in rules_of(state).users:
         if user.reads_all_tables and (user.name in names or (PUBLIC in names and not user.is_admin)):
             right = "read and change" if user.writes_all_tables else "read"
             state.session.warn(f"user {user.name} has a cluster-wide role, and can {right} all tables without grants")

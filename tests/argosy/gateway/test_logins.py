@@ -2,6 +2,7 @@
 
 from base64 import b64encode
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from types import SimpleNamespace
 
@@ -13,7 +14,7 @@ from argosy.gateway.access import logins as logins_module
 from argosy.gateway.access.basic import require_login
 from argosy.gateway.access.logins import FREE_FAILURES_PER_NAME, Logins, Throttle
 from argosy.gateway.access.session import UserSession
-from argosy.gateway.base.asgi import Request, Response
+from argosy.gateway.base.asgi import Credentials, Request, Response
 from argosy.gateway.base.context import open_gateway
 from argosy.txn.access import editing
 from argosy.txn.access.passwords import derive_verifier
@@ -64,6 +65,21 @@ async def test_handler_needs_the_password_of_an_admin(db):
             with trio.fail_after(60):
                 while (await handler(request("admin:right:é"))).status != status:
                     pass
+
+
+@pytest.mark.parametrize("enabled", [False, True])
+async def test_handler_takes_a_certificate_or_a_password(db, enabled):
+    async def status(credentials, login=""):
+        sent = request(login) if login else Request("/", {}, {})
+        return (await handler(replace(sent, credentials=lambda: credentials))).status
+
+    with gateway_of(db) as gateway:
+        for edit in (partial(editing.set_enabled, enabled), partial(editing.set_revoked, "a" * 32, True)):
+            await gateway.run(editing.change_rules(gateway.database.router, edit, 30.0))
+        handler, anonymous = require_login(Logins(gateway), echo_user), Credentials(refusal="no certificate")
+        assert [await status(anonymous, each) for each in ("", "admin:right:é", "reader:right:é")] == [401, 200, 403]
+        assert [await status(Credentials("admin", each * 32)) for each in "ab"] == [401, 200]
+        assert await status(Credentials("reader", "b" * 32)) == (403 if enabled else 200)
 
 
 @pytest.mark.parametrize("name", ["admin", "unknown"])

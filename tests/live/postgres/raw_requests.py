@@ -60,7 +60,7 @@ def permitted(db, storage, only=None):
         "read sequence": sql.get(storage.counter),
         "read catalog": sql.get(keys.table_key(table.name)),
         "read all": sql.scan(table.prefix, b"\xff"),
-        "watch": send(start, ChangesRequest(1, 1, start, end, start, 0, 0, 0, False)),
+        "watch": send(start, ChangesRequest(1, 1, start, end, start, storage.timestamp, 0, 0, False)),
         "listen": send(channel, ChangesRequest(1, 1, channel, channel + b"\xff", channel, 0, 0, 0, False)),
         "list locks": send(start, ListLocks(start, end)),
         "lock": send(start, LockKeys(bytes(TXN_ID_BYTES), 1, start, (start,), KEY_SHARE, 0, False, 0, 0.0, 0, 0)),

@@ -9,6 +9,7 @@ from click.testing import CliRunner
 from argosy.bench.harness.cluster import wait_for
 from argosy.cli import main
 from argosy.gateway.access.logins import FREE_FAILURES_PER_NAME
+from argosy.gateway.base.channel import Channel
 from argosy.gateway.postgres import databases
 from argosy.gateway.postgres import server as server_module
 from argosy.ranges.placement.protocol.access import Grant
@@ -41,6 +42,30 @@ def test_public_listener_needs_tls_and_a_password_without_access_control(node, m
         for _ in range(FREE_FAILURES_PER_NAME):
             node.refusal("root", "wrong")
         wait_for("the throttle", lambda: "too many failed logins" in node.refusal("root", "wrong"))
+
+
+def test_user_has_its_password_and_its_rights_without_access_control(node):
+    node.change(editing.add_user, "viewer", (Grant("read", "sql"),), "")
+    with node.gateway(), node.connect("anyone", "") as operator:
+        operator.execute(f"CREATE TABLE pay AS SELECT 1; CREATE USER intern PASSWORD '{VERIFIER}'; CREATE ROLE staff")
+        wait_for("the new role", lambda: operator.execute("SELECT FROM pg_roles WHERE rolname = 'staff'").rowcount)
+        assert "password authentication failed" in node.refusal("intern", "wrong")
+        assert "not permitted to log in" in node.refusal("staff", "")
+        with node.connect("intern") as intern, node.connect("viewer", "") as viewer:
+            for each in ("TABLE pay", "DROP TABLE pay", "ALTER USER intern SUPERUSER"):
+                assert fails(intern, each) == "42501"
+            assert not fails(viewer, "TABLE pay")
+            assert fails(viewer, "DELETE FROM pay") == fails(viewer, "CREATE USER x") == "42501"
+            with access_control(node):
+                wait_for("the end of the login without a password", lambda: fails(viewer, "SELECT 1"))
+                assert not fails(intern, "SELECT 1")
+
+
+def test_other_account_needs_a_password(node, monkeypatch):
+    monkeypatch.setattr(Channel, "account_refusal", lambda *_: "another account")
+    with node.gateway():
+        assert "another account" in node.refusal("anyone")
+        node.connect().close()
 
 
 def test_login_is_refused_if_its_settings_cannot_be_read(node, monkeypatch):

@@ -29,10 +29,10 @@ def warnings_of(pg, statement):
     return str(pg.session.notices)
 
 
-def test_statements_are_stored_with_a_warning_while_access_control_is_off(pg):
+def test_statements_are_stored_without_a_warning_while_access_control_is_off(pg):
     pg("CREATE TABLE t (n int)")
     for each in ("CREATE USER ann", *RELEASED, "REVOKE ALL ON t FROM PUBLIC"):
-        assert "access control is off" in warnings_of(pg, each)
+        assert warnings_of(pg, each) == "[]"
     assert pg(OWNER) == [("ann",)]
 
 

@@ -1,7 +1,5 @@
 """Helpers that set up users on a simulated cluster, and run the public API as one of them."""
 
-from functools import partial
-
 from argosy.api.sync import Database
 from argosy.node.protocol.access import Sender
 from argosy.node.raftstore import access
@@ -45,7 +43,7 @@ class _UserRunner:
 
 def as_certificates(monkeypatch):
     """Let the nodes take each request of `act_as` for that of a client certificate, which the simulator lacks."""
-    monkeypatch.setattr(access, "Sender", partial(Sender, key_id="simulated"))
+    monkeypatch.setattr(access, "Sender", lambda user, **_: Sender(user, "simulated"))
 
 
 def database_of(cluster, user):

@@ -19,7 +19,7 @@ from argosy.txn.access.acting import act_as
 from argosy.txn.leases import keeping
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 from tests.txn.access.cluster_support import cluster as cluster
-from tests.txn.access.support import ROLES, RULES, change, database_of
+from tests.txn.access.support import ROLES, RULES, as_certificates, change, database_of
 
 
 @pytest.fixture
@@ -152,7 +152,8 @@ def test_a_user_reads_and_keeps_a_ttl_that_another_has_set(cluster, app):
         database_of(cluster, "other_writer").ttl("app/calls")
 
 
-def test_lease_from_before_enabling_ends_alone(cluster, app):
+def test_lease_from_before_enabling_ends_alone(cluster, app, monkeypatch):
+    as_certificates(monkeypatch)
     change(cluster, partial(editing.set_enabled, False))
     old = app.lease(3)
     change(cluster, partial(editing.set_enabled, True))

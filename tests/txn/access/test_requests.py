@@ -209,6 +209,7 @@ class Node:
         store = SimpleNamespace(start_task=self.tasks.append, reply=lambda _, reply: self.replies.append(reply))
         follower = SimpleNamespace(rules=rules, is_current=lambda: True)
         grants = self.grants = SimpleNamespace(databases=databases or {}, is_current=lambda: True)
+        grants.showed_rows = lambda *_: True
         self.access = AccessControl(store, lambda: NodeAuthority(follower, grants, None, self.access.audit))
         self.access.audit.write = lambda event, **fields: self.lines.append((event, fields))
 

@@ -42,6 +42,14 @@ class RulesFollower:
             yield from Wait(self._confirmed, remaining)
         return self.is_current()
 
+    def catch_up(self, timeout: float) -> Coro[None]:
+        """Wait for the changes that were made before this call, unless that takes longer than `timeout`."""
+        deadline = self._router.now() + timeout
+        newest = yield from self._router.call_pd(GetAccessRules(), timeout)
+        version = newest.version if type(newest) is AccessRules else -1
+        while self._version < version and (remaining := deadline - self._router.now()) > 0:
+            yield from Wait(self._confirmed, remaining)
+
     def run(self) -> Coro[None]:
         """Poll forever. The placement driver holds each poll until the rules change, or for half a second."""
         router = self._router

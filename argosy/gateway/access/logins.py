@@ -97,6 +97,12 @@ class Logins:
             raise Unavailable(f"cannot check a login, because the placement driver does not respond; {QUORUM_HINT}")
         return self._follower.rules
 
+    async def newest_rules(self) -> AccessRules:
+        """Like `rules`, but with every earlier change, unless the placement driver is down."""
+        await self.rules()
+        await self._gateway.run(self.follower.catch_up(RULES_TIMEOUT_SECONDS))
+        return await self.rules()
+
     @property
     def follower(self) -> RulesFollower:
         """The holder of the newest rules that have arrived, however old they are. `rules` must have been called."""

@@ -84,9 +84,8 @@ class Login:
         if self._is_public and self._channel.tls is None:
             hint = "connect with sslmode=verify-full and the cluster's ca.crt as sslrootcert, or with sslmode=require"
             raise SqlError("28000", "this server requires TLS, because other machines can reach it", hint=hint)
-        rules = await self._rules()
-        user = rules.find(name)
-        needs_password = rules.enabled or self._is_public or (user is not None and bool(user.verifier))
+        rules = await self._rules(name)
+        user, needs_password = rules.find(name), self._needs_password(name, rules)
         if needs_password:
             await self._authenticate(name, rules)
         elif refusal := self._channel.account_refusal(self._allowed_accounts):
@@ -143,9 +142,15 @@ class Login:
             self._end_point = self._certificate.end_point
         return self._certificate is not None
 
-    async def _rules(self) -> AccessRules:
+    def _needs_password(self, name: str, rules: AccessRules) -> bool:
+        user = rules.find(name)
+        return rules.enabled or self._is_public or (user is not None and bool(user.verifier))
+
+    async def _rules(self, name: str) -> AccessRules:
+        """Return the rules for a login. One that follows its CREATE USER at once must not pass as anonymous."""
         try:
-            return await self._logins.rules()
+            rules = await self._logins.rules()
+            return rules if self._needs_password(name, rules) else await self._logins.newest_rules()
         except Unavailable as error:
             raise SqlError("57P03", str(error)) from None
 

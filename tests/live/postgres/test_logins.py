@@ -2,6 +2,7 @@
 
 import socket
 import ssl
+from math import inf
 
 import pytest
 from click.testing import CliRunner
@@ -12,8 +13,10 @@ from argosy.gateway.access.logins import FREE_FAILURES_PER_NAME
 from argosy.gateway.base.channel import Channel
 from argosy.gateway.postgres import databases
 from argosy.gateway.postgres import server as server_module
+from argosy.node.base.coroutine import Sleep
 from argosy.ranges.placement.protocol.access import Grant
 from argosy.txn.access import editing
+from argosy.txn.access.follower import RulesFollower
 from argosy.txn.protocol.errors import Unavailable
 from tests.argosy.gateway.postgres import wire
 from tests.live.postgres.logins_support import VERIFIER, access_control, fails, postgres_defaults
@@ -48,7 +51,6 @@ def test_user_has_its_password_and_its_rights_without_access_control(node):
     node.change(editing.add_user, "viewer", (Grant("read", "sql"),), "")
     with node.gateway(), node.connect("anyone", "") as operator:
         operator.execute(f"CREATE TABLE pay AS SELECT 1; CREATE USER intern PASSWORD '{VERIFIER}'; CREATE ROLE staff")
-        wait_for("the new role", lambda: operator.execute("SELECT FROM pg_roles WHERE rolname = 'staff'").rowcount)
         assert "password authentication failed" in node.refusal("intern", "wrong")
         assert "not permitted to log in" in node.refusal("staff", "")
         with node.connect("intern") as intern, node.connect("viewer", "") as viewer:
@@ -59,6 +61,29 @@ def test_user_has_its_password_and_its_rights_without_access_control(node):
             with access_control(node):
                 wait_for("the end of the login without a password", lambda: fails(viewer, "SELECT 1"))
                 assert not fails(intern, "SELECT 1")
+
+
+def test_login_waits_for_a_user_that_was_just_created(node, monkeypatch):
+    def lagging(self, timeout):
+        is_held.clear()
+        yield from catch_up(self, timeout)
+
+    def polls(self):
+        while is_held:
+            yield Sleep(0.01)
+        yield from run(self)
+
+    def current_but_held(self):
+        self.rules, self._valid_until = before, inf
+        return polls(self)
+
+    before = node.db.runner.run(editing.read_rules(node.db.router, 30.0))
+    node.change(editing.add_user, "newcomer", (), VERIFIER)
+    catch_up, run, is_held = RulesFollower.catch_up, RulesFollower.run, [True]
+    monkeypatch.setattr(RulesFollower, "run", current_but_held)
+    monkeypatch.setattr(RulesFollower, "catch_up", lagging)
+    with node.gateway():
+        assert "password authentication failed" in node.refusal("newcomer", "wrong")
 
 
 def test_other_account_needs_a_password(node, monkeypatch):

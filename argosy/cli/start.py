@@ -166,7 +166,8 @@ def start_command(**options: Any) -> None:
     With an empty data directory and no --join, the node creates a new cluster. With --join, it waits until the cluster
     answers or `argosy init` creates it, and logs why it is waiting.
 
-    Each option can also come from its environment variable. ARGOSY_LABEL separates its labels by commas.
+    Each option can also come from its environment variable. ARGOSY_LABEL and ARGOSY_ALLOW_USER separate their values by
+    commas.
 
     On the first signal, the node transfers its leaderships and exits. A second signal stops it at once.
     """

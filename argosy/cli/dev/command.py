@@ -45,12 +45,14 @@ from argosy.node.transport.address import parse_address
 )
 @click.option("--postgres-defaults", is_flag=True, help=POSTGRES_DEFAULTS_HELP)
 @click.option("--allow-user", "allow_users", metavar="ACCOUNT", multiple=True, help=ALLOW_USER_HELP)
+@click.option("--gateway-only", is_flag=True, help="Run a cluster that has access control, as `argosy start` does.")
 def dev_command(
     nodes: int | None,
     data: Path | None,
     port: int,
     postgres_defaults: bool,
     allow_users: tuple[str, ...],
+    gateway_only: bool,
     **gateway_ports: int | None,
 ) -> None:
     """Run a local cluster in this terminal, until Ctrl-C or SIGTERM.
@@ -62,5 +64,6 @@ def dev_command(
     for name in ports:
         PROTOCOLS[name].require_installed()
     options = [f"--allow-user={each}" for each in allow_users] + ["--postgres-defaults"] * postgres_defaults
+    options += ["--gateway-only"] * gateway_only
     if failure := trio.run(run_cluster, nodes, data, port, ports, tuple(options)):
         raise click.ClickException(failure)

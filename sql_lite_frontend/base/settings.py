@@ -16,6 +16,7 @@ from argosy.sql.base.errors import SqlError
 VALUE_CHARS_MAX = 1_000
 TIMEOUTS = ("statement_timeout", "lock_timeout", "idle_in_transaction_session_timeout", "idle_session_timeout")
 TIMEOUT_LIMITS = {each: f"argosy.max_{each}" for each in TIMEOUTS}  # An admin's settings, which cap the timeouts.
+UNSET_TIMEOUT = ""  # This `lock_timeout` shows as 0, and leaves the limit to the client's timeout.
 SIZE_LIMIT = "argosy.size_limit"
 DURATION_UNITS = {"d": 86_400_000, "h": 3_600_000, "min": 60_000, "s": 1_000, "ms": 1, "us": 0.001}  # in milliseconds
 DURATION = re.compile(r"\s*([0-9]{1,12}(?:\.[0-9]{0,12})?)\s*+(us|ms|s|min|h|d)?\s*")
@@ -61,7 +62,7 @@ SETTINGS: dict[str, Setting] = {
     "idle_session_timeout": _NO_TIMEOUT,
     "intervalstyle": Setting("postgres", "postgres"),
     "jit": _switch("off"),
-    "lock_timeout": Setting("0"),
+    "lock_timeout": Setting(UNSET_TIMEOUT),
     "maintenance_work_mem": Setting("64MB"),
     "max_parallel_workers_per_gather": Setting("0"),
     "row_security": _switch("on"),
@@ -172,6 +173,8 @@ class Settings:
         """Return the value of a setting or a pragma."""
         if name == "transaction_read_only":
             return "on" if self.read_only else "off"
+        if name == "lock_timeout" and not self.has_lock_timeout:
+            return "0"
         if name in self.local:
             return self.local[name]
         if name == "transaction_isolation":
@@ -193,6 +196,11 @@ class Settings:
     def isolation(self) -> str:
         """The isolation level that the transaction asks for."""
         return self.value("transaction_isolation")
+
+    @cached_property
+    def has_lock_timeout(self) -> bool:
+        """Whether `lock_timeout` is set, even if to 0."""
+        return self.local.get("lock_timeout", self.session.get("lock_timeout", UNSET_TIMEOUT)) != UNSET_TIMEOUT
 
     @cached_property
     def lock_seconds(self) -> float:

@@ -86,10 +86,9 @@ def keep_open(transaction: KvTransaction, table: Table) -> None:
     dependency_of(transaction).open(table).is_kept = True
 
 
-def require_room(transaction: KvTransaction, acquired: Acquired) -> None:
-    """Raise 53200 if locks that must keep others waiting are not held (rule N15). Only firm locks promise that."""
-    locker = transaction.state.locker
-    if acquired.lacks_room and locker is not None and locker.is_firm:
+def require_room(acquired: Acquired) -> None:
+    """Raise 53200 if locks that must keep others waiting are not held (rule N15)."""
+    if acquired.lacks_room:
         raise SqlError(
             "53200",
             NO_ROOM_MESSAGE,
@@ -151,7 +150,7 @@ def protect_large_write(transaction: KvTransaction, table: Table, only_adds_keys
     A write that `only_adds_keys` depends on no other rows of its table, unless the transaction has scanned that.
     """
     state = transaction.state
-    if state.is_read_committed or state.locker is None or not state.locker.is_firm:
+    if state.is_read_committed or state.locker is None or not state.locker.is_pessimistic:
         return
     storage = transaction.range_key(table_prefix(table.storage_id))
     reads_rows = not only_adds_keys or state.reads.has_scanned(storage)
@@ -179,10 +178,10 @@ def _raise_barriers(transaction: KvTransaction, table: Table) -> Coro[Acquired]:
 def claim_empty_table(transaction: KvTransaction, table: Table) -> Coro[bool]:
     """Return whether a load may replace the table's storage, which aborts its other writers. Raises Restart.
 
-    With firm locks, the table must have no such writer. To wait for one could be a deadlock of two loads.
+    In a pessimistic session, the table must have no such writer. To wait for one could be a deadlock of two loads.
     """
     locker = transaction.state.locker
-    if locker is None or not locker.is_firm:
+    if locker is None or not locker.is_pessimistic:
         return True
     prefix = transaction.range_key(table.prefix)
     acquired = yield from locks_of(transaction).try_acquire_prefix(prefix, modes.PREFIX_EXCLUSIVE, seconds=0.0)
@@ -213,7 +212,7 @@ def announce_write(
     if state.session.locker.contested:
         _protect_retry(state.transaction, table, state.session.locker.contested)
     is_repeatable_block = state.isolation == "repeatable read" and not state.scope.autocommit
-    needs_lock = is_repeatable_block or (is_early and state.session.locker.is_firm)
+    needs_lock = is_repeatable_block or (is_early and state.session.locker.is_pessimistic)
     if needs_lock and is_lockable(state.transaction, table) and not is_temporary(table.name):
         transaction = state.transaction
         held = locks_of(transaction, fences=False)
@@ -238,8 +237,7 @@ def lock_for_user(
 
 def confirm_locks(transaction: KvTransaction, table: Table, acquired: Acquired) -> Coro[None]:
     """Raise 53200 if a locking clause lacked room, or Restart if its rows or their table may have changed."""
-    if acquired.lacks_room:
-        require_room(transaction, acquired)
+    require_room(acquired)
     if acquired.is_stale:
         raise Restart(StaleSnapshot())
     state = transaction.state
@@ -280,11 +278,17 @@ def lock_table(transaction: KvTransaction, table: Table, mode: Mode, wait: bool,
     """
     keep_open(transaction, table)
     acquired = yield from lock_storage(transaction, table, mode, wait)
-    require_room(transaction, acquired)
+    require_room(acquired)
     if may_write and modes.conflicts(mode) & mode:
         yield from lock_for_user(transaction, table, (table_lock_key(table.storage_id),), modes.UPDATE, wait)
     if acquired.keys:
         raise Restart(StaleSnapshot())
+
+
+def lock_replaced_storage(transaction: SqlTransaction, table: Table, wait: bool) -> Coro[None]:
+    """Lock for its user a table whose storage is unpublished. Other transactions lock the storage that it replaces."""
+    if transaction.loading and (published := transaction.loading.published_tables.get(table.id)):
+        require_room((yield from lock_storage(transaction, published, modes.PREFIX_EXCLUSIVE, wait)))
 
 
 def lock_written_descriptors(transaction: KvTransaction) -> Coro[None]:

@@ -104,7 +104,7 @@ class SessionState:
     """The state of a connection that outlasts an attempt. Its changes register in `undo`.
 
     `settings` is the generation that is in effect now. `counters` is shared with the engine's other sessions.
-    `locker` is firm if the session has PostgreSQL's isolation levels, and waits for locks without a limit of its own.
+    `locker` is pessimistic if the session has `--postgres-defaults`.
     `drawn` holds the result of `currval` by sequence id, and the id for `lastval` under LAST_SEQUENCE.
     `modes` and `savepoint` belong to the open transaction.
 

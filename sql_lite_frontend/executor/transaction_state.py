@@ -32,7 +32,6 @@ from argosy.sql.storage.draws import Guard
 from argosy.sql.storage.namespaces import RELATIONS, Group, find_name, read_path
 from argosy.sql.storage.notifications import NotificationOutbox
 from argosy.sql.storage.transaction import SqlTransaction
-from argosy.txn.client.locks.locker import PATIENCE_SECONDS
 from argosy.txn.protocol.errors import Aborted
 
 _READ_COMMITTED = ("read committed", "read uncommitted")
@@ -173,25 +172,26 @@ class TransactionState(codec.FastStruct, eq=False):
         """Apply the settings for locks to the statement that follows. The first one fixes the isolation level."""
         locker, attempt = self.session.locker, self.transaction.state
         if self.isolation is None:
-            self.isolation = self.session.settings.isolation if locker.is_firm else "serializable"
+            self.isolation = self.session.settings.isolation if locker.is_pessimistic else "serializable"
             self.is_read_committed = self.isolation in _READ_COMMITTED
             if self.is_read_committed:
                 attempt.use_read_committed()
         self.statement.kept_reads = ()
         attempt.use_locker(locker)
         attempt.activity.process_id = locker.process_id
-        locker.patience = PATIENCE_SECONDS
         locker.rank = 0
-        locker.timeout = self.session.settings.lock_seconds
+        settings = self.session.settings
+        locker.timeout = settings.lock_seconds
+        if not settings.has_lock_timeout and locker.database.timeout < locker.timeout:
+            locker.timeout = locker.database.timeout
         if loading := self.transaction.loading:
             loading.scanned_tables, loading.changed_tables = set(), []
 
     def allow_row_locks(self) -> None:
-        """Raise 25006 if the transaction is read-only. Without PostgreSQL's defaults, it then reads without locks."""
+        """Raise 25006 if the transaction is read-only."""
         if self.session.settings.read_only or self.transaction.state.read_only:
-            if self.session.locker.is_firm:
-                raise SqlError("25006", "cannot lock rows in a read-only transaction", hint="use BEGIN READ WRITE")
-            self.transaction.state.use_locker(None)
+            hint = "remove the locking clause, or use BEGIN READ WRITE"
+            raise SqlError("25006", "cannot lock rows in a read-only transaction", hint=hint)
 
     def reserve_writes(self, count: int, size: int) -> Coro[None]:
         """Reserve memory for the buffered writes and `count` more, of `size` bytes. May wait, and raise 53200."""
@@ -212,7 +212,9 @@ class TransactionState(codec.FastStruct, eq=False):
         if drawn_ahead and floor is None and (ahead := drawn_ahead.get(counter)):
             drawn_ahead[counter] = ahead[count:]
             return ahead[:count]
-        if counter.sequence and not (self.session.locker.is_firm and self.session.counters.asks_leader_first(counter)):
+        if counter.sequence and not (
+            self.session.locker.is_pessimistic and self.session.counters.asks_leader_first(counter)
+        ):
             yield from self.transaction.ensure_start_ts()  # A plan that turns out to be outdated must leave no gap.
         take = partial(self.session.counters.take, counter, count, floor)
         values = yield from self.change_counter(counter, take) if counter.sequence else take(None)

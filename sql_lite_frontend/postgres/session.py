@@ -233,7 +233,7 @@ class PostgresSession:
 
     def _client_error(self, error: SqlError | LockLost, offset: int | None) -> SqlError:
         known = lock_lost(error) if isinstance(error, LockLost) else error
-        return client_error(known, offset, self.committing, self.locker.is_firm)
+        return client_error(known, offset, self.committing, self.locker.is_pessimistic)
 
     # -- Transactions ------------------------------------------------------------------------------------------------
 

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError, shown
 from argosy.sql.base.rows import Value
-from argosy.sql.base.settings import SIZE_LIMIT
+from argosy.sql.base.settings import SIZE_LIMIT, UNSET_TIMEOUT
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.session_state import AT_COMMIT, SessionState
@@ -67,6 +67,8 @@ class PostgresState(SessionState):
         settings[SIZE_LIMIT] = str(login.size_limit)
         if login.postgres_defaults:
             settings["default_transaction_isolation"] = "read committed"
+        else:
+            settings["lock_timeout"] = UNSET_TIMEOUT
         super().__init__(engine.counters, Locker(engine.database, login.postgres_defaults, process_id))
         self.user = user
         self.change_settings(settings)
@@ -142,7 +144,7 @@ class PostgresState(SessionState):
         if value is None:
             value = self.reset_values.get(f"default_{name}" if name == "transaction_isolation" else name, "")
         else:
-            value = standard_value(name, value, self.user, self.locker.is_firm)
+            value = standard_value(name, value, self.user, self.locker.is_pessimistic)
         if name == "datestyle" and value in ("ISO", "ISO, DEFAULT"):
             value = self.settings.value(name) if value == "ISO" else self.reset_values[name]
         if name == "transaction_isolation" and state is not None and state.isolation and value != state.setting(name):
@@ -194,7 +196,8 @@ class PostgresState(SessionState):
 
     def listing(self) -> list[tuple[str, str, str]]:
         """Return the name, the value and the value after RESET of each setting that is not a custom one."""
-        return [(name, self.current_setting(name, False) or "", self.reset_values[name]) for name in sorted(DEFAULTS)]
+        resets = {**self.reset_values, "lock_timeout": self.reset_values["lock_timeout"] or "0"}
+        return [(name, self.current_setting(name, False) or "", resets[name]) for name in sorted(DEFAULTS)]
 
     def notify(self, message: str, sqlstate: str = "00000") -> None:
         """Queue a notice for the client."""

@@ -52,7 +52,8 @@ def sql_error(error: ArgosyError, text: str = "") -> ArgosyError:
     if isinstance(error, Deadlock):
         return deadlock_error(_subject(error), error.process_ids)
     if isinstance(error, LockTimeout):
-        return SqlError("55P03", f"could not obtain the lock on {_subject(error)}")
+        hint = "another transaction holds it; retry later, or wait longer with SET lock_timeout and without NOWAIT"
+        return SqlError("55P03", f"could not obtain the lock on {_subject(error)}", hint=hint)
     if isinstance(error, Aborted):
         return SqlError("40001", _conflict_reason(error), hint=_RETRY_HINT)
     return next((SqlError(state, str(error)) for kind, state in _STATES if isinstance(error, kind)), error)

@@ -57,7 +57,7 @@ class Session(Transactions):
     """A sequence of statements from one client. This class turns each of them into work for `run`."""
 
     def __init__(self, engine: SqlEngine, state: SessionState | None = None, rules: Rules = ARGOSY_RULES) -> None:
-        super().__init__(engine, state or SessionState(engine.counters, Locker(engine.database, is_firm=False)), rules)
+        super().__init__(engine, state or SessionState(engine.counters, Locker(engine.database)), rules)
         self.engine = engine
         self.session_state.code = Runner(engine)
 

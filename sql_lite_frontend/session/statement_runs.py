@@ -62,8 +62,5 @@ def _remove_reason(
             state.give_up_locks(first_lock)  # A lock on replaced storage would hold up its purge.
         locked_storage[table.id] = table.storage_id
         yield from lock_storage(state.transaction, table, mode)
-        locks = state.transaction.state.locks
-        assert locks is not None, "the transaction has just asked for a lock"
-        locks.is_firm = True
     if not state.is_read_committed:
         yield from state.transaction.refresh()

@@ -11,6 +11,7 @@ from argosy.sql.executor.generation.restarts import lock_restarted_counters
 from argosy.sql.executor.locks import (
     TABLE_MODES,
     is_lockable,
+    lock_replaced_storage,
     lock_table,
     lock_written_descriptors,
 )
@@ -118,7 +119,7 @@ def _execute_schema_change(
         yield from lock_written_descriptors(context.transaction)
         if isinstance(parsed.statement, CreateTableAs):  # Its query is the user's own.
             state.statement.kept_reads = (SQL_SPACE + table_prefix(CATALOG_TABLE_ID),)
-    if state.session.locker.is_firm:
+    if state.session.locker.is_pessimistic:
         yield from lock_restarted_counters(context.transaction)
     return Result((), count)
 
@@ -136,6 +137,8 @@ def _use_channel(statement: Listen | Notify, engine: EngineResources, state: Tra
 def _lock_tables(statement: ast.LockTables, schema: Schema, state: TransactionState) -> Coro[None]:
     """Execute LOCK TABLE. A view stands for its tables."""
     transaction, mode, names = state.transaction, TABLE_MODES[statement.mode], list[str]()
+    if state.scope.autocommit and not state.statement.depth:  # The lock would end at once.
+        raise SqlError("25P01", "LOCK TABLE can only be used in transaction blocks", hint="run BEGIN first")
     if mode:
         state.require_present("lock a table")
     for each in statement.tables:
@@ -148,6 +151,8 @@ def _lock_tables(statement: ast.LockTables, schema: Schema, state: TransactionSt
         table = yield from schema.table(transaction, name)
         if table is not None and mode and is_lockable(transaction, table):
             yield from lock_table(transaction, table, mode, not statement.nowait, not state.session.settings.read_only)
+        elif table is not None and mode:
+            yield from lock_replaced_storage(transaction, table, not statement.nowait)
         elif table is None and (view := (yield from schema.view(transaction, name))):
             names += [each for each in view.dependencies if each not in names]
         elif table is None and not (yield from schema.kind_of(transaction, name)):

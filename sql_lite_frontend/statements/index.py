@@ -28,7 +28,7 @@ Each batch of a large table spans several ranges, so it needs a two-phase commit
 therefore builds the index in unpublished storage, as a transaction does, which is much cheaper. If a concurrent write
 aborts that attempt, the retry builds the index online.
 
-Only the first transaction concerns open writers. With firm locks, it waits for them (rule N11).
+Only the first transaction concerns open writers. In a pessimistic session, it waits for them (rule N11).
 """
 
 from collections.abc import Callable
@@ -160,9 +160,9 @@ def _describe(context: SchemaContext, table: Table, statement: CreateIndex) -> C
 
 
 def _wait_for_writers(context: SchemaContext, table: Table) -> Coro[None]:
-    """Lock the table if the session's locks are firm, because a new index would abort its open writers."""
+    """Lock the table if the session is pessimistic, because a new index would abort its open writers."""
     transaction = context.transaction
-    if not (context.state.session.locker.is_firm and is_lockable(transaction, table)):
+    if not (context.state.session.locker.is_pessimistic and is_lockable(transaction, table)):
         return
     if not context.state.scope.autocommit:
         if (yield from lock_storage(transaction, table, PREFIX_EXCLUSIVE)).keys:
@@ -253,7 +253,9 @@ def _backfill_batches(
         try:
             last = yield from database.run(step)
         except Aborted as error:
-            if error.is_blocked and locker.is_firm and locker.timeout == inf:  # An open writer has locked an entry.
+            if (
+                error.is_blocked and locker.is_pessimistic and locker.timeout == inf
+            ):  # An open writer has locked an entry.
                 continue
             raise
         except SqlError as error:

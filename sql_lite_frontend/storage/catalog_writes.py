@@ -93,6 +93,8 @@ def delete_table(table: Table, transaction: KvTransaction, rng: Rng) -> None:
     """Delete all that `put_table` wrote. The rows stay."""
     if loading := loading_of(transaction):
         loading.changed_tables.append(table)
+        if not loading.is_unpublished(table.prefix):
+            loading.published_tables[table.id] = table
     transaction.delete(table_key(table.name))
     for each in table.indexes:
         unregister_index(table, each, transaction)

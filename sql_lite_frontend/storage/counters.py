@@ -442,12 +442,12 @@ class Counters:
 
         def attempt(transaction: KvTransaction) -> Coro[T]:
             nonlocal is_retry
-            if guard is not None and guard.is_firm:
+            if guard is not None and guard.is_pessimistic:
                 transaction.state.terms.abort_at_lock()
             result = yield from body(transaction)
             if guard is not None:
                 yield from guard.check(transaction.start_ts)
-                if is_retry and guard.is_firm:  # A lock may have refused the previous attempt.
+                if is_retry and guard.is_pessimistic:  # A lock may have refused the previous attempt.
                     yield from guard.pass_lock()
             is_retry = True
             return result

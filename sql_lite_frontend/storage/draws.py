@@ -18,8 +18,8 @@ class Guard(Protocol):
     """A statement's check that its definition of a sequence still holds (rule N12). Each method may raise."""
 
     @property
-    def is_firm(self) -> bool:
-        """Whether the statement has firm locks, and so waits for a lock on the counter itself."""
+    def is_pessimistic(self) -> bool:
+        """Whether the statement is in a pessimistic session, and so waits for a lock on the counter itself."""
 
     def valid_until(self) -> int:
         """Return a timestamp up to which the definition is known to hold, or 0."""
@@ -42,7 +42,7 @@ def draw(database: KvDatabase, request: DrawValues, guard: Guard | None) -> Coro
         result = yield from router.call(request.key, request, deadline - router.now())
         reply = result.reply
         if type(reply) is Locked:
-            if guard is not None and guard.is_firm:
+            if guard is not None and guard.is_pessimistic:
                 yield from guard.pass_lock()
             if is_last_chance(reply.intent, deadline - router.now()):
                 raise blocked_error(request.key)

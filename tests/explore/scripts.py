@@ -204,7 +204,7 @@ class Script:
     def _lock(self, key: bytes, mode: Mode) -> Coro[None]:
         transaction = self._transaction
         transaction.state.use_read_committed()
-        transaction.state.use_locker(transaction.state.locker or Locker(self._database, is_firm=True))
+        transaction.state.use_locker(transaction.state.locker or Locker(self._database))
         transaction.require_fresh_commit()
         next_snapshot(transaction)
         value = yield from locks_of(transaction).acquire_early(key, mode, b"", lambda: transaction.get(key[1:]))
@@ -213,7 +213,7 @@ class Script:
         next_snapshot(transaction)
 
     def _lock_serializably(self, keys: tuple[bytes, ...]) -> Coro[None]:
-        self._transaction.state.use_locker(Locker(self._database, is_firm=True))
+        self._transaction.state.use_locker(Locker(self._database))
         yield from locks_of(self._transaction).acquire(keys, NO_KEY_UPDATE)
 
     def _spill(self) -> Coro[None]:
@@ -221,7 +221,7 @@ class Script:
         self._transaction.state.writes.spill({})
 
     def _lock_nowait(self, key: bytes) -> Coro[None]:
-        self._transaction.state.use_locker(Locker(self._database, is_firm=True))
+        self._transaction.state.use_locker(Locker(self._database))
         yield from locks_of(self._transaction).acquire((key,), NO_KEY_UPDATE, wait=False)
 
     def _pin(self, covers_commit: bool) -> Coro[None]:

@@ -58,6 +58,22 @@ def test_end_of_a_transaction_releases_its_row(connect, end):
         assert other.execute(f"{LOCK_ROW} NOWAIT").fetchall() == [(0,)]
 
 
+@pytest.mark.parametrize("lock", [LOCK_ROW, "LOCK TABLE counter"])
+def test_wait_ends_with_an_error_after_the_timeout_of_the_client(connect, tmp_path, lock):
+    with connect() as holder, closing(dbapi.connect(tmp_path, timeout=2.5)) as other:
+        holder.execute(lock)
+        with pytest.raises(dbapi.OperationalError) as caught:
+            other.execute(lock)
+        assert caught.value.sqlstate == "55P03"
+        holder.commit()
+
+
+def test_table_cannot_be_locked_outside_a_transaction(connect, tmp_path):
+    with closing(dbapi.connect(tmp_path, autocommit=True)) as connection, pytest.raises(dbapi.Error) as caught:
+        connection.execute("LOCK TABLE counter")
+    assert caught.value.sqlstate == "25P01"
+
+
 def test_connection_that_is_never_closed_releases_its_row(connect):
     def is_free():
         other.rollback()

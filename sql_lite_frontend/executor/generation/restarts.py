@@ -34,19 +34,19 @@ def after_restart[T](
 ) -> Coro[T]:
     """Change a counter once no restart of its sequence is open. Raises Restart or Aborted after one."""
     locker = transaction.state.locker
-    if locker is None or not locker.is_firm:
+    if locker is None or not locker.is_pessimistic:
         yield from transaction.ensure_start_ts()
-        return (yield from change(_StatementGuard(transaction, counter, is_firm=False)))
+        return (yield from change(_StatementGuard(transaction, counter, is_pessimistic=False)))
     while True:
         try:
-            return (yield from change(_StatementGuard(transaction, counter, is_firm=True)))
+            return (yield from change(_StatementGuard(transaction, counter, is_pessimistic=True)))
         except LockTimeout:
             pass  # The wait belongs to the statement, not to the counter's short transaction.
         yield from _pass_lock(transaction, counter, wait=True)
 
 
 class _StatementGuard(NamedTuple):
-    """The `Guard` of a statement. With firm locks it raises Restart or LockTimeout.
+    """The `Guard` of a statement. In a pessimistic session it raises Restart or LockTimeout.
 
     Otherwise the statement keeps the definition of its snapshot, and is aborted if that has lost its counter. A deleted
     counter looks like that of an unused sequence, and would give its values again.
@@ -54,7 +54,7 @@ class _StatementGuard(NamedTuple):
 
     transaction: KvTransaction
     counter: Counter
-    is_firm: bool
+    is_pessimistic: bool
 
     def valid_until(self) -> int:
         return dependency_of(self.transaction).unchanged_until(self.transaction.state)
@@ -65,7 +65,7 @@ class _StatementGuard(NamedTuple):
     def check(self, ts: int) -> Coro[None]:
         transaction = self.transaction
         dependency = dependency_of(transaction)
-        if self.is_firm:
+        if self.is_pessimistic:
             if (yield from dependency.has_changed(transaction, sequence_key(self.counter.sequence), ts)):
                 raise Restart(StaleSnapshot())
         elif (yield from dependency.has_other_result(transaction, self._is_counter_in_use, ts)):

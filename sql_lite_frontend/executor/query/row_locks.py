@@ -43,6 +43,7 @@ class LockRows:
     ):
         self._transaction, self._source, self._wanted = execution.transaction, source, wanted
         self._targets = [each for each in targets if locks.is_lockable(execution.transaction, each.table)]
+        self._unpublished = [each for each in targets if each not in self._targets]
         self._skips = any(each.policy == "skip" for each in self._targets)
         self._node = node
         self._rest = Rows()
@@ -55,6 +56,8 @@ class LockRows:
         if rows is None:
             self.exhausted = True
             return None
+        for each in self._unpublished:
+            yield from locks.lock_replaced_storage(self._transaction, each.table, each.policy == "wait")
         if not (self._source.exhausted or self._rest):
             rows = yield from self._gather(rows)
         count = self._wanted or (1 + int(SURPLUS_SHARE * self._count) if self._node.may_stop_early else len(rows))

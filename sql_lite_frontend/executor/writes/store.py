@@ -233,7 +233,7 @@ class RowStore:
         )
         if acquired.is_stale:
             if self._is_large:  # Without the locks, the next run would fare no better.
-                require_room(transaction, acquired)
+                require_room(acquired)
             self._is_stale = True
         elif added:
             new_keys = list(filter(added.__contains__, keys))  # in order, for writes that have spilled

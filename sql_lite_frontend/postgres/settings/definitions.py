@@ -116,7 +116,7 @@ ADMIN_ONLY = {"log_min_duration_statement": "-1", "log_parameter_max_length": "0
 ADMIN_ONLY |= dict.fromkeys(TIMEOUT_LIMITS.values(), "0")
 DEFAULTS = {name: each.default for name, each in SETTINGS.items()} | READ_ONLY | _WITHOUT_EFFECT | _FIXED
 DEFAULTS |= {"search_path": '"$user", public', "role": "none", "session_authorization": ""} | ADMIN_ONLY
-DEFAULTS |= TRIGRAM_THRESHOLDS | {CONFIGURATION_SETTING: DEFAULT_CONFIGURATION}
+DEFAULTS |= TRIGRAM_THRESHOLDS | {CONFIGURATION_SETTING: DEFAULT_CONFIGURATION, "lock_timeout": "0"}
 
 _SPELLINGS = {"datestyle": "DateStyle", "intervalstyle": "IntervalStyle", "timezone": "TimeZone"}
 # As a setting these have summer time, whereas in a timestamp they are fixed offsets.

@@ -45,10 +45,10 @@ def lock_between_writers(transaction: KvTransaction, table: Table) -> Coro[bool]
     """Lock a table once it has no open writer, and return whether that took a wait. Raises LockTimeout or Deadlock.
 
     New writers queue behind a waiting request. The request therefore withdraws from time to time, so that one long
-    transaction does not stop them all. A transaction whose locks are not firm takes none.
+    transaction does not stop them all. Only a pessimistic session takes the lock.
     """
     locker = transaction.state.locker
-    if locker is None or not locker.is_firm:
+    if locker is None or not locker.is_pessimistic:
         return False
     clock = locker.database.context.clock
     timeout = locker.timeout

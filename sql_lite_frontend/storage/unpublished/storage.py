@@ -64,6 +64,7 @@ class UnpublishedStorage:
         self.limits = limits
         self.scanned_tables: set[bytes] = set()
         self.changed_tables: list[Table] = []
+        self.published_tables: dict[int, Table] = {}  # the changed tables as other transactions see them, by id
         self.locks_tables = False
         self.follows_scan = False  # whether an earlier attempt of the statement was aborted after it had read a table
         self.must_spill = False  # whether the keys must stay out of the commit, however few they are

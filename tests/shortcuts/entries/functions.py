@@ -78,6 +78,7 @@ SHORTCUTS = (
         "select-only",
         """sql.base.settings:seconds_of sql.base.settings:Settings.read_only sql.base.settings:Settings.isolation
         sql.base.settings:Settings.lock_seconds sql.base.settings:Settings.enforces_foreign_keys
+        sql.base.settings:Settings.has_lock_timeout
         sql.base.settings:Settings.zone sql.postgres.settings.descriptions:description_of
         sql.postgres.settings.definitions:zone_of sql.postgres.settings.generation:PostgresSettings.zone
         sql.postgres.settings.generation:PostgresSettings.text_style

@@ -146,7 +146,7 @@ def test_setval_that_waits_for_a_restart_follows_it(server, seconds):
 
 def test_draws_do_not_starve_setval(server):
     class DrawingGuard:
-        is_firm = True
+        is_pessimistic = True
 
         """A guard that lets the counter change between each attempt's read and its commit."""
 

@@ -132,14 +132,14 @@ class TxnState(Snapshot):
     @property
     def waits_for_locks(self) -> bool:
         """Whether a commit that meets another transaction's lock joins the queue for it (rule N3)."""
-        return self.locks is not None or (self.locker is not None and self.locker.is_firm)
+        return self.locker is not None
 
     def use_read_committed(self) -> None:
         """Let the attempt take a new snapshot for each statement."""
         self.is_read_committed = True
 
-    def use_locker(self, locker: Locker | None) -> None:
-        """Take further locks for this session, or for None take no more."""
+    def use_locker(self, locker: Locker) -> None:
+        """Take further locks for this session."""
         self.locker = locker
 
     def track_locks(self, locks: "HeldLocks | None") -> None:

@@ -150,6 +150,6 @@ def may_repeat(state: TxnState, error: Aborted) -> bool:
     if state.reads.key_spans:  # The commit has checked spans in place of some keys. A new snapshot checks the keys.
         return True
     if not error.key:  # A coordinator cannot always name the key. The next snapshot shows whether a read has changed.
-        return state.locks is not None and state.locks.is_firm
+        return state.locks is not None
     revalidation = state.terms.revalidation
     return revalidation is not None and error.key.startswith(revalidation.key[1:])

@@ -30,7 +30,6 @@ def raise_barrier(transaction: "KvTransaction", prefix: bytes) -> Coro[None]:
     """
     state = transaction.state
     held = locks_of(transaction)
-    held.is_firm = True
     can_repeat = state.is_read_committed or state.is_committing  # An open writer then costs only another run.
     has_barriers = yield from has_cluster_version(transaction.database, PLANES_VERSION)
     with suppress(ClusterTooOld, PermissionDenied):

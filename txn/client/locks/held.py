@@ -76,7 +76,6 @@ class HeldLocks:
         self._state = state
         self._router = locker.database.router
         self.owner_id = locker.owner_id(locker.next_number())
-        self.is_firm = locker.is_firm  # whether the locks refuse other writers, or only delay them (rule N3)
         self._locks: defaultdict[bytes, Lock] = defaultdict(Lock)
         self.wanted: dict[bytes, Lock] = {}  # exactly the locks that have a wanted mode
         self.prefixes: dict[bytes, Lock] = {}  # the locks on prefixes
@@ -210,10 +209,9 @@ class HeldLocks:
         for mode, keys in keys_by_mode.items():
             if missing := {key for key in keys if not self._locks[key].held & mode}:
                 tries.append(self._try_all(missing, Demand(WITH_WEAKER[mode], Scope(), wait=False)))
-        with suppress(requests.GaveUp):
-            answers = yield from Gather(tuple(tries))
-            for each in sorted(chain.from_iterable(answers), key=_READ_TS, reverse=True):
-                self._record(each.message, each.reply, Scope(), Acquired())
+        answers = yield from Gather(tuple(tries))
+        for each in sorted(chain.from_iterable(answers), key=_READ_TS, reverse=True):
+            self._record(each.message, each.reply, Scope(), Acquired())
 
     def acquire_prefix(self, prefix: bytes, mode: Modes, wait: bool = True, inside: Modes = NO_MODES) -> Coro[Acquired]:
         """Lock all keys with a prefix (rule N18). Raises like `acquire`.
@@ -230,10 +228,7 @@ class HeldLocks:
         if is_new:
             self._state.activity.note()
             message = self._message(LockKeys, (prefix,), demand).replace(inside=demand.scope.modes | inside)
-            try:
-                reply = yield from self._send(message, demand)
-            except requests.GaveUp:
-                return Acquired()
+            reply = yield from self._send(message, demand)
             assert reply is not None, "a request for a prefix follows the changes of its ranges"
             has_waited = reply.waited
             lacks_room = bool(reply.states[0] & NO_ROOM)
@@ -309,14 +304,6 @@ class HeldLocks:
                 return self._accept_tries(keys, (yield from self._try_all(keys, demand)), demand, result)
             message = self._message(LockKeys, keys, demand)
             reply = yield from (self._send_in_bulk(message, demand) if log else self._send(message, demand))
-        except requests.GaveUp as gave_up:
-            keys = keys[: demand.limit or None]
-            if log is None:
-                self._want(keys, demand.modes if gave_up.may_write else NO_MODES, result)
-            else:
-                self._want_in_bulk(log, dict.fromkeys(keys if gave_up.may_write else (), 0), demand)
-                result.keys += keys
-            return len(keys)
         except BaseException:
             if log is not None:
                 self._drop(log, list(keys))
@@ -408,7 +395,7 @@ class HeldLocks:
             keys=keys,
             modes=demand.modes,
             inside=demand.scope.modes,
-            is_firm=self.is_firm,
+            is_firm=True,
             limit=demand.limit,
             wait_seconds=POLL_SECONDS if demand.wait else 0.0,
             rank=(self._locker.rank or router.latest_ts) if demand.modes & KEY_MODES else router.latest_ts,
@@ -430,8 +417,8 @@ class HeldLocks:
                 self._unwanted[key] = self._locks[key]
             locker.has_unwanted = True
         timeout = min(locker.timeout, self._state.timeout if self._state.is_committing else inf) if demand.wait else 0.0
-        send = requests.lock_batch if locker.is_firm else requests.lock_or_give_up
-        return send(locker, message, timeout, poll_prefix if message.modes & PREFIX_MODES else requests.poll_range)
+        poll = poll_prefix if message.modes & PREFIX_MODES else requests.poll_range
+        return requests.lock_batch(locker, message, timeout, poll)
 
     def _record(self, message: LockKeys, reply: KeysLocked, scope: Scope, result: Acquired) -> list[bytes]:
         """Note the granted locks, and return their keys. The reply assigns the snapshot if the attempt has none."""

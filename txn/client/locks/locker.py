@@ -20,15 +20,13 @@ if TYPE_CHECKING:
     from argosy.txn.client.locks.held import HeldLocks
 
 RENEW_SECONDS: Final = 1.0
-PATIENCE_SECONDS: Final = 2.0  # how long a statement waits for locks that are not firm
 
 
 class Locker:
     """The owner of a series of transactions, which are one party in the graph of waits.
 
-    1. A locker that `is_firm` waits until it has a lock or `timeout` has passed, and looks for deadlocks. Its locks
-       keep other writers out. Any other gives up after `patience` seconds and goes on without the lock, and its locks
-       delay other writers only briefly.
+    1. It waits until it has a lock or `timeout` has passed, and looks for deadlocks. A SQL session whose locker
+       `is_pessimistic` has PostgreSQL's isolation levels, and also takes locks that no statement has asked for.
     2. `attempts` holds the attempts that may still have locks in the cluster, with the time of their next renewal.
        `has_unwanted` is true whenever `release_unwanted` has anything to do. The attempts maintain it.
     3. `on_commit_wait` is called with True before a commit waits for a lock or writes a large transaction's intents,
@@ -41,12 +39,11 @@ class Locker:
     6. `rank` is the place of the statement's first wait, or 0. It keeps that place in the queues of further keys.
     """
 
-    def __init__(self, database: "KvDatabase", is_firm: bool, process_id: int = 0) -> None:
+    def __init__(self, database: "KvDatabase", is_pessimistic: bool = False, process_id: int = 0) -> None:
         self.database = database
-        self.is_firm = is_firm
+        self.is_pessimistic = is_pessimistic
         self.process_id = process_id
         self.timeout = inf
-        self.patience = PATIENCE_SECONDS
         self.rank = 0
         self.attempts: dict[HeldLocks, float] = {}
         self.has_unwanted = False

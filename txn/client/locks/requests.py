@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.base.errors import ClusterTooOld, PermissionDenied, RequestRejected
+from argosy.node.base.errors import RequestRejected
 from argosy.node.base.spans import Span, SpanSet, after_prefix
 from argosy.node.protocol.versions import CLAIMS_VERSION
 from argosy.ranges.base.descriptor import RangeDescriptor
@@ -48,13 +48,6 @@ BRIEF_SECONDS: Final = 2.0  # The timeout of a renewal or a release. A lock that
 
 # One step of a wait, which lasts for about the message's `wait_seconds`. It returns None if the range has changed.
 Poll = Callable[["KvDatabase", LockKeys], Coro[KeysLocked | LockBlocked | None]]
-
-
-class GaveUp(Exception):
-    """The signal that a locker which is not firm goes on without a lock. If it `may_write`, the commit decides."""
-
-    def __init__(self, may_write: bool) -> None:
-        self.may_write = may_write
 
 
 def first_batch(router: Router, keys: Sequence[bytes], first: int, timeout: float) -> Coro[tuple[bytes, ...]]:
@@ -126,7 +119,7 @@ def lock_batch(locker: Locker, message: LockKeys, wait_seconds: float, poll: Pol
             seconds_left = started_at + wait_seconds - database.context.clock()
             if reply.blockers and seconds_left <= 0:
                 raise LockTimeout(f"key {key!r} is locked by another transaction, which did not end in time", key)
-            if reply.blockers and locker.is_firm:
+            if reply.blockers:
                 wait_id = wait_id or locker.next_number()
                 if cycle := (yield from locker.find_deadlock(wait_id, reply.blockers)):
                     raise Deadlock(key, cycle)
@@ -135,22 +128,6 @@ def lock_batch(locker: Locker, message: LockKeys, wait_seconds: float, poll: Pol
         if waited and wait_seconds:
             locker.rank = locker.rank or message.rank
             locker.end_wait(started_at)
-
-
-def lock_or_give_up(locker: Locker, message: LockKeys, wait_seconds: float, poll: Poll) -> Coro[KeysLocked | None]:
-    """Ask like `lock_batch` for a locker that is not firm. Raises GaveUp once its patience has run out (rule N3)."""
-    clock = locker.database.context.clock
-    started_at = clock()
-    patience = locker.patience  # Requests that run in parallel use it up only once.
-    gives_up = wait_seconds > 0 and patience < wait_seconds
-    try:
-        return (yield from lock_batch(locker, message, patience if gives_up else wait_seconds, poll))
-    except (LockTimeout, ClusterTooOld, PermissionDenied) as error:
-        if isinstance(error, LockTimeout) and not gives_up:
-            raise
-        raise GaveUp(may_write=not isinstance(error, PermissionDenied)) from None
-    finally:
-        locker.patience = patience - (clock() - started_at)
 
 
 def free_keys(database: "KvDatabase", message: LockKeys) -> Coro[list[bytes]]:

@@ -26,7 +26,7 @@ def get_for_update(transaction: KvTransaction, key: bytes) -> Coro[bytes | None]
     range_key = transaction.range_key(key)
     state.require_open()
     if state.locker is None:
-        locker = Locker(transaction.database, is_firm=True)
+        locker = Locker(transaction.database)
         locker.timeout = state.timeout
         state.use_locker(locker)
     mark = LOCK_MARKS + key[:MARK_KEY_BYTES] + blake2b(key, digest_size=16).digest()

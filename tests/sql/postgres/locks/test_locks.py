@@ -34,14 +34,36 @@ def test_serializable_without_postgres_defaults(connect, script):
     run_script(connect(postgres_defaults=False), script)
 
 
-def test_without_postgres_defaults_a_wait_ends_after_two_seconds_and_the_commit_decides(connect, cluster):
+@pytest.mark.parametrize("lock", ["SELECT v FROM t FOR UPDATE", "LOCK TABLE t"])
+@pytest.mark.parametrize(
+    ("setting", "seconds"),
+    [("", None), ("SET lock_timeout = 0; RESET lock_timeout;", None), ("SET lock_timeout = '3s';", 3.0)],
+)
+def test_without_postgres_defaults_a_wait_fails_after_the_timeout(connect, cluster, lock, setting, seconds):
     both = connect(postgres_defaults=False)
-    for name in "ab":
-        started = cluster.world.now
-        assert both.send(name, "BEGIN ISOLATION LEVEL READ COMMITTED; SELECT v FROM t FOR UPDATE", 3.0) == "10;20"
-    assert cluster.world.now - started > 1.9 and both.send("a", "SHOW transaction_isolation") == "serializable"
-    assert (both.send("b", "COMMIT", 3.0), both.send("a", "COMMIT")) == ("COMMIT", "40001")
-    assert "--postgres-defaults" in both.errors["a"].hint
+    both.send("a", f"BEGIN ISOLATION LEVEL READ COMMITTED; {lock}")
+    seconds, started = seconds or both.session("b").engine.database.timeout, cluster.world.now
+    assert both.send("b", f"{setting} BEGIN; {lock}", seconds + 1) == "55P03"
+    assert cluster.world.now - started >= seconds and both.send("a", "SHOW transaction_isolation") == "serializable"
+    assert both.send("a", "COMMIT") == "COMMIT"
+
+
+def test_without_postgres_defaults_a_deadlock_fails_one_member(connect):
+    both = connect(postgres_defaults=False)
+    for name, key in ("a", 1), ("b", 2), ("a", 2), ("b", 1):
+        both.send(name, f"BEGIN; SELECT 7 FROM t WHERE id = {key} FOR UPDATE")
+    assert sorted(map(both.outcome, "ab")) == ["40P01", "7"]
+
+
+def test_without_postgres_defaults_a_lock_timeout_of_zero_is_no_limit(connect):
+    both = connect(postgres_defaults=False)
+    assert both.send("a", "BEGIN; LOCK t; SELECT setting, source FROM pg_settings WHERE name = 'lock_timeout'") == (
+        "0|default"
+    )
+    assert (
+        both.send("b", "SET lock_timeout = 0; BEGIN; LOCK t", both.session("b").engine.database.timeout + 1) == "waits"
+    )
+    assert (both.send("a", "COMMIT"), both.outcome("b")) == ("COMMIT", "LOCK TABLE")
 
 
 @pytest.mark.parametrize(

@@ -38,7 +38,7 @@ KEY = b"\x10key"
 def test_validation(facts, expected):
     transaction = KvDatabase(RouterHarness(lambda _: None).router).begin()
     state = transaction.state
-    state.use_locker(Locker(transaction.database, is_firm=True))
+    state.use_locker(Locker(transaction.database))
     transaction.put(b"key", b"")
     if "locks" in facts:
         locks_of(transaction).wanted[KEY] = Lock()

@@ -56,6 +56,11 @@ def wall_time() -> float:
     return time.time()
 
 
+def local_offset(seconds: float) -> int:
+    """Return the seconds by which this process's time zone is ahead of UTC at a time since the Unix epoch."""
+    return time.localtime(seconds).tm_gmtoff
+
+
 def days_from_now(days: int) -> datetime:
     """Return the UTC time `days` days from now."""
     return datetime.now(UTC) + timedelta(days=days)

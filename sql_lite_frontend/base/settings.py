@@ -181,6 +181,13 @@ class Settings:
             name = "default_transaction_isolation"
         return self.session[name] if name in self.session else default_value(name)
 
+    def changed_since(self, earlier: "Settings") -> list[str]:
+        """Return the names that have another value than in an earlier generation."""
+        if earlier is self:
+            return []
+        old, new = {**earlier.session, **earlier.local}, {**self.session, **self.local}
+        return sorted({name for name, _ in old.items() ^ new.items()})
+
     @property
     def read_only_by_default(self) -> bool:
         """Whether a transaction is read-only unless it says otherwise."""

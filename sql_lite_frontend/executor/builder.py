@@ -94,10 +94,7 @@ def prepare(
         param_types = [TypeInfo(Type.TEXT, True) if each.type is Type.UNKNOWN else each for each in inferred]
     new_context = partial(PlanContext, tables, param_types, param_positions, plan_query, routines)
     query_plan, context = _bind(statement, new_context, for_client)
-    # An expression that reaches the session can have effects, so then none that uses the environment is evaluated.
-    parameter = context.environment_parameter
-    position = parameter.position if parameter and not context.uses_session else None
-    knowledge = Knowledge(statistics or {}, values(position) if values else None, position)
+    knowledge = _knowledge(statistics or {}, values, context)
     search = Search(Estimator(knowledge), context.new_parameter, alternatives)
     root, init_plans = _optimized(query_plan, context, search)
     targets = _written_tables(root, init_plans)
@@ -116,25 +113,37 @@ def prepare(
         takes_locks=context.takes_locks,
         calls_routines=context.calls_routines,
         runs_code=runs_code,
+        builtin_calls=frozenset(context.builtin_calls),
         tables=tuple(filter(None, tables.values())),
         targets=targets,
         calls_table_function=context.calls_table_function,
         session_use=_session_use((root, init_plans), context),
+        contested_settings=_contested_settings((root, init_plans), context),
         hidden_table=context.hidden_table,
         calls_stable_reader=context.calls_stable_reader,
         measures=tuple(knowledge.measures.values()) if search.has_chosen else (),
     )
 
 
+def _knowledge(
+    statistics: Mapping[bytes, TableStatistics], values: Callable[[int | None], Row] | None, context: PlanContext
+) -> Knowledge:
+    # An expression that reaches the session can have effects, so then none that uses the environment is evaluated.
+    parameter = context.environment_parameter
+    position = parameter.position if parameter and not context.uses_session else None
+    return Knowledge(statistics, values(position) if values else None, position)
+
+
 def _bind(
-    statement: Planned, new_context: Callable[[FixedValues], PlanContext], for_client: bool
+    statement: Planned, new_context: Callable[[FixedValues, set[str]], PlanContext], for_client: bool
 ) -> tuple[StatementPlan, PlanContext]:
-    """Plan a statement on the assumption that it is steady, and again if that was wrong."""
-    context = new_context(FixedValues(is_steady=True))
+    """Plan a statement on the assumption that it is steady and needs no row markers, and again if that was wrong."""
+    context = new_context(FixedValues(is_steady=True), set())
     written = _plan_statement(statement, context, for_client)
     is_unsteady = context.fixed.was_used and _may_change_settings(written.root, context)
-    if is_unsteady or (context.uses_session and _reads_own_draws(written.root, context)):
-        context = new_context(FixedValues(is_steady=False))
+    is_unsteady = is_unsteady or (context.uses_session and _reads_own_draws(written.root, context))
+    if is_unsteady or context.padded_rows:
+        context = new_context(FixedValues(is_steady=not is_unsteady), context.padded_rows)
         written = _plan_statement(statement, context, for_client)
     return written, context
 
@@ -153,6 +162,10 @@ def _optimized(
 
 def _session_use(part: object, context: PlanContext) -> SessionUse:
     return effects.session_use(part, combined(context.routine_uses)) if context.uses_session else NO_USE
+
+
+def _contested_settings(part: object, context: PlanContext) -> SessionUse:
+    return effects.contested_settings(part, combined(context.routine_uses)) if context.uses_session else NO_USE
 
 
 def _may_change_settings(root: plan.Root, context: PlanContext) -> bool:

@@ -43,6 +43,12 @@ class ImplicitField(Field):
     __slots__ = ()
 
 
+class RowMarker(ImplicitField):
+    """A column that is NULL only where an outer join has padded its table."""
+
+    __slots__ = ()
+
+
 @dataclass(frozen=True, slots=True)
 class Constant:
     """A constant value. Two constants are equal only if they have the same value, unlike 1.0 and 1.00."""

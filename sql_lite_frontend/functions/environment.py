@@ -14,6 +14,11 @@ from argosy.sql.base.rows import Row, Value
 from argosy.sql.functions.limits import check_length
 
 
+def no_offset(seconds: float) -> int:
+    """Return the `local_offset` of a host whose time zone is UTC."""
+    return 0
+
+
 class FixedValue(NamedTuple):
     """A call that its statement need not repeat while the session's count of `unsteady_calls` stays the same."""
 
@@ -40,20 +45,25 @@ class Environment:
     zone: tzinfo = UTC
     fixed_values: dict[int, FixedValue] = field(default_factory=dict, compare=False)
     runs_ahead: bool = False
+    local_offset: Callable[[float], int] = no_offset
 
 
 @dataclass(frozen=True, slots=True)
 class Sources:
-    """A clock in seconds since the Unix epoch, and a function that returns a given number of random bytes."""
+    """A clock in seconds since the Unix epoch, and a function that returns a given number of random bytes.
+
+    `local_offset` returns the seconds by which the host's time zone is ahead of UTC at a time.
+    """
 
     clock: Callable[[], float]
     random_bytes: Callable[[int], bytes]
+    local_offset: Callable[[float], int] = no_offset
 
     def environment(self, transaction_time: float | None = None, zone: tzinfo = UTC) -> Environment:
         """Return the environment of a statement that starts now. By default, its transaction starts with it."""
         now = self.clock()
         started = now if transaction_time is None else transaction_time
-        return Environment(started, now, self.clock, self.random_bytes, None, zone)
+        return Environment(started, now, self.clock, self.random_bytes, None, zone, local_offset=self.local_offset)
 
 
 def present_time(environment: Environment) -> float:

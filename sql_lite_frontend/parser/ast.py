@@ -161,7 +161,7 @@ class Call:
     distinct: bool = False
     order_by: tuple["OrderByItem", ...] = ()  # the order of an aggregate's input
     dialect: Dialect = Dialect.ARGOSY  # whose rules choose the function and its result type
-    schema: str = field(default="", compare=False)  # `public` or `STORED`; any other schema is part of the name
+    schema: str = field(default="", compare=False)  # `public`, a system schema or `STORED`; others are in `name`
 
 
 class AnyNull(Call):

@@ -23,6 +23,7 @@ from argosy.sql.parser.expression import (
 )
 from argosy.sql.parser.query.budget import QueryBudget
 from argosy.sql.parser.query.expressions import QueryExpressionParser
+from argosy.sql.parser.query.lowering import with_locks
 
 SET_OPERATORS: dict[type, str] = {exp.Union: "union", exp.Intersect: "intersect", exp.Except: "except"}
 TRAILING_CLAUSES = ("order", "limit", "offset")
@@ -106,6 +107,8 @@ class QueryParser(QueryBudget):
                     "put the operand in parentheses",
                 )
         operands = tuple(self.parse(each) for each in reversed(parts))
+        if isinstance(parts[0], exp.Select) and isinstance(last := operands[-1], ast.Select) and last.locks:
+            operands = (*(with_locks(each, last.locks) for each in operands[:-1]), last)  # It follows the whole query.
         return ast.SetOperation(operator, not distinct, operands, *self._trailing_clauses(parsed), location_of(parsed))
 
     def _trailing_clauses(

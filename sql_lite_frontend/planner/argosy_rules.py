@@ -10,9 +10,25 @@ from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.binding import argosy_operations, clock, json_forms, session
-from argosy.sql.planner.binding.coercion import cast, coerce_operands, explicit_cast, is_sqlite_time, unify_types
+from argosy.sql.planner.binding.coercion import (
+    cast,
+    coerce_operands,
+    explicit_cast,
+    is_sqlite_time,
+    strict,
+    unify_types,
+)
 from argosy.sql.planner.binding.formulas import join_operands
-from argosy.sql.planner.binding.registry import Registry
+from argosy.sql.planner.binding.own_order import (
+    ORDERINGS,
+    from_type_order,
+    in_type_order,
+    ordered_type,
+    sort_keys,
+    with_canonical_addresses,
+    with_typed_literals,
+)
+from argosy.sql.planner.binding.registry import Arguments, Registry
 from argosy.sql.planner.binding.rules import DialectRules, Pair
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.columns import coerce_to_column
@@ -21,6 +37,24 @@ from argosy.sql.planner.query.generators import plan_series
 from argosy.sql.storage.catalog import Column
 
 _MODULES = (builtin, argosy_operations, clock, json_forms, session)
+
+
+def _bind_ordered(args: Arguments, site: Site) -> Expression:
+    """Bind a call that has an enum or an inet among its arguments."""
+    name, values = site.name, list(args)
+    if name in ("least", "greatest", "min", "max"):
+        typed = next(filter(ordered_type, args))
+        return from_type_order(argosy_operations.bind_call(name, sort_keys(args, site), site.location), typed)
+    if name in ORDERINGS:
+        values[:] = sort_keys(coerce_operands(name, args[0], args[1], site.location), site)
+    elif name in ("=", "<>", "in", "distinct_from", "nullif"):
+        values[:] = with_canonical_addresses(args)
+    elif name in ("coalesce", "ifnull"):
+        values[:] = with_typed_literals(args)
+    elif name in ("case", "iif"):
+        *results, values[-1] = with_typed_literals((*args[1:-1:2], args[-1]))
+        values[1:-1:2] = results
+    return argosy_operations.bind_call(name, tuple(values), site.location, site.source)
 
 
 class ArgosyRules(DialectRules):
@@ -36,6 +70,8 @@ class ArgosyRules(DialectRules):
     def bind_call(self, node: ast.Call, binder: Binder) -> Expression:
         bind = binder.bind_condition if node.name in ("and", "or", "not") else binder.bind
         arguments = tuple(map(bind, node.arguments))
+        if binder.orders_by_type and ordered_type(*arguments):
+            return _bind_ordered(arguments, binder.site(node.name, node.location))
         bound = argosy_operations.bind_call(node.name, arguments, node.location, binder.environment)
         return join_operands(node, bound) if binder.has_formulas else bound
 
@@ -43,16 +79,25 @@ class ArgosyRules(DialectRules):
         value = binder.bind(node.argument)
         if node.type in (*TEMPORAL_TYPES, Type.TIME) and clock.is_now(value):
             value = clock.bind_clock((), binder.site("now", node.location))
+        if ordered_type(value) and node.type is value.type is Type.TEXT and not node.declared:
+            return strict("to_TEXT", (value,), Type.TEXT, str)
         return explicit_cast(value, node)
 
     def bind_aggregate(self, node: ast.Call, binder: AggregateBinder) -> Expression | None:
         return binder.bind_by_storage_type(node)
 
     def unify(self, values: Sequence[Expression], site: Site, part: Site | None = None) -> tuple[Expression, ...]:
-        return unify_types(values, (part or site).location, (part or site).name)[0]
+        return unify_types(with_typed_literals(values), (part or site).location, (part or site).name)[0]
 
     def comparable(self, left: Expression, right: Expression, site: Site) -> Pair:
-        return coerce_operands("IN", left, right, site.location)
+        pair = coerce_operands("IN", left, right, site.location)
+        if ordered_type(*pair):
+            left, right = sort_keys(pair, site) if site.name in ORDERINGS else with_canonical_addresses(pair)
+            return left, right
+        return pair
+
+    def in_sort_order(self, value: Expression) -> Expression:
+        return in_type_order(value)
 
     def range_bound(self, key: Expression, offset: Expression, site: Site) -> Pair:
         return coerce_operands(

@@ -76,6 +76,7 @@ class Scope:
         self.listed: Sequence[Field] = ()  # the columns of `*`, if their order is not that of `fields`
         self.sources: dict[str, Table] = {}  # the descriptors of the tables, for the types of their whole rows
         self.padded: set[str] = set()  # the tables that an outer join can replace by NULLs
+        self.padded_rows: set[str] = set()  # the statement's `PlanContext.padded_rows`
 
     def add_table(self, table: str, fields: Sequence[Field]) -> None:
         """Add the columns of a table to the scope."""
@@ -170,6 +171,7 @@ class Binder:
         self._shared: dict[int, Expression] = {}  # the operands of `_bind_sharing`, by the identity of their node
         self.environment = environment
         self.has_formulas = True  # Without them each operator rounds its result, as the entries of an older index do.
+        self.orders_by_type = True  # Without this, Argosy's dialect compares enums and inet as text, as an index does.
         self.around_choice: Callable[[ast.Call], AbstractContextManager[object]] = nullcontext  # for CHOICES
         self.after_call: Callable[[Expression], Expression] = lambda call: call
 

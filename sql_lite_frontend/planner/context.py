@@ -5,8 +5,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple, Protocol
 
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.session_use import SessionUse
+from argosy.sql.base.system.qualified import SYSTEM_SCHEMAS
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import (
     Expression,
@@ -18,6 +20,7 @@ from argosy.sql.expression.nodes import (
 from argosy.sql.parser import ast
 from argosy.sql.planner import effects, plan
 from argosy.sql.planner.binder import Binder, Scope
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.fixed_values import FixedValues
 from argosy.sql.storage.catalog import Table
@@ -64,6 +67,9 @@ class RoutineBinder(Protocol):
     def bind_rows(self, node: ast.Call, binder: Binder, context: "PlanContext", in_from: bool) -> plan.SetCall | None:
         """Bind a call in FROM, or else one that returns a set."""
 
+    def hides_builtin(self, node: ast.Call, args: Sequence[Expression]) -> bool:
+        """Return whether a call means a stored function, even if a built-in one fits too."""
+
     def keeps_settings(self, trigger: Trigger) -> bool:
         """Return whether a trigger is sure to change no setting."""
 
@@ -84,6 +90,8 @@ class PlanContext:
     plan_query: Callable[["PlanContext", ast.Query, "OuterScope | None"], QueryPlan]
     routines: "RoutineBinder | None" = None
     fixed: FixedValues = field(default_factory=FixedValues)
+    padded_rows: set[str] = field(default_factory=set)  # the aliases whose whole row is used, and may be padding
+    builtin_calls: set[str] = field(default_factory=set)  # the names that were bound without `routines`
     init_plans: list[plan.InitPlan] = field(default_factory=list)
     work_tables: list[plan.WorkTable] = field(default_factory=list)
     recursions: dict[int, "Iteration"] = field(default_factory=dict)  # by the position of their work table
@@ -104,6 +112,12 @@ class PlanContext:
     has_subquery_in_branch: bool = False
     _subquery_count: int = 0
     _trial_count: int = 0
+
+    def note_call(self, node: ast.Call) -> None:
+        """Add a call to `builtin_calls` if it could mean a stored function."""
+        is_open = self.routines is None and node.dialect is Dialect.POSTGRES and node.schema not in SYSTEM_SCHEMAS
+        if is_open and rules_of(node.dialect).functions.is_public(node.name):
+            self.builtin_calls.add(node.name)
 
     @contextmanager
     def branch(self, is_choice: bool = True) -> Iterator[None]:

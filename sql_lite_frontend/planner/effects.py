@@ -6,7 +6,7 @@ it is declared, and a built-in one has each property unless a list here clears i
 
 from collections.abc import Iterator
 
-from argosy.sql.base.session_use import NO_USE, POSITION_READS, SessionUse, combined, use_of_call
+from argosy.sql.base.session_use import NO_USE, POSITION_READS, SETTING, SessionUse, combined, use_of_call
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.formulas import Formula
@@ -106,6 +106,17 @@ def session_use(part: object, hidden: SessionUse) -> SessionUse:
     """Return the settings and sequences that a part uses. `hidden` stands for a stored function or a lazy subquery."""
     uses = {_session_use(each, hidden) for each in plan.operations_in(part)}
     return combined((*uses, *position_uses(part)))
+
+
+def contested_settings(part: object, hidden: SessionUse) -> SessionUse:
+    """Return the reads in the inputs of joins whose other input may change them. The plan decides which runs first."""
+    if all(each.kind != SETTING for each in session_use(part, hidden).changed):
+        return NO_USE
+    contested = []
+    for join in (each for each in plan.contents(part) if isinstance(each, plan.Join)):
+        left, right = session_use(join.left, hidden), session_use(join.right, hidden)
+        contested += [SessionUse(one.used) for one, other in ((left, right), (right, left)) if other.changed]
+    return combined(contested)
 
 
 def may_fail(part: object) -> bool:

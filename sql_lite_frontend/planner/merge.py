@@ -61,7 +61,7 @@ class MergePlanner:
         scope.fields = [*source.fields, *scan.visible_fields]
         scope.sources = source.sources | {scan.alias: scan.table}
         scope.hidden = source.hidden
-        scope.padded = source.padded
+        scope.padded, scope.padded_rows = source.padded, source.padded_rows
         return scope
 
     def _join(self, source: plan.Node, binder: ClauseBinder) -> plan.Node:

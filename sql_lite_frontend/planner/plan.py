@@ -951,11 +951,13 @@ class PreparedPlan:
     takes_locks: bool = False  # whether it has a locking clause
     calls_routines: bool = False  # whether an expression calls a stored function
     runs_code: bool = False  # whether it does, or writes a table with triggers
+    builtin_calls: frozenset[str] = frozenset()  # the names that were bound without a look at the stored functions
     tables: tuple[Table, ...] = ()  # those that it reads or writes
     targets: tuple[Table, ...] = ()  # the table of each of its writes
     calls_table_function: bool = False  # whether it calls a volatile function that may use tables
     calls_stable_reader: bool = False  # whether it calls any other function that may do so
     session_use: SessionUse = NO_USE  # that of all its expressions and their stored functions
+    contested_settings: SessionUse = NO_USE  # the result of the function of that name in `effects`
     hidden_table: str = ""  # the name of a table whose rows row-level security hides
     names_user_type: bool = False  # whether a cast or a parameter has an enum type, a composite type or a domain
     measures: tuple[Measure, ...] = ()  # the estimates that depend on the values of the parameters

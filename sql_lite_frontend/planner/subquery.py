@@ -138,6 +138,9 @@ class ClauseBinder:
         if (bind_call := rules_of(node.dialect).functions.set_function(node.name)) is None:
             return self._bind_stored_rows(node, in_from)
         args = tuple(map(self.bind, node.arguments))
+        self._context.note_call(node)
+        if self._context.routines is not None and self._context.routines.hides_builtin(node, args):
+            return self._bind_stored_rows(node, in_from)
         try:
             return bind_call(args, self.binder.site(node.name, node.location))
         except UnboundCallError:
@@ -153,8 +156,10 @@ class ClauseBinder:
         expression = self._bind_outer_aggregate(node) if _is_aggregate(node) else None
         if expression is None and self._hook is not None:
             expression = self._hook(node)
-        if expression is None and self._context.routines is not None and type(node) is ast.Call:
-            expression = self._context.routines.bind(node, self.binder, self._context)
+        if expression is None and type(node) is ast.Call:
+            self._context.note_call(node)
+            if self._context.routines is not None:
+                expression = self._context.routines.bind(node, self.binder, self._context)
         if expression is None and self._context.routines is not None and type(node) is ast.Column and node.table:
             expression = self._context.routines.bind_attribute(node, self.binder, self._context)
         if expression is None and isinstance(node, ast.Subquery):

@@ -17,6 +17,7 @@ from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import HeldError, SqlError
 from argosy.sql.base.rows import Row
 from argosy.sql.base.settings import Settings
+from argosy.sql.base.system.qualified import SearchPath
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import (
     compile_bulk_plan,
@@ -39,7 +40,7 @@ from argosy.sql.planner.binding.site import UnboundCallError
 from argosy.sql.planner.context import Tables
 from argosy.sql.planner.plan import PreparedPlan, estimate_bytes
 from argosy.sql.planner.routines.calls import load_binder
-from argosy.sql.planner.routines.functions import load_functions
+from argosy.sql.planner.routines.functions import load_functions, stored_names
 from argosy.sql.planner.stored.enums import resolve_types
 from argosy.sql.planner.stored.paths import find_uses, uses_in, with_names
 from argosy.sql.planner.stored.views import expand_views, load_views, parse_view_query
@@ -179,9 +180,8 @@ def prepare_statement(
     """Load the tables of a statement and plan it for `params`, if known."""
     if not isinstance(statement, PLANNED_STATEMENTS):
         raise SqlError("0A000", "EXPLAIN supports only queries, INSERT, UPDATE and DELETE")
-    if not (path := (yield from state.search_path(schema))).is_public:
-        found = yield from find_uses(uses_in(statement), path, schema, state.transaction)
-        statement = with_names(statement, found)
+    path = yield from state.search_path(schema)
+    statement = yield from _along_path(statement, path, schema, state)
     names = table_names(statement)
     for name in names:
         path.require_accessible(name)
@@ -194,9 +194,8 @@ def prepare_statement(
         known = state.statistics.known(tables.values())
         return prepare(statement, tables, param_types, param_spec.positions, known, routines, for_client, values)
 
-    routines, has_types = None, False
-    if _reads_setting_beside_trigger(statement, tables):
-        routines = yield from load_binder(schema, state.transaction, path)
+    has_types, load_routines = False, partial(load_binder, schema, state.transaction, path)
+    routines = (yield from load_routines()) if _reads_setting_beside_trigger(statement, tables) else None
     try:
         while True:  # Few statements name a user's type or function, so those are loaded on demand.
             try:
@@ -208,14 +207,29 @@ def prepare_statement(
             if is_type and not has_types:
                 statement, param_types = yield from resolve_types(statement, param_types, schema, state.transaction)
                 has_types = True
-            elif is_type or routines or not (routines := (yield from load_binder(schema, state.transaction, path))):
+            elif is_type or routines or not (routines := (yield from load_routines())):
                 raise held.take()
             del held
+        if prepared.builtin_calls and (yield from _has_stored_namesake(prepared, schema, state)):
+            routines = yield from load_routines()
+            prepared = plan()
         if (yield from is_outdated(prepared, state)):  # Only planning shows which statistics matter.
             prepared = plan()
     except RecursionError:
         raise SqlError("54001", "statement has too many joins in nested queries", hint="split it up") from None
     return replace(prepared, names_user_type=has_types, held_bytes=estimate_bytes((prepared.root, prepared.init_plans)))
+
+
+def _has_stored_namesake(prepared: PreparedPlan, schema: Schema, state: TransactionState) -> Coro[bool]:
+    """Return whether a stored function has the name of a built-in one that a plan calls."""
+    return not prepared.builtin_calls.isdisjoint((yield from schema.derived(state.transaction, stored_names)))
+
+
+def _along_path[T](statement: T, path: SearchPath, schema: Schema, state: TransactionState) -> Coro[T]:
+    """Return a statement with the stored names of its tables and types."""
+    if path.is_public:
+        return statement
+    return with_names(statement, (yield from find_uses(uses_in(statement), path, schema, state.transaction)))
 
 
 def _reads_setting_beside_trigger(statement: Statement, tables: Tables) -> bool:

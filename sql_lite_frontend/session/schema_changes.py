@@ -6,8 +6,11 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.user_types import composite_of
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SEPARATOR, SqlError
+from argosy.sql.base.system.extensions import EXTENSION_FUNCTIONS
 from argosy.sql.base.system.qualified import bare_name
+from argosy.sql.base.system.relations import PUBLIC
 from argosy.sql.executor.builder import compile_plan
 from argosy.sql.executor.generation.session_functions import with_calls
 from argosy.sql.executor.undo import Effect
@@ -15,6 +18,8 @@ from argosy.sql.executor.writes.command import Command
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.schema import changes, enums_and_extensions, namespaces, routines
+from argosy.sql.parser.utility.trees import find_nodes
+from argosy.sql.planner.binding.clock import refuse_host_zone
 from argosy.sql.planner.binding.site import UnboundCallError
 from argosy.sql.planner.routines.functions import load_functions
 from argosy.sql.planner.stored.enums import load_types, references_in, resolve_enums
@@ -85,8 +90,25 @@ def change_schema(parsed: CachedStatement, params: tuple[Any, ...], context: Sch
             raise unbound
         finally:
             del unbound  # The error's traceback refers to this frame.
+    raise _misplaced_call(called, unbound.offset)
+
+
+def _misplaced_call(name: str, location: int | None) -> SqlError:
     hint = "a query, a view, a trigger, USING and the default of a new row can call it; check the argument types"
-    raise SqlError("0A000", f"calling the stored function {called} is not supported here", unbound.offset, hint)
+    return SqlError("0A000", f"calling the stored function {name} is not supported here", location, hint)
+
+
+def _check_row_expressions(statement: object, context: SchemaContext) -> Coro[None]:
+    """Refuse a call that would mean something else in a check, an index or a generated column than in a query."""
+    generated = [each.generated for each in find_nodes(statement, ast.ColumnDef)]
+    index = statement if isinstance(statement, changes.CreateIndex) else None
+    for call in find_nodes((*find_nodes(statement, ast.CheckDef), *generated, index), ast.Call):
+        if call.dialect is Dialect.ARGOSY:
+            refuse_host_zone(call)
+        elif call.schema == PUBLIC or call.name in EXTENSION_FUNCTIONS:
+            functions = yield from load_functions(context.schema, context.transaction)
+            if call.name in functions.replaced or (call.schema == PUBLIC and call.name in functions.by_name):
+                raise _misplaced_call(call.name, call.location)
 
 
 def _change(parsed: CachedStatement, params: tuple[Any, ...], context: SchemaContext) -> Coro[int]:
@@ -101,6 +123,7 @@ def _change(parsed: CachedStatement, params: tuple[Any, ...], context: SchemaCon
 
 
 def _dispatch(parsed: CachedStatement, params: tuple[Any, ...], context: SchemaContext) -> Coro[int]:
+    yield from _check_row_expressions(parsed.statement, context)
     if references := references_in(parsed.statement):
         types = yield from load_types(references, context.schema, context.transaction)
         note_row_type_uses(context, references, types)

@@ -2,11 +2,11 @@
 
 import os
 
-from argosy.node.base.clock import wall_time
+from argosy.node.base.clock import local_offset, wall_time
 from argosy.ranges.routing.router import Router
 from argosy.sql.functions.environment import Sources
 
-SYSTEM_SOURCES = Sources(wall_time, os.urandom)
+SYSTEM_SOURCES = Sources(wall_time, os.urandom, local_offset)
 
 
 def simulated_sources(router: Router) -> Sources:

@@ -253,10 +253,8 @@ def _backfill_batches(
         try:
             last = yield from database.run(step)
         except Aborted as error:
-            if (
-                error.is_blocked and locker.is_pessimistic and locker.timeout == inf
-            ):  # An open writer has locked an entry.
-                continue
+            if error.is_blocked and locker.is_pessimistic and locker.timeout == inf:
+                continue  # An open writer has locked an entry.
             raise
         except SqlError as error:
             if error.state != "42704":  # A row cannot be indexed, so the build could never finish.

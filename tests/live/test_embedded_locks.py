@@ -68,6 +68,17 @@ def test_wait_ends_with_an_error_after_the_timeout_of_the_client(connect, tmp_pa
         holder.commit()
 
 
+def test_locking_clause_reaches_all_operands_of_a_union(connect):
+    union = "SELECT n FROM counter UNION SELECT 7"
+    with connect() as holder, connect() as other:
+        for query in (union, f"SELECT * FROM ({union}) AS u"):
+            holder.execute(f"{query} FOR UPDATE")
+            assert other.execute(f"{LOCK_ROW} SKIP LOCKED").fetchall() == []
+            holder.rollback()
+        with pytest.raises(dbapi.NotSupportedError, match="inside the WITH query"):
+            holder.execute("WITH c AS (SELECT n FROM counter) SELECT * FROM c FOR UPDATE OF c")
+
+
 def test_table_cannot_be_locked_outside_a_transaction(connect, tmp_path):
     with closing(dbapi.connect(tmp_path, autocommit=True)) as connection, pytest.raises(dbapi.Error) as caught:
         connection.execute("LOCK TABLE counter")

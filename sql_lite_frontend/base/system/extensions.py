@@ -26,3 +26,12 @@ EXTENSIONS = {
     "plpgsql": Extension(16391, "1.0", "PL/pgSQL procedural language"),
     "uuid-ossp": Extension(16392, "1.1", "UUIDs of versions 3, 4 and 5"),
 }
+_FUNCTIONS = {
+    "pg_trgm": "similarity word_similarity strict_word_similarity show_trgm show_limit set_limit",
+    "pgcrypto": "digest hmac gen_random_bytes",
+    "uuid-ossp": "uuid_generate_v3 uuid_generate_v4 uuid_generate_v5 uuid_nil uuid_ns_dns uuid_ns_url uuid_ns_oid "
+    "uuid_ns_x500",
+    "": "uuidv4 uuidv7",  # PostgreSQL 17 does not have these at all.
+}
+# The built-in functions that PostgreSQL has only after CREATE EXTENSION, with the name of that extension.
+EXTENSION_FUNCTIONS = {name: extension for extension, names in _FUNCTIONS.items() for name in names.split()}

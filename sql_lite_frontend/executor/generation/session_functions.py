@@ -11,12 +11,13 @@ from typing import TYPE_CHECKING
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.lexical import quote_identifier, quote_unless_plain
-from argosy.sql.base.rows import Value
+from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.session_use import use_of_call
 from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
 from argosy.sql.base.system.qualified import PUBLIC_PATH, qualified_name
 from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.privileges import is_limited, limited_access
-from argosy.sql.executor.session_state import LAST_SEQUENCE
+from argosy.sql.executor.session_state import AT_COMMIT, LAST_SEQUENCE
 from argosy.sql.executor.subquery import LazySubquery
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.undo import Effect
@@ -29,6 +30,7 @@ from argosy.txn.access.privileges import SELECT, UPDATE, USAGE
 
 if TYPE_CHECKING:
     from argosy.sql.executor.system.context import StatementContext
+    from argosy.sql.planner.routines.functions import Function
 
 SINGLE_DRAWS = 4  # A statement draws this many values of a sequence one by one, before it draws ahead.
 _UNSTEADY = frozenset(("set_config", "currval", "lastval"))
@@ -71,7 +73,7 @@ class SessionCalls:
         statement = state.statement
         outer_counters = set(statement.drawn_ahead)
         outer_functions, outer_stack = statement.session_functions, statement.stack
-        statement.session_functions = self._call
+        statement.session_functions = self._call_in_join if self._prepared.contested_settings.used else self._call
         statement.stack = self._stack if self._prepared.may_wait else outer_stack
         try:
             return (yield from body if statement.stack is outer_stack else self._stack.run(body))
@@ -138,12 +140,9 @@ class SessionCalls:
         if name == "subquery":
             (run,) = arguments
             return stack.wait(run.result()) if isinstance(run, LazySubquery) else run
-        if name == "routine":
-            assert state.session.code is not None, "a session can run functions"
+        if name in ("routine", "stable_routine"):
             function, values = arguments
-            if function.routine.volatility == "volatile":
-                state.session.unsteady_calls += 1
-            return stack.wait(state.session.code.call(function, values, self._schema, state))
+            return self._call_routine(function, values, is_stable=name == "stable_routine")
         if name in _UNSTEADY:
             state.session.unsteady_calls += 1
         if arguments == ("pg_trigger_depth",) and name == "system_function":
@@ -153,6 +152,29 @@ class SessionCalls:
         if name not in _FUNCTIONS:
             raise SqlError("0A000", f"{name} is supported only on a PostgreSQL connection")
         return _FUNCTIONS[name](self, *arguments)
+
+    def _call_in_join(self, name: str, *arguments: Value) -> Value:
+        """Call like `_call`. Raises 0A000 if that changes a setting on which the rows of a join's input depend."""
+        before = self._state.session.settings
+        result = self._call(name, *arguments)
+        for each in (key.removeprefix(AT_COMMIT) for key in self._state.session.settings.changed_since(before)):
+            if use_of_call("set_config", each).conflicts_with(self._prepared.contested_settings):
+                message = f"cannot change {each} in a statement whose join may read it before or after the change"
+                raise SqlError("0A000", message, hint="change the setting in a statement of its own")
+        return result
+
+    def _call_routine(self, function: "Function", values: Row, is_stable: bool) -> Value:
+        """Call a stored function. Raises 0A000 if the plan relies on it to keep the settings, and it does not."""
+        session = self._state.session
+        assert session.code is not None, "a session can run functions"
+        if function.routine.volatility == "volatile":
+            session.unsteady_calls += 1
+        before = session.settings
+        result = self._stack.wait(session.code.call(function, values, self._schema, self._state))
+        if is_stable and session.settings.changed_since(before):
+            message = f"function {function} is not VOLATILE, and cannot change a setting in this way"
+            raise SqlError("0A000", message, hint="declare it VOLATILE")
+        return result
 
     # -- The functions -----------------------------------------------------------------------------------------------
 

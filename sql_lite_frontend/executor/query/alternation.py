@@ -32,7 +32,7 @@ class Alternation:
 
     def _visit(self, node: plan.Node, above: SessionUse, feeds_write: bool, is_filtered: bool) -> None:
         own = effects.session_use(_evaluated_parts(node), self._hidden)
-        if own.used and (producer := _producer(node, is_filtered)) is not None:
+        if own.used and (producer := _producer(node, own, is_filtered)) is not None:
             if own.conflicts_with(above):
                 self._always.add(id(producer))
             if feeds_write:
@@ -77,7 +77,7 @@ def _evaluated_parts(node: plan.Node) -> object:
     return ()
 
 
-def _producer(node: plan.Node, is_filtered: bool) -> plan.Node | None:
+def _producer(node: plan.Node, own: SessionUse, is_filtered: bool) -> plan.Node | None:
     """Return the node whose batches decide how far `node` computes ahead, or None if it may always do so.
 
     In PostgreSQL, the plan decides when a condition reads a setting. Such a condition therefore keeps its batches, and
@@ -88,7 +88,9 @@ def _producer(node: plan.Node, is_filtered: bool) -> plan.Node | None:
             return node
         case plan.Project() | plan.ProjectSet():
             return node.source
-        case plan.Filter() if effects.has_own_effect(node.condition):
+        case plan.Filter() if effects.has_own_effect(node.condition) or (
+            own.changed and effects.runs_code(node.condition)
+        ):
             return node.source
         case plan.Apply() | plan.Lateral() if not is_filtered:
             return node.source

@@ -1,6 +1,7 @@
 """The time values and modifiers of SQLite's `date`, `time`, `datetime`, `julianday`, `unixepoch` and `strftime`."""
 
 import re
+from collections.abc import Callable
 from datetime import timedelta
 
 from argosy.node.base.dates import date, datetime, hide_date_classes
@@ -12,25 +13,39 @@ from argosy.sql.base.interval import DAY_MICROS, parse_interval
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import micros_to_timestamp, timestamp_to_micros
 from argosy.sql.functions import date_time
+from argosy.sql.functions.environment import Environment, no_offset
 from argosy.sql.functions.library.times import in_range
 
 __dir__ = hide_date_classes(globals())
 
 EPOCH_JULIAN_DAY = 2440587.5
 JULIAN_DAY_MAX = 5373484.5
-# The time zone of a session is UTC, so `utc` and `localtime` change nothing.
-NEUTRAL_MODIFIERS = ("utc", "localtime", "subsec", "subsecond", "unixepoch", "julianday", "auto")
+ZONE_MODIFIERS = ("utc", "localtime")
+NEUTRAL_MODIFIERS = ("subsec", "subsecond", "unixepoch", "julianday", "auto")
 SUBSECOND_MODIFIERS = ("subsec", "subsecond")
 
 _AMOUNT = re.compile(r"([+-]?[0-9]{1,15}(?:\.[0-9]*)?) +(second|minute|hour|day|month|year)s?")
 _CLOCK = re.compile(r"[+-]?[0-9]{2}:[0-9]{2}(?::[0-9]{2}(?:\.[0-9]+)?)?")
+_ZONED = re.compile(r":[0-9.]+ *(?:z|[+-][0-9:]+) *$", re.IGNORECASE)
 _START = re.compile(r"start of (day|month|year)")
 _WEEKDAY = re.compile(r"weekday ([0-6])")
 
 
 @in_range
+def local_moment(environment: Environment, value: date | float | str, *modifiers: str) -> datetime:
+    """Return the `moment` for the time zone of the host."""
+    return _moment(environment.local_offset, value, *modifiers)
+
+
+@in_range
 def moment(value: date | float | str, *modifiers: str) -> datetime:
-    """Return the TIMESTAMP that a time value and its modifiers describe. Raises 22P02, 22023 or 22003."""
+    """Return the TIMESTAMP that a time value and its modifiers describe in UTC. Raises 22P02, 22023 or 22003."""
+    return _moment(no_offset, value, *modifiers)
+
+
+def _moment(local_offset: Callable[[float], int], value: date | float | str, *modifiers: str) -> datetime:
+    is_zoned = _ZONED.search(value[-40:]) if isinstance(value, str) else getattr(value, "tzinfo", None)
+    zone = "utc" if is_zoned else ""  # As in SQLite, a time is not converted to a zone that it is known to have.
     words = [each.strip().lower() for each in modifiers]
     if isinstance(value, str):
         is_number = words[:1] in (["unixepoch"], ["julianday"], ["auto"]) and ":" not in value and "-" not in value[1:]
@@ -46,7 +61,12 @@ def moment(value: date | float | str, *modifiers: str) -> datetime:
             1000 * round(1000 * (number if is_epoch else (number - EPOCH_JULIAN_DAY) * 86_400))
         )
     for word in words:
-        result = _modify(result, word)
+        if word not in ZONE_MODIFIERS:
+            result = _modify(result, word)
+        elif word != zone:
+            zone, seconds = word, timestamp_to_micros(result) // 10**6
+            offset = local_offset(seconds)
+            result += timedelta(seconds=offset if word == "localtime" else -local_offset(seconds - offset))
     return result
 
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -16,6 +15,7 @@ from argosy.sql.parser.pg_query.grouping import group_by
 from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, strings, unsupported
 from argosy.sql.parser.pg_query.output_names import output_name
 from argosy.sql.parser.query.budget import QueryBudget
+from argosy.sql.parser.query.lowering import with_locks
 
 if TYPE_CHECKING:
     from argosy.sql.parser.pg_query.translator import Translator
@@ -122,7 +122,7 @@ class QueryTranslator(QueryBudget):
             left = left["larg"]
         operands = tuple(self.query(each) for each in (left, *reversed(parts)))
         if locks := _locks(fields):
-            operands = tuple(_with_locks(each, locks) for each in operands)
+            operands = tuple(with_locks(each, locks) for each in operands)
         return ast.SetOperation(operator.lower(), keeps_all, operands, *self._trailing_clauses(fields), -1, POSTGRES)
 
     def _trailing_clauses(self, fields: Node) -> Trailing:
@@ -189,13 +189,6 @@ def _locks(fields: Node) -> tuple[ast.LockClause, ...]:
         )
         for each in (node["LockingClause"] for node in fields.get("lockingClause", ()))
     )
-
-
-def _with_locks(query: ast.Query, locks: tuple[ast.LockClause, ...]) -> ast.Query:
-    """Let an operand of a set operation lock its rows."""
-    if isinstance(query, ast.SetOperation):
-        return replace(query, operands=tuple(_with_locks(each, locks) for each in query.operands))
-    return replace(query, locks=query.locks + locks) if isinstance(query, ast.Select) else query
 
 
 def _check_keys(keys: Sequence[ast.Expression], clause: str) -> None:

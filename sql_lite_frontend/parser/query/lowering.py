@@ -1,4 +1,4 @@
-"""The rewrites that both dialects apply to collations, quantifiers and aggregate calls.
+"""The rewrites that both dialects apply to collations, quantifiers, locking clauses and aggregate calls.
 
 An aggregate takes one value per row and skips NULL. Calls that have two inputs or keep NULL are rewritten to match.
 """
@@ -21,6 +21,13 @@ OPERATOR_NAMES = (
 BINARY_COLLATIONS = ("binary", "c", "posix", "default", "ucs_basic", "pg_c_utf8", "c.utf8", "c.utf-8")
 INTERVAL_ARGUMENTS = ("years", "months", "weeks", "days", "hours", "mins", "secs")
 NEGATED = {"=": "<>", "<>": "=", "<": ">=", "<=": ">", ">": "<=", ">=": "<"}
+
+
+def with_locks(query: ast.Query, locks: tuple[ast.LockClause, ...]) -> ast.Query:
+    """Add locking clauses to a query, or to all operands of a set operation."""
+    if isinstance(query, ast.SetOperation):
+        return replace(query, operands=tuple(with_locks(each, locks) for each in query.operands))
+    return replace(query, locks=query.locks + locks) if isinstance(query, ast.Select) else query
 
 
 def check_collation(name: str, location: int) -> None:

@@ -265,7 +265,6 @@ class Alter:
     target: ast.TableName
     actions: tuple[Action, ...]
     if_exists: bool = False
-    ignored_safeguards: tuple[str, ...] = ()  # options such as `security_invoker`
 
 
 @dataclass(frozen=True, slots=True)

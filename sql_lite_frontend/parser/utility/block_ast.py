@@ -179,9 +179,10 @@ class Program:
     """A DO block or the body of a function. FOUND has the slot `found`, after those of the parameters.
 
     `conflict` says what a name means that is both a column and a variable: `error`, `use_variable` or `use_column`.
-    `calls` has the bare names of the functions that it calls. It `uses_tables` if it has EXECUTE, or any statement
-    other than a query without a table. It `needs_order` if it does that or sends a notice itself, which shows when it
-    runs among the rows of a statement. `session_use` is that of its built-in calls.
+    `calls` has the bare names of the functions that it calls, and `set_config` for an EXECUTE. It `uses_tables` if it
+    has EXECUTE, or any statement other than a query without a table. It `needs_order` if it does that or sends a notice
+    itself, which shows when it runs among the rows of a statement. `session_use` is that of its built-in calls.
+    `relations` has the bare names of its tables and views.
     """
 
     def __init__(
@@ -194,8 +195,9 @@ class Program:
         uses_tables: bool,
         sends_notices: bool,
         session_use: SessionUse,
+        relations: frozenset[str],
     ) -> None:
         self.block, self.slots, self.found = block, slots, found
         self.conflict, self.calls, self.uses_tables = conflict, calls, uses_tables
         self.needs_order = uses_tables or sends_notices
-        self.session_use = session_use
+        self.session_use, self.relations = session_use, relations

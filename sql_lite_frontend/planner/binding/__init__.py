@@ -10,6 +10,7 @@ composites.py         ROW, whole rows and the fields of composite values
 relation_names.py     the names of stored regclass values
 whole_rows.py         the row of a table as a JSON object
 clock.py              the clock, random values and SQLite's date functions
+own_order.py          the order of enum and inet values in Argosy's dialect
 chains.py             long chains of operators
 formulas.py           the joining of written arithmetic into formulas
 site.py               the context of a call or a conversion

@@ -3,7 +3,8 @@
 A *stable* function, such as `now()`, has one value per statement and can narrow a scan like a parameter. A *volatile*
 function, such as `random()`, has a new value at each call, so the optimizer must not copy or move it.
 
-SQLite's date functions read the clock only if their time value is `'now'` or is left out. Otherwise they are immutable.
+SQLite's date functions read the clock only if their time value is `'now'` or is left out, and the host's time
+zone only for `'localtime'` and `'utc'`. Otherwise they are immutable.
 """
 
 from collections.abc import Callable
@@ -20,6 +21,7 @@ from argosy.sql.base.values import micros_to_timestamp
 from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.functions import environment as sources
 from argosy.sql.functions.library import sqlite_dates
+from argosy.sql.parser import ast
 from argosy.sql.planner.binding.argosy_operations import bind_call, bind_overloaded
 from argosy.sql.planner.binding.coercion import assignment_cast, cast, fit_declared, strict, to_result
 from argosy.sql.planner.binding.registry import Arguments, Form, FormBinder, form
@@ -87,8 +89,23 @@ def _moment(args: Arguments, site: Site) -> Expression:
         raise SqlError("42804", f"expected a date, a timestamp, text or a number, not {value.type}", site.location)
     if value.type in TEMPORAL_TYPES and len(args) < 2:
         return cast(value, Type.TIMESTAMP, site.location)
-    modifiers = (assignment_cast(each, Type.TEXT, "a date modifier", site.location) for each in args[1:])
+    modifiers = [assignment_cast(each, Type.TEXT, "a date modifier", site.location) for each in args[1:]]
+    if site.source is not None and any(not isinstance(each, Constant) or _is_zone(each.value) for each in modifiers):
+        return strict("moment", (site.environment(), value, *modifiers), Type.TIMESTAMP, sqlite_dates.local_moment)
     return strict("moment", (value, *modifiers), Type.TIMESTAMP, sqlite_dates.moment)
+
+
+def _is_zone(modifier: object) -> bool:
+    return isinstance(modifier, str) and modifier.strip().lower() in sqlite_dates.ZONE_MODIFIERS
+
+
+def refuse_host_zone(call: ast.Call) -> None:
+    """Raise 42P17 if a call in a new immutable expression needs the host's time zone. An older one computes in UTC."""
+    if call.name in ("date", "time", "datetime", "strftime", "julianday", "unixepoch"):
+        for each in call.arguments[1:]:
+            if isinstance(each, ast.Constant) and _is_zone(each.value):
+                message = f"'{each.value}' depends on the host, so a constraint or an index cannot use it"
+                raise SqlError("42P17", message, each.location, "write a fixed offset, such as '+02:00'")
 
 
 def _sqlite_form(sql_type: Type) -> FormBinder:

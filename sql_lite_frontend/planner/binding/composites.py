@@ -12,12 +12,12 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import RESULT_COLUMNS_MAX
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
-from argosy.sql.expression.nodes import Constant, Expression, ImplicitField, Operation
+from argosy.sql.expression.nodes import Constant, Expression, Field, ImplicitField, Operation, RowMarker
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.coercion import to_client_type
 
 if TYPE_CHECKING:
-    from argosy.sql.planner.binder import Binder
+    from argosy.sql.planner.binder import Binder, Scope
 
 # The names of the AST's calls for `ROW(…)` and for `(value).name`, in which the name may be a `Star`.
 ROW, FIELD_OF = "row of", ast.FIELD_OF
@@ -38,11 +38,32 @@ def is_row_constructor(value: Expression) -> TypeGuard[Operation]:
     return isinstance(value, Operation) and value.function is _row
 
 
-def unless_all_null(row: Operation) -> Expression:
-    """Return a result of `make_row`, or NULL if all its fields are."""
-    nulls = tuple(Operation("is_null", (each,), Type.BOOLEAN, False) for each in row.arguments)
+def unless_all_null(row: Expression, values: Sequence[Expression]) -> Expression:
+    """Return `row`, or NULL if all `values` are."""
+    nulls = tuple(Operation("is_null", (each,), Type.BOOLEAN, False) for each in values)
     is_empty = Operation("and", nulls, Type.BOOLEAN, False) if len(nulls) > 1 else nulls[0]
-    return Operation("case", (is_empty, Constant(None, RECORD), row), RECORD, True, declared=row.declared)
+    return Operation("case", (is_empty, Constant(None, row.type), row), row.type, True, declared=row.declared)
+
+
+def column_of(field: Field, scope: "Scope", binder: "Binder", location: int) -> ast.Expression:
+    """Return the reference to a field of the binder's own scope or of an outer one."""
+    if scope is binder.scope:
+        return ast.ResolvedColumn(field, location)
+    return ast.Column(field.table, field.name, location)
+
+
+def unless_padding(row: Expression, table: str, scope: "Scope", binder: "Binder", location: int) -> Expression:
+    """Return the whole row of a table, or NULL for the padding of an outer join.
+
+    A row of NULLs differs from padding only by its marker. The statement is planned again to get that.
+    """
+    if table not in scope.padded:
+        return row
+    scope.padded_rows.add(table)
+    fields = [each for each in scope.fields if each.table == table]
+    fields = [each for each in fields if type(each) is RowMarker] or fields
+    values = [binder.bind(column_of(each, scope, binder, location)) for each in fields]
+    return unless_all_null(row, values) if values else row
 
 
 def fields_of(value: Expression, name: str, location: int) -> Composite:
@@ -120,15 +141,10 @@ def bind_table_row(table: str, binder: "Binder", location: int) -> Expression:
     if (scope := binder.scope.find_table(table)) is None:
         raise SqlError("42P01", f'missing FROM-clause entry for table "{table}"', location)
     fields = [each for each in scope.fields if each.table == table and not isinstance(each, ImplicitField)]
-    values = [
-        binder.bind(
-            ast.ResolvedColumn(each, location) if scope is binder.scope else ast.Column(table, each.name, location)
-        )
-        for each in fields
-    ]
+    values = [binder.bind(column_of(each, scope, binder, location)) for each in fields]
     source = scope.sources.get(table)
     row = make_row(values, source.row_type if source else record_type((each.name, each) for each in fields))
-    return unless_all_null(row) if table in scope.padded and values else row
+    return unless_padding(row, table, scope, binder, location)
 
 
 def has_null_fields(value: Expression, needs_all: bool) -> Expression:

@@ -82,5 +82,8 @@ class Registry:
 
     def public_names(self) -> list[str]:
         """Return the sorted names of the functions that users call."""
-        names = (name for name in {*self.overloads, *self.forms} if not any(e.internal for e in self._entries(name)))
-        return sorted({*self.special, *filter(str.isidentifier, names)})
+        return sorted({*self.special, *filter(self.is_public, {*self.overloads, *self.forms})})
+
+    def is_public(self, name: str) -> bool:
+        """Return False for the name of an operator or of other syntax, which users do not call."""
+        return name.isidentifier() and not any(each.internal for each in self._entries(name))

@@ -100,9 +100,9 @@ class DialectRules(ABC):
         """Apply the dialect's own assignment cast, if it has one. Raises 42804."""
         return value
 
+    @abstractmethod
     def in_sort_order(self, value: Expression) -> Expression:
         """Return an expression that sorts as the dialect sorts `value`."""
-        return value
 
     def equality_key(self, value: Expression) -> Expression:
         """Return an expression that can be hashed in place of `value`. It is `value` if equal values are the same."""

@@ -1,6 +1,6 @@
 """Binding of a table's whole row, or of a row value, as a JSON object."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -11,7 +11,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, ImplicitField, Operation
 from argosy.sql.functions.limits import check_text_length
 from argosy.sql.parser import ast
-from argosy.sql.planner.binding.composites import ROW, is_expansion
+from argosy.sql.planner.binding.composites import ROW, column_of, is_expansion, unless_padding
 
 if TYPE_CHECKING:
     from argosy.sql.planner.binder import Binder
@@ -31,19 +31,9 @@ def bind_whole_row(node: ast.WholeRow, binder: "Binder") -> Expression:
     if scope is None:
         raise SqlError("42P01", f'missing FROM-clause entry for table "{table}"', location)
     fields = [each for each in scope.fields if each.table == table and not isinstance(each, ImplicitField)]
-    columns = [
-        ast.ResolvedColumn(each, location) if scope is binder.scope else ast.Column(table, each.name, location)
-        for each in fields
-    ]
+    columns = [column_of(each, scope, binder, location) for each in fields]
     row = _json_object([each.name for each in fields], columns, binder, location)
-    return _unless_padding(row, map(binder.bind, columns)) if table in scope.padded and columns else row
-
-
-def _unless_padding(row: Expression, columns: Iterable[Expression]) -> Expression:
-    """Return `row`, or NULL for the padding of an outer join, which cannot be distinguished from a row of NULLs."""
-    nulls = tuple(Operation("is_null", (each,), Type.BOOLEAN, False) for each in columns)
-    is_padding = Operation("and", nulls, Type.BOOLEAN, False) if len(nulls) > 1 else nulls[0]
-    return Operation("case", (is_padding, Constant(None, Type.JSON), row), Type.JSON, True)
+    return unless_padding(row, table, scope, binder, location)
 
 
 def _json_object(names: Sequence[str], values: Sequence[ast.Expression], binder: "Binder", location: int) -> Expression:

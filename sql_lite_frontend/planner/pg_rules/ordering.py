@@ -1,4 +1,4 @@
-"""PostgreSQL's order of the types that have a sort key, such as jsonb and enums. The other dialect compares text."""
+"""PostgreSQL's order of the types that have a sort key, such as jsonb and enums."""
 
 from dataclasses import replace
 from functools import partial

@@ -15,6 +15,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.utility.trees import without_locations
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import assignment_cast, cast, ordered_input, strict
+from argosy.sql.planner.binding.own_order import from_type_order, in_type_order, ordered_type
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.subquery import ClauseBinder
 
@@ -68,6 +69,9 @@ class AggregateBinder:
                 )
             return self.aggregates.setdefault(plan.Aggregate("count", None, False), Field("count", Type.INTEGER, False))
         argument = self.row_binder.bind(inner)
+        if node.name in ("min", "max") and argument.type is Type.TEXT and ordered_type(argument):
+            key = in_type_order(argument)
+            return from_type_order(self.register(node, node.name, key, TypeInfo(key.type, True)), argument)
         if argument.type is Type.ANY and function.result_type(Type.ANY) is None:
             argument = cast(argument, Type.REAL, node.location)
         kind = function.result_type(argument.type)

@@ -5,7 +5,8 @@ from dataclasses import replace
 
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
 from argosy.sql.base.limits import JOINS_MAX
-from argosy.sql.expression.nodes import Expression, Field, conjoin, referenced_fields
+from argosy.sql.base.types import Type
+from argosy.sql.expression.nodes import Constant, Expression, Field, RowMarker, conjoin, referenced_fields
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope
@@ -36,6 +37,8 @@ class FromPlanner:
         self._scope = scope
         self._outer_scope = outer_scope
         self._table_count = 0
+        self._never_all_null: set[str] = set()  # the tables with a marker or another column that is NOT NULL
+        scope.padded_rows = context.padded_rows
         self.primary_keys: dict[str, tuple[int, ...]] = {}
 
     def build(self, first: ast.FromItem | None, joins: Sequence[ast.Join]) -> plan.Node:
@@ -56,13 +59,30 @@ class FromPlanner:
                 raise SqlError(
                     "42701", message, join.table.location, "give one of them an alias, as in t AS u"
                 ).for_postgres(state="42712")
-            left = self._join(make_nullable(left) if join.kind in ("right", "full") else left, right, join, lateral)
+            left = self._with_markers(make_nullable(left)) if join.kind in ("right", "full") else left
+            left = self._join(
+                left, self._with_markers(right) if join.kind in ("left", "full") else right, join, lateral
+            )
         return left
 
+    def _with_markers(self, padded: Relation) -> Relation:
+        """Add a marker to each table whose whole row the statement must tell from padding."""
+        tables = [each for each in padded.tables if each in self._context.padded_rows - self._never_all_null]
+        if not tables:
+            return padded
+        self._never_all_null.update(tables)
+        markers, fields = tuple(RowMarker("*", Type.BOOLEAN, True, each) for each in tables), padded.root.fields
+        root = plan.Project(padded.root, (*fields, *[Constant(True, Type.BOOLEAN)] * len(tables)), (*fields, *markers))
+        return replace(padded, root=root, fields=padded.fields + markers)
+
+    def _join_scope(self, outer: OuterScope | None, relation: Relation) -> QueryScope:
+        scope = QueryScope(outer)
+        _add_to_scope(scope, relation)
+        scope.padded, scope.padded_rows = set(self._scope.padded), self._scope.padded_rows
+        return scope
+
     def _lateral_scope(self, left: Relation, before: OuterScope | None) -> LateralScope:
-        scope = QueryScope(before)
-        _add_to_scope(scope, left)
-        return LateralScope(self._context, scope, self._outer_scope)
+        return LateralScope(self._context, self._join_scope(before, left), self._outer_scope)
 
     def _join(self, left: Relation, right: Relation, join: ast.Join, lateral: LateralScope | None) -> Relation:
         joined = Relation(
@@ -70,11 +90,10 @@ class FromPlanner:
         )
         if left.listed or right.listed:
             joined = replace(joined, listed=(*left.visible, *right.visible))
+        scope, location = self._join_scope(self._outer_scope, joined), join.table.location
         self._scope.padded.update(
             left.tables * (join.kind in ("right", "full")), right.tables * (join.kind in ("left", "full"))
         )
-        scope, location = QueryScope(self._outer_scope), join.table.location
-        _add_to_scope(scope, joined)
         scope.output_aliases = self._scope.output_aliases
         binder, pairs = ClauseBinder(self._context, scope), common_columns(join, left, right)
         if join.condition is None:
@@ -96,6 +115,7 @@ class FromPlanner:
                 return make_nullable(inner) if nullable else inner
             for name in inner.tables:
                 self.primary_keys.pop(name, None)
+                self._never_all_null.discard(name)
                 self._scope.sources.pop(name, None)
             return _aliased(inner.root, inner.visible, [each.name for each in inner.visible], item, nullable)
         self._table_count += 1
@@ -105,6 +125,8 @@ class FromPlanner:
             scan = table_scan(item, self._context.tables, nullable)
             self.primary_keys[item.alias] = scan.table.primary_key
             self._scope.sources[item.alias] = scan.table
+            if any(each.not_null for each in scan.table.visible_columns):
+                self._never_all_null.add(item.alias)
             return Relation(
                 self._context.hide_rows(scan) if item.hides_rows else scan, (item.alias,), scan.visible_fields
             )

@@ -10,6 +10,7 @@ from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.argosy_operations import bind_call
 from argosy.sql.planner.binding.coercion import cast, unify_types
+from argosy.sql.planner.binding.own_order import ordered_type
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import Iteration, OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.query.equal_values import row_equality_key
@@ -32,7 +33,9 @@ def plan_recursive(context: PlanContext, query: ast.RecursiveQuery, outer_scope:
     rules, site = rules_of(query.dialect), context.site("UNION", query.location)
 
     def column_types(root: plan.Node) -> list[tuple[Type, DataType | None]]:
-        return [(each.type, each.declared if rules.keeps_declared_types else None) for each in root.fields]
+        return [
+            (each.type, each.declared if rules.keeps_declared_types else ordered_type(each)) for each in root.fields
+        ]
 
     types, init_plan_count = column_types(anchor.root), len(context.init_plans)
     for _ in range(TYPE_ROUNDS_MAX):

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
+from argosy.sql.parser.query.lowering import with_locks
 from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner import plan
 from argosy.sql.planner.context import PlanContext
@@ -15,7 +16,7 @@ _POLICIES = ("wait", "skip", "nowait")
 
 
 def with_locking_subqueries(select: ast.Select) -> ast.Select:
-    """Pass the locking clauses on to the subqueries and views in FROM that they name. Raises 42P01."""
+    """Pass the locking clauses on to the subqueries and views in FROM that they name. Raises 42P01 or 0A000."""
     aliases = {each.alias.lower() for each in _items(select.source, select.joins)}
     for name in (name for each in select.locks for name in each.tables if name.lower() not in aliases):
         raise SqlError("42P01", f'relation "{name}" in the locking clause was not found in FROM')
@@ -23,9 +24,12 @@ def with_locking_subqueries(select: ast.Select) -> ast.Select:
     def pass_on(item: ast.FromItem) -> ast.FromItem:
         if isinstance(item, ast.JoinedTable):
             return replace(item, source=pass_on(item.source), joins=in_joins(item.joins))
-        if isinstance(item, ast.DerivedTable) and isinstance(item.query, ast.Select) and item.definition is None:
+        if isinstance(item, ast.DerivedTable) and item.definition is None:
             inherited = tuple(replace(each, tables=()) for each in _clauses_for(item.alias, select))
-            return replace(item, query=replace(item.query, locks=item.query.locks + inherited))
+            return replace(item, query=with_locks(item.query, inherited))
+        if isinstance(item, ast.DerivedTable) and any(each.tables for each in _clauses_for(item.alias, select)):
+            hint = "write the locking clause inside the WITH query"
+            raise SqlError("0A000", f"a locking clause cannot name the WITH query {item.alias}", item.location, hint)
         return item
 
     def in_joins(joins: Sequence[ast.Join]) -> tuple[ast.Join, ...]:

@@ -3,14 +3,16 @@
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
+from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import RESULT_COLUMNS_MAX
 from argosy.sql.base.types import Type
-from argosy.sql.expression.nodes import Expression, Field, Parameter, is_literal, substitute
+from argosy.sql.expression.nodes import Constant, Expression, Field, Parameter, is_literal, substitute
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Scope
 from argosy.sql.planner.binding.coercion import cast, coerce_number, unify_types
+from argosy.sql.planner.binding.own_order import ordered_type, with_typed_literals
 from argosy.sql.planner.binding.rules import DialectRules, rules_of
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
@@ -58,7 +60,10 @@ def _with_subqueries(context: PlanContext, values: plan.Values, clause: ClauseBi
 
 def _values_field(column: Sequence[Expression], name: str) -> Field:
     kind = next((each.type for each in column if each.type is not Type.NULL), Type.NULL)
-    return Field(name, kind, any(each.nullable for each in column), literal=all(map(is_literal, column)))
+    field = Field(name, kind, any(each.nullable for each in column), literal=all(map(is_literal, column)))
+    declared = ordered_type(*column)
+    is_ordered = declared and all(each.declared == declared or each.type is Type.NULL for each in column)
+    return replace(field, declared=declared) if is_ordered else field
 
 
 def plan_set_operation(
@@ -95,7 +100,17 @@ def unify_operands(parts: Sequence[QueryPlan], rules: DialectRules, site: Site) 
     if rules.keeps_declared_types:
         unified = (rules.unify(each, site) for each in zip(*(part.values for part in parts), strict=True))
         return list(map(_with_cells, roots, zip(*unified, strict=True))) or roots
+    if any(ordered_type(*root.fields) for root in roots):
+        typed = zip(*map(with_typed_literals, zip(*map(_literals_or_fields, roots), strict=True)), strict=True)
+        roots = list(map(_with_cells, roots, typed))
     return _unify_storage_types(roots, site)
+
+
+def _literals_or_fields(root: plan.Node) -> list[Expression]:
+    cells = root.expressions if isinstance(root, plan.Project) else root.fields
+    return [
+        cell if isinstance(cell, Constant | Parameter) else own for cell, own in zip(cells, root.fields, strict=True)
+    ]
 
 
 def _unify_storage_types(roots: Sequence[plan.Node], site: Site) -> list[plan.Node]:
@@ -131,11 +146,17 @@ def _set_operation_node(operator: str, all_rows: bool, left: plan.Node, right: p
             table="",
             position=-1,
             literal=left_field.literal and right_field.literal,
-            declared=left_field.declared if left_field.declared == right_field.declared else None,
+            declared=_common_declared(left_field, right_field),
         )
         for left_field, right_field in zip(left.fields, right.fields, strict=True)
     )
     return plan.SetOperation(operator, all_rows, left, right, fields)
+
+
+def _common_declared(left: Field, right: Field) -> DataType | None:
+    if left.declared == right.declared:
+        return left.declared
+    return ordered_type(left, right) if Type.NULL in (left.type, right.type) else None
 
 
 def balanced_union(operands: Sequence[plan.Node]) -> plan.Node:

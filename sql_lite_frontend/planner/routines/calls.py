@@ -1,4 +1,4 @@
-"""Binding of the calls of stored functions. A built-in function that fits a call goes first."""
+"""Binding of the calls of stored functions. They compete with the built-in ones as in PostgreSQL."""
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -7,7 +7,7 @@ from functools import partial
 from typing import NamedTuple, cast
 
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.datatypes.builtin.enums import reference_of
+from argosy.sql.base.datatypes.builtin.enums import enum_of, reference_of
 from argosy.sql.base.datatypes.builtin.fractions import value_type
 from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import PgType, pg_type_of
@@ -15,15 +15,17 @@ from argosy.sql.base.datatypes.user_types import Domain, base_type, composite_of
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows, Value
-from argosy.sql.base.system.qualified import PUBLIC_PATH, SearchPath, bare_name
+from argosy.sql.base.system.qualified import PUBLIC_PATH, SYSTEM_SCHEMAS, SearchPath, bare_name, schema_of
+from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
 from argosy.sql.base.types import Type, Typed, TypeInfo
 from argosy.sql.expression.nodes import Expression, Field, Operation, StoredCall, TableCall
 from argosy.sql.functions.environment import Environment
-from argosy.sql.functions.pg_library.overloads import best_candidates
+from argosy.sql.functions.pg_library.overloads import UNKNOWN, best_candidates, best_overloads
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.binding.coercion import to_client_type
+from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.session import call_session
 from argosy.sql.planner.binding.site import Site, UnboundCallError
 from argosy.sql.planner.context import PlanContext
@@ -31,6 +33,12 @@ from argosy.sql.planner.routines.functions import ANY_RECORD, TRIGGER, Function,
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.routines import INPUT_MODES, Trigger
 from argosy.txn.client.transaction import KvTransaction
+
+# PostgreSQL declares these for any type, so a stored function for the very types of a call fits better.
+_TAKE_ANY_TYPE = frozenset((
+    "concat", "concat_ws", "format", "to_json", "to_jsonb", "num_nulls", "num_nonnulls", "pg_typeof",
+    "array_fill", "json_build_array", "json_build_object", "jsonb_build_array", "jsonb_build_object",
+))  # fmt: skip
 
 
 def load_binder(
@@ -103,8 +111,17 @@ def _by_domains(found: list[_Candidate], given: Sequence[Typed | None]) -> list[
     return list(filter(is_exact, found)) or [each for each in found if not any(domains(each))] or found
 
 
+def _fits_loosely(value: Expression) -> bool:
+    """Return whether the forms take such a value only through a polymorphic parameter or a cast."""
+    return bool(value.type.element or enum_of(value) or composite_of(value)) or value.type is Type.DATE
+
+
 def _call(function: Function, environment: Environment, *values: Value) -> Value:
     return call_session("routine", environment, function, values)
+
+
+def _call_stable(function: Function, environment: Environment, *values: Value) -> Value:
+    return call_session("stable_routine", environment, function, values)
 
 
 def _one_row(compute: Callable[..., Value], *values: Value) -> Rows:
@@ -123,6 +140,32 @@ class CallBinder:
             return []
         names = (PUBLIC_PATH if node.schema else self._path).candidates(node.name, with_temporary=False)
         return [each for name in names for each in self._functions.by_name.get(name, ())]
+
+    def hides_builtin(self, node: ast.Call, args: Sequence[Expression]) -> bool:
+        """Return whether PostgreSQL would call a stored function, even if a built-in one fits the arguments too."""
+        from argosy.sql.planner.pg_rules.casts import type_of
+
+        builtin, actual = rules_of(Dialect.POSTGRES).functions, tuple(map(type_of, args))
+        matches = filter(None, (_match(each, [""] * len(args)) for each in self._named(node)))
+        stored = best_candidates(node.name, [(each, _wanted(each)) for each in matches], actual)
+        if not stored or node.schema in SYSTEM_SCHEMAS or not builtin.is_public(node.name):
+            return False
+        if node.name in self._functions.replaced:
+            return True
+        match, wanted = stored[0]
+        overloads = builtin.overloads.get(node.name, ())
+        builtins = [types for _, types in best_overloads(node.name, overloads, actual)]
+        # Bound bodies and dumps write `public` before a name that both kinds share, so it only settles a tie.
+        path = (PUBLIC, PG_CATALOG) if node.schema == PUBLIC else () if node.schema else self._path.schemas
+        is_earlier = PG_CATALOG in path and schema_of(match.function.routine.name) in path[: path.index(PG_CATALOG)]
+        if not builtins:  # It is a form, which has no signatures.
+            is_generic = node.name in _TAKE_ANY_TYPE or any(map(_fits_loosely, args))
+            is_exact = all(given in (own, UNKNOWN) for given, own in zip(actual, wanted, strict=True))
+            return (is_earlier and is_exact) or (is_generic and wanted == actual)
+        if wanted in builtins:
+            return is_earlier
+        rivals = [(False, types) for types in builtins]
+        return all(is_stored for is_stored, _ in best_candidates(node.name, [(True, wanted), *rivals], actual))
 
     def bind(self, node: ast.Call, binder: Binder, context: PlanContext) -> Expression | None:
         """Bind a call that must have one value. Raises 42883, 42725 or 0A000."""
@@ -157,7 +200,7 @@ class CallBinder:
         function, value = self._bind(node, named, binder, context, columns)
         if function is None or not isinstance(value, Operation) or not (in_from or function.routine.returns_set):
             return None
-        routine, compute = function.routine, partial(_call, function)
+        routine, compute = function.routine, self._caller(function)
         if in_from and function.result == ANY_RECORD.info:
             message = 'a column definition list is required for functions returning "record"'
             raise SqlError("42601", message, node.location)
@@ -166,6 +209,9 @@ class CallBinder:
         rows = compute if routine.returns_set else partial(_one_row, compute)
         stored = replace(value, arguments=())
         return plan.SetCall(bare_name(node.name), value.arguments, (field,), rows, strict=False, stored=stored)
+
+    def _caller(self, function: Function) -> Callable[..., Value]:
+        return partial(_call_stable if self._functions.is_stable(function) else _call, function)
 
     def keeps_settings(self, trigger: Trigger) -> bool:
         """Return whether a trigger is sure to change no setting."""
@@ -185,7 +231,7 @@ class CallBinder:
             for each in map(binder.bind, nodes)
         )
         try:
-            if not any(names):
+            if not any(names) and not self.hides_builtin(node, args):
                 return None, context.fixed.after_builtin(bind_postgres_call(node.name, args, site))
         except UnboundCallError:
             pass
@@ -212,7 +258,7 @@ class CallBinder:
         context.calls_routines = True
         context.fixed.is_refuted |= self._functions.refutes_steadiness(function)
         is_volatile = function.routine.volatility == "volatile"
-        context.routine_uses.add(self._functions.session_use(function.program, is_volatile))
+        context.routine_uses.add(self._functions.session_use(function.program, not self._functions.is_stable(function)))
         if self._functions.needs_order(function.program):
             context.calls_table_function |= is_volatile
             context.calls_stable_reader |= not is_volatile
@@ -230,7 +276,7 @@ class CallBinder:
             (site.environment(session=True), *arguments),
             result.type,
             True,
-            partial(_call, function),
+            self._caller(function),
             volatile=is_volatile,
             strict=False,
             declared=result.declared,

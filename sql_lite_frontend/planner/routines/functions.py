@@ -1,7 +1,7 @@
 """The stored functions of a catalog version, with the present definitions of their types."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Container, Iterable, Iterator
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import chain
@@ -13,6 +13,7 @@ from argosy.sql.base.datatypes.user_types import record_type
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.session_use import READS_SETTINGS, SEQUENCE_READS, SETTING, UNKNOWN_USE, SessionUse, combined
+from argosy.sql.base.system.extensions import EXTENSION_FUNCTIONS
 from argosy.sql.base.system.names import parse_name, quote_name
 from argosy.sql.base.system.qualified import SearchPath, bare_name, written_name
 from argosy.sql.base.types import Type, TypeInfo
@@ -24,9 +25,11 @@ from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.stored.enums import load_types, references_in, resolve_enums, resolve_types, resolved_type
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.planner.stored.paths import find_uses, uses_in, with_names
-from argosy.sql.storage.catalog import Schema
+from argosy.sql.planner.stored.views import parse_view_query
+from argosy.sql.storage.catalog import Schema, View
 from argosy.sql.storage.catalog_dependency import dependency_of
-from argosy.sql.storage.mirror.sections import OVERLOADS
+from argosy.sql.storage.key_encoding import extension_key
+from argosy.sql.storage.mirror.sections import OVERLOADS, VIEWS
 from argosy.sql.storage.namespaces import RELATIONS, find_name
 from argosy.sql.storage.routines import Routine, Trigger
 from argosy.txn.client.transaction import KvTransaction
@@ -73,9 +76,13 @@ def condition_of(trigger: Trigger) -> Program:
 
 
 class Functions:
-    """All functions, by stored name and by id."""
+    """All functions, by stored name and by id. `replaced` has their names that belong to a missing extension too."""
 
-    def __init__(self, functions: list[Function]) -> None:
+    def __init__(self, functions: list[Function], replaced: Container[str], views: Iterable[View]) -> None:
+        self._views: dict[str, list[View]] = {}
+        for view in views:
+            self._views.setdefault(bare_name(view.name), []).append(view)
+        self.replaced = replaced
         self.by_id = {each.routine.id: each for each in functions}
         self.by_name: dict[str, list[Function]] = {}
         for each in functions:
@@ -88,7 +95,10 @@ class Functions:
         return program.needs_order or not called.isdisjoint(self.bare_names) or bool(called & SEQUENCE_READS)
 
     def session_use(self, program: Program, is_volatile: bool) -> SessionUse:
-        """Return the settings and sequences that a program may use, also through its calls."""
+        """Return the settings and sequences that a program may use, also through its calls.
+
+        A function counts as volatile here unless it `is_stable`.
+        """
         try:
             callees = [(each.program, each.routine.volatility == "volatile") for each in self._callees(program)]
         except SqlError:  # Only a call reports an invalid body.
@@ -107,7 +117,7 @@ class Functions:
         builtins = rules_of(Dialect.POSTGRES).functions
         try:
             for each in chain([function], self._callees(function.program)):
-                called = set(map(bare_name, each.program.calls))
+                called = self._calls(each.program)
                 if called & SEQUENCE_READS or (each.routine.volatility == "volatile" and not self._only_computes(each)):
                     return False
                 if any(map(builtins.is_volatile, called)):
@@ -147,12 +157,22 @@ class Functions:
             return not self.is_stable(function)
         return not self.keeps_settings(function.program)  # Its own calls get no slot.
 
+    def _calls(self, program: Program) -> set[str]:
+        """Return the bare names of the functions that a program calls itself, or through the views that it reads."""
+        calls, pending, seen = set(program.calls), set(program.relations), set[str]()
+        while pending:
+            seen.add(name := pending.pop())
+            for view in self._views.get(name, ()):
+                calls.update(each.name for each in find_nodes(parse_view_query(view.text), ast.Call))
+                pending |= set(map(bare_name, view.dependencies)) - seen
+        return set(map(bare_name, calls))
+
     def _callees(self, program: Program) -> Iterator[Function]:
         """Yield the functions that a program may call at any depth. Raises SqlError for an invalid body."""
         pending = [program]
         seen: set[str] = set()
         while pending:
-            called = self.bare_names.intersection(map(bare_name, pending.pop().calls)) - seen
+            called = (self.bare_names & self._calls(pending.pop())) - seen
             seen |= called
             for each in self.by_id.values() if called else ():
                 if bare_name(each.routine.name) in called:
@@ -191,7 +211,22 @@ def _read_functions(schema: Schema, transaction: KvTransaction) -> Coro[Function
             names = (each.parameters[at].name or f"column{number}" for number, at in enumerate(outputs, 1))
             result = record_type(zip(names, (types[at] for at in outputs), strict=True)).info
         functions.append(Function(each, types, defaults, result))
-    return Functions(functions)
+    shared = sorted(EXTENSION_FUNCTIONS.keys() & {bare_name(each.name) for each in routines})
+    keys = tuple(extension_key(EXTENSION_FUNCTIONS[each]) for each in shared)
+    created = (yield from schema.read(transaction, keys)) if keys else []
+    replaced = {name for name, stored in zip(shared, created, strict=True) if stored is None}
+    views = []
+    if any(each.volatility != "volatile" for each in routines):  # Only such a function can be stable.
+        views = [
+            each.descriptor for each in (yield from dependency_of(transaction).section(transaction, VIEWS)).entries()
+        ]
+    return Functions(functions, replaced, views)
+
+
+def stored_names(schema: Schema, transaction: KvTransaction) -> Coro[frozenset[str]]:
+    """Return the bare names of all functions. Unlike `load_functions`, this parses and resolves nothing."""
+    entries = (yield from dependency_of(transaction).section(transaction, OVERLOADS)).entries()
+    return frozenset(bare_name(each.descriptor.name) for each in entries)
 
 
 def find_type(text: str, path: SearchPath, schema: Schema, transaction: KvTransaction) -> Coro[TypeInfo]:

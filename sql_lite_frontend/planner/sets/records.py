@@ -26,7 +26,7 @@ _POPULATE_SET = ("json_populate_recordset", "jsonb_populate_recordset")
 
 def as_record(fields: Sequence[Field]) -> Expression:
     """Return one value that holds all `fields`. It is NULL if they all are, as they are once the function has ended."""
-    return unless_all_null(make_row(fields, record_type((each.name, each) for each in fields)))
+    return unless_all_null(make_row(fields, record_type((each.name, each) for each in fields)), fields)
 
 
 def _without_columns(_: Arguments, site: Site) -> Expression:

@@ -29,10 +29,15 @@ def allows_formula(text: str) -> bool:
     return "/" in text and postgres_source(text) is None
 
 
-def row_binder(fields: Sequence[Field], has_formulas: bool = True) -> Binder:
+def row_binder(fields: Sequence[Field]) -> Binder:
     """Return a binder for immutable expressions over the fields of one table."""
     scope = Scope()
     scope.add_table(fields[0].table, fields)
-    binder = Binder(scope, (), {}, no_hook)
-    binder.has_formulas = has_formulas
+    return Binder(scope, (), {}, no_hook)
+
+
+def index_binder(fields: Sequence[Field], has_formulas: bool) -> Binder:
+    """Return a `row_binder` that computes what the stored entries of an index hold."""
+    binder = row_binder(fields)
+    binder.has_formulas, binder.orders_by_type = has_formulas, False
     return binder

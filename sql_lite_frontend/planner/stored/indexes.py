@@ -16,7 +16,7 @@ from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, 
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.coercion import to_client_type
 from argosy.sql.planner.plan import table_fields
-from argosy.sql.planner.stored.expressions import allows_formula, parse_stored_expression, row_binder
+from argosy.sql.planner.stored.expressions import allows_formula, index_binder, parse_stored_expression
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Index, Table
 from argosy.sql.storage.index_entries import tuple_getter
 from argosy.sql.storage.padding import lengths_of, padded_positions, without_lengths
@@ -25,7 +25,7 @@ from argosy.sql.storage.terms import value_terms
 
 def bind_index_expressions(index: Index, fields: Sequence[Field]) -> tuple[Expression, ...]:
     """Return the expressions of an index over the fields of its table."""
-    binder = row_binder(fields, index.has_formulas)
+    binder = index_binder(fields, index.has_formulas)
     return tuple(to_client_type(binder.bind(parse_stored_expression(each.text))) for each in index.expressions)
 
 
@@ -33,7 +33,7 @@ def bind_index_predicate(index: Index, fields: Sequence[Field]) -> Expression | 
     """Return the condition of a partial index over the fields of its table, or None for any other index."""
     if not index.predicate:
         return None
-    return row_binder(fields, index.has_formulas).bind_condition(parse_stored_expression(index.predicate))
+    return index_binder(fields, index.has_formulas).bind_condition(parse_stored_expression(index.predicate))
 
 
 def lacks_formulas(table: Table, index: Index) -> bool:
@@ -59,7 +59,7 @@ def inferred_indexes(table: Table, target: Sequence[ast.Expression], where: ast.
     A partial index qualifies only if `where` includes all terms of its predicate.
     """
     fields = table_fields(table, table.name)
-    binder = row_binder(fields, has_formulas=False)  # A target names an index, whichever arithmetic that has.
+    binder = index_binder(fields, has_formulas=False)  # A target names an index, whichever arithmetic that has.
     wanted = set(_outlines(to_client_type(binder.bind(each)) for each in target))
     terms = set(_outlines(split_conjuncts(None if where is None else binder.bind_condition(where))))
     return tuple(

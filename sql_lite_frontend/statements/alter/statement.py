@@ -23,8 +23,6 @@ DEFINITION_ERRORS = ("0A", "2B", "42", "55000")
 
 def alter(context: SchemaContext, statement: changes.Alter) -> Coro[None]:
     """Execute ALTER TABLE, ALTER VIEW or ALTER INDEX. As in PostgreSQL, ALTER TABLE can rename any relation."""
-    for each in statement.ignored_safeguards:
-        context.state.session.warn(f"the view option {each} is not supported, and has no effect")
     target, actions = statement.target, statement.actions
     kind = yield from context.schema.kind_of(context.transaction, target.name)
     takes_any_relation = (

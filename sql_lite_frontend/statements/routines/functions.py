@@ -44,6 +44,8 @@ def overloads(context: SchemaContext, name: str) -> Coro[tuple[Routine, ...]]:
 
 def _replace(context: SchemaContext, name: str, routine_id: int, new: Routine | None) -> Coro[None]:
     """Put a function in the place of the one with an id, if there is one, or only remove that."""
+    if new is not None and name in context.rules.aggregates:
+        raise SqlError("0A000", f"a function cannot have the name of the aggregate {name}", hint="choose another name")
     kept = tuple(each for each in (yield from overloads(context, name)) if each.id != routine_id)
     if new is not None and any(each.input_oids == new.input_oids for each in kept):
         raise SqlError("42723", f'function "{bare_name(name)}" already exists with same argument types')
@@ -91,8 +93,6 @@ def _with_options(routine: Routine, options: Iterable[tuple[str, object]]) -> Ro
 def create_function(context: SchemaContext, statement: routines.CreateFunction) -> Coro[None]:
     """Execute CREATE FUNCTION. Raises 42723, 42P13, and the errors of the body's syntax."""
     name, parameters = (yield from new_name(context, statement.name)), []
-    if name in context.rules.aggregates:
-        raise SqlError("0A000", f"a function cannot have the name of the aggregate {name}", hint="choose another name")
     if len(statement.parameters) > PARAMETERS_MAX:
         raise SqlError("54000", f"a function can have at most {PARAMETERS_MAX} parameters")
     for each in statement.parameters:

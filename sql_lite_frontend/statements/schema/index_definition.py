@@ -3,11 +3,14 @@
 from datetime import tzinfo
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.builtin.enums import ENUM_ORDER
+from argosy.sql.base.datatypes.builtin.inet import INET_ORDER
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import INDEX_COLUMNS_MAX, INDEXES_MAX
 from argosy.sql.base.system.qualified import sibling_name
 from argosy.sql.base.types import Type
+from argosy.sql.expression.nodes import Expression, Operation, walk
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.changes import CreateIndex
 from argosy.sql.planner.binding.coercion import to_client_type
@@ -37,6 +40,7 @@ def describe_index(table: Table, statement: CreateIndex, zone: tzinfo) -> Index:
             columns.append(next(plain))
             continue
         bound = binder.bind(value.node)
+        _refuse_text_order(bound, statement, value.location)
         kind = to_client_type(bound).type
         # SQLite would take a string for the name of a column.
         is_quoted_name = (
@@ -49,6 +53,7 @@ def describe_index(table: Table, statement: CreateIndex, zone: tzinfo) -> Index:
     predicate = ""
     if statement.predicate is not None:
         bound = binder.bind_condition(statement.predicate.node)
+        _refuse_text_order(bound, statement, statement.predicate.location)
         predicate = with_date_order(without_qualifiers(statement.predicate.text), bound, zone)
     used = column_names(predicate).union(*(column_names(each.text) for each in expressions))
     included = column_positions(names, statement.included, label)
@@ -69,6 +74,14 @@ def describe_index(table: Table, statement: CreateIndex, zone: tzinfo) -> Index:
         operator_classes=statement.operator_classes,
         bucket_count=statement.bucket_count,
     )
+
+
+def _refuse_text_order(bound: Expression, statement: CreateIndex, location: int) -> None:
+    """Raise 0A000 for an order that `index_binder` lacks, because the indexes of earlier releases compare text."""
+    is_ordered = any(isinstance(each, Operation) and each.name in (ENUM_ORDER, INET_ORDER) for each in walk(bound))
+    if is_ordered and statement.table.dialect is Dialect.ARGOSY:
+        message = "an index in Argosy's dialect cannot depend on the order of enum or inet values"
+        raise SqlError("0A000", message, location, "list the values with IN, or use PostgreSQL's dialect")
 
 
 def suffix_columns(key: tuple[int, ...], columns: tuple[int, ...], included: tuple[int, ...]) -> tuple[int, ...]:

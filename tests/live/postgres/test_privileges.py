@@ -336,12 +336,12 @@ def test_grant_on_a_view_does_not_open_its_earlier_query(served):
 
 
 def test_safeguards_that_are_not_supported_say_so(served):
-    warnings = []
     with served.connect(dbname="store") as root:
-        root.add_notice_handler(lambda each: warnings.append(each.message_primary))
-        root.execute("CREATE VIEW invoked AS SELECT 1; ALTER VIEW invoked SET (security_invoker = on)")
-        assert "security_invoker is not supported" in warnings[0]
+        root.execute("CREATE VIEW invoked AS SELECT 1")
+        root.execute("ALTER VIEW invoked SET (security_invoker = off, security_barrier = 0), RESET (security_invoker)")
         for each in (
+            "ALTER VIEW invoked SET (security_invoker = on)",
+            "ALTER TABLE invoked SET (security_barrier)",
             "CREATE FUNCTION f() RETURNS int LANGUAGE sql SECURITY DEFINER AS 'SELECT 1'",
             "CREATE POLICY p ON orders USING (true)",
             "ALTER TABLE orders FORCE ROW LEVEL SECURITY",

@@ -2,9 +2,11 @@
 
 import random
 from datetime import UTC, date, datetime, time
+from zoneinfo import ZoneInfo
 
 import pytest
 
+from argosy.sql.base.errors import SqlError
 from argosy.sql.functions.environment import Sources
 from tests.sql.support.sync_session import expect_error
 
@@ -17,6 +19,33 @@ def clock(run, monkeypatch):
     now = [START.timestamp()]
     monkeypatch.setattr(run.engine, "sources", Sources(lambda: now[0], random.Random(1).randbytes))
     return now
+
+
+def test_localtime_and_utc_convert_with_the_zone_of_the_host(run, monkeypatch):
+    def offset(seconds):
+        return int(datetime.fromtimestamp(seconds, ZoneInfo("Europe/Berlin")).utcoffset().total_seconds())
+
+    monkeypatch.setattr(run.engine, "sources", Sources(START.timestamp, bytes, offset))
+    for arguments, expected in (
+        ("'now', 'localtime'", "13:30"),
+        ("'now', 'utc'", "12:30"),
+        ("'2024-07-01 12:00', 'LocalTime', 'localtime'", "14:00"),
+        ("'2024-07-01 12:00', 'utc'", "10:00"),
+        ("'2024-07-01 12:00Z', 'utc'", "12:00"),
+        ("'2024-03-31 01:30', 'utc'", "00:30"),
+        ("'now', 'localtime', 'start of day', 'utc'", "23:00"),
+        ("0, 'unixepoch', 'local' || 'time'", "01:00"),
+    ):
+        assert run(f"SELECT strftime('%H:%M', {arguments})") == [(expected,)], arguments
+    run("CREATE TABLE visits (id INTEGER PRIMARY KEY, seen TEXT DEFAULT (datetime('now', 'localtime')))")
+    assert run("INSERT INTO visits (id) VALUES (1) RETURNING seen") == [("2024-02-29 13:30:45",)]
+    for each in (
+        "CREATE INDEX by_day ON visits (date(seen, 'localtime'))",
+        "CREATE TABLE days (seen TEXT, day DATE AS (date(seen, 'localtime')))",
+        "CREATE TABLE days (seen TEXT CHECK (date(seen, 'utc') > '2000-01-01'))",
+    ):
+        with pytest.raises(SqlError, match="depends on the host"):
+            run(each)
 
 
 def test_each_spelling_of_the_present_has_its_type(run, clock):

@@ -17,6 +17,7 @@ from argosy.sql.base.datatypes.definition import Converter, SortKey, UserType
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type, Typed
 
+ENUM_ORDER = "enum_order"  # the operation that gives the position of a label
 ENUM_SPELLING = "PG_ENUM"  # In Argosy's dialect, the type is written PG_ENUM('name') or PG_ENUM('schema', 'name').
 
 
@@ -58,7 +59,7 @@ class Enumeration(Text, UserType):
 
     def sort_key(self) -> SortKey:
         label = (self.labels or ()).__getitem__
-        return SortKey("enum_order", Type.INTEGER, self.position, f"label of {self.name}", label)
+        return SortKey(ENUM_ORDER, Type.INTEGER, self.position, f"label of {self.name}", label)
 
     def unresolved(self) -> UnresolvedTypeError:
         """Return the signal for a reference. Only a stored expression, which has no catalog, shows it to the user."""

@@ -109,7 +109,7 @@ def _function_name(translator: "Translator", fields: Node, location: int) -> tup
     schema = "".join(qualifiers[-1:])
     if schema not in ("", *SCHEMAS) or name in RESERVED_NAMES or not name.isidentifier():
         return written_name(schema or PUBLIC, name), ""
-    return name, PUBLIC if schema == PUBLIC else translator.function_schema
+    return name, schema or translator.function_schema
 
 
 def _with_aggregate_clauses(translator: "Translator", result: ast.Call, fields: Node) -> ast.Call:

@@ -42,7 +42,8 @@ def parse_program(language: str, text: str, name: str, parameters: Sequence[str]
         raise
     calls = frozenset(reader.calls)
     session_use = combined(reader.session_uses)
-    return Program(block, reader.slots, found, conflict, calls, reader.uses_tables, reader.sends_notices, session_use)
+    uses = reader.uses_tables, reader.sends_notices, session_use, frozenset(reader.relations)
+    return Program(block, reader.slots, found, conflict, calls, *uses)
 
 
 _TEXTS: TextBudget = TextBudget(parse_program.cache_clear)

@@ -6,6 +6,7 @@ from contextlib import contextmanager
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.session_use import SessionUse, use_of_call
 from argosy.sql.base.system.names import parse_name
+from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query import script
 from argosy.sql.parser.pg_query.schema.tokens import Token, Tokens, items, tokens_of
@@ -49,6 +50,7 @@ class Reader:
         self.names: Names = {}
         self.slots, self.constants = 0, set[int]()
         self.calls, self.uses_tables, self.sends_notices = set[str](), False, False
+        self.relations: set[str] = set()
         self.session_uses: set[SessionUse] = set()
 
     def peek(self, ahead: int = 0) -> str:
@@ -157,6 +159,7 @@ class Reader:
         if not isinstance(statement, Refused):
             calls = find_nodes(statement, ast.Call)
             self.calls.update(each.name for each in calls)
+            self.relations.update(bare_name(each.name) for each in find_nodes(statement, ast.TableName))
             self.session_uses.update(map(_session_use, calls))
         self.uses_tables |= not isinstance(statement, ast.Query) or bool(find_nodes(statement, ast.TableName))
         return Sql(text, statement, self.names)
@@ -174,4 +177,5 @@ class Reader:
         if not tokens or tokens[0].word != "execute":
             return self.sql(self.source(tokens))
         self.uses_tables, end = True, find(tokens, "using")
+        self.calls.add("set_config")  # The text may call it.
         return Dynamic(self.expression(tokens[1:end]), self.expressions(tokens[end + 1 :]))

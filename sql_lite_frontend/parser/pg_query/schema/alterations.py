@@ -3,6 +3,7 @@
 import re
 from dataclasses import replace
 
+from argosy.sql.base.settings import BOOLEANS
 from argosy.sql.base.sharding import parse_bucket_count
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.nodes import Node, unsupported
@@ -45,7 +46,6 @@ def alter_table(translator: Translator, node: Node) -> Tagged:
         raise unsupported(tag, target.location)
     actions: list[changes.Action] = []
     owner = None
-    safeguards: list[str] = []
     lists = items(tokens_of(translator.text, target.location))
     for command, tokens in zip((each["AlterTableCmd"] for each in node["cmds"]), lists, strict=True):
         if kind in ("table", "index") and (sharding := _set_bucket_count(command, tokens)):
@@ -53,18 +53,26 @@ def alter_table(translator: Translator, node: Node) -> Tagged:
         elif command["subtype"] == "AT_ChangeOwner":
             owner = role_name(command["newowner"])
         elif command["subtype"] == "AT_SetRelOptions":
-            options = (each["DefElem"]["defname"] for each in command["def"]["List"]["items"])
-            safeguards += [each for each in options if each in ("security_barrier", "security_invoker")]
+            _refuse_safeguards(command["def"]["List"]["items"], tokens[0].start)
         elif command["subtype"] not in NO_EFFECT:
             if kind != "table":
                 raise _unsupported_action(tag, command, tokens)
             actions.append(_action(translator, target, command, tokens))
-    statement: changes.Alter | ast.AlterSequence = changes.Alter(
-        kind, target, tuple(actions), if_exists, tuple(safeguards)
-    )
+    statement: changes.Alter | ast.AlterSequence = changes.Alter(kind, target, tuple(actions), if_exists)
     if kind == "sequence":
         statement = ast.AlterSequence(target, (), if_exists)
     return statement if owner is None else WithOwner(statement, owner), tag
+
+
+def _refuse_safeguards(options: list[Node], location: int) -> None:
+    """Raise 0A000 if an option turns on a protection that views do not have."""
+    for option in (each["DefElem"] for each in options):
+        value = option.get("arg", {})
+        word = value["TypeName"]["names"][-1] if "TypeName" in value else value  # A bare word is parsed as a type.
+        is_off = value == {"Integer": {}} or BOOLEANS.get(word.get("String", {}).get("sval", "").lower()) == "off"
+        if option["defname"] in ("security_barrier", "security_invoker", "check_option") and not is_off:
+            hint = "remove the option, and grant the view only to users who may read all rows of its tables"
+            raise unsupported(f"the view option {option['defname']}", location, hint)
 
 
 def _attribute_change(translator: Translator, command: Node) -> AttributeChange:

@@ -37,7 +37,6 @@ from argosy.ranges.base.keys import USER_SPACE
 from argosy.runtime.attach import is_running
 from argosy.txn.client.reads.past import PointInTime
 from argosy.txn.gc.holds import HOLD_SECONDS_MAX
-from argosy.txn.protocol.config import RETENTION_SECONDS
 from argosy.txn.protocol.errors import HistoryCollected
 
 COLUMNS = ("backup", "kind", "time", "timestamp", "rows", "size", "cluster")
@@ -414,13 +413,12 @@ def _has_running_node(root: Path) -> bool:
 @click.option("--data", required=True, type=DIRECTORY_TYPE, help="Compact this data directory of a stopped node.")
 @click.option(
     "--retention-seconds",
-    default=RETENTION_SECONDS,
     type=TimeSpan(0),
-    show_default=True,
+    show_default="the stored period",
     help="On a single node, remove overwritten and deleted values that are older than this. 0 removes all.",
 )
 @json_option
-def compact_command(data: str, retention_seconds: float, as_json: bool) -> None:
+def compact_command(data: str, retention_seconds: float | None, as_json: bool) -> None:
     """Return the free space in a data directory to the file system.
 
     The node must be stopped, and the disk needs room for a copy of the live data. It is safe to interrupt or kill the
@@ -438,6 +436,8 @@ def compact_command(data: str, retention_seconds: float, as_json: bool) -> None:
         print("this node belongs to a cluster, which removes old versions only while it runs")
     elif info.held:
         print("a backup's hold kept some old versions; it ends with the next backup, or when it expires")
-    elif retention_seconds:
-        period = output.format_duration(int(min(retention_seconds, 1e12) * 1000))
+    elif info.retention_seconds is None:
+        print("old values were kept, because no retention period is stored; --retention-seconds removes them")
+    elif info.retention_seconds:
+        period = output.format_duration(int(min(info.retention_seconds, 1e12) * 1000))
         print(f"values overwritten or deleted in the last {period} were kept; --retention-seconds 0 removes them too")

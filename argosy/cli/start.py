@@ -131,10 +131,8 @@ option = partial(click.option, cls=VariableOption)
 @option("--allow-user", "allow_users", metavar="ACCOUNT", multiple=True, help=ALLOW_USER_HELP)
 @option(
     "--retention-seconds",
-    default=3_600.0,
-    show_default=True,
     type=TimeSpan(min=1.0),
-    help="Keep old versions for this long, for transactions and snapshots. Use the same value on all nodes.",
+    help="Keep old versions for this long. The cluster stores this for all nodes, and uses 1h until it is given.",
 )
 @option(
     "--max-hold-seconds",
@@ -240,7 +238,7 @@ def _node_options(
     labels: tuple[str, ...],
     tls_dir: str | None,
     insecure: bool,
-    retention_seconds: float,
+    retention_seconds: float | None,
     cores: int = 1,
     etcd: str | None = None,
     etcd_advertise: str | None = None,

@@ -24,7 +24,7 @@ from argosy.node.transport.address import parse_address_list
 from argosy.ranges.base.locality import NO_LOCALITY, Locality, parse_locality
 from argosy.runtime.handles.handle import ENTERED_MESSAGE, DatabaseHandle, make_handle
 from argosy.runtime.remote import ClusterConnection, connect_blocking
-from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS, retention_for
+from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS, Retention, retention_for
 
 if TYPE_CHECKING:
     from argosy.runtime.local_node import NodeOptions
@@ -111,7 +111,7 @@ def open(
     join_seconds: Duration = 30.0,
     tls_dir: str | PathLike[str] | None = None,
     insecure: bool = False,
-    retention_seconds: Duration = 3_600.0,
+    retention_seconds: Duration | None = None,
     max_hold_seconds: Duration = 86_400.0,
     reads: ReadMode = "leader",
     locality: str | None = None,
@@ -129,7 +129,8 @@ def open(
     - `listen` is the `host:port` on which other nodes and clients can connect. Without it, no port is opened.
     - `join` is the `host:port` of any node of a cluster to join. While that cluster does not answer, a new node retries
       for `join_seconds` (0 for one attempt) and logs the reason to the "argosy" logger. Then it raises `AddressError`.
-    - `retention_seconds` is how long old versions are kept. Active work keeps them for up to `max_hold_seconds`.
+    - `retention_seconds` is how long old versions are kept. The database stores it for later runs, and uses one hour
+      until one is given. Active work keeps old versions for up to `max_hold_seconds`.
     - `reads` is the same as for `connect`. The nearest replica is the one on this node, or else the closest to it.
     - `advertise`, `tls_dir` and `insecure` match the options of `argosy start`, and `locality` its labels.
     - `read_only=True` changes nothing in the directory, which no writer may have open. Writes raise `PermissionDenied`.
@@ -150,6 +151,17 @@ def open(
     node = listen, advertise, join, _check_locality(locality).labels(), tls_dir, bool(insecure), retention, join_seconds
     options = NodeOptions(directory, *node, attachable=not read_only, shared=bool(shared), read_only=bool(read_only))
     return _directory_handle(replace(options, allowed_accounts=account_ids(allow_users)), nearest, timeout)
+
+
+def open_for_command(path: str, read_only: bool, retention: Retention) -> DatabaseHandle:
+    """Open a directory for the command line. It is shared if possible, so that commands can attach to each other."""
+    import_tree("argosy.runtime.embedded")
+    from argosy.runtime.local_node import NodeOptions
+
+    _check_path(path, read_only)
+    directory, shared = (path, False) if path == MEMORY_PATH else (Path(path).absolute(), not read_only)
+    options = NodeOptions(directory, retention=retention, attachable=not read_only, shared=shared, read_only=read_only)
+    return _directory_handle(options, False, OPERATION_TIMEOUT_SECONDS)
 
 
 def _directory_handle(options: "NodeOptions", nearest: bool, timeout: float) -> DatabaseHandle:

@@ -16,8 +16,9 @@ from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.routing.router import Router
 from argosy.txn.gc.collector import ENDED_CATCH_UP_SECONDS, NodeCollector, led_ranges
 from argosy.txn.gc.history import measure_history
-from argosy.txn.gc.safe_point import SafePointTracker
+from argosy.txn.gc.safe_point import SafePointTracker, store_retention
 from argosy.txn.leases.reaper import LeaseKeeper
+from argosy.txn.protocol.config import Retention
 
 POLL_SECONDS: Final = 0.0005
 ELECTION_SECONDS_MAX: Final = 10.0  # without any progress in replaying the logs
@@ -41,6 +42,7 @@ class Housekeeping:
     leases: LeaseKeeper
     tracker: SafePointTracker
     collector: NodeCollector
+    retention: Retention
     is_postponed: bool = False
     _writes_alone: bool = False  # The node has no peers, and is not read-only.
     _is_closing: Signal = field(default_factory=Signal)
@@ -59,6 +61,7 @@ class Housekeeping:
             _log.warning("some expired keys could not be deleted, and are still readable; check the disk's space")
         if read_only:
             return
+        yield from store_retention(self.router, self.retention, self.store.hooks.versions)
         self._writes_alone = True
         self.is_postponed = may_postpone and not self.store.dispatcher.disk.active
         if self.is_postponed:

@@ -9,7 +9,7 @@ import os
 import random
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from math import inf
 from os import PathLike
@@ -55,7 +55,7 @@ from argosy.runtime import remote
 from argosy.runtime.addresses import NodeAddresses, SavedAddresses
 from argosy.runtime.init_request import InitRequest, find_objection
 from argosy.runtime.remote import load_tls
-from argosy.txn.protocol.config import DEFAULT_RETENTION, KEEP_EVERYTHING_SECONDS, Retention
+from argosy.txn.protocol.config import NO_COLLECTION, Retention
 
 INCOMING_DIAL_WAIT_SECONDS = 1.0  # Other nodes redial a closed port within this period (node/transport/redial.py).
 OLD_ADDRESS_PROBE_SECONDS = 2.0  # timeout for a reply from this node's previous address
@@ -75,7 +75,7 @@ class NodeOptions:
     labels: tuple[tuple[str, str], ...] = ()
     tls_dir: str | PathLike[str] | None = None
     insecure: bool = False
-    retention: Retention = DEFAULT_RETENTION
+    retention: Retention = field(default_factory=Retention)
     join_seconds: float = 0.0  # how long to keep trying to join; 0 means one attempt
     attachable: bool = True  # whether the node listens on the directory's Unix socket
     shared: bool = False  # whether that socket is required, and is a file in the directory
@@ -329,7 +329,7 @@ class LocalNode:
             self.event_loop.clock.now(),
             wall_time,
             SavedAddresses(stored.routes or ((stored.node, stored.address),), stored.peers, save_addresses),
-            Retention(KEEP_EVERYTHING_SECONDS) if options.read_only else options.retention,
+            NO_COLLECTION if options.read_only else options.retention,
             cold_seconds=inf if options.read_only else MERGE_IDLE_SECONDS,  # A merge stalls reads until it is durable.
             busy_seconds=lambda: self.event_loop.busy_seconds,
             versions=_version_gate(stored, directory, state_store),

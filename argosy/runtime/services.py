@@ -85,7 +85,7 @@ class NodeServices:
             parts.lease_keeper,
             parts.busy_seconds,
         )
-        watch_limits = parts.watch_limits or limits_for(parts.retention, store.settings.memory_scale)
+        watch_limits = parts.watch_limits or limits_for(store.settings.memory_scale)
         return {
             **self._coordinator.services(),
             **self._controller.services,
@@ -96,7 +96,7 @@ class NodeServices:
             **MonitoringEndpoint(lambda: store, sources).services(),
             **GatewayRelay(lambda: store, router.range_cache).services(),
             EndTxn: self._ender.serve,
-            PollWatches: WatchEndpoint(lambda: store, parts.resolver.resolve, watch_limits),
+            PollWatches: WatchEndpoint(lambda: store, parts.resolver.resolve, watch_limits, parts.retention),
             FindReplicas: partial(find_replicas, store),
             CreateRange: partial(create_range, store, router),
             GetKnownRules: self._rules.serve,

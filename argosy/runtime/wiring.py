@@ -5,12 +5,12 @@ This module chooses each group's state machine, and starts the node's services a
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from hashlib import blake2b
 
 from argosy.node.base.config import PD_GROUP_ID, NodeSettings
-from argosy.node.base.coroutine import Coro, Spawn
+from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.node.protocol.ports import LogStorePort, NodeIdentity, StateStorePort, StoreHooks
 from argosy.node.protocol.state_machine import StateMachine
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
@@ -40,7 +40,7 @@ from argosy.runtime.memory.timestamp_caches import limit_timestamp_caches
 from argosy.runtime.services import NodeServices
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.collector import NodeCollector
-from argosy.txn.gc.safe_point import SafePointTracker
+from argosy.txn.gc.safe_point import SafePointTracker, store_retention
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.leases.checkpoints import LeaseClocks
 from argosy.txn.leases.reaper import LeaseKeeper
@@ -51,6 +51,7 @@ from argosy.txn.watch.limits import WatchLimits
 
 FIRST_NODE = 1
 FIRST_RANGE = 1
+RETENTION_RETRY_SECONDS = 1.0
 FIRST_ROUND_SECONDS = 1.0  # In an embedded node, an earlier round would compete with the split of the housekeeping.
 
 
@@ -138,14 +139,15 @@ def build_store(
     (rule X3). Small ranges merge after `cold_seconds` without use. `busy_seconds` returns the driver's total busy time.
     """
     router = _node_router(identity, addresses, rng, lambda: store.now)
+    retention = replace(retention)
     silent_seconds: dict[int, float] = {}  # how long each node has gone without a heartbeat
     resolver = IntentResolver(router, intent_timeout)
     parts = NodeParts(router, log_store, retention, wall_clock, busy_seconds, resolver, watch_limits)
     parts.gc_worker = GcWorker(router, resolver)
     parts.lease_keeper = _lease_keeper(identity, router, settings, now, wall_clock)
     parts.tracker = SafePointTracker(router, parts.gc_worker, retention, wall_clock, identity.cluster)
-    parts.outage = OutageService(lambda: store, router, retention.max_staleness_seconds)
-    parts.collector = NodeCollector(lambda: store, rng, busy_seconds, retention.gc_interval_seconds, retention.seconds)
+    parts.outage = OutageService(lambda: store, router, lambda: retention.seconds)
+    parts.collector = NodeCollector(lambda: store, rng, busy_seconds, retention)
     versions = versions or VersionGate()
     make_range = _range_factory(parts, versions, settings.memory_scale)
 
@@ -162,7 +164,7 @@ def build_store(
     hooks.try_timestamps = partial(_local_timestamps, store, router)
     store.try_read = DirectReader(store, router.range_cache).try_read
     _start_tasks(parts, addresses, silent_seconds)
-    hooks.housekeeping = Housekeeping(store, router, parts.lease_keeper, parts.tracker, parts.collector)
+    hooks.housekeeping = Housekeeping(store, router, parts.lease_keeper, parts.tracker, parts.collector, retention)
     return store
 
 
@@ -228,6 +230,7 @@ def _start_tasks(parts: NodeParts, addresses: SavedAddresses, silent_seconds: di
     def on_response(response: NodeHeartbeatResponse) -> None:
         parts.is_confirmed_member = True
         parts.collector.on_safe_point(response.safe_point)
+        parts.retention.follow(response.retention_seconds)
         router.timestamp_relay = response.timestamp_relay
         parts.services.on_heartbeat_response(response)
 
@@ -239,13 +242,22 @@ def _start_tasks(parts: NodeParts, addresses: SavedAddresses, silent_seconds: di
     store.hooks.before_stop.append(parts.sequence_windows.stop)
     parts.services = NodeServices(parts)
     store.start_task(parts.collector.run())
+    if parts.retention.source == "option":
+        store.start_task(_store_retention(parts))
     if store.settings.memory_scale < 1:
         store.start_task(limit_timestamp_caches(store))
 
 
+def _store_retention(parts: NodeParts) -> Coro[None]:
+    """Store the node's option as soon as the placement driver and the cluster version allow it."""
+    while parts.retention.source == "option":
+        yield from store_retention(parts.router, parts.retention, parts.store.hooks.versions)
+        yield Sleep(RETENTION_RETRY_SECONDS)
+
+
 def _run_as_leader(parts: NodeParts, catalog: ClusterCatalog, term: int) -> Coro[None]:
     """Advance the safe point and run the controller. A pending merge cannot wait, because it has frozen a range."""
-    yield Spawn(parts.tracker.run(lambda: catalog.is_leader_in(term)))
+    yield Spawn(parts.tracker.run(lambda: catalog.is_leader_in(term), catalog.retention_seconds))
     is_alone = parts.store.settings.is_embedded and len(parts.router.range_cache.nodes()) == 1
     delay = FIRST_ROUND_SECONDS if is_alone and not catalog.merges.pending else 0.0
     if catalog.is_leader_in(term):
@@ -284,8 +296,7 @@ def _configure_catalog(
     catalog.relay_limits = relay_limits
     catalog.inherited_silence = silent_seconds
     catalog.cluster_view.merge_idle_seconds = cold_seconds
-    catalog.max_staleness_seconds = retention.max_staleness_seconds
-    catalog.retention_seconds = retention.seconds
+    catalog.follow_retention = retention.follow
     _learn_member_addresses(router.range_cache, catalog)
     return catalog
 

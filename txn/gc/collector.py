@@ -15,7 +15,7 @@ from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.statistics import RangeSummary
 from argosy.txn.gc.history import HistoryMonitor
 from argosy.txn.gc.survey import Survey, random_prefix
-from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
+from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS, Retention
 from argosy.txn.protocol.replies import GcResponse, SurveyBegun
 from argosy.txn.requests.gc import BeginSurvey, EndSurvey, ForgetEndings, GcCommand, RemoveGarbage
 
@@ -58,7 +58,7 @@ class NodeCollector:
     """The collector of one node. It works on one range at a time.
 
     `store` returns the node's store, and `busy_seconds` the total time for which the node has been busy. Once a range
-    has waited for `interval_seconds`, the collector takes up to half of the node's time.
+    has waited for a GC interval, the collector takes up to half of the node's time.
     """
 
     def __init__(
@@ -66,14 +66,13 @@ class NodeCollector:
         store: Callable[[], Store],
         rng: Callable[[], float],
         busy_seconds: Callable[[], float],
-        interval_seconds: float,
-        retention_seconds: float,
+        retention: Retention,
     ) -> None:
         self._store = store
         self._rng = rng
         self._busy_seconds = busy_seconds
-        self._interval_seconds = interval_seconds
-        self.history = HistoryMonitor(retention_seconds)
+        self._retention = retention
+        self.history = HistoryMonitor(retention)
         self.safe_point = 0
         self.is_held = False  # `run` does nothing, and `catch_up` works without pauses.
         self._has_risen = Signal()
@@ -287,7 +286,9 @@ class NodeCollector:
 
     def _is_urgent(self, waiting: _Backlog) -> bool:
         store = self._store()
-        is_behind = waiting.due_since is not None and store.now - waiting.due_since > self._interval_seconds
+        is_behind = (
+            waiting.due_since is not None and store.now - waiting.due_since > self._retention.gc_interval_seconds
+        )
         return is_behind or store.dispatcher.disk.active
 
     def _leave_disk(self, waiting: _Backlog) -> Coro[None]:

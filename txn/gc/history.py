@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from argosy.node.raftstore.store import Store
 from argosy.ranges.base.keys import decode_key
 from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.txn.protocol.config import KEEP_EVERYTHING_SECONDS, Retention
 from argosy.txn.protocol.key_names import SHOWN_CHARACTERS_MAX
 from argosy.txn.protocol.key_notation import KeyNotation
 
@@ -48,8 +49,8 @@ def measure_history(store: Store) -> History:
 class HistoryMonitor:
     """The source of at most one warning in a node's run. A run that only reads gets none."""
 
-    def __init__(self, retention_seconds: float) -> None:
-        self._retention_seconds = retention_seconds
+    def __init__(self, retention: Retention) -> None:
+        self._retention = retention
         self._has_warned = False
 
     def check(self, store: Store) -> None:
@@ -68,12 +69,13 @@ class HistoryMonitor:
         key = KeyNotation().format(decode_key(max(versions, key=versions.__getitem__)))
         logging.getLogger("argosy").warning(
             "overwritten and deleted values, such as those of the key %s, take about %d MiB before compression, and "
-            "the live data %d MiB; they are kept for %g seconds, so lower retention_seconds (--retention-seconds) to "
-            "keep less",
+            "the live data %d MiB; they are kept %s, so lower retention_seconds (--retention-seconds) to keep less",
             f"{key[:SHOWN_CHARACTERS_MAX]}..." if key[SHOWN_CHARACTERS_MAX:] else key,
             history.dead_bytes >> 20,
             history.live_bytes >> 20,
-            self._retention_seconds,
+            f"for {self._retention.seconds:g} seconds"
+            if self._retention.seconds < KEEP_EVERYTHING_SECONDS
+            else "forever",
         )
 
 

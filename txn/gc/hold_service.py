@@ -35,11 +35,15 @@ class HoldService:
     """The handlers of the requests in `txn/protocol/holds.py`. The holds are rows, so they outlast any node."""
 
     def __init__(self, router: Router, retention: Retention, wall_clock: Callable[[], float]) -> None:
-        self.terms = HoldTerms(retention.seconds / RENEWALS_PER_RETENTION, retention.max_hold_seconds)
         self._router = router
         self._retention = retention
         self._wall_clock = wall_clock
         self._running_writes = 0
+
+    @property
+    def terms(self) -> HoldTerms:
+        """The settings by which a client times its holds."""
+        return HoldTerms(self._retention.seconds / RENEWALS_PER_RETENTION, self._retention.max_hold_seconds)
 
     @cached_property
     def _database(self) -> KvDatabase:

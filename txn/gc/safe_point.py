@@ -13,20 +13,34 @@ from typing import NamedTuple
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro, Signal, Sleep, Spawn
+from argosy.node.base.errors import ClusterTooOld
+from argosy.node.protocol.messages import Done
+from argosy.node.protocol.versions import SAFE_DEFAULTS_VERSION, VersionGate
 from argosy.ranges.base.keys import SQL_SPACE, SYSTEM_SPACE
+from argosy.ranges.placement.protocol.messages import SetRetention
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.gc.dropped_tables import DroppedTableCleaner
 from argosy.txn.gc.holds import HoldMonitor
 from argosy.txn.gc.worker import GC_START, GcProgress, GcWorker
-from argosy.txn.protocol.config import Retention
+from argosy.txn.protocol.config import RETENTION_SECONDS, STORED_RETENTION, Retention
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 
 SAMPLES_KEY = b"samples"  # the key of the samples in the system keyspace
 # The approximate number of samples per retention period. Each one rewrites the row, whose old versions are retained
 # like any others.
 SAMPLES_PER_RETENTION = 12
+SAMPLES_MAX = 4 * SAMPLES_PER_RETENTION  # While none expires, every second one is dropped at this number.
+STORE_SECONDS = 5.0  # the timeout of `store_retention`
 CHECKPOINT_SECONDS = 0.25  # how often the position of a pass is persisted
+
+
+def store_retention(router: Router, retention: Retention, versions: VersionGate) -> Coro[None]:
+    """Try once to store the period that the user has given. From then on, the node follows the stored one."""
+    if retention.source == "option" and versions.version >= SAFE_DEFAULTS_VERSION:
+        with suppress(ClusterTooOld):
+            if type((yield from router.call_pd(SetRetention(retention.seconds), STORE_SECONDS))) is Done:
+                retention.source = "default"
 
 
 class GcSample(NamedTuple):
@@ -79,8 +93,8 @@ class SafePointTracker:
 
     1. A sample's time is read after its timestamp has arrived, so every lower timestamp was issued before that time
        (rule F5).
-    2. A sample is dropped only when the pass up to it has finished, when a newer sample has expired, or when
-       `take_last_sample` replaces it.
+    2. A sample is dropped only when the pass up to it has finished, when a newer sample has expired, when
+       `take_last_sample` replaces it, or at SAMPLES_MAX.
     3. A pass that has begun is resumed before any other. A large database therefore completes a pass even if it is open
        for a second at a time. Loss-of-quorum recovery can undo progress, so a position is valid only for the cluster id
        that stored it.
@@ -110,9 +124,13 @@ class SafePointTracker:
         self._holds = HoldMonitor(self._database, wall_clock)
         self.dropped_tables = DroppedTableCleaner(self._database.with_keyspace(SQL_SPACE))
 
-    def run(self, is_leader: Callable[[], bool]) -> Coro[None]:
-        """Run a pass at every GC interval for as long as `is_leader()` is true."""
+    def run(self, is_leader: Callable[[], bool], follow_stored: Callable[[], float] = float) -> Coro[None]:
+        """Run a pass at every GC interval for as long as `is_leader()` is true.
+
+        `follow_stored` takes the period from the catalog, since a heartbeat's reply may lack its latest change.
+        """
         while is_leader():
+            follow_stored()
             with suppress(*OPERATION_ERRORS):  # The next pass tries again.
                 yield from self._run_pass()
             self.has_passed.set()
@@ -120,19 +138,26 @@ class SafePointTracker:
 
     def _run_pass(self) -> Coro[None]:
         """Advance to the newest expired sample, and take a new sample if one is due."""
-        gc_pass = yield from self._plan_pass()
+        gc_pass = yield from self._plan_pass(self._retention.seconds)
         if (target := gc_pass.target) is not None:
             on_progress = partial(self._checkpoint, gc_pass)
             if (yield from self._worker.advance(target.timestamp, target.progress, on_progress)):
                 gc_pass.target = None
                 yield Spawn(self.dropped_tables.resume(target.timestamp))
-        interval = self._retention.seconds / SAMPLES_PER_RETENTION
-        if not gc_pass.retained or gc_pass.retained[-1].time + interval <= self._wall_clock():
+        if not gc_pass.retained or gc_pass.retained[-1].time + self._sample_seconds <= self._wall_clock():
+            if len(gc_pass.retained) >= SAMPLES_MAX:
+                del gc_pass.retained[1:-1:2]
             timestamp = yield from self._router.get_timestamps()
             if timestamp is not None:
                 gc_pass.retained.append(GcSample(self._wall_clock(), timestamp))
         if gc_pass.samples != gc_pass.stored:
             yield from self._save_samples(gc_pass)
+
+    @property
+    def _sample_seconds(self) -> float:
+        """The time between samples. A command that knows no period takes them for the run that will."""
+        is_unknown = self._retention == STORED_RETENTION
+        return (RETENTION_SECONDS if is_unknown else self._retention.seconds) / SAMPLES_PER_RETENTION
 
     def take_last_sample(self) -> Coro[None]:
         """Store a sample before an exit, so that the retention period of the latest writes does not start only later.
@@ -145,15 +170,14 @@ class SafePointTracker:
             if timestamp is None:
                 return
             now = self._wall_clock()
-            if len(samples) > 1 and now < samples[-2].time + self._retention.seconds / SAMPLES_PER_RETENTION:
+            if len(samples) > 1 and now < samples[-2].time + self._sample_seconds:
                 samples.pop()
             yield from self._store_samples([*samples, GcSample(now, timestamp)])
 
-    def _plan_pass(self) -> Coro[_GcPass]:
+    def _plan_pass(self, seconds: float) -> Coro[_GcPass]:
         """Choose the next safe point, and the samples to keep."""
         samples = yield from read_samples(self._database)
         now = self._wall_clock()
-        seconds = self._retention.seconds
         expired = [each for each in samples if each.time + seconds <= now]
         # Samples from the future are dropped, because the clock has been set back.
         recent = [each for each in samples if each.time <= now < each.time + seconds]

@@ -5,6 +5,7 @@ The limits on single keys and values are in `ranges/base/config.py`.
 
 from dataclasses import dataclass
 from math import inf
+from typing import Literal
 
 from argosy.node.base.config import REQUEST_TIMEOUT_SECONDS
 
@@ -47,8 +48,7 @@ TTL_SECONDS_MIN = 1  # of a lease, or of a key (txn/leases/)
 TTL_SECONDS_MAX = 10 * 365 * 86_400
 
 RETENTION_SECONDS = 3_600.0
-# The retention period for a directory that is opened only to read or compact it. Its usual one is not stored.
-KEEP_EVERYTHING_SECONDS = 1e9
+KEEP_EVERYTHING_SECONDS = 1e9  # the longest retention period
 MAX_HOLD_SECONDS = 86_400.0
 GC_INTERVAL_SECONDS = 600.0  # An upper bound. A short retention period uses a sixth of its length.
 GC_BATCH_ROWS = 2_000  # rows that one CollectGarbage command may remove
@@ -57,16 +57,21 @@ REFRESH_SPAN_KEYS_MAX = 16_384
 INTENT_SCAN_KEYS_MAX = 4_096  # keys that one ScanIntents query visits
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Retention:
-    """The period for which a snapshot stays readable, and the garbage collection interval (rule F5).
+    """The period for which a node keeps snapshots readable, and its garbage collection interval (rule F5).
 
-    The placement driver's leader applies its own setting, so all nodes should be given the same one.
+    `source` says how the period relates to the one that the cluster has stored:
+
+    - "option": the user has given it. The node applies it and stores it, and it then becomes a "default".
+    - "default": the stored period replaces it, if there is one.
+    - "fixed": it holds for this run, and the stored period is neither applied nor changed.
     """
 
     seconds: float = RETENTION_SECONDS
     gc_interval_seconds: float = GC_INTERVAL_SECONDS
     max_hold_seconds: float = MAX_HOLD_SECONDS  # the age up to which active work holds back collection (rule F7)
+    source: Literal["option", "default", "fixed"] = "default"
 
     def __post_init__(self) -> None:
         if not 0 < self.gc_interval_seconds < self.seconds:
@@ -75,24 +80,35 @@ class Retention:
                 f"collection interval ({self.gc_interval_seconds} s)"
             )
 
-    @property
-    def max_staleness_seconds(self) -> float:
-        """The cap on a snapshot's staleness, which leaves most of the retention period for reading it."""
-        return self.seconds / 6
+    def follow(self, stored_seconds: float | None) -> float:
+        """Note the stored period, and return the period that applies."""
+        if self.source == "default" and stored_seconds is not None and stored_seconds != self.seconds:
+            self.seconds, self.gc_interval_seconds = stored_seconds, _gc_interval(stored_seconds)
+        return self.seconds
 
 
+# A node changes its `Retention`, so it takes a copy of these.
 DEFAULT_RETENTION = Retention()
+STORED_RETENTION = Retention(KEEP_EVERYTHING_SECONDS)  # A command cannot know what the directory's program expects.
+NO_COLLECTION = Retention(KEEP_EVERYTHING_SECONDS, source="fixed")
 
 
-def retention_for(seconds: float, max_hold_seconds: float = MAX_HOLD_SECONDS) -> Retention:
-    """Return a retention period of `seconds` with a suitable GC interval. Raises ValueError or TypeError."""
-    if not isinstance(seconds, (int, float)):
+def _gc_interval(retention_seconds: float) -> float:
+    return min(GC_INTERVAL_SECONDS, retention_seconds / 6)
+
+
+def retention_for(seconds: float | None, max_hold_seconds: float = MAX_HOLD_SECONDS) -> Retention:
+    """Return the retention for a node's options. Raises ValueError or TypeError."""
+    if not isinstance(seconds, int | float | None):
         raise TypeError(f"retention_seconds must be a number, not {seconds!r}")
     if not isinstance(max_hold_seconds, (int, float)):
         raise TypeError(f"max_hold_seconds must be a number, not {max_hold_seconds!r}")
     if not 0 <= max_hold_seconds < inf:
         raise ValueError(f"max_hold_seconds must be a finite number, 0 or more, not {max_hold_seconds!r}")
-    return Retention(seconds, min(GC_INTERVAL_SECONDS, seconds / 6), float(max_hold_seconds))
+    if seconds is None:
+        return Retention(max_hold_seconds=float(max_hold_seconds))
+    seconds = float(min(seconds, KEEP_EVERYTHING_SECONDS))
+    return Retention(seconds, _gc_interval(seconds), float(max_hold_seconds), "option")
 
 
 assert WAIT_DIE_GRACE_SECONDS < TXN_LIVENESS_SECONDS, (

@@ -31,12 +31,15 @@ class WatchLimits:
     overlap: int = 16  # trackers that one write may have to feed, apart from that of the whole range
     progress_seconds: float = PROGRESS_SECONDS
 
+    def progress_seconds_for(self, retention: Retention) -> float:
+        """Return an interval of progress that keeps an idle watch above the safe point."""
+        return min(self.progress_seconds, max(PROGRESS_SECONDS_MIN, retention.seconds / 6))
 
-def limits_for(retention: Retention, memory_scale: float = 1.0) -> WatchLimits:
-    """Return the default limits, with progress often enough to stay above the safe point of this retention period."""
-    default, seconds = WatchLimits(), max(PROGRESS_SECONDS_MIN, min(PROGRESS_SECONDS, retention.seconds / 6))
-    node_bytes = max(2 * default.tracker_bytes, int(default.node_bytes * memory_scale))
-    return WatchLimits(node_bytes=node_bytes, progress_seconds=seconds)
+
+def limits_for(memory_scale: float) -> WatchLimits:
+    """Return the default limits for a node with this much memory."""
+    default = WatchLimits()
+    return WatchLimits(node_bytes=max(2 * default.tracker_bytes, int(default.node_bytes * memory_scale)))
 
 
 @dataclass(slots=True)

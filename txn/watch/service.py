@@ -84,13 +84,9 @@ class WatchService:
 
     # -- Polls -------------------------------------------------------------------------------------------------------
 
-    def poll(self, request: Request) -> Coro[Any]:
+    def poll(self, request: Request, progress_seconds: float) -> Coro[Any]:
         """Edit a subscription, and return its answers as soon as there are any."""
-        store, message, progress_seconds = (
-            self._store,
-            cast(PollWatches, request.message),
-            self._limits.progress_seconds,
-        )
+        store, message = self._store, cast(PollWatches, request.message)
         subscription = self._edit(message, request.caller)
         if not isinstance(subscription, _Subscription):
             return subscription

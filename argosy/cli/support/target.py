@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-import argosy
 from argosy.api.sync import Database
 from argosy.node.base.errors import AddressError, DirectoryError
 from argosy.node.base.terminal import escape_control_chars
@@ -15,8 +14,8 @@ from argosy.node.drivers.blocking import BlockingDriver
 from argosy.node.storage.disk.data_dir import has_peers
 from argosy.runtime import remote
 from argosy.runtime.attach import attach_connection, is_running
-from argosy.runtime.entry import MEMORY_PATH
-from argosy.txn.protocol.config import KEEP_EVERYTHING_SECONDS, OPERATION_TIMEOUT_SECONDS, RETENTION_SECONDS
+from argosy.runtime.entry import open_for_command
+from argosy.txn.protocol.config import NO_COLLECTION, OPERATION_TIMEOUT_SECONDS, STORED_RETENTION
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,8 +36,8 @@ class Target:
     def open_database(self, create: bool = False, collect: bool = True) -> Iterator[Database]:
         """Yield the database. A data directory that holds none is an error, unless `create` is set.
 
-        Without `collect`, a node that this opens removes no old versions, which the directory's usual retention period
-        may still cover. A command that runs for long must collect, because other processes can write through its node.
+        With `collect`, a node that this opens applies the stored retention period, if there is one. A command that runs
+        for long must collect, because other processes can write through its node.
         """
         if self.data is None and self.read_only:
             raise DirectoryError("--read-only needs a data directory; in a cluster, use a role that may only read")
@@ -51,10 +50,7 @@ class Target:
         directory = _node_directory(self.data)
         if self.read_only or not create:
             _require_database(directory)
-        retention = RETENTION_SECONDS if collect else KEEP_EVERYTHING_SECONDS
-        # A private database cannot be shared. Any other is, so that commands can also attach to each other.
-        shared = directory != MEMORY_PATH and not self.read_only
-        with argosy.open(directory, shared=shared, read_only=self.read_only, retention_seconds=retention) as database:
+        with open_for_command(directory, self.read_only, STORED_RETENTION if collect else NO_COLLECTION) as database:
             yield database
 
     def options(self) -> list[str]:

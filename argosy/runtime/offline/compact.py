@@ -7,6 +7,7 @@ are then rewritten.
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from math import inf
 from os import PathLike
 from pathlib import Path
 from typing import Final
@@ -30,7 +31,7 @@ from argosy.txn.gc.dropped_tables import DroppedTableCleaner
 from argosy.txn.gc.holds import HoldMonitor
 from argosy.txn.gc.safe_point import read_samples
 from argosy.txn.gc.worker import GcWorker
-from argosy.txn.protocol.config import KEEP_EVERYTHING_SECONDS, RETENTION_SECONDS, Retention
+from argosy.txn.protocol.config import NO_COLLECTION
 from argosy.txn.protocol.errors import BadInput, Unavailable
 
 TIMEOUT_SECONDS: Final = 60.0
@@ -41,54 +42,63 @@ class CompactInfo:
     """The size of the directory in bytes before and after a compaction.
 
     `collected` is false for a node of a cluster, whose old versions only the running cluster removes. `held` means that
-    a backup's hold kept versions that were older than the retention period.
+    a backup's hold kept versions that were older than the retention period. `retention_seconds` is the period that was
+    applied, or None if none was given or stored.
     """
 
     size_before: int
     size_after: int
     collected: bool
     held: bool
+    retention_seconds: float | None = None
 
 
 def compact(
     directory: str | PathLike[str],
     *,
-    retention_seconds: float = RETENTION_SECONDS,
+    retention_seconds: float | None = None,
     progress: Callable[[str, int, int], None] | None = None,
 ) -> CompactInfo:
     """Shrink a data directory that is not in use. It is safe to kill the process at any point.
 
     On a single node, overwritten and deleted values that are older than `retention_seconds` are removed first;
-    0 removes all of them. `progress` is called with the name of the stage, the rows done, and their total or 0.
+    0 removes all of them. The default is the stored retention period, which this never changes. Without either, all
+    values are kept. `progress` is called with the name of the stage, the rows done, and their total or 0.
 
     Raises `DirectoryError` if the directory is in use, and `DiskError` if it is damaged or the disk has no room for a
     copy of the live data.
     """
-    if not isinstance(retention_seconds, (int, float)) or not retention_seconds >= 0:
+    if retention_seconds is not None and not (isinstance(retention_seconds, int | float) and retention_seconds >= 0):
         raise BadInput(f"retention_seconds must be a number of seconds, 0 or more, not {retention_seconds!r}")
     with pinned(Path(directory).absolute()) as root:
         return _compact(root, retention_seconds, progress or (lambda stage, done, total: None))
 
 
-def _compact(root: PinnedPath, retention_seconds: float, report: Progress) -> CompactInfo:
+def _compact(root: PinnedPath, retention_seconds: float | None, report: Progress) -> CompactInfo:
     stores = store_directories(root).values()
     with open_stopped_node(root, affected_groups) as node:
         size_before, own_id = sum(map(directory_bytes, stores)), node.identity.node
         members = {each.node for each in CatalogStorage(node.view).nodes() if each.state != "removed"}
         has_peers = len(stores) > 1 or any(each != own_id for each, _ in node.identity.routes)
         is_alone = members == {own_id} and not has_peers
+        if retention_seconds is None:
+            retention_seconds = CatalogStorage(node.view).retention_seconds()
     held = False
     if is_alone:
         report("collecting garbage", 0, 0)
-        options = NodeOptions(root, retention=Retention(KEEP_EVERYTHING_SECONDS), attachable=False)
+        options = NodeOptions(root, retention=NO_COLLECTION, attachable=False)
         running = LocalNode(options, EMBEDDED_SETTINGS)
         with run_blocking(running, False, TIMEOUT_SECONDS) as db:
             held = db.runner.run(
-                _collect(db._core.with_keyspace(SYSTEM_SPACE), running.housekeeping, retention_seconds)
+                _collect(
+                    db._core.with_keyspace(SYSTEM_SPACE),
+                    running.housekeeping,
+                    inf if retention_seconds is None else retention_seconds,
+                )
             )
     for store in stores:
         compact_files(store, report)
-    return CompactInfo(size_before, sum(map(directory_bytes, stores)), is_alone, held)
+    return CompactInfo(size_before, sum(map(directory_bytes, stores)), is_alone, held, retention_seconds)
 
 
 def _collect(database: KvDatabase, housekeeping: HousekeepingPort, retention_seconds: float) -> Coro[bool]:

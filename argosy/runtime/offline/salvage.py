@@ -22,7 +22,7 @@ from argosy.ranges.placement.recovery.quarantine import affected_groups
 from argosy.runtime.embedded import open_blocking
 from argosy.runtime.local_node import NodeOptions
 from argosy.runtime.offline.restore import TIMEOUT_SECONDS
-from argosy.txn.protocol.config import KEEP_EVERYTHING_SECONDS, Retention
+from argosy.txn.protocol.config import NO_COLLECTION
 
 SALVAGE_GAP: Final = 100 * TIMESTAMP_GAP  # The rows may have been through many restores, each of which adds a gap.
 
@@ -37,6 +37,6 @@ def continue_without_logs(copy: Path, bases: Mapping[int, EntryId]) -> None:
             floor = min(catalog.upper_bound() + SALVAGE_GAP, RESTORE_FLOOR_MAX)
         with closing(open_stopped_data_dir(path)) as directory:
             directory.write_identity(replace(identity, incarnation=incarnation))
-        options = NodeOptions(path, retention=Retention(KEEP_EVERYTHING_SECONDS), attachable=False)
+        options = NodeOptions(path, retention=NO_COLLECTION, attachable=False)
         with open_blocking(options, False, TIMEOUT_SECONDS) as db:
             db.runner.run(call_pd(db._core, SetRestoreMarker(b"", b"", floor)))

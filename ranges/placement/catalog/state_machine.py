@@ -69,6 +69,7 @@ from argosy.ranges.placement.protocol.decommission import GetDrainProgress, Node
 from argosy.ranges.placement.protocol.lost_ranges import RANGE_VERSION_GAP, ReplaceRange
 from argosy.ranges.placement.protocol.merge import BeginMerge, EndMerge
 from argosy.ranges.placement.protocol.messages import (
+    STALE_SHARE,
     STALENESS_SECONDS_MAX,
     AllocateGroup,
     AllocateGroupResponse,
@@ -88,6 +89,7 @@ from argosy.ranges.placement.protocol.messages import (
     SetLeaderPreferences,
     SetNodeState,
     SetPdVoters,
+    SetRetention,
     SetSettings,
     TimestampsResponse,
 )
@@ -139,8 +141,8 @@ class ClusterCatalog:
         self.frozen_merge_id, self.membership_locked = 0, False  # constant for this group
         self.size = 0
         self.may_have_tasks = True  # `background_tasks` also advances the leader's clock.
-        # The maximum age of a stale read, and the retention period of old versions.
-        self.max_staleness_seconds = self.retention_seconds = STALENESS_SECONDS_MAX
+        # Takes the stored retention period, and returns the one that this node applies.
+        self.follow_retention: Callable[[float | None], float] = lambda stored: STALENESS_SECONDS_MAX
         self.is_connected: Callable[[int], bool] = lambda node: True  # whether this node is connected to `node`
         self.lacks_tls: Callable[[], bool] = bool
         self.node_of_connection: Callable[[int], int] = lambda conn_id: 0  # That of a client has none.
@@ -187,6 +189,7 @@ class ClusterCatalog:
         self.gc_bounds = self._storage.gc_bounds()
         self._fixed_pd_voters = self._storage.fixed_pd_voters()
         self._snapshot_rate = self._storage.snapshot_rate()
+        self._retention_seconds = self._storage.retention_seconds()
         self.access = AccessCatalog(self._storage)
         self.versions = VersionCatalog(self._storage, self.nodes)
         self.timeline = Timeline(self._storage, self.wall_clock)
@@ -224,6 +227,8 @@ class ClusterCatalog:
             self.refresh_view()
             reason = self.load_rules().refusal(request.message)
             return Answer(Refused(reason)) if reason else Proposal(b"")
+        if type(request.message) is SetRetention and request.message.seconds == self._retention_seconds:
+            return Answer(Done())  # A program passes the same option in each run.
         if type(request.message) not in _COMMANDS or type(request.message) is UnsafeRecoverCluster:
             return Answer(Refused(f"the placement driver does not accept the command {type(request.message).__name__}"))
         return Proposal(b"")
@@ -290,6 +295,10 @@ class ClusterCatalog:
     def is_leader_in(self, term: int) -> bool:
         """Return whether this replica still leads in `term`."""
         return self.leader_state is not None and self.leader_state.term == term
+
+    def retention_seconds(self) -> float:
+        """Return the retention period that is in force while this replica leads."""
+        return self.follow_retention(self._retention_seconds)
 
     def refresh_view(self) -> ClusterView:
         """Update the cluster view with the current state of the nodes, and return it."""
@@ -462,6 +471,11 @@ class ClusterCatalog:
     def _apply_snapshot_rate(self, message: SetSnapshotRate) -> ApplyResult:
         self._storage.put_snapshot_rate(message.rate)
         self._snapshot_rate = message.rate
+        return ApplyResult(Done())
+
+    def _apply_retention(self, message: SetRetention) -> ApplyResult:
+        self._storage.put_retention_seconds(message.seconds)
+        self._retention_seconds = message.seconds
         return ApplyResult(Done())
 
     def _apply_allocate_group(self, _: AllocateGroup) -> ApplyResult:
@@ -652,7 +666,7 @@ class ClusterCatalog:
         assert self.leader_state is not None, "only the leader serves queries"
         return Answer(
             self.leader_state.timestamp_samples.respond(
-                self.now, message.seconds, self.leader_state.window.next, self.max_staleness_seconds
+                self.now, message.seconds, self.leader_state.window.next, self.retention_seconds() * STALE_SHARE
             )
         )
 
@@ -691,7 +705,7 @@ class ClusterCatalog:
         assert self.leader_state is not None, "only the leader serves queries"
         replaced = tuple([(group_id, node) for group_id, node, _ in self.leader_state.replaced])
         broken = self.leader_state.connectivity.broken_links(self.now)
-        status = cluster_status(self.refresh_view(), self.merges.pending.values(), self.retention_seconds, broken)
+        status = cluster_status(self.refresh_view(), self.merges.pending.values(), self.retention_seconds(), broken)
         marker, status = self._storage.restore_marker(), status.replace(upgrade=self.versions.status())
         reports = [each for each in self.leader_state.gateway_problems.items() if each[0] not in status.suspect_nodes]
         problems = tuple([(node, problem) for node, report in sorted(reports) for problem in report])
@@ -779,6 +793,7 @@ class ClusterCatalog:
                 is_avoided=heartbeat.node in leader_state.avoided,
                 wants_sync=self.now < leader_state.probe_until,
                 snapshot_rate=self._snapshot_rate,
+                retention_seconds=self._retention_seconds,
             )
         )
 
@@ -831,6 +846,7 @@ _COMMANDS: dict[type, Callable[[ClusterCatalog, Any], ApplyResult]] = {
     SetLeaderPreferences: ClusterCatalog._apply_leader_preferences,
     SetPdVoters: ClusterCatalog._apply_pd_voters,
     SetSnapshotRate: ClusterCatalog._apply_snapshot_rate,
+    SetRetention: ClusterCatalog._apply_retention,
     SetAccessRules: lambda catalog, command: catalog.access.apply(command),
     PutNodeVersions: lambda catalog, command: catalog.versions.apply_report(command),
     HoldUpgrade: lambda catalog, _: catalog.versions.apply_hold(),

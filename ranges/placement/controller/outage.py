@@ -11,7 +11,7 @@ from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.store import Store
 from argosy.ranges.base.keys import MAX_KEY
-from argosy.ranges.placement.protocol.messages import NodeHeartbeat, NodeHeartbeatResponse, RoutesResponse
+from argosy.ranges.placement.protocol.messages import STALE_SHARE, NodeHeartbeat, NodeHeartbeatResponse, RoutesResponse
 from argosy.ranges.placement.protocol.outage import (
     GetKnownTimestamp,
     GetNodeReport,
@@ -33,10 +33,10 @@ class OutageService:
     pays for the gets that the `owing_leaders` have served until then (rule R8).
     """
 
-    def __init__(self, store: Callable[[], Store], router: Router, max_staleness: float) -> None:
+    def __init__(self, store: Callable[[], Store], router: Router, retention_seconds: Callable[[], float]) -> None:
         self._store = store
         self._router = router
-        self._max_staleness = max_staleness
+        self._retention_seconds = retention_seconds
         self._last_asked = 0
         self.read_ts = 0
         self._covers_until = 0.0
@@ -88,7 +88,7 @@ class OutageService:
         yield from ()
         if not self.read_ts:
             return Refused("this node has not reached the placement driver since its start")
-        return KnownTimestamp(self.read_ts, self._age(), self._max_staleness)
+        return KnownTimestamp(self.read_ts, self._age(), self._retention_seconds() * STALE_SHARE)
 
     def _report(self, _: Request) -> Coro[NodeReport]:
         yield from ()

@@ -30,6 +30,7 @@ _CLUSTER_KEY = b"\x00c"
 _UPPER_BOUND_KEY = b"\x00o"
 _RESTORE_KEY = b"\x00b"
 _GC_BOUNDS_KEY = b"\x00g"
+_RETENTION_KEY = b"\x00e"
 _NEXT_IDS_KEY = b"\x00i"
 _SETTINGS_KEY = b"\x00r"
 _LEADER_PREFERENCES_KEY = b"\x00l"
@@ -202,6 +203,15 @@ class CatalogStorage:
     def put_snapshot_rate(self, rate: int) -> None:
         """Write the limit on snapshots."""
         self._view.put(_SNAPSHOT_RATE_KEY, EMPTY_SUFFIX, rate.to_bytes(8))
+
+    def retention_seconds(self) -> float | None:
+        """Return the retention period, or None if no node was ever given one."""
+        stored = self._view.get(_RETENTION_KEY, EMPTY_SUFFIX)
+        return None if stored is None else float(decode_plain(stored))
+
+    def put_retention_seconds(self, seconds: float) -> None:
+        """Write the retention period."""
+        self._view.put(_RETENTION_KEY, EMPTY_SUFFIX, encode_plain(float(seconds)))
 
     def access_rules(self) -> AccessRules:
         """Return the users and their roles. A cluster that has never had a user stores no row for them."""

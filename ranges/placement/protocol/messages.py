@@ -13,6 +13,7 @@ from argosy.node.protocol.versions import (
     OPERATIONS_VERSION,
     PLANES_VERSION,
     RULES_VERSION,
+    SAFE_DEFAULTS_VERSION,
     SUMMARIES_VERSION,
     SYNC_TIMES_VERSION,
     WARMING_VERSION,
@@ -298,6 +299,7 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONS
     is_avoided: bool = False  # The node is sick and leads nothing, so it sends clients elsewhere (rule SN5).
     wants_sync: bool = False  # The node is to measure its disk even if it has nothing to write.
     snapshot_rate: int = 0
+    retention_seconds: float | None = None  # the stored retention period
 
 
 # -- catalog commands ------------------------------------------------------------------------------------------------
@@ -323,6 +325,17 @@ class RaiseGcBounds(PdCommand, Message, frozen=True, tag=Tag.RAISE_GC_BOUNDS):
     def check(self) -> None:
         """Raise ValueError if the bounds are out of order."""
         require(self.safe_point <= self.min_start_ts, "the safe point must not be above min_start_ts")
+
+
+class SetRetention(PdCommand, Message, frozen=True, tag=Tag.SET_RETENTION):
+    """A command that stores the retention period with which a node was started. The reply is Done."""
+
+    seconds: float
+    since: ClassVar[int] = SAFE_DEFAULTS_VERSION
+
+    def check(self) -> None:
+        """Raise ValueError if the period is out of range."""
+        require(0 < self.seconds <= STALENESS_SECONDS_MAX, "the retention period is out of range")
 
 
 class AllocateGroup(PdCommand, Message, frozen=True, tag=Tag.ALLOCATE_GROUP):
@@ -451,6 +464,7 @@ class SetPdVoters(PdCommand, Message, frozen=True, tag=Tag.SET_PD_VOTERS):
 
 
 STALENESS_SECONDS_MAX = 1e9
+STALE_SHARE = 1 / 6  # of the retention period. This cap on a staleness leaves most of the period for reading.
 
 
 class GetStaleTimestamp(PdQuery, Message, frozen=True, tag=Tag.GET_STALE_TIMESTAMP):

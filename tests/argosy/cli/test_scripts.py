@@ -64,7 +64,7 @@ class AdminScript(CliScript):
     def on_cluster(self, command: Command) -> None:
         """`cluster 4 on=1,2,3 size=2048`: create 4 nodes, with groups 0 and 1 on those listed. The first one leads."""
         self.cluster = Cluster(command.number(0), *command.numbers("on"), rules=ClusterSettings())
-        self.cluster.catalog.retention_seconds = RETENTION_SECONDS
+        self.cluster.catalog.follow_retention = lambda stored: RETENTION_SECONDS
         self.cluster.sizes[1] = int(command.options.get("size", 0))
         self.cluster.report_all()
         self.monkeypatch.setattr(AdminSession, "request", lambda _, message: self._request(message))

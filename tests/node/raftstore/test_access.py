@@ -148,7 +148,15 @@ NODE_REQUESTS = {
         "RaiseSafePoint",
         "CollectGarbage",
     ),
-    *("StoreIdlePeriod", "RaiseGcBounds", "RaiseWriteFloor", "BeginSurvey", "RemoveGarbage", "EndSurvey"),
+    *(
+        "StoreIdlePeriod",
+        "RaiseGcBounds",
+        "SetRetention",
+        "RaiseWriteFloor",
+        "BeginSurvey",
+        "RemoveGarbage",
+        "EndSurvey",
+    ),
     *("DiskReport", "FindGarbage", "GetDigest", "ReportComparison", "PutNodeVersions"),
 }
 JOIN = JoinCluster(bytes(16), "127.0.0.1:1", (), CLUSTER_VERSIONS)

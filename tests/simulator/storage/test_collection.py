@@ -17,6 +17,7 @@ from argosy.testing.sim.summaries import exact_summary
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc import collector, survey
 from argosy.txn.gc.worker import GcWorker
+from argosy.txn.protocol.config import Retention
 from argosy.txn.protocol.errors import Aborted
 from argosy.txn.protocol.replies import StartTsTooOld
 from argosy.txn.requests.clear import ClearSpan
@@ -240,7 +241,7 @@ def test_prewrite_is_refused_by_a_bound_that_was_still_in_the_log():
 def test_survey_leaves_the_disk_to_others_for_a_bounded_time(harness, monkeypatch, rival, is_behind, pauses):
     (replica,) = [each for each in harness.replicas(b"a") if each.leader_term]
     store = harness.leader(replica.group_id).store
-    surveyor = collector.NodeCollector(lambda: store, lambda: 0.5, float, 600.0, 600.0)
+    surveyor = collector.NodeCollector(lambda: store, lambda: 0.5, float, Retention())
     surveyor._backlog[replica.group_id] = collector._Backlog(due_since=store.now - 601.0 * is_behind)
     monkeypatch.setattr(collector, "SMALL_RANGE_BYTES", 1 << 20)  # The nodes' own collectors then scan nothing.
     monkeypatch.setattr(survey, "PAGE_BYTES", 25 * survey.ROW_COST_BYTES)

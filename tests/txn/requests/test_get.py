@@ -80,7 +80,7 @@ def test_put_pays_only_for_the_gets_before_its_arrival(arrived_at, outcome):
 def test_heartbeat_pays_only_for_the_gets_before_it_was_sent(sent_at, read_ts, is_paid):
     leader = Leader()
     router = SimpleNamespace(now=lambda: sent_at, call_pd=lambda heartbeat, timeout: (yield))
-    service = OutageService(None, router, 0.0)
+    service = OutageService(None, router, float)
     leader.machine.owing_leaders = service.owing_leaders
     leader.get()
     heartbeat = service.send_heartbeat(None, 1.0)

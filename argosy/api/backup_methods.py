@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from argosy.backup.restore import RestoreInfo
 # The timestamps that a restored cluster skips. A cluster needs 11 days to allocate them at 10,000 operations a second.
 TIMESTAMP_GAP: Final = 10_000_000_000
+PLAIN_RETAIN_SECONDS_MIN: Final = 3_600  # A smaller number is probably meant as days, or as a count.
 
 
 ProgressCallback = Callable[[str, int, int], None] | None
@@ -40,6 +41,7 @@ class BackupMethods:
         progress: ProgressCallback = None,
         passphrase: str | bytes | None = None,
         retain: Duration | None = None,
+        no_encryption: bool = False,
     ) -> "BackupInfo":
         """Write a consistent backup of all data to `destination`, a directory or an S3 URL, and return its summary.
 
@@ -49,17 +51,17 @@ class BackupMethods:
           if that is longer than its retention period.
         - `throttle` makes the backup pause while other clients are busy.
         - `progress` is called with the name of the stage, the bytes done, and the total bytes or 0 if they are unknown.
-        - `passphrase` encrypts the backup.
-        - `retain` removes the chains that are needed only to restore a time more than that many seconds ago.
+        - `passphrase` encrypts the backup. If the last one was encrypted, it is required unless `no_encryption` is set.
+        - `retain` removes the chains that are needed only to restore a time longer ago. It is a `timedelta`, 0, or at
+          least 3,600 seconds.
 
         Raises `BackupError` or `Unavailable`.
         """
         from argosy.backup.create import BackupOptions, backup_job
         from argosy.backup.jobs import ignore_progress, run_job
 
-        options = BackupOptions(
-            full, to_seconds(keep_history), throttle, progress or ignore_progress, passphrase, to_seconds(retain)
-        )
+        arguments = full, to_seconds(keep_history), throttle, progress or ignore_progress, passphrase
+        options = BackupOptions(*arguments, _retained_seconds(retain), no_encryption=no_encryption)
         return run_job(backup_job(self._core, destination, options), self._runner.run)
 
     def restore(
@@ -73,6 +75,7 @@ class BackupMethods:
         progress: ProgressCallback = None,
         passphrase: str | bytes | None = None,
         ignore_placement: bool = False,
+        restart_ttls: bool = False,
     ) -> "RestoreInfo":
         """Load the newest backup in `source` into this database, which must be empty.
 
@@ -80,6 +83,8 @@ class BackupMethods:
         - `timestamp_gap` is the number of timestamps that the database skips after the newest backup.
         - `keep_settings` leaves the cluster settings as they are, and `ignore_placement` the placement rules.
         - `passphrase` is that of an encrypted backup.
+        - `restart_ttls` gives each expiring key its full TTL again. By default, a key keeps its deadline, and is left
+          out if that has passed.
 
         Raises `BackupError` before anything is written if the backup is damaged or the database has data. An
         interrupted restore can be repeated. To restore into a new directory, use `argosy.restore`.
@@ -87,9 +92,8 @@ class BackupMethods:
         from argosy.backup.jobs import ignore_progress, run_job
         from argosy.backup.restore import RestoreOptions, restore_job
 
-        options = RestoreOptions(
-            at, backup, timestamp_gap, keep_settings, progress or ignore_progress, passphrase, ignore_placement
-        )
+        arguments = at, backup, timestamp_gap, keep_settings, progress or ignore_progress, passphrase
+        options = RestoreOptions(*arguments, ignore_placement, restart_ttls)
         return run_job(restore_job(self._core, source, options), self._runner.run)
 
     def restore_copy(
@@ -105,22 +109,25 @@ class BackupMethods:
         passphrase: str | bytes | None = None,
         progress: ProgressCallback = None,
         ignore_placement: bool = False,
+        restart_ttls: bool = False,
+        allow_empty: bool = False,
     ) -> "CopyInfo":
         """Restore one SQL table, SQL database or key prefix under the name `to`, which must be unused.
 
         - `database` is the database to restore, or with `table` the one that has the table.
         - `at` is a timestamp, a `datetime`, or a `timedelta` that says how long ago.
         - `source` is a directory or an S3 URL with backups. Without it, the data comes from the cluster's history.
-        - `backup`, `passphrase`, `progress` and `ignore_placement` are as for `restore`.
+        - `backup`, `passphrase`, `progress`, `ignore_placement` and `restart_ttls` are as for `restore`.
+        - `allow_empty` accepts a copy without rows.
 
-        The copy appears whole or not at all. Raises `BadInput` for a name that is taken or did not exist,
-        `HistoryCollected`, `BackupError`, and the errors of a transaction.
+        The copy appears whole or not at all. Raises `BadInput` for an empty copy, or a name that is taken or did not
+        exist, `HistoryCollected`, `BackupError`, and the errors of a transaction.
         """
         from argosy.backup.copies.job import SourceOptions, copy_job
         from argosy.backup.jobs import run_job
 
-        options = SourceOptions(at, source, backup, passphrase, ignore_placement)
-        job = copy_job(self._core, _choose_copy(table, database, prefix, to), options, progress)
+        options = SourceOptions(at, source, backup, passphrase, ignore_placement, allow_empty)
+        job = copy_job(self._core, _choose_copy(table, database, prefix, to, restart_ttls), options, progress)
         return run_job(job, self._runner.run)
 
 
@@ -140,14 +147,14 @@ class AsyncBackupMethods:
         progress: ProgressCallback = None,
         passphrase: str | bytes | None = None,
         retain: Duration | None = None,
+        no_encryption: bool = False,
     ) -> "BackupInfo":
         """Write a consistent backup to `destination`, as `Database.backup` does."""
         from argosy.backup.create import BackupOptions, backup_job
         from argosy.backup.jobs import ignore_progress, run_job_async
 
-        options = BackupOptions(
-            full, to_seconds(keep_history), throttle, progress or ignore_progress, passphrase, to_seconds(retain)
-        )
+        arguments = full, to_seconds(keep_history), throttle, progress or ignore_progress, passphrase
+        options = BackupOptions(*arguments, _retained_seconds(retain), no_encryption=no_encryption)
         job = backup_job(self._core, destination, options)
         return await run_job_async(job, self._runner.run, self._runner.run_in_thread)
 
@@ -162,14 +169,14 @@ class AsyncBackupMethods:
         progress: ProgressCallback = None,
         passphrase: str | bytes | None = None,
         ignore_placement: bool = False,
+        restart_ttls: bool = False,
     ) -> "RestoreInfo":
         """Load a backup into this database, which must be empty, as `Database.restore` does."""
         from argosy.backup.jobs import ignore_progress, run_job_async
         from argosy.backup.restore import RestoreOptions, restore_job
 
-        options = RestoreOptions(
-            at, backup, timestamp_gap, keep_settings, progress or ignore_progress, passphrase, ignore_placement
-        )
+        arguments = at, backup, timestamp_gap, keep_settings, progress or ignore_progress, passphrase
+        options = RestoreOptions(*arguments, ignore_placement, restart_ttls)
         job = restore_job(self._core, source, options)
         return await run_job_async(job, self._runner.run, self._runner.run_in_thread)
 
@@ -186,17 +193,27 @@ class AsyncBackupMethods:
         passphrase: str | bytes | None = None,
         progress: ProgressCallback = None,
         ignore_placement: bool = False,
+        restart_ttls: bool = False,
+        allow_empty: bool = False,
     ) -> "CopyInfo":
         """Restore one table, database or key prefix under the name `to`, as `Database.restore_copy` does."""
         from argosy.backup.copies.job import SourceOptions, copy_job
         from argosy.backup.jobs import run_job_async
 
-        options = SourceOptions(at, source, backup, passphrase, ignore_placement)
-        job = copy_job(self._core, _choose_copy(table, database, prefix, to), options, progress)
+        options = SourceOptions(at, source, backup, passphrase, ignore_placement, allow_empty)
+        job = copy_job(self._core, _choose_copy(table, database, prefix, to, restart_ttls), options, progress)
         return await run_job_async(job, self._runner.run, self._runner.run_in_thread)
 
 
-def _choose_copy(table: str | None, database: str | None, prefix: BytesOrStr | None, to: BytesOrStr) -> "Copy":
+def _retained_seconds(retain: Duration | None) -> float | None:
+    if isinstance(retain, int | float) and 0 < retain < PLAIN_RETAIN_SECONDS_MIN:
+        raise BadInput(f"retain={retain} would keep only the backups of the last {retain} seconds; pass a timedelta")
+    return to_seconds(retain)
+
+
+def _choose_copy(
+    table: str | None, database: str | None, prefix: BytesOrStr | None, to: BytesOrStr, restart_ttls: bool
+) -> "Copy":
     if (prefix is None) == (table is None and database is None):
         raise BadInput("name either a `table` or `database`, or else a `prefix`")
     if prefix is None:
@@ -205,4 +222,4 @@ def _choose_copy(table: str | None, database: str | None, prefix: BytesOrStr | N
         return SqlCopy(table, database, to)
     from argosy.backup.copies.keys import KeyCopy
 
-    return KeyCopy(old=as_span(b"", None, prefix), new=as_span(b"", None, as_bytes(to)))
+    return KeyCopy(old=as_span(b"", None, prefix), new=as_span(b"", None, as_bytes(to)), restart_ttls=restart_ttls)

@@ -2,7 +2,7 @@
 
 from contextlib import ExitStack
 
-from argosy.backup.merge import Sorter, with_attachments
+from argosy.backup.merge import Attachments, Sorter
 from argosy.backup.scope import ATTACHMENTS
 from argosy.backup.storage.base import file_errors
 from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE
@@ -14,7 +14,7 @@ class UnrestoredRows:
 
     def __init__(self, resources: ExitStack) -> None:
         self._count = 0
-        self._keys, self._attachments = Sorter(resources), Sorter(resources)  # of the coordination key space
+        self._keys, self._attachments = Sorter(resources), Attachments(resources)  # of the coordination key space
 
     def add(self, versions: tuple[Version, ...]) -> None:
         """Look at a page of a data file."""
@@ -34,5 +34,4 @@ class UnrestoredRows:
     def total(self) -> int:
         """Return the count, once all pages have been added."""
         with file_errors("read", "a temporary file"):
-            pairs = with_attachments(self._keys.by_key(), self._attachments.by_key())
-            return self._count + sum(attachment is not None for _, attachment in pairs)
+            return self._count + sum(self._attachments.find(each) is not None for each in self._keys.by_key())

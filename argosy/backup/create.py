@@ -3,7 +3,7 @@
 import os
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from math import ceil, inf
 
@@ -51,12 +51,15 @@ class BackupOptions:
     passphrase: Secret = field(repr=False)
     retain: float | None
     gap_max: float = inf
+    no_encryption: bool = False
 
     def __post_init__(self) -> None:
         if not isinstance(self.keep_history, (int, float)) or not 0 <= self.keep_history <= HOLD_SECONDS_MAX:
             raise BadInput(f"keep_history must be 0 to {HOLD_SECONDS_MAX} seconds, not {self.keep_history!r}")
         if self.retain is not None and not (isinstance(self.retain, (int, float)) and 0 <= self.retain < inf):
             raise BadInput(f"retain must be None or a number of seconds, not {self.retain!r}")
+        if self.no_encryption and self.passphrase is not None:
+            raise BadInput("a backup cannot have both a passphrase and --no-encryption (no_encryption=True in Python)")
 
 
 def backup_job(database: KvDatabase, destination: StrPath, options: BackupOptions) -> Job[BackupInfo]:
@@ -75,9 +78,10 @@ def backup_job(database: KvDatabase, destination: StrPath, options: BackupOption
         except BaseException:
             yield staging.close  # Removing an upload may block.
             raise
-        if options.retain is not None:
-            yield partial(staging.remove_expired, manifest.cluster_id, options.retain, options.gap_max)
-    return manifest.info()
+        if options.retain is None:
+            return manifest.info()
+        removed = yield partial(staging.remove_expired, manifest.cluster_id, options.retain, options.gap_max)
+    return replace(manifest.info(), removed=removed)
 
 
 def _add(database: KvDatabase, repository: Repository, staging: Staging, options: BackupOptions) -> Job[Manifest]:
@@ -85,6 +89,8 @@ def _add(database: KvDatabase, repository: Repository, staging: Staging, options
     backup_id = os.urandom(16).hex()
     hold = GcHold(database, backup_id)
     yield staging.open
+    if options.passphrase is None and not options.no_encryption:
+        yield partial(_require_plain, repository)
     find_previous = partial(_find_previous, repository, database.router.cluster.hex(), options.full)
     found: tuple[int, Manifest | None] = yield find_previous
     number, previous = found
@@ -117,6 +123,17 @@ def release_foreign_holds(database: KvDatabase, repository: Repository) -> Job[N
     for each in manifests:
         if each.id.encode() in held and each.cluster_id != database.router.cluster.hex():
             yield GcHold(database, each.id).release()
+
+
+def _require_plain(repository: Repository) -> None:
+    """Raise `BackupError` if the newest intact backup is encrypted."""
+    newest = next(repository.intact_manifests(), None)
+    if newest is not None and newest.salt:
+        raise BackupError(
+            f"backup {newest.number} in {repository.name} is encrypted; give a passphrase with --passphrase-file "
+            "(passphrase= in Python, --backup-passphrase-file for a schedule), or take one backup with --full "
+            "--no-encryption to continue in plain text"
+        )
 
 
 def _find_previous(repository: Repository, cluster_id: str, full: bool) -> tuple[int, Manifest | None]:

@@ -11,7 +11,7 @@ from typing import Any, Final
 from argosy.backup.dropped import CATALOGS, DroppedSpans
 from argosy.backup.manifest import UNKNOWN_END, BackupError, Period
 from argosy.backup.row_checks import RowChecker, check_lease_rows
-from argosy.backup.scope import LEASE_RECORDS, NOT_BACKED_UP, spans_without
+from argosy.backup.scope import DEADLINE_SUFFIX, LEASE_RECORDS, NOT_BACKED_UP, spans_without
 from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.base.errors import Malformed
 from argosy.node.base.spans import Span
@@ -28,7 +28,8 @@ from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.evaluation.export import Version
 from argosy.txn.gc.holds import HOLDS_START, Hold
 from argosy.txn.gc.safe_point import read_samples
-from argosy.txn.leases.records import attachment_key
+from argosy.txn.leases.client import lease_client
+from argosy.txn.leases.records import attachment_key, is_live, record_id, record_range_key
 from argosy.txn.protocol.errors import (
     QUORUM_HINT,
     Aborted,
@@ -45,6 +46,7 @@ RELEASE_TIMEOUT_SECONDS: Final = 2.0  # Ctrl-C must not wait long for a cluster 
 PAGE_TIMEOUT_FACTOR: Final = 3  # Hours of work should outlast an outage that fails a single operation.
 STREAMS_MAX: Final = 4
 RANGES_PER_PAGE: Final = 256
+DEADLINES_PER_PAGE: Final = 4_000
 
 # Other clients' activity is measured as the timestamps that the oracle allocates per second.
 PACE_SAMPLE_SECONDS: Final = 0.03
@@ -212,7 +214,7 @@ class Exporter:
 
     One more stream follows `streams`. It has every lease record that exists at some time from `after` to `read_ts`, so
     that a restore needs no records from earlier backups, which may be of format 1. It also gets an attachment row for
-    each kept version (rule E11).
+    each kept version (rule E11), and at the end the deadline of each lease.
     """
 
     def __init__(
@@ -233,12 +235,14 @@ class Exporter:
         self._sampled_ts = read_ts + 1
         self._sampled_at = self._resumed_at = database.context.clock()
         self._is_busy = False
+        self._read_ts = read_ts
+        self._undated: set[int] = set()  # the leases whose deadlines have yet to be read
         self.bytes_read = 0
 
     @property
     def done(self) -> bool:
         """Whether all pages have been read."""
-        return all(each.done for each in self._readers)
+        return all(each.done for each in self._readers) and not self._undated
 
     def next_pages(self) -> Coro[list[tuple[int, tuple[Version, ...]]]]:
         """Read and check some pages, and return each with the index of its stream.
@@ -251,10 +255,14 @@ class Exporter:
         if self._dropped is None:
             self._dropped = yield from read_dropped(self._database, self._dropped_by_ts, self._hold)
         indexes = [index for index, reader in enumerate(self._readers) if not reader.done]
+        if not indexes:
+            return [(len(self._readers) - 1, (yield from self._next_deadlines()))]
         indexes = indexes[:1] if self._is_busy else indexes
         pages = yield from Gather(tuple([self._readers[index].next_page(self._dropped) for index in indexes]))
         self.bytes_read += sum(page.size for page in pages)
         streams = [(index, page.versions) for index, page in zip(indexes, pages, strict=True)]
+        if indexes[-1] == len(self._readers) - 1:
+            self._undated |= {record_id(key[1:]) for key, _, value in pages[-1].versions if is_live(value)} - {0}
         streams += [(len(self._readers) - 1, _attachment_rows(page)) for page in pages if page.kept]
         try:
             for index, versions in streams:
@@ -265,6 +273,17 @@ class Exporter:
                 "release, or take a full backup"
             ) from None
         return streams
+
+    def _next_deadlines(self) -> Coro[tuple[Version, ...]]:
+        """Return rows with the deadlines of some leases, in milliseconds since 1970. One that has ended gets 0."""
+        lease_ids = [self._undated.pop() for _ in range(min(len(self._undated), DEADLINES_PER_PAGE))]
+        live = yield from lease_client(self._database).inspect(lease_ids)
+        now = self._database.context.wall_clock()
+        deadlines = {each: round(1000 * (now + live[each].remaining)) if each in live else 0 for each in lease_ids}
+        return tuple(
+            (record_range_key(each) + DEADLINE_SUFFIX, self._read_ts, deadline.to_bytes(8))
+            for each, deadline in deadlines.items()
+        )
 
     def _pause(self) -> Coro[None]:
         """Sleep in proportion to the work since the last pause, and to the activity of other clients."""

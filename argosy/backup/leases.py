@@ -1,26 +1,32 @@
 """The restore of keys that expire: those with a TTL, and those attached to a client's lease.
 
-Each lease of the source is replaced by a new one of the same kind and with the same TTL, which nothing renews. Its id
-is new, because an id says which user may revoke the lease, and a restore renumbers the users.
+Each lease of the source is replaced by a new one of the same kind and with the time that it has left, which nothing
+renews. Its id is new, because an id says which user may revoke the lease, and a restore renumbers the users.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple
 
+from argosy.backup.merge import Attachments
+from argosy.backup.repository import Repository
+from argosy.backup.scope import ATTACHMENTS, DEADLINE_SUFFIX
+from argosy.backup.selection import RestoreTarget
+from argosy.backup.storage.base import file_errors
 from argosy.node.base.coroutine import Coro, Gather
-from argosy.ranges.base.keys import ATTACHMENT_PREFIX, ETCD_SPACE
+from argosy.ranges.base.keys import ATTACHMENT_PREFIX, ETCD_SPACE, is_valid_key
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.etcd.rows import restored_row
 from argosy.txn.evaluation.export import Version
 from argosy.txn.leases.attachments import put_expiring
 from argosy.txn.leases.client import lease_client
-from argosy.txn.leases.records import ID_BYTES, record_id, unpack_record
+from argosy.txn.leases.records import ID_BYTES, attachment_lease_id, record_id, unpack_record
+from argosy.txn.protocol.config import TTL_SECONDS_MIN
 from argosy.txn.protocol.errors import LeaseExpired
-from argosy.txn.protocol.lease_names import is_window
+from argosy.txn.protocol.lease_names import LEASE_ROWS_END, is_window
 
 TRANSACTION_KEYS: Final = 1_000
 TRANSACTION_BYTES: Final = 1 << 20
@@ -29,24 +35,69 @@ CONCURRENCY: Final = 16
 LeaseGroup = tuple[int, list[Version]]  # the id of a lease in the source, and some of its keys
 
 
-def live_ttls(records: Iterable[Version], after: int, read_ts: int) -> dict[int, float]:
-    """Return the TTL in seconds of each lease that is live at `read_ts`, by id.
+class LeaseTerm(NamedTuple):
+    """The TTL of a lease in the source, and its deadline in seconds since 1970."""
 
-    `records` is the lease file of a backup: the records at `after`, and then their later versions, newest first.
-    Attachment rows may lie between them.
+    ttl: float
+    deadline: float
+
+    def seconds_left(self, now: float, restart: bool) -> float:
+        """Return the TTL for the lease's replacement, or 0 if its keys have expired."""
+        seconds = self.ttl if restart else min(self.ttl, self.deadline - now)
+        return max(seconds, TTL_SECONDS_MIN) if seconds > 0 else 0.0
+
+
+def live_terms(rows: Iterable[Version], after: int, read_ts: int, time: float) -> dict[int, LeaseTerm]:
+    """Return the term of each lease that is live at `read_ts`, by id.
+
+    `rows` is the lease file of a backup: the records at `after`, their later versions, newest first, and then the
+    deadlines. Attachment rows may lie between them. Without a deadline, a TTL counts from the backup's `time`.
     """
-    ttls: dict[int, float] = {}
+    terms: dict[int, LeaseTerm] = {}
     decided = b""
-    for key, commit_ts, value in records:
-        if commit_ts > read_ts or key == decided or key.startswith(ATTACHMENT_PREFIX):
+    for key, commit_ts, value in rows:
+        if key.startswith(ATTACHMENT_PREFIX):
             continue
-        decided = key if commit_ts > after else b""
-        record, lease_id = unpack_record(value), record_id(key[1:])
-        if record is None or record.expired:
-            ttls.pop(lease_id, None)
-        else:
-            ttls[lease_id] = record.ttl_ms / 1000
-    return ttls
+        lease_id = record_id(key[1:])
+        if not lease_id:
+            if (lease_id := record_id(key[1:].removesuffix(DEADLINE_SUFFIX))) in terms:
+                terms[lease_id] = terms[lease_id]._replace(deadline=int.from_bytes((value or b"")[:8]) / 1000)
+        elif commit_ts <= read_ts and key != decided:
+            decided = key if commit_ts > after else b""
+            if (record := unpack_record(value)) is None or record.expired:
+                terms.pop(lease_id, None)
+            else:
+                terms[lease_id] = LeaseTerm(record.ttl_ms / 1000, time + record.ttl_ms / 1000)
+    return terms
+
+
+class BackupLeases:
+    """The leases of a chain of backups. Pass all blocks to `collect`, and then call `finish`. Methods may block."""
+
+    def __init__(self, repository: Repository, target: RestoreTarget, resources: ExitStack) -> None:
+        self._repository, self._target = repository, target
+        self._attachments = Attachments(resources)  # The value of each is the key of its row.
+        self.terms: dict[int, LeaseTerm] = {}
+
+    def collect(self, versions: list[Version]) -> None:
+        """Keep the attachment rows of a block."""
+        start, end = ATTACHMENTS
+        # Only the blocks of a data file are sorted.
+        if versions and versions[0][0] < LEASE_ROWS_END and start <= versions[-1][0]:
+            with file_errors("write", "a temporary file"):
+                for key, commit_ts, value in versions:
+                    if start <= key < end and value is not None and is_valid_key(value):
+                        self._attachments.add((value, commit_ts, key[1:]))
+
+    def finish(self) -> None:
+        """Read the terms."""
+        last = self._target.chain[-1]
+        rows = (version for versions, _ in self._repository.lease_blocks(last) for version in versions)
+        self.terms = live_terms(rows, last.after, self._target.timestamp, last.time)
+
+    def lease_of(self, version: Version) -> int:
+        """Return the lease that a version is attached to (rule E5), or 0. The keys must ascend. Raises `OSError`."""
+        return 0 if (row_key := self._attachments.find(version)) is None else attachment_lease_id(row_key)
 
 
 def under_lease(version: Version, lease_id: int) -> Version:
@@ -57,36 +108,42 @@ def under_lease(version: Version, lease_id: int) -> Version:
 class LeaseLoader:
     """The writer of the expiring keys. `versions` are the sorted results of `under_lease`.
 
-    A TTL runs from the grant of the new lease. If it ends before all of the lease's keys are written, the rest count
-    as expired.
+    If a lease ends before all of its keys are written, the rest count as expired.
     """
 
-    def __init__(self, database: KvDatabase, ttls: Mapping[int, float], versions: Iterator[Version]) -> None:
-        self._database, self._ttls, self._groups = database, ttls, _groups(versions)
+    def __init__(
+        self, database: KvDatabase, terms: Mapping[int, LeaseTerm], versions: Iterator[Version], restart: bool
+    ) -> None:
+        self._database, self._terms, self._groups, self._restart = database, terms, _groups(versions), restart
         self._new_ids: dict[int, int] = {}  # by id in the source, for the leases of the latest round
+        self.written = self.expired = 0
 
     def next_round(self) -> list[LeaseGroup]:
         """Read the keys for the next `write`. The result is empty at the end. Raises `OSError`."""
         return list(islice(self._groups, CONCURRENCY))
 
-    def write(self, groups: list[LeaseGroup]) -> Coro[int]:
-        """Write each group in a transaction, and return the number of keys written."""
+    def write(self, groups: list[LeaseGroup]) -> Coro[None]:
+        """Write each group in a transaction, unless it has expired."""
         source_ids = sorted({lease_id for lease_id, _ in groups})
         new_ids = yield from Gather(tuple([self._replacement(each) for each in source_ids]))
         self._new_ids = dict(zip(source_ids, new_ids, strict=True))
-        return sum((yield from Gather(tuple([self._write_group(*each) for each in groups]))))
+        yield from Gather(tuple([self._write_group(*each) for each in groups]))
 
     def _replacement(self, source_id: int) -> Coro[int]:
+        """Return the id of the new lease, or 0 if the old one has ended by now."""
         if source_id in self._new_ids:
             return self._new_ids[source_id]
-        client = lease_client(self._database)
-        return (yield from client.grant(self._ttls[source_id], keep_alive=False, for_window=is_window(source_id))).id
+        if not (ttl := self._terms[source_id].seconds_left(self._database.context.wall_clock(), self._restart)):
+            return 0
+        return (yield from lease_client(self._database).grant(ttl, False, for_window=is_window(source_id))).id
 
-    def _write_group(self, source_id: int, versions: list[Version]) -> Coro[int]:
-        with suppress(LeaseExpired):
-            yield from self._database.run(partial(_attach, self._new_ids[source_id], versions))
-            return len(versions)
-        return 0
+    def _write_group(self, source_id: int, versions: list[Version]) -> Coro[None]:
+        if lease_id := self._new_ids[source_id]:
+            with suppress(LeaseExpired):
+                yield from self._database.run(partial(_attach, lease_id, versions))
+                self.written += len(versions)
+                return
+        self.expired += len(versions)
 
 
 def _attach(lease_id: int, versions: list[Version], transaction: KvTransaction) -> Coro[None]:

@@ -1,7 +1,7 @@
 """The manifest, which describes one backup and completes it, and the error for every problem with a backup."""
 
 from base64 import b64decode, b64encode
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from hashlib import sha256
 from typing import Annotated, Final, Literal
@@ -55,6 +55,7 @@ class BackupInfo:
 
     `number` identifies it within its directory. `base` is the number of the backup that it extends, or None for a full
     backup. `rows` includes the older versions and deletions in an incremental backup. `size` is its bytes on disk.
+    In the result of `backup`, `removed` has the numbers of the backups that `retain` has removed.
     """
 
     number: int
@@ -65,6 +66,7 @@ class BackupInfo:
     size: int
     cluster_id: str
     encrypted: bool = False
+    removed: tuple[int, ...] = field(default=(), compare=False)
 
 
 class DataFile(msgspec.Struct, frozen=True):

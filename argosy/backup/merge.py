@@ -105,17 +105,19 @@ def visible_versions(versions: Iterable[Version], dropped: DroppedSpans) -> Iter
                 yield version
 
 
-def with_attachments(
-    versions: Iterable[Version], attachments: Iterator[Version]
-) -> Iterator[tuple[Version, bytes | None]]:
-    """Yield each version with the value of the attachment of the same key and timestamp (rule E5), or else None.
+class Attachments(Sorter):
+    """Attachment rows, each as the attached key, its timestamp and any value. Add all of them before a `find`."""
 
-    Both inputs are sorted by key.
-    """
-    candidate = next(attachments, None)
-    for version in versions:
-        attachment = None
-        while candidate is not None and candidate[0] <= version[0]:
-            attachment = candidate[2] if candidate[:2] == version[:2] else attachment
-            candidate = next(attachments, None)
-        yield version, attachment
+    _rows: Iterator[Version] | None = None
+    _next: Version | None = None
+
+    def find(self, version: Version) -> bytes | None:
+        """Return the value of the row with a version's key and timestamp (rule E5), or None. The keys must ascend."""
+        if self._rows is None:
+            self._rows = self.by_key()
+            self._next = next(self._rows, None)
+        found = None
+        while (row := self._next) is not None and row[0] <= version[0]:
+            found = row[2] if row[:2] == version[:2] else found
+            self._next = next(self._rows, None)
+        return found

@@ -261,8 +261,8 @@ class Staging:
         with file_errors("write", self._repository.storage.path()):
             self._repository.storage.commit(manifest, content)
 
-    def remove_expired(self, cluster_id: str, retain: float, gap_max: float) -> None:
-        """Remove the cluster's chains that no restore to the `retain` seconds before its newest backup needs."""
+    def remove_expired(self, cluster_id: str, retain: float, gap_max: float) -> tuple[int, ...]:
+        """Remove the cluster's chains that no restore to its last `retain` seconds needs, and return their numbers."""
         repository = self._repository
         kept = set(repository.numbers())
         own = [each.without_timeline() for each in repository.intact_manifests() if each.cluster_id == cluster_id]
@@ -271,9 +271,10 @@ class Staging:
         boundary = oldest_needed(list(repository.authenticated(own)), retain, gap_max)
         if boundary and not repository.is_whole_full_backup(boundary):
             _log.warning("backup %d in %s is incomplete, so older backups are kept", boundary, repository.name)
-            return
+            return ()
         with file_errors("remove expired backups from", repository.storage.path()):
             repository.storage.remove_below(boundary, kept)
+        return tuple(sorted({each.number for each in own} - set(repository.numbers())))
 
     def close(self) -> None:
         """Remove the backup unless it was committed, and release the lock."""

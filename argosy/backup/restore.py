@@ -16,12 +16,12 @@ from typing import Final
 from argosy.backup.dropped import DroppedSpans
 from argosy.backup.export import SpanReader, call_pd, closed_timestamp
 from argosy.backup.jobs import Job, Progress
-from argosy.backup.leases import LeaseLoader, live_ttls, under_lease
+from argosy.backup.leases import BackupLeases, LeaseLoader, under_lease
 from argosy.backup.manifest import BackupError, Manifest
-from argosy.backup.merge import ROW_OVERHEAD_BYTES, Sorter, Spool, merge_streams, visible_versions, with_attachments
+from argosy.backup.merge import ROW_OVERHEAD_BYTES, Sorter, Spool, merge_streams, visible_versions
 from argosy.backup.placement import check_rules, fetch_rules, install_rules, rules_at
 from argosy.backup.repository import Repository, Secret
-from argosy.backup.scope import ATTACHMENTS, NOT_RESTORED, spans_without
+from argosy.backup.scope import NOT_RESTORED, spans_without
 from argosy.backup.selection import RestoreTarget, select_target
 from argosy.backup.storage.base import StrPath, file_errors
 from argosy.backup.verify import checked_blocks
@@ -33,7 +33,6 @@ from argosy.ranges.base.keys import (
     MAX_KEY,
     POSTGRES_DEFAULTS,
     SYSTEM_SPACE,
-    is_valid_key,
 )
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.protocol.access import AccessRules, GetAccessRules, SetAccessRules
@@ -45,9 +44,7 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.etcd.rows import restored_row
 from argosy.txn.etcd.store import EtcdStore
 from argosy.txn.evaluation.export import Version
-from argosy.txn.leases.records import attachment_lease_id
 from argosy.txn.protocol.errors import BadInput
-from argosy.txn.protocol.lease_names import LEASE_ROWS_END
 from argosy.txn.protocol.reclaiming import SQL_CATALOG_PREFIX
 
 CHUNK_BYTES: Final = 32 << 20  # The memory of one chunk. The pipeline of writes drains after each.
@@ -64,13 +61,15 @@ Chunk = tuple[bytes, list[tuple[bytes, bytes]]]  # A key space, and rows within 
 class RestoreInfo:
     """The result of a restore, which wrote `rows` rows as of `timestamp` from the backup numbered `backup`.
 
-    After a restore to a wall-clock time, the data may be up to `precision` seconds older than that time.
+    After a restore to a wall-clock time, the data may be up to `precision` seconds older than that time. `expired`
+    keys were left out, because their TTL had run out since.
     """
 
     backup: int
     timestamp: int
     precision: float
     rows: int
+    expired: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +83,7 @@ class RestoreOptions:
     progress: Progress
     passphrase: Secret = field(repr=False)
     ignore_placement: bool = False
+    restart_ttls: bool = False
 
     def __post_init__(self) -> None:
         if type(self.timestamp_gap) is not int or self.timestamp_gap < 0:
@@ -104,12 +104,11 @@ class Restore:
     """One restore. Run `select`, `verify` and `load` in that order. `resources` owns its files and its thread."""
 
     _target: RestoreTarget
+    _leases: BackupLeases
 
     def __init__(self, source: StrPath, options: RestoreOptions, resources: ExitStack) -> None:
         self._repository, self._options, self._resources = Repository(source, options.passphrase), options, resources
-        self._attachments = Sorter(resources)  # the attached key, the timestamp and the key of each attachment row
         self._expiring = Sorter(resources)
-        self._ttls: dict[int, float] = {}
         self._floor = self._bytes_read = self._total_bytes = 0
         self._has_etcd_keys = False
 
@@ -118,6 +117,7 @@ class Restore:
         options = self._options
         self._target = yield partial(select_target, self._repository, options.at, options.backup)
         self._check_version(CLUSTER_VERSIONS.highest)
+        self._leases = BackupLeases(self._repository, self._target, self._resources)
         self._total_bytes = sum(each.size for each in self._target.chain)
         self._floor = (self._target.newest_ts >> LOGICAL_BITS) + 1 + options.timestamp_gap
         if self._floor > RESTORE_FLOOR_MAX:
@@ -132,25 +132,14 @@ class Restore:
         while size := (yield partial(self._verify_block, blocks)):
             done += size
             self._options.progress("verifying", done, self._total_bytes)
-        self._ttls = yield self._read_ttls
-
-    def _read_ttls(self) -> dict[int, float]:
-        for each in self._target.chain:
-            self._bytes_read += 0 if each.leases is None else each.leases.size
-        last = self._target.chain[-1]
-        records = (version for versions, _ in self._repository.lease_blocks(last) for version in versions)
-        return live_ttls(records, last.after, self._target.timestamp)
+        yield self._leases.finish
+        self._bytes_read += sum(each.leases.size for each in self._target.chain if each.leases is not None)
 
     def _verify_block(self, blocks: Iterator[tuple[list[Version], int]]) -> int:
-        (versions, size), (start, end) = next(blocks, ([], 0)), ATTACHMENTS
+        versions, size = next(blocks, ([], 0))
         if versions and not self._has_etcd_keys and versions[-1][0] >= ETCD_SPACE:
             self._has_etcd_keys = any(key[:1] == ETCD_SPACE for key, _, _ in versions)
-        # Only the blocks of a data file are sorted.
-        if versions and versions[0][0] < LEASE_ROWS_END and start <= versions[-1][0]:
-            with file_errors("write", "a temporary file"):
-                for key, commit_ts, value in versions:
-                    if start <= key < end and value is not None and is_valid_key(value):
-                        self._attachments.add((value, commit_ts, key[1:]))
+        self._leases.collect(versions)
         return size
 
     def _check_version(self, version: int) -> None:
@@ -234,22 +223,24 @@ class Restore:
                 yield call_pd(database, SetRestoreMarker(marker, marker, 0))  # Another attempt may have taken over.
                 rows += yield database.with_keyspace(chunk[0]).bulk_load(chunk[1])
                 self._options.progress("restoring", done, self._total_bytes)
-        rows += yield from self._load_expiring(database, marker)
+        loader = yield from self._load_expiring(database, marker)
         if self._has_etcd_keys:
             yield _forget_etcd_history(EtcdStore(database))
         yield call_pd(database, SetRestoreMarker(marker, b"", 0))
         if self._placement_rules():  # This ends the rules of later tables, whose ids the cluster will allocate again.
             yield fetch_rules(database)
-        return RestoreInfo(target.chain[-1].number, target.timestamp, target.precision, rows)
+        return RestoreInfo(
+            target.chain[-1].number, target.timestamp, target.precision, rows + loader.written, loader.expired
+        )
 
-    def _load_expiring(self, database: KvDatabase, marker: bytes) -> Job[int]:
-        """Write the keys that `_rows` has set aside. They come last, so that little of their TTL passes meanwhile."""
-        loader, rows = LeaseLoader(database, self._ttls, self._expiring.by_key()), 0
+    def _load_expiring(self, database: KvDatabase, marker: bytes) -> Job[LeaseLoader]:
+        """Write the keys that `_rows` has set aside. They come last, so that a restarted TTL loses little."""
+        loader = LeaseLoader(database, self._leases.terms, self._expiring.by_key(), self._options.restart_ttls)
         with file_errors("read", "a temporary file"):
             while groups := (yield loader.next_round):
                 yield call_pd(database, SetRestoreMarker(marker, marker, 0))
-                rows += yield loader.write(groups)
-        return rows
+                yield loader.write(groups)
+        return loader
 
     def _next_chunk(self, chunks: Iterator[Chunk]) -> Chunk | None:
         with file_errors("write", "a temporary file"):
@@ -265,14 +256,13 @@ class Restore:
         merged = merge_streams([self._versions(each) for each in reversed(self._target.chain)], self._resources)
         catalog, system = Spool(self._resources), Spool(self._resources)
         dropped = DroppedSpans(self._target.timestamp)
-        visible = visible_versions(merged, dropped)
-        for version, attachment in with_attachments(visible, self._attachments.by_key()):
+        for version in visible_versions(merged, dropped):
             key = version[0]
             if key[0] in _SPACES_WITH_EXCLUSIONS and any(start <= key < end for start, end in NOT_RESTORED):
                 continue
-            if attachment is not None:
+            if lease_id := self._leases.lease_of(version):
                 # Locks, claims and registrations stay out, because their holders are not clients of the new cluster.
-                if (lease_id := attachment_lease_id(attachment)) in self._ttls and key[:1] != COORDINATION_SPACE:
+                if lease_id in self._leases.terms and key[:1] != COORDINATION_SPACE:
                     self._expiring.add(under_lease(version, lease_id))
             elif key < DATA_START:
                 system.add(version)

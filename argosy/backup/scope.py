@@ -12,6 +12,7 @@ from argosy.txn.placement.kept_splits import SPLITS_END, SPLITS_START
 
 # A backup keeps these rows in a file of their own, from which a restore takes the TTLs.
 LEASE_RECORDS: Final = (COORDINATION_SPACE + RECORDS_START, COORDINATION_SPACE + RECORDS_END)
+DEADLINE_SUFFIX: Final = b"/deadline"  # In that file, it follows the key of a record in that of its deadline.
 # The rows that the data files lack, in key order. They describe only the cluster that holds them.
 NOT_BACKED_UP: Final = (
     (SYSTEM_SPACE + HOLDS_START, SYSTEM_SPACE + HOLDS_END),

@@ -23,6 +23,7 @@ from argosy.cli.support.options import (
     ID_TYPE,
     OPEN_DATA_HELP,
     TimeSpan,
+    TimeSpanWithUnit,
     WholeTimeSpan,
     json_option,
     read_only_option,
@@ -40,6 +41,7 @@ from argosy.txn.gc.holds import HOLD_SECONDS_MAX
 from argosy.txn.protocol.errors import HistoryCollected
 
 COLUMNS = ("backup", "kind", "time", "timestamp", "rows", "size", "cluster")
+RETAIN_SECONDS_MAX = 1e12  # A `timedelta` cannot hold much more.
 DIRECTORY_TYPE = click.Path(file_okay=False)
 
 
@@ -108,10 +110,11 @@ def backup_command() -> None:
 @click.option("--no-throttle", is_flag=True, help="Read at full speed even while other clients are busy.")
 @click.option(
     "--retain",
-    type=TimeSpan(),
+    type=TimeSpanWithUnit(),
     help="Afterwards, remove the chains that are needed only to restore a time longer ago than this, such as 7d.",
 )
 @passphrase_option
+@click.option("--no-encryption", is_flag=True, help="Write a plain backup even if the last one is encrypted.")
 @json_option
 @read_only_option
 @target_options(OPEN_DATA_HELP)
@@ -123,6 +126,7 @@ def create_command(
     no_throttle: bool,
     retain: float | None,
     passphrase: bytes | None,
+    no_encryption: bool,
     as_json: bool,
 ) -> None:
     """Write a consistent backup of all keys, SQL tables and settings to DEST.
@@ -137,13 +141,16 @@ def create_command(
             throttle=not no_throttle,
             progress=progress,
             passphrase=passphrase,
-            retain=retain,
+            retain=None if retain is None else timedelta(seconds=min(retain, RETAIN_SECONDS_MAX)),
+            no_encryption=no_encryption,
         )
     if as_json:
-        output.print_json(_backup_json(info))
+        output.print_json(_backup_json(info) | {"removed": info.removed})
     else:
         content = f"{output.format_count(info.rows, 'row')}, {format_size(info.size)}"
         print(f"backup {info.number} ({_kind(info)}) at timestamp {info.timestamp}: {content}")
+        if info.removed:
+            print(f"removed these expired backups: {', '.join(map(str, info.removed))}")
 
 
 @backup_command.command("list")
@@ -256,6 +263,8 @@ def _parse_time(context: click.Context, option: click.Parameter, text: str | Non
 )
 @click.option("--keep-settings", is_flag=True, help="Keep the target's cluster settings instead of the backup's.")
 @click.option("--ignore-placement", is_flag=True, help="Restore the data without its placement rules.")
+@click.option("--restart-ttls", is_flag=True, help="Give each expiring key its full TTL again, even if it has expired.")
+@click.option("--allow-empty", is_flag=True, help="With --to, accept a copy without any data.")
 @passphrase_option
 @json_option
 @target_options("Create this data directory, or restore into the empty node that is running on it.")
@@ -266,6 +275,7 @@ def restore_command(
     selection: Selection,
     to: str | None,
     before: PointInTime | None,
+    allow_empty: bool,
     as_json: bool,
     **options: Any,
 ) -> None:
@@ -295,12 +305,7 @@ def restore_command(
     if before is not None:
         options["backup"] = _last_backup_before(source, before)
     if to is not None or selection != Selection():
-        passphrase = None if source is None else options["passphrase"]  # The environment may name one.
-        origin = source, options["at"], options["backup"], passphrase, options["ignore_placement"]
-        info = _restore_copy(target, selection, to, *origin)
-        _print_copy(info, as_json)
-        if not info.rows:
-            click.echo(_describe_empty_copy(info, is_sql=not selection.range_prefix()), err=True)
+        _print_copy(_restore_copy(target, selection, to, source, options | {"allow_empty": allow_empty}), as_json)
     elif source is None:
         raise click.UsageError(
             "give the SOURCE of the backups, or restore a --table, --database, --mapping or --prefix"
@@ -328,7 +333,7 @@ def _restore_all(target: Target, source: str, as_json: bool, options: dict[str, 
         else:
             info = argosy.restore(source, target.data, progress=progress, **options)
     if as_json:
-        result = {"backup": info.backup, "timestamp": info.timestamp, "rows": info.rows}
+        result = {"backup": info.backup, "timestamp": info.timestamp, "rows": info.rows, "expired": info.expired}
         output.print_json(result | {"precision_seconds": round(info.precision, 3)})
         return
     print(
@@ -336,24 +341,26 @@ def _restore_all(target: Target, source: str, as_json: bool, options: dict[str, 
     )
     if isinstance(options["at"], datetime):
         print(f"that is the data of {format_time(options['at'])}, or of at most {info.precision:.1f} s earlier")
+    _print_expired(info.expired)
+
+
+def _print_expired(count: int) -> None:
+    if count:
+        print(f"left out {output.format_count(count, 'expired key')}; --restart-ttls brings back such keys")
 
 
 def _restore_copy(
-    target: Target,
-    selection: Selection,
-    to: str | None,
-    source: str | None,
-    at: PointInTime | None,
-    backup: int | None,
-    passphrase: bytes | None,
-    ignore_placement: bool,
+    target: Target, selection: Selection, to: str | None, source: str | None, options: dict[str, Any]
 ) -> CopyInfo:
     if to is None or selection == Selection():
         raise click.UsageError("name a --table, --database, --mapping or --prefix, and give its new name with --to")
     for option in ("timestamp_gap", "keep_settings"):
         if click.get_current_context().get_parameter_source(option) is ParameterSource.COMMANDLINE:
             raise click.UsageError(f"--{option.replace('_', '-')} applies only to a full restore, not with --to")
-    if source is None and at is None:
+        del options[option]
+    if source is None:
+        options["passphrase"] = None  # The environment may name one.
+    if source is None and options["at"] is None:
         raise click.UsageError("give --time to restore from the cluster's history, or the SOURCE of the backups")
     prefix = None
     new_name: str | bytes = to
@@ -367,19 +374,16 @@ def _restore_copy(
             database=selection.database,
             prefix=prefix,
             to=new_name,
-            at=at,
             source=source,
-            backup=backup,
-            passphrase=passphrase,
-            ignore_placement=ignore_placement,
             progress=progress,
+            **options,
         )
 
 
 def _print_copy(info: CopyInfo, as_json: bool) -> None:
     time = None if info.time is None else format_time(info.time)
     if as_json:
-        result = {"backup": info.backup, "timestamp": info.timestamp, "rows": info.rows}
+        result = {"backup": info.backup, "timestamp": info.timestamp, "rows": info.rows, "expired": info.expired}
         output.print_json({**result, "time": time, "notes": info.notes, "backup_with_data": info.backup_with_data})
         return
     origin = "the history" if info.backup is None else f"backup {info.backup}"
@@ -387,21 +391,7 @@ def _print_copy(info: CopyInfo, as_json: bool) -> None:
     print(f"restored {output.format_count(info.rows, 'row')} from {origin}, as of {moment}")
     for note in info.notes:
         print(escape_control_chars(note))
-
-
-def _describe_empty_copy(info: CopyInfo, is_sql: bool) -> str:
-    """Return the warning for a restore whose selection has no data."""
-    again = "drop the empty copy, and run the command again" if is_sql else "run the command again"
-    if info.backup is None:
-        problem = "the selection had no data at that time"
-        advice = f"Check the name, or {again} with an earlier --time or with the SOURCE of the backups."
-    else:
-        problem = f"the selection has no data in backup {info.backup}"
-        advice = "Its data was not found in the other backups either, so check the name."
-    if (number := info.backup_with_data) is not None:
-        advice = f"Backup {number} has its data. To restore that, {again} with `--backup {number}`"
-        advice += " in place of any --time or --backup-before."
-    return f"WARNING: NOTHING WAS RESTORED, because {problem}.\n{advice}"
+    _print_expired(info.expired)
 
 
 def _has_running_node(root: Path) -> bool:

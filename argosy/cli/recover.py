@@ -40,6 +40,7 @@ they would still form the old cluster. The recovered cluster has a new id and re
 AFTER_RECOVERY = """\
 Once all survivors run, add nodes, and run these commands with the options that reach the cluster. Replace BACKUPS with
 the directory or URL of the backups. Their chain cannot be extended, so a schedule takes none until you have done so.
+If they are encrypted, add --passphrase-file FILE to the backup.
   argosy check --sql
   argosy backup BACKUPS --full"""
 

@@ -1,5 +1,6 @@
 """`backupN` is a full and an incremental backup in format N. Every release must restore them, so never rewrite one."""
 
+import time
 from contextlib import closing
 from datetime import datetime
 
@@ -32,7 +33,7 @@ def test_format_1_restores(tmp_path):
 
 
 def test_format_2_restores(tmp_path):
-    argosy.restore(FIXTURE.with_name("backup2"), tmp_path)
+    argosy.restore(FIXTURE.with_name("backup2"), tmp_path, restart_ttls=True)
     with argosy.open(tmp_path) as db:
         assert dict(db.scan()) == {b"kept": b"1", b"day": b"2", b"year": b"3"}
         assert ttls_in_hours(db) == {b"day": 24, b"year": 365 * 24}
@@ -50,7 +51,7 @@ def test_format_2_refuses_the_times_after_a_clock_step_of_unknown_size(tmp_path)
 
 
 def test_format_3_restores(tmp_path):
-    argosy.restore(FIXTURE.with_name("backup3"), tmp_path, passphrase=PASSPHRASE)
+    argosy.restore(FIXTURE.with_name("backup3"), tmp_path, passphrase=PASSPHRASE, restart_ttls=True)
     with argosy.open(tmp_path) as db:
         assert dict(db.scan()) == {b"kept": b"1", b"changed": b"2", b"year": b"3"}
         assert ttls_in_hours(db) == {b"year": 365 * 24}
@@ -58,7 +59,7 @@ def test_format_3_restores(tmp_path):
 
 @pytest.mark.parametrize(("name", "passphrase"), [("backup4", None), ("backup4_encrypted", PASSPHRASE)])
 def test_format_4_restores(tmp_path, name, passphrase):
-    argosy.restore(FIXTURE.with_name(name), tmp_path, passphrase=passphrase)
+    argosy.restore(FIXTURE.with_name(name), tmp_path, passphrase=passphrase, restart_ttls=True)
     with argosy.open(tmp_path) as db:
         assert dict(db.scan()) == {b"permanent": b"1", b"day": b"2", b"week": b"1", b"year": b"3"}
         assert ttls_in_hours(db) == {b"day": 24, b"week": 7 * 24, b"year": 365 * 24}
@@ -68,12 +69,22 @@ def test_format_4_restores(tmp_path, name, passphrase):
         assert db.runner.run(call_pd(db._core, GetAccessRules())).max_age == 60
 
 
+def test_without_stored_deadlines_a_ttl_counts_from_the_time_of_the_backup(tmp_path, monkeypatch):
+    source = FIXTURE.with_name("backup4")
+    later = argosy.list_backups(source)[-1].time.timestamp() + 48 * 3_600
+    monkeypatch.setattr(time, "time", lambda: later)
+    assert argosy.restore(source, tmp_path).expired == 1
+    with argosy.open(tmp_path) as db:
+        assert ttls_in_hours(db) == {b"week": 5 * 24, b"year": 363 * 24}
+
+
 def test_copies_come_from_every_format():
     with argosy.open(":memory:") as db:
         assert db.restore_copy(table="fruit", to="fruit", source=FIXTURE).rows == 2
-        db.restore_copy(prefix="day", to="2", source=FIXTURE.with_name("backup2"))
+        db.restore_copy(prefix="day", to="2", source=FIXTURE.with_name("backup2"), restart_ttls=True)
         db.restore_copy(prefix="changed", to="3", source=FIXTURE.with_name("backup3"), passphrase=PASSPHRASE)
         assert dict(db.scan()) == {b"2": b"2", b"3": b"2"}
+        assert ttls_in_hours(db) == {b"2": 24}
 
 
 @pytest.mark.extended

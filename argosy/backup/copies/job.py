@@ -28,6 +28,7 @@ class CopyInfo:
     `time` is the time that was really used, and may be None if `at` was a timestamp. `backup` is the number of the
     backup, or None for the cluster's history. `notes` has a sentence for each thing that was left out or added.
     If the selection had no data in its backup, `backup_with_data` is the number of another backup that has some.
+    `expired` keys were left out, because their TTL had run out.
     """
 
     rows: int
@@ -36,17 +37,19 @@ class CopyInfo:
     backup: int | None
     notes: tuple[str, ...]
     backup_with_data: int | None = None
+    expired: int = 0
 
 
 @dataclass(frozen=True, slots=True)
 class SourceOptions:
-    """The arguments of `restore_copy` that choose the source."""
+    """The arguments of `restore_copy` that do not depend on the kind of copy."""
 
     at: PointInTime | None
     source: StrPath | None = None
     backup: int | None = None
     passphrase: Secret = field(default=None, repr=False)
     ignore_placement: bool = False
+    allow_empty: bool = False
 
     def __post_init__(self) -> None:
         if self.source is None and (self.backup is not None or self.passphrase is not None):
@@ -58,16 +61,17 @@ class SourceOptions:
 class Copy(Protocol):
     """A table, a database or a key prefix in the key space `space`.
 
-    `run` sets `rows` and `notes`, or `is_missing` if it fails because the source has nothing with that name.
+    `run` sets `rows`, `expired` and `notes`, or `is_missing` if it fails because the source has nothing with that name.
     """
 
     space: bytes
     rows: int
+    expired: int
     notes: tuple[str, ...]
     is_missing: bool
 
-    def run(self, core: KvDatabase, source: Source, progress: Progress) -> Job[None]:
-        """Write the whole copy or nothing. The stage "committing" is reported just before the commit."""
+    def run(self, core: KvDatabase, source: Source, progress: Progress, approve: Callable[[], None]) -> Job[None]:
+        """Write the whole copy or nothing. `approve` is called just before the commit, and may raise an error."""
         ...
 
     def has_data(self, source: BackupSource) -> Job[bool]:
@@ -75,10 +79,20 @@ class Copy(Protocol):
         ...
 
 
+class _NothingToRestore(Exception):
+    """The copy has no rows, and the caller has not allowed that."""
+
+
 def copy_job(core: KvDatabase, copy: Copy, options: SourceOptions, progress: Progress | None = None) -> Job[CopyInfo]:
     """Open the source, and restore the copy from it."""
     progress = progress or ignore_progress
     database = core.with_keyspace(copy.space)
+
+    def approve() -> None:
+        if not copy.rows and not options.allow_empty:
+            raise _NothingToRestore
+        progress("committing", 0, 0)
+
     with ExitStack() as resources:
         source = yield from _open_source(database, options, partial(progress, "restoring"), resources)
         if options.ignore_placement:
@@ -87,13 +101,29 @@ def copy_job(core: KvDatabase, copy: Copy, options: SourceOptions, progress: Pro
             with suppress(PermissionDenied):  # Another user's copy is placed like any data that this user writes.
                 source.placement_rules = yield fetch_rules(database)
         try:
-            yield from copy.run(database, source, progress)
+            yield from copy.run(database, source, progress, approve)
+        except _NothingToRestore:
+            raise BadInput((yield from _explain_empty(database, copy, source, progress))) from None
         except BadInput as error:
             if copy.is_missing and (number := (yield from _find_data(database, copy, source, progress))):
                 raise BadInput(f"{error}; backup {number} has it, so select that with --backup {number}") from error
             raise
         other = None if copy.rows else (yield from _find_data(database, copy, source, progress))
-    return CopyInfo(copy.rows, source.timestamp, source.time, source.backup, copy.notes, other)
+    return CopyInfo(copy.rows, source.timestamp, source.time, source.backup, copy.notes, other, copy.expired)
+
+
+def _explain_empty(database: KvDatabase, copy: Copy, source: Source, progress: Progress) -> Job[str]:
+    if copy.expired:
+        problem = "all of the selected keys have expired; pass --restart-ttls (restart_ttls=True) to bring them back"
+    elif source.backup is None:
+        problem = "the selection had no data at that time; check the name, or choose an earlier time or a backup"
+    elif number := (yield from _find_data(database, copy, source, progress)):
+        problem = (
+            f"backup {source.backup} lacks the data; backup {number} has it, so select that with --backup {number}"
+        )
+    else:
+        problem = f"the selection has no data in backup {source.backup} or in any other; check the name"
+    return f"nothing was restored, because {problem}. To accept an empty copy, pass --allow-empty (allow_empty=True)"
 
 
 def _find_data(database: KvDatabase, copy: Copy, source: Source, progress: Progress) -> Job[int | None]:

@@ -1,18 +1,27 @@
 """The restore of a key prefix: one transaction, which spills to a file if it is large (rule RC1)."""
 
+from collections import Counter
+from collections.abc import Callable
+from contextlib import ExitStack
 from functools import partial
+from typing import Final
 
 from argosy.backup.copies.sources import BackupSource, Source
 from argosy.backup.jobs import Job, Progress
+from argosy.backup.merge import Spool
 from argosy.backup.placement import place_copy, rule_like
+from argosy.backup.storage.base import file_errors
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.rules import PlacementRule
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction, Row
+from argosy.txn.leases.attachments import put_expiring
 from argosy.txn.placement.subjects import prefix_rule
+from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, TTL_SECONDS_MIN
 from argosy.txn.protocol.errors import BadInput
 
+COMMIT_SECONDS_PER_KEY: Final = 0.001  # a generous estimate
 PrefixSpan = tuple[bytes, bytes | None]  # a prefix, and the end of its keys or None
 
 
@@ -22,27 +31,30 @@ class KeyCopy:
     space = USER_SPACE
     is_missing = False
 
-    def __init__(self, old: PrefixSpan, new: PrefixSpan) -> None:
+    def __init__(self, old: PrefixSpan, new: PrefixSpan, restart_ttls: bool = False) -> None:
         self._old = old
         self._new = new
-        self.rows = 0
+        self._restart_ttls = restart_ttls
+        self._counts: Counter[int] = Counter()  # the expiring keys of each lease in the source
+        self.rows = self.expired = 0
         self.notes: tuple[str, ...] = ()
 
-    def run(self, core: KvDatabase, source: Source, progress: Progress) -> Job[None]:
+    def run(self, core: KvDatabase, source: Source, progress: Progress, approve: Callable[[], None]) -> Job[None]:
         """Write the copy. Raises BadInput if the new prefix has a key, and Aborted if it gets one meanwhile."""
         transaction = core.begin()
-        try:
+        with ExitStack() as resources, file_errors("write", "a temporary file"):
+            resources.callback(transaction.rollback)
             if existing := (yield transaction.scan(*self._new, limit=1)):
                 raise BadInput(f"the key {existing[0][0][:80]!r} exists; restore under a prefix that has no keys")
-            notes = yield from place_copy(core, self._copied_rules(source), progress)
+            self.notes = yield from place_copy(core, self._copied_rules(source), progress)
             transaction.require_fresh_commit()
-            yield from source.read(*self._old, partial(self._write, transaction))
-            yield from source.finish(partial(self._write, transaction))
-            progress("committing", 0, 0)
+            expiring = Spool(resources)  # It holds a key's lease in place of a timestamp.
+            yield from source.open_leases()
+            yield from source.read(*self._old, partial(self._write, transaction, source, expiring))
+            yield from source.finish(partial(self._write, transaction, source, expiring))
+            yield self._write_expiring(transaction, source, expiring)
+            approve()
             yield core.commit_resolving(transaction)
-            self.notes = ("any TTL or lease of these keys was left out", *notes) if self.rows else notes
-        finally:
-            transaction.rollback()
 
     def has_data(self, source: BackupSource) -> Job[bool]:
         """Return whether the backup has a key with the old prefix."""
@@ -59,9 +71,34 @@ class KeyCopy:
                 copies[prefix] = rule_like(rule, copies.get(prefix) or prefix_rule(prefix))
         return list(copies.values())
 
-    def _write(self, transaction: KvTransaction, rows: list[Row]) -> Coro[None]:
-        """Write a page. Even an empty one renews the transaction's hold."""
-        yield from ()
+    def _write(self, transaction: KvTransaction, source: Source, expiring: Spool, rows: list[Row]) -> Coro[None]:
+        """Write the permanent keys of a page. Even an empty page renews the transaction's hold."""
         transaction.state.activity.note()
-        transaction.write_many({self._new[0] + key.removeprefix(self._old[0]): value for key, value in rows})
-        self.rows += len(rows)
+        permanent: dict[bytes, bytes | None] = {}
+        for (key, value), lease_id in zip(rows, (yield from source.leases_of(rows)) if rows else (), strict=True):
+            key = self._new[0] + key.removeprefix(self._old[0])
+            if lease_id:
+                expiring.add((key, lease_id, value))
+                self._counts[lease_id] += 1
+            else:
+                permanent[key] = value
+        transaction.write_many(permanent)
+        self.rows += len(permanent)
+
+    def _write_expiring(self, transaction: KvTransaction, source: Source, expiring: Spool) -> Coro[None]:
+        """Write the other keys, with their remaining time. They come last, since a TTL starts at the commit."""
+        seconds = yield from source.seconds_left(list(self._counts), self._restart_ttls)
+        ttls = dict(zip(self._counts, seconds, strict=True))
+        count = sum(self._counts[lease_id] for lease_id, ttl in ttls.items() if ttl)
+        if count > TRANSACTION_KEYS_MAX:
+            raise BadInput(
+                f"{count} of these keys expire, and one copy can have at most {TRANSACTION_KEYS_MAX} such keys; "
+                "restore longer prefixes one at a time, or the whole backup"
+            )
+        self.rows += count
+        self.expired = self._counts.total() - count
+        # A lease that ended during the commit would abort it.
+        ttl_min = TTL_SECONDS_MIN + self.rows * COMMIT_SECONDS_PER_KEY
+        for key, lease_id, value in expiring.read():
+            if ttl := ttls[lease_id]:
+                put_expiring(transaction, key, value or b"", ttl=max(ttl, ttl_min))

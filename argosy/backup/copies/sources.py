@@ -4,23 +4,30 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from datetime import datetime
+from functools import partial
+from itertools import batched
 from typing import Final, Protocol
 
 from argosy.backup.jobs import Job
+from argosy.backup.leases import CONCURRENCY, BackupLeases
 from argosy.backup.manifest import Manifest, as_datetime
 from argosy.backup.merge import ROW_OVERHEAD_BYTES, merge_streams
 from argosy.backup.placement import rules_at
 from argosy.backup.repository import Repository
 from argosy.backup.selection import RestoreTarget
 from argosy.backup.storage.base import file_errors
-from argosy.backup.verify import checked_row_blocks
-from argosy.node.base.coroutine import Coro
-from argosy.ranges.base.keys import MAX_KEY, MIN_KEY
+from argosy.backup.verify import checked_blocks, checked_row_blocks
+from argosy.node.base.clock import wall_time
+from argosy.node.base.coroutine import Coro, Gather
+from argosy.ranges.base.keys import COORDINATION_SPACE, MAX_KEY, MIN_KEY
 from argosy.ranges.placement.protocol.rules import PlacementRule
 from argosy.txn.client.keyspace import Keyspace
 from argosy.txn.client.reads.past import Snapshot
 from argosy.txn.client.transaction import Row, ScanPage
 from argosy.txn.evaluation.export import Version
+from argosy.txn.leases.cleanup import read_leases
+from argosy.txn.leases.client import lease_client
+from argosy.txn.leases.records import record_key, unpack_record
 
 PAGE_BYTES: Final = 1 << 20
 Scan = Callable[[bytes, bytes], Coro[list[Row]]]
@@ -41,6 +48,18 @@ class Source(Protocol):
 
     def read(self, start: bytes, end: bytes | None, consume: Consumer) -> Job[None]:
         """Pass the rows of a span to `consume`, in pages. Empty pages show that the source is still working."""
+        ...
+
+    def open_leases(self) -> Job[None]:
+        """Prepare for `leases_of` and `seconds_left`, before the first read."""
+        ...
+
+    def leases_of(self, rows: list[Row]) -> Coro[list[int]]:
+        """Return the lease of each row of the latest page, or 0 for a permanent one."""
+        ...
+
+    def seconds_left(self, lease_ids: list[int], restart: bool) -> Coro[list[float]]:
+        """Return the time that each lease has left, or with `restart` its TTL. It is 0 if the keys have expired."""
         ...
 
     def open_catalog(self, start: bytes, end: bytes) -> Job[Scan]:
@@ -73,6 +92,25 @@ class HistorySource:
             yield consume(page.rows)
             self._bytes_read += sum(len(key) + len(value) for key, value in page.rows)
             self._progress(self._bytes_read, 0)
+
+    def open_leases(self) -> Job[None]:
+        """Do nothing, because the versions name their leases (rule E10)."""
+        yield from ()
+
+    def leases_of(self, rows: list[Row]) -> Coro[list[int]]:
+        """Return the lease of each row."""
+        keys = [self._transaction.range_key(key) for key, _ in rows]
+        return [lease_id for _, lease_id in (yield from read_leases(self._transaction, keys))]
+
+    def seconds_left(self, lease_ids: list[int], restart: bool) -> Coro[list[float]]:
+        """Ask the leases' leaders, or with `restart` read their records at the snapshot."""
+        if restart:
+            values = yield from self._transaction.in_keyspace(COORDINATION_SPACE).get_many(map(record_key, lease_ids))
+            return [each.ttl_ms / 1000 if each and not each.expired else 0.0 for each in map(unpack_record, values)]
+        client, seconds = lease_client(self._transaction.database), list[float]()
+        for batch in batched(lease_ids, CONCURRENCY, strict=False):
+            seconds += yield from Gather(tuple(map(client.remaining, batch)))
+        return seconds
 
     def open_catalog(self, start: bytes, end: bytes) -> Job[Scan]:
         """Return the snapshot's scan, so that only the needed keys are read."""
@@ -111,10 +149,33 @@ class BackupSource:
         self._start = self._end = self._decided_key = MIN_KEY
         self._versions: Iterator[Version] | None = None
         self._next: Version | None = None
+        self._leases = BackupLeases(repository, target, resources)
+        self._page_leases: list[int] = []
 
     def read(self, start: bytes, end: bytes | None, consume: Consumer) -> Job[None]:
         """Pass the rows of a span to `consume`."""
         return self._read(self._keyspace.range_bound(start), self._keyspace.range_bound(end), consume)
+
+    def open_leases(self) -> Job[None]:
+        """Read the whole chain for its attachment rows, unless it has no leases."""
+        if (file := self._chain[-1].leases) is not None and file.rows:
+            blocks, done = checked_blocks(self.repository, self._chain), 0
+            while block := (yield partial(next, blocks, None)):
+                yield partial(self._leases.collect, block[0])
+                done += block[1]
+                self._progress(done, sum(each.size for each in self._chain))
+            yield self._leases.finish
+
+    def leases_of(self, rows: list[Row]) -> Coro[list[int]]:
+        """Return the lease of each row."""
+        yield from ()
+        return self._page_leases
+
+    def seconds_left(self, lease_ids: list[int], restart: bool) -> Coro[list[float]]:
+        """Compare the deadlines in the backup with this machine's clock."""
+        yield from ()
+        terms, now = self._leases.terms, wall_time()
+        return [terms[each].seconds_left(now, restart) if each in terms else 0.0 for each in lease_ids]
 
     def open_catalog(self, start: bytes, end: bytes) -> Job[Scan]:
         """Read the span into memory, and return a scan of that."""
@@ -166,6 +227,7 @@ class BackupSource:
             self._versions = merge_streams([self._stream(each) for each in reversed(self._chain)], self._resources)
             self._next = next(self._versions, None)
         rows: list[Row] = []
+        self._page_leases = []
         size = 0
         limit = self.bytes_read + PAGE_BYTES
         while self._next is not None and self._next[0] < self._end and self.bytes_read + size < limit:
@@ -174,6 +236,7 @@ class BackupSource:
                 self._decided_key = key
                 if value is not None:
                     rows.append((key[1:], value))
+                    self._page_leases.append(self._leases.lease_of(self._next))
             size += len(key) + len(value or b"") + ROW_OVERHEAD_BYTES
             self._next = next(self._versions, None)
         return rows

@@ -1,6 +1,6 @@
 """The restore of a table or a database: one schema change, whose commit publishes all rows (rule RC1)."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -55,6 +55,7 @@ class SqlCopy:
     """The restore of `table` within `database`, or without a table that of the database. Raises BadInput."""
 
     space = SQL_SPACE
+    expired = 0
 
     def __init__(self, table: str | None, database: str | None, to: object) -> None:
         self._table = None if table is None else parse_table_name(table)
@@ -69,12 +70,12 @@ class SqlCopy:
         self.is_missing = False
         self.notes: tuple[str, ...] = ()
 
-    def run(self, core: KvDatabase, source: Source, progress: Progress) -> Job[None]:
+    def run(self, core: KvDatabase, source: Source, progress: Progress, approve: Callable[[], None]) -> Job[None]:
         """Create and fill the copy. Raises the errors of the key-value API, with BadInput for those of SQL."""
         engine = None
         try:
             engine = yield self._create_engine(core)
-            yield from self._run(engine, source, progress)
+            yield from self._run(engine, source, progress, approve)
         except SqlError as error:
             self.is_missing = engine is not None and error.state in _MISSING
             if isinstance(error.__cause__, ArgosyError):
@@ -111,7 +112,9 @@ class SqlCopy:
         engine.load_limits = self.load_limits
         return engine
 
-    def _run(self, engine: PostgresEngine, source: Source, progress: Progress) -> Job[None]:
+    def _run(
+        self, engine: PostgresEngine, source: Source, progress: Progress, approve: Callable[[], None]
+    ) -> Job[None]:
         past = PastCatalog((yield from _open_catalog(source)), engine.database_id)
         # The database of a table may have had another name then. The ids in a backup may be another cluster's.
         if not engine.database_id or source.backup is not None or (yield past.get(VERSION_KEY)) is None:
@@ -133,7 +136,7 @@ class SqlCopy:
                 for start, end in _spans(copy.source):
                     yield from source.read(start, end, partial(write, copy))
             yield from source.finish(partial(write, None))
-            progress("committing", 0, 0)
+            approve()
             yield session.commit()
         except BaseException as error:
             session.rollback()

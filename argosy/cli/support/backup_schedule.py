@@ -8,7 +8,7 @@ from typing import Final
 
 import click
 
-from argosy.cli.support.options import TimeSpan
+from argosy.cli.support.options import TimeSpan, TimeSpanWithUnit
 from argosy.cli.support.variables import VariableOption
 from argosy.gateway.base.config import BackupSchedule
 
@@ -29,7 +29,7 @@ def backup_options[Command: Callable[..., object]](command: Command) -> Command:
             "--backup-retain",
             default="7d",
             show_default=True,
-            type=TimeSpan(),
+            type=TimeSpanWithUnit(),
             help="Keep the backups that a restore to any time in this period needs.",
         ),
         option(
@@ -61,8 +61,8 @@ def backup_schedule(options: Mapping[str, object]) -> BackupSchedule | None:
     assert isinstance(interval, float) and isinstance(retain, float), "click has converted the durations"
     if interval < 1:
         raise click.BadParameter("the minimum is 1s", param_hint="--backup-every")
-    if inf in (interval, retain):
-        raise click.UsageError("--backup-every and --backup-retain must be finite; give a duration such as 6h or 7d")
+    if interval == inf:
+        raise click.UsageError("--backup-every must be finite; give a duration such as 6h or 7d")
     if not isinstance(full, float):
         full = min(FULL_EVERY_INTERVALS * interval, FULL_EVERY_SECONDS_MAX)
     path = os.path.abspath(file) if isinstance(file, str) else None

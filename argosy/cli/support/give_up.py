@@ -26,7 +26,7 @@ from argosy.txn.sql_catalog.owners import Owners, read_owners
 TOO_OLD = (
     f"giving up a range needs cluster version {LOST_RANGES_VERSION}, and a lost node keeps the version from rising; "
     "restore a backup into a new cluster. If only tables are lost, drop them, and "
-    "`argosy backup DEST --full` saves the rest"
+    "`argosy backup DEST --full` saves the rest, with --passphrase-file FILE if it is to be encrypted"
 )
 WARNING = """\
 This data and its history are lost for good. Transactions that also wrote elsewhere may be left in part.

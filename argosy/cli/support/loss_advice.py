@@ -73,7 +73,8 @@ class LossAdvice:
         ]
         lines = [
             "Empty ranges have taken over these keys, and the lost nodes are removed. Take these steps before the "
-            f"earlier\nbackups expire, and replace {BACKUPS} with their directory or URL:"
+            f"earlier\nbackups expire, and replace {BACKUPS} with their directory or URL. If they are encrypted, add\n"
+            "--passphrase-file FILE to each command that names them."
         ]
         for number, (text, commands) in enumerate(steps, 1):
             lines += wrap(f" {number}. {text}", LINE_COLUMNS, subsequent_indent="    ", break_on_hyphens=False)

@@ -51,4 +51,4 @@ def _command(target: Target, removal: Removal) -> str:
         "--time": str(removal.timestamp),
     }
     words = [word for name, value in options.items() if value for word in (name, value)]
-    return shlex.join(["argosy", "restore", *words, *target.options()])
+    return shlex.join(["argosy", "restore", *words, "--allow-empty", *target.options()])

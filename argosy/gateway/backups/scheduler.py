@@ -15,6 +15,7 @@ from argosy.backup.storage.base import file_errors, skipping_damage
 from argosy.gateway.base.config import BackupSchedule
 from argosy.gateway.base.log import Log
 from argosy.node.base.errors import ArgosyError
+from argosy.node.base.terminal import escape_control_chars
 from argosy.node.protocol.versions import PRIVILEGES_VERSION
 from argosy.txn.client.cluster_version import fetch_cluster_version
 from argosy.txn.gc.holds import HOLD_SECONDS_MAX
@@ -65,9 +66,12 @@ class Scheduler:
         # Otherwise an empty cluster that replaces a lost one would bury the backups that it is meant to restore.
         if newest is not None and newest.cluster_id != db._core.router.cluster.hex():
             run_job(release_foreign_holds(db._core, repository), db.runner.run)
+            file = self._schedule.passphrase_file
+            options = ["--passphrase-file", escape_control_chars(file)] if file else []
             raise BackupError(
                 f"the last backup in {repository.name} is of cluster {newest.cluster_id}; use another destination, "
-                f"or take this cluster's first backup there with `argosy backup {shlex.quote(repository.name)} --full`"
+                f"or take this cluster's first backup there with "
+                f"`{shlex.join(['argosy', 'backup', repository.name, '--full', *options])}`"
             )
         with skipping_damage():
             chain = repository.chain(numbers[-1]) if numbers else []

@@ -42,6 +42,7 @@ def restore(
     progress: ProgressCallback = None,
     passphrase: str | bytes | None = None,
     ignore_placement: bool = False,
+    restart_ttls: bool = False,
 ) -> RestoreInfo:
     """Create the data directory `directory` from a backup in `source`. The options are those of `Database.restore`.
 
@@ -52,7 +53,14 @@ def restore(
         raise BackupError(f"{directory!r} is not a directory; to restore into a cluster, connect to it first")
     root = Path(directory).absolute()
     options = RestoreOptions(
-        at, backup, timestamp_gap, keep_settings, progress or ignore_progress, passphrase, ignore_placement
+        at,
+        backup,
+        timestamp_gap,
+        keep_settings,
+        progress or ignore_progress,
+        passphrase,
+        ignore_placement,
+        restart_ttls,
     )
     with ExitStack() as resources:
         job = Restore(source, options, resources)

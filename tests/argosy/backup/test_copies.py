@@ -196,10 +196,12 @@ def test_a_restored_table_has_its_owner_and_under_its_own_name_its_grants(db, pg
     pg("CREATE USER gone; GRANT DELETE ON t TO gone")
     before = present(db)
     pg("DROP TABLE t; DROP TYPE mood; DROP USER gone")
-    db.restore_copy(table="t", to="t", at=before)
+    db.restore_copy(table="t", to="t", at=before, allow_empty=True)
     assert pg(RIGHTS.format("t")) == rights
     assert pg("SELECT pg_get_userbyid(typowner) FROM pg_type WHERE typname = 'mood'") == [("shop",)]
-    assert "the grants on table t were left out" in db.restore_copy(table="t", to="u", at=before).notes
+    assert (
+        "the grants on table t were left out" in db.restore_copy(table="t", to="u", at=before, allow_empty=True).notes
+    )
     assert pg(RIGHTS.format("u")) == [("shop", None)] * 2
 
 
@@ -213,13 +215,13 @@ def test_a_restored_database_has_its_owners_and_admits_no_new_user(db, pg, tmp_p
     db.backup(tmp_path)
     pg("DROP DATABASE shop")
     for name, users in {"shop": [("ann",), ("shop",)], "copy": [("shop",)]}.items():
-        db.restore_copy(database="shop", to=name, source=tmp_path)
+        db.restore_copy(database="shop", to=name, source=tmp_path, allow_empty=True)
         with connect(db, name) as client:
             client("CREATE USER unrelated; DROP USER unrelated")  # This client has no gateway that follows the users.
             assert client(RIGHTS.format("t")) == rights
             assert client(connecting.format(name)) == users
     with argosy.open(":memory:") as other:
-        other.restore_copy(database="shop", to="shop", source=tmp_path)
+        other.restore_copy(database="shop", to="shop", source=tmp_path, allow_empty=True)
         with connect(other, "shop") as client:
             client("CREATE USER shop; CREATE USER ann; CREATE USER bob")
             client("REASSIGN OWNED BY CURRENT_USER TO shop")
@@ -265,7 +267,7 @@ def test_only_a_use_of_the_new_name_aborts_a_restore(db, pg):
     db["a/1"] = "1"
     db.restore_copy(table="t", to="u", **before_commit(lambda: pg("CREATE TABLE other (n serial); TRUNCATE t")))
     with pytest.raises(argosy.Aborted):
-        db.restore_copy(table="t", to="w", **before_commit(lambda: pg("CREATE TABLE w (n int)")))
+        db.restore_copy(table="t", to="w", allow_empty=True, **before_commit(lambda: pg("CREATE TABLE w (n int)")))
     with pytest.raises(argosy.Aborted):
         db.restore_copy(prefix="a/", to="b/", **before_commit(lambda: db.put("b/2", "2")))
     assert (pg("TABLE u"), db.get("b/1")) == ([(1,)], None)

@@ -87,3 +87,12 @@ def test_retention_ignores_a_forged_time(tmp_path):
         assert Repository(tmp_path).numbers() == [1, 2, 3, 4]
         db.backup(tmp_path, full=True, passphrase=PASSPHRASE + "new", retain=0)
         assert Repository(tmp_path).numbers() == [5]
+
+
+def test_a_plain_backup_follows_an_encrypted_one_only_on_request(backups):
+    with argosy.open(":memory:") as db:
+        for full in (False, True):
+            with pytest.raises(argosy.BackupError, match="--passphrase-file"):
+                db.backup(backups, full=full)
+        assert not db.backup(backups, full=True, no_encryption=True).encrypted
+        assert db.backup(backups).base == 3

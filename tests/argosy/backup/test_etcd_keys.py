@@ -20,7 +20,7 @@ def test_keys_keep_their_age_and_clients_must_list_again(tmp_path):
         before = run(store.range(EVERYTHING))
         info = db.backup(tmp_path / "backups")
     with argosy.open(":memory:") as db:
-        assert db.restore(tmp_path / "backups").rows == info.rows
+        assert db.restore(tmp_path / "backups", restart_ttls=True).rows == info.rows
         store, run = EtcdStore(db._core), db.runner.run
         after, (lease,) = run(store.range(EVERYTHING)), run(store.leases.list_all()).leases
         for old, new in zip(before.kvs, after.kvs, strict=True):

@@ -1,5 +1,8 @@
 """The restore of keys with a TTL or a lease."""
 
+import time
+from types import SimpleNamespace
+
 import msgspec
 import pytest
 
@@ -7,6 +10,7 @@ import argosy
 from argosy.backup import leases, manifest, merge
 from argosy.backup.repository import Repository
 from argosy.bench.harness.cluster import wait_for
+from argosy.runtime import local_node
 from argosy.txn.leases.records import LeaseRecord, record_range_key
 from tests.argosy.backup.expiring_keys_support import HOUR, ttls_in_hours
 
@@ -36,8 +40,9 @@ def test_every_point_of_a_chain_has_the_ttls_of_that_time(db, tmp_path):
     permanent = db.put("changed", "")
     db.backup(tmp_path)
     first = {b"year": 365 * 24, b"changed": 1, b"leased": 2}
-    assert restored_ttls(tmp_path, backup=1) == restored_ttls(tmp_path, at=extended - 1) == first
-    assert restored_ttls(tmp_path, at=extended) == first | {b"changed": 5}
+    assert restored_ttls(tmp_path, backup=1) == restored_ttls(tmp_path, at=extended - 1, restart_ttls=True) == first
+    assert restored_ttls(tmp_path, at=extended, restart_ttls=True) == first | {b"changed": 5}
+    assert restored_ttls(tmp_path, at=extended) == {b"year": 365 * 24, b"changed": 5}  # The lease has ended since.
     assert restored_ttls(tmp_path, at=permanent - 1) == {b"year": 365 * 24, b"changed": 5}
     assert restored_ttls(tmp_path) == {b"year": 365 * 24, b"changed": None}
 
@@ -82,7 +87,8 @@ def test_lease_that_awaits_its_cleanup_is_not_live():
     live, expired = LeaseRecord(False, 2_000).pack(), LeaseRecord(True, 2_000).pack()
     key = record_range_key(7)
     records = [(key, 5, live), (key, 40, live), (key, 30, None), (key, 20, expired)]
-    assert [leases.live_ttls(records, 10, ts) for ts in (10, 20, 30, 40)] == [{7: 2.0}, {}, {}, {7: 2.0}]
+    term = {7: (2.0, 102.0)}
+    assert [leases.live_terms(records, 10, ts, 100.0) for ts in (10, 20, 30, 40)] == [term, {}, {}, term]
 
 
 @pytest.mark.sampled(every=2)
@@ -112,3 +118,55 @@ def test_a_backup_counts_the_rows_that_its_restore_writes(db, tmp_path):
         info = db.backup(tmp_path)
     with argosy.open(":memory:") as new:
         assert new.restore(tmp_path).rows == info.rows == argosy.verify_backup(tmp_path)[0].rows
+
+
+@pytest.fixture
+def aged_backup(tmp_path, monkeypatch):
+    """Return a backup that is 3 hours old. Its keys were written 10 hours before it."""
+    now, real_time = SimpleNamespace(hours=-13), time.time
+    monkeypatch.setattr(time, "time", lambda: real_time() + now.hours * 3_600)
+    monkeypatch.setattr(local_node, "boot_name", lambda: b"%d" % now.hours)
+    with argosy.open(tmp_path / "source") as db:
+        db.put("s/ended", "1", ttl=12 * 3_600)
+        db.put("s/live", "2", ttl=20 * 3_600)
+        db.put("s/leased", "3", lease=db.lease(11 * 3_600, keep_alive=False))
+        db.put("s/permanent", "4")
+    now.hours = -3
+    with argosy.open(tmp_path / "source") as db:
+        db.backup(tmp_path / "backup")
+    now.hours = 0
+    return tmp_path / "backup"
+
+
+@pytest.mark.parametrize("is_copy", [False, True])
+@pytest.mark.parametrize(
+    ("restart", "hours"), [(False, {b"s/live": 7}), (True, {b"s/ended": 12, b"s/live": 20, b"s/leased": 11})]
+)
+def test_restored_keys_keep_their_deadlines(aged_backup, is_copy, restart, hours):
+    with argosy.open(":memory:") as db:
+        if is_copy:
+            info = db.restore_copy(prefix="s/", to="s/", source=aged_backup, restart_ttls=restart)
+        else:
+            info = db.restore(aged_backup, restart_ttls=restart)
+        assert (info.rows, info.expired) == (len(hours) + 1, 3 - len(hours))
+        assert dict(db.scan()).keys() == {*hours, b"s/permanent"}
+        assert ttls_in_hours(db) == hours
+
+
+def test_a_copy_of_only_expired_keys_names_the_option(aged_backup):
+    with argosy.open(":memory:") as db, pytest.raises(argosy.BadInput, match="--restart-ttls"):
+        db.restore_copy(prefix="s/ended", to="s/", source=aged_backup)
+
+
+def test_a_copy_from_the_history_keeps_deadlines():
+    with argosy.open(":memory:") as db:
+        lease = db.lease(3_600)
+        db.put("s/leased", "1", lease=lease)
+        db.put("s/live", "2", ttl=7_200)
+        version = db.put("s/permanent", "3")
+        lease.revoke()
+        db.delete("s/live")
+        assert db.restore_copy(prefix="s/", to="a/", at=version).expired == 1
+        assert db.restore_copy(prefix="s/", to="b/", at=version, restart_ttls=True).expired == 0
+        assert ttls_in_hours(db) == {b"a/live": 2, b"b/live": 2, b"b/leased": 1}
+        assert db.count(prefix="a/") == 2

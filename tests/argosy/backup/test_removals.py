@@ -79,9 +79,9 @@ def test_a_restore_names_all_that_a_cascade_has_removed(db):
             CREATE VIEW codes AS SELECT code FROM t; CREATE VIEW above AS TABLE codes""")
         with db.snapshot() as snapshot:
             before = snapshot.timestamp
-        assert db.restore_copy(table="t", to="beside", at=before).notes == ()
+        assert db.restore_copy(table="t", to="beside", at=before, allow_empty=True).notes == ()
         pg("DROP TABLE t, beside CASCADE; DROP FUNCTION new_code")
-        key, *others = db.restore_copy(table="t", to="t", at=before).notes
+        key, *others = db.restore_copy(table="t", to="t", at=before, allow_empty=True).notes
         for name, note in zip(("drawn", "codes", "above", "label", "new_code"), others, strict=True):
             assert name in note
         pg(key.partition("run: ")[2])
@@ -96,7 +96,7 @@ def test_a_copy_from_a_backup_takes_the_place_of_its_database(db, tmp_path):
         with connect(db, "shop") as shop:
             shop("CREATE TABLE mistake ()")
             assert shop.error("ALTER DATABASE shop RENAME TO other").state == "0A000"
-        db.restore_copy(database="shop", to="copy", source=tmp_path / "backups")
+        db.restore_copy(database="shop", to="copy", source=tmp_path / "backups", allow_empty=True)
         for names, state in (
             ("copy shop", "42P04"),
             ("copy postgres", "42P04"),

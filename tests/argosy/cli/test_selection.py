@@ -75,12 +75,13 @@ def test_a_restore_that_matches_nothing_names_a_backup_with_the_data(cli, tmp_pa
         cli(f"backup {tmp_path}")
     restore = f"restore {tmp_path}"
     for selection in ("--prefix gone/ --to back/", "--table r --to empty --backup 3"):
-        warning = cli(f"{restore} {selection}")
-        assert "NOTHING WAS RESTORED" in warning and "`--backup 2`" in warning
-    assert '"backup_with_data": 2' in cli(f"{restore} --prefix gone/ --to back/ --json")
+        for _ in range(2):  # The first attempt must not have taken the name.
+            error = cli(f"{restore} {selection}", status=1)
+            assert "nothing was restored" in error and "--backup 2" in error
+    assert '"backup_with_data": 2' in cli(f"{restore} --prefix gone/ --to back/ --json --allow-empty")
     assert "backup 2 has it" in cli(f"{restore} --table r --to back", status=1)
-    assert "not found in the other backups" in cli(f"{restore} --prefix never/ --to back/")
-    assert "an earlier --time" in cli("restore --prefix never/ --to back/ --time '0s ago'")
+    assert "or in any other" in cli(f"{restore} --prefix never/ --to back/", status=1)
+    assert "an earlier time" in cli("restore --prefix never/ --to back/ --time '0s ago'", status=1)
     first, _, third, _ = argosy.list_backups(tmp_path)
     assert "1 row from backup 2" in cli(f"{restore} --table r --to back --backup-before {third.timestamp}")
     assert "no intact backup" in cli(f"{restore} --table r --to old --backup-before {first.timestamp}", status=1)
@@ -90,7 +91,7 @@ def test_a_restore_that_matches_nothing_names_a_backup_with_the_data(cli, tmp_pa
     cli(f"backup {tmp_path}")
     cli("delete gone/1")
     cli(f"backup {tmp_path} --full")
-    assert "`--backup 5`" in cli(f"{restore} --prefix gone/ --to back/")
+    assert "--backup 5" in cli(f"{restore} --prefix gone/ --to back/", status=1)
 
 
 def test_etcd_key_is_split_and_merged_in_its_own_space(cli):

@@ -127,3 +127,18 @@ def test_the_backup_process_connects_again_after_each_failure(monkeypatch):
         monkeypatch.setattr(child, name, Mock())
     child.main(Mock(log_json=False, store=0), heartbeats=-1)
     assert connect.call_count == len(failures)
+
+
+def test_a_schedule_without_a_passphrase_does_not_follow_an_encrypted_backup(site):
+    site.db.backup(site.path, passphrase="a long passphrase")
+    site.scheduler().step(site.db)
+    assert site.backups() == [(1, True)]
+    assert "--backup-passphrase-file" in site.log.error.call_args.kwargs["why"]
+
+
+def test_the_advice_for_another_clusters_backups_has_the_passphrase(site, tmp_path):
+    (file := tmp_path / "passphrase").write_text("a long passphrase")
+    with argosy.open(":memory:") as other:
+        other.backup(site.path, passphrase=file.read_text())
+    Scheduler(BackupSchedule(str(site.path), HOUR, HOUR, HOUR, str(file)), site.log, lambda: site.now).step(site.db)
+    assert f"--full --passphrase-file {file}`" in site.log.error.call_args.kwargs["why"]

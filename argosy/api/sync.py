@@ -327,15 +327,15 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         minimum: int | None = None,
         maximum: int | None = None,
         ttl: Duration | None = None,
-        keep_ttl: bool = False,
+        keep_ttl: bool = True,
     ) -> int:
         """Add `amount` to the counter at `key`, and return its new value.
 
         A counter is a signed 64-bit integer in decimal, and a missing key counts as 0. Raises `NotACounter` otherwise.
         Raises `OutOfBounds` if the new value would be below `minimum` or above `maximum`.
 
-        A plain add never conflicts, and makes the key permanent. With `ttl` or `keep_ttl`, it keeps an existing key's
-        TTL. Only a new key gets `ttl`.
+        Adds do not conflict, unless the key has a client's lease. An existing key keeps its TTL or lease, and only a
+        new key gets `ttl`. With `keep_ttl=False` and no `ttl`, the key becomes permanent.
         """
         if ttl is not None or keep_ttl:
             return self._runner.run(commit_add(self._core, key, amount, minimum, maximum, ttl))

@@ -10,6 +10,7 @@ from argosy.node.base.clock import Duration
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.locks.user_keys import get_for_update
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.leases.attachments import buffer_add
 from argosy.txn.protocol.errors import BadType
 
 
@@ -76,5 +77,6 @@ class TransactionBase:
         The commit adds to the newest value, so a concurrent change of the key is no conflict. If the sum would be below
         `minimum` or above `maximum`, the commit raises `OutOfBounds` and writes nothing. It raises `NotACounter` as a
         database's `add` does. A later read of the key in this transaction returns the sum, or raises the same errors.
+        The key keeps its TTL or lease.
         """
-        self._txn.add(as_bytes(key), amount, minimum, maximum)
+        buffer_add(self._txn, as_bytes(key), amount, minimum, maximum)

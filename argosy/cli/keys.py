@@ -211,8 +211,8 @@ def put_command(
 def add_command(target: Target, key: str, amount: int, ttl: float | None, text: bool, as_json: bool) -> None:
     """Add AMOUNT, by default 1, to the counter at KEY, and print its new value.
 
-    A counter is a signed 64-bit integer in decimal, and a missing key counts as 0. To subtract, write
-    `argosy add -- KEY -5`.
+    A counter is a signed 64-bit integer in decimal, and a missing key counts as 0. The key keeps its TTL. To
+    subtract, write `argosy add -- KEY -5`.
     """
     key_bytes = _parse_key(key, "KEY", text)
     with target.open_database(create=True) as db:

@@ -80,7 +80,8 @@ _FLAG_DELETED: Final = 1
 _FLAG_READS_IN_WRITE_SET: Final = 2
 _FLAG_LARGE: Final = 4
 _FLAG_NAMED: Final = 8  # A lease id precedes the value.
-_FLAGS_OF_VALUE: Final = _FLAG_READS_IN_WRITE_SET | _FLAG_LARGE | _FLAG_NAMED
+_FLAG_KEPT: Final = 16  # That lease is the one of the version before it (rule E11).
+_FLAGS_OF_VALUE: Final = _FLAG_READS_IN_WRITE_SET | _FLAG_LARGE | _FLAG_NAMED | _FLAG_KEPT
 _LIVE: Final = bytes((PLAIN,))
 _TOMBSTONE: Final = bytes((TOMBSTONE,))
 _NEVER_EXPIRES: Final = TIMESTAMP_MAX.to_bytes(8, "big")  # in the place of a record's start timestamp
@@ -175,13 +176,18 @@ def intent_lease(row: bytes) -> int:
     return int.from_bytes(row[end - LEASE_ID_BYTES : end], "big")
 
 
+def _named_kind(row: bytes) -> int:
+    """Return the kind of version that an intent with a lease becomes."""
+    return KEPT if row[_INTENT_FLAGS] & _FLAG_KEPT else ATTACHED
+
+
 def _intent_as_version(row: bytes) -> bytes:
     """Return the version that an intent row becomes when it is committed."""
     value = _intent_value(row)
     if value is None:
         return _TOMBSTONE + row[:TXN_ID_BYTES]
     version = _LIVE + row[:TXN_ID_BYTES] + value
-    return with_lease(version, ATTACHED, intent_lease(row)) if row[_INTENT_FLAGS] & _FLAG_NAMED else version
+    return with_lease(version, _named_kind(row), intent_lease(row)) if row[_INTENT_FLAGS] & _FLAG_NAMED else version
 
 
 def _is_expired_record(suffix: bytes, row: bytes, safe_point: int) -> bool:
@@ -815,7 +821,7 @@ class MvccStorage:
         if commit_ts:
             self._write_version(prefix, commit_ts, txn_id, _intent_value(row))
             if row[_INTENT_FLAGS] & _FLAG_NAMED:
-                self.name_version(prefix, commit_ts, intent_lease(row))
+                self.name_version(prefix, commit_ts, intent_lease(row), _named_kind(row))
         return True
 
     def commit_intents(self, keys: Sequence[bytes], txn_id: bytes, commit_ts: int) -> list[bytes]:
@@ -823,7 +829,7 @@ class MvccStorage:
         size = 0
         committed: list[bytes] = []
         values: list[bytes | None] = []
-        named: list[tuple[bytes, int]] = []
+        named: list[tuple[bytes, int, int]] = []
         header, is_deletion = b"", False  # Most intents of a transaction differ only in their values.
         for key, row in zip(keys, self.view.get_many(encode_keys(keys), INTENT_SUFFIX), strict=True):
             if row is None or not row.startswith(txn_id):
@@ -833,7 +839,7 @@ class MvccStorage:
                 header, is_deletion = row[: len(row) - len(value or b"")], value is None
             committed.append(key)
             if row[_INTENT_FLAGS] & _FLAG_NAMED:
-                named.append((key, intent_lease(row)))
+                named.append((key, intent_lease(row), _named_kind(row)))
             values.append(None if is_deletion else row[len(header) :])
             size += len(INTENT_SUFFIX) + len(row)
             if self.observer is not None:
@@ -844,8 +850,8 @@ class MvccStorage:
             self.statistics.added_bytes -= size + sum(map(len, prefixes))
             self.statistics.remove_intents(intent_start_ts(header), len(committed))
             self._write_versions(prefixes, values, commit_ts, txn_id)
-        for key, lease_id in named:
-            self.name_version(encode_key(key), commit_ts, lease_id)
+        for key, lease_id, kind in named:
+            self.name_version(encode_key(key), commit_ts, lease_id, kind)
         return committed
 
     def name_version(self, prefix: bytes, commit_ts: int, lease_id: int, kind: int = ATTACHED) -> None:
@@ -867,13 +873,13 @@ class MvccStorage:
                 if self.observer is not None:
                     self.observer.on_version(prefix, ended_at, ending_txn_id(ended_at), None)
 
-    def name_intent(self, prefix: bytes, txn_id: bytes, lease_id: int) -> None:
+    def name_intent(self, prefix: bytes, txn_id: bytes, lease_id: int, is_kept: bool = False) -> None:
         """Let the transaction's intent, if the key has it, name the lease of the version that it will become."""
         row = self.view.get(prefix, INTENT_SUFFIX)
         if row is None or not row.startswith(txn_id) or row[_INTENT_FLAGS] & _FLAG_NAMED:
             return
         value = _intent_value(row) or b""
-        flags = bytes((row[_INTENT_FLAGS] | _FLAG_NAMED,))
+        flags = bytes((row[_INTENT_FLAGS] | _FLAG_NAMED | (_FLAG_KEPT if is_kept else 0),))
         header = row[:_INTENT_FLAGS] + flags + row[_INTENT_FLAGS + 1 : len(row) - len(value)]
         self.view.put(prefix, INTENT_SUFFIX, header + lease_id.to_bytes(LEASE_ID_BYTES, "big") + value)
         self.statistics.added_bytes += LEASE_ID_BYTES

@@ -84,6 +84,14 @@ class CommitHook:
         """Read and write in the transaction, which is about to commit. An exception prevents the commit."""
         raise NotImplementedError
 
+    def may_send_adds(self, transaction: "KvTransaction") -> Coro[bool]:
+        """Return whether the ranges can evaluate the transaction's adds (rule K6)."""
+        raise NotImplementedError
+
+    def on_sums_buffered(self, transaction: "KvTransaction") -> Coro[None]:
+        """Read and write in the transaction, whose commit has just computed the sums itself (rule K8)."""
+        raise NotImplementedError
+
 
 class CommitGuard:
     """A condition that a transaction checks before it commits, and again if the commit is aborted (rule D2)."""

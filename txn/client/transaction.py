@@ -131,8 +131,6 @@ class KvTransaction:
         addition = check_addition(amount, minimum, maximum)
         state.require_writable()
         state.writes.add(range_key, addition)
-        if state.terms.hook is not None:
-            state.terms.hook.on_write(range_key)
 
     def write_many(self, changes: Mapping[bytes, bytes | None]) -> None:
         """Buffer several writes, where None means delete. If this raises like `put`, none of them is buffered."""

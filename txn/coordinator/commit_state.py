@@ -44,6 +44,7 @@ class CommitState:
     min_commit_ts: int = 0  # the client's lower bound for `commit_ts`, if it has one (rule C7)
     is_exact: bool = False  # whether `commit_ts` must be an oracle timestamp of its own (rule G1)
     adds: dict[bytes, Addition] | None = None  # the adds that replace the values of some writes (rule K6)
+    keeps_leases: bool = False
     large_primary: bytes = b""  # set for a large transaction, of which `keys` is only a part (rule B2)
     key_commit_ts: dict[bytes, int] = field(default_factory=dict)
     failure: Any = None
@@ -69,18 +70,26 @@ class CommitState:
         is_implicit = self.reads_in_write_set and not self.large_primary
         fields = self.txn_id, self.start_ts, self.priority, min_commit_ts, writes, primary, keys, is_implicit
         adds = tuple([(key, self.adds[key]) for key, _, _ in writes if key in self.adds]) if self.adds else ()
+        keeps = self.keeps_leases and bool(adds)
         if self.checks is not None:
             since_ts: dict[bytes, int] = {}
             for key, _, _ in writes:
                 since_ts.update(self.checks.get(key, ()))
             return CheckedPrewrite(
-                *fields, tuple(since_ts), tuple(since_ts.values()), self.owner_id, self.max_commit_ts, adds=adds
+                *fields,
+                tuple(since_ts),
+                tuple(since_ts.values()),
+                self.owner_id,
+                self.max_commit_ts,
+                adds=adds,
+                keeps_leases=keeps,
             )
         if self.lease_by_key:
             lease_ids = tuple([self.lease_by_key.get(write[0], 0) for write in writes])
             if any(lease_ids):
-                return (LargeNamingPrewrite if self.large_primary else NamingPrewrite)(*fields, lease_ids, adds=adds)
-        return (LargePrewrite if self.large_primary else Prewrite)(*fields, adds=adds)
+                kind = LargeNamingPrewrite if self.large_primary else NamingPrewrite
+                return kind(*fields, lease_ids, adds=adds, keeps_leases=keeps)
+        return (LargePrewrite if self.large_primary else Prewrite)(*fields, adds=adds, keeps_leases=keeps)
 
     def refresh(self, commit_ts: int, keys: tuple[bytes, ...], spans: tuple[tuple[bytes, bytes], ...]) -> Refresh:
         """Return the Refresh for a part of the read set."""
@@ -121,6 +130,7 @@ def new_commit_state(request: CommitRequest, deadline: float, chunks: tuple[Comm
         request.min_commit_ts,
         is_exact,
         dict(request.adds) if request.adds else None,
+        request.keeps_leases,
     )
 
 

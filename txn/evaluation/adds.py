@@ -4,17 +4,28 @@ from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.txn.protocol.counters import KeyAdds
+from argosy.txn.protocol.lease_names import is_window
 
 
-def evaluate_adds(mvcc: MvccStorage, adds: KeyAdds, keys: list[bytes]) -> dict[bytes, bytes] | None:
-    """Return the sums of those `keys` that have an add, or None if one is refused. None of them may have an intent."""
+def evaluate_adds(
+    mvcc: MvccStorage, adds: KeyAdds, keeps_leases: bool, keys: list[bytes]
+) -> tuple[dict[bytes, bytes], dict[bytes, int]] | None:
+    """Return the sums of those `keys` that have an add, and the leases that they keep, or None if one is refused.
+
+    None of the keys may have an intent.
+    """
     addition_by_key = dict(adds)
     sums: dict[bytes, bytes] = {}
+    kept: dict[bytes, int] = {}
     for key in keys:
         if key in addition_by_key:
-            _, newest = mvcc.get(encode_key(key), TIMESTAMP_MAX, cut=True)  # The checks have just cached this row.
+            prefix = encode_key(key)
+            _, newest = mvcc.get(prefix, TIMESTAMP_MAX, cut=True)  # The checks have just cached this row.
             total = addition_by_key[key].added_to(newest)
-            if total is None:
+            lease_id = mvcc.get_lease(prefix, TIMESTAMP_MAX)[1] if keeps_leases else 0
+            if total is None or (lease_id and not is_window(lease_id)):
                 return None
             sums[key] = total
-    return sums
+            if lease_id:
+                kept[key] = lease_id
+    return sums, kept

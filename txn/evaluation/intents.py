@@ -103,28 +103,23 @@ def apply_prewrite(
             errors.append(outcome)
     if errors:
         return _error_result(machine, priority, txn_id, min(errors, key=_error_rank))
+    kept: dict[bytes, int] = {}
     if prewrite.adds:
         unwritten = [key for (key, _, _), own_ts in zip(writes, assigned, strict=True) if not own_ts]
-        if (sums := evaluate_adds(machine.mvcc, prewrite.adds, unwritten)) is None:
+        if (added := evaluate_adds(machine.mvcc, prewrite.adds, prewrite.keeps_leases, unwritten)) is None:
             return ApplyResult(AddRefused())
+        sums, kept = added
         writes = tuple([(key, sums.get(key, value), was_read) for key, value, was_read in writes])
     for index, commit_ts in enumerate(key_commit_ts):
         if not assigned[index]:
             assigned[index] = commit_ts
             key, value, _ = writes[index]
-            is_primary = key == primary
-            intent = Intent(
-                key,
-                txn_id,
-                start_ts,
-                priority,
-                commit_ts,
-                primary,
-                prewrite.write_keys if is_primary else (),
-                prewrite.reads_in_write_set and is_primary,
-                is_large,
-            )
+            write_keys = prewrite.write_keys if key == primary else ()
+            is_implicit = prewrite.reads_in_write_set and key == primary
+            intent = Intent(key, txn_id, start_ts, priority, commit_ts, primary, write_keys, is_implicit, is_large)
             machine.mvcc.put_intent(intent, value, replaced_bytes[index])
+    for key, lease_id in kept.items():
+        machine.mvcc.name_intent(encode_key(key), txn_id, lease_id, is_kept=True)
     if machine.leader_state is not None and machine.leader_state.write_gate is not None:
         machine.leader_state.write_gate.on_written(writes, priority)
     return ApplyResult(tuple(assigned))

@@ -5,15 +5,17 @@ A transaction writes its attachment rows only when it commits, because the last 
 
 from collections import Counter
 from functools import partial
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
-from argosy.node.base.coroutine import Coro
+from argosy.node.base.coroutine import Coro, Sleep
 from argosy.ranges.base.keys import COORDINATION_SPACE
 from argosy.txn.client.commit.autocommit import check_version
 from argosy.txn.client.context import CommitHook
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.leases.cleanup import may_see_names, read_leases
 from argosy.txn.leases.client import lease_client
+from argosy.txn.leases.legacy.search import find_lease, has_conversion_ended
 from argosy.txn.leases.records import (
     attachment_key,
     check_lease_id,
@@ -25,6 +27,9 @@ from argosy.txn.leases.records import (
 from argosy.txn.leases.renewal import expired_error
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
 from argosy.txn.protocol.errors import Aborted, BadInput, VersionMismatch
+
+CONVERSION_POLLS_MAX: Final = 30
+CONVERSION_POLL_SECONDS: Final = 0.01
 
 
 class Lifetime(NamedTuple):
@@ -86,6 +91,8 @@ class _Attachments(CommitHook):
 
     def before_commit(self, transaction: KvTransaction) -> Coro[None]:
         """Check the leases, and write the attachment rows. Raises LeaseExpired."""
+        if not self.lease_by_key and not self.ttl_by_key:
+            return
         client = lease_client(transaction.database)
         lease_by_ttl: dict[float, int] = {}
         for ttl, count in Counter(self.ttl_by_key.values()).items():
@@ -101,6 +108,32 @@ class _Attachments(CommitHook):
         transaction.in_keyspace(COORDINATION_SPACE).write_many(
             {attachment_key(lease_id, key): key for key, lease_id in lease_by_key.items()}
         )
+
+    def may_send_adds(self, transaction: KvTransaction) -> Coro[bool]:
+        """Return whether a range can tell the lease of any key (rule E13).
+
+        The first question starts the conversion, which is brief in a cluster without leases. A connection waits once.
+        """
+        database, client = transaction.database, lease_client(transaction.database)
+        while not (yield from has_conversion_ended(database)) and client.conversion_polls < CONVERSION_POLLS_MAX:
+            client.conversion_polls += 1
+            yield Sleep(CONVERSION_POLL_SECONDS)
+        return client.is_converted
+
+    def on_sums_buffered(self, transaction: KvTransaction) -> Coro[None]:
+        """Attach each sum to the lease of the stored value (rule E11)."""
+        writes = transaction.state.writes
+        keys = sorted(writes.adds_among(writes.adds))
+        if (yield from may_see_names(transaction)) and (yield from has_conversion_ended(transaction.database)):
+            lease_ids = [lease_id for _, lease_id in (yield from read_leases(transaction, keys))]
+        else:
+            lease_ids = []
+            for key in keys:
+                lease_ids.append((yield from find_lease(transaction.in_keyspace(key[:1]), key[1:])) or 0)
+        for key, lease_id in zip(keys, lease_ids, strict=True):
+            if lease_id:
+                yield from require_live(transaction, lease_id)
+                transaction.in_keyspace(COORDINATION_SPACE).put(attachment_key(lease_id, key), key)
 
 
 def _attachments_of(transaction: KvTransaction) -> _Attachments:
@@ -120,6 +153,18 @@ def buffered_lifetime(transaction: KvTransaction, key: bytes) -> Lifetime:
 def is_lease_live(transaction: KvTransaction, lease_id: int) -> Coro[bool]:
     """Return whether the transaction may attach keys to a lease."""
     return _attachments_of(transaction).is_live(transaction, check_lease_id(lease_id))
+
+
+def require_live(transaction: KvTransaction, lease_id: int) -> Coro[None]:
+    """Raise Aborted if the keys of a lease only await their deletion, which a retry will see."""
+    if not (yield from is_lease_live(transaction, lease_id)):
+        raise Aborted("transaction aborted because a key whose TTL it keeps has just expired; retry the transaction")
+
+
+def buffer_add(transaction: KvTransaction, key: bytes, amount: object, minimum: object, maximum: object) -> None:
+    """Buffer an add that keeps the key's lease, however the commit evaluates it."""
+    _attachments_of(transaction)
+    transaction.add(key, amount, minimum, maximum)
 
 
 def attach(transaction: KvTransaction, key: bytes, value: bytes, lease_id: int) -> Coro[None]:

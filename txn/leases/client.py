@@ -101,6 +101,7 @@ class LeaseClient:
         self.first_id = 0  # Access control gives a user with limited roles its own range of ids.
         self._attachments_until_prune: dict[int, int] = {}
         self.is_converted = False  # Every attached key is known to name its lease (rule E13).
+        self.conversion_polls = 0  # how often adds have waited for that
         self._windows: dict[tuple[float, float], tuple[int, int]] = {}  # (end, rounded TTL) -> (lease id, key count)
         self._dated_count = 0
         self._wall_offset = 0.0  # from the router's clock to the dates

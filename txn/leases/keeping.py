@@ -12,12 +12,12 @@ from argosy.txn.client.commit.autocommit import check_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.keyspace import check_value
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.leases.attachments import Lifetime, buffered_lifetime, is_lease_live, put_expiring
+from argosy.txn.leases.attachments import Lifetime, buffered_lifetime, is_lease_live, put_expiring, require_live
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.legacy.search import find_lease, named_lease, search_lease
 from argosy.txn.protocol.config import HEAD_BYTES_MAX
 from argosy.txn.protocol.counters import check_addition
-from argosy.txn.protocol.errors import Aborted, VersionMismatch
+from argosy.txn.protocol.errors import VersionMismatch
 from argosy.txn.protocol.lease_names import is_window
 from argosy.txn.protocol.replies import Added, Committed, ConditionFailed
 from argosy.txn.requests.conditional import KeepingAdd, KeepingPut
@@ -64,8 +64,8 @@ def add_keeping(
 def buffer_keeping(transaction: KvTransaction, key: bytes, value: bytes, if_new: Lifetime) -> Coro[None]:
     """Write a key in a transaction. Raises Aborted if the key only awaits its deletion, which a retry will see."""
     lifetime = yield from _lifetime_of(transaction, key)
-    if lifetime is not None and lifetime.lease_id and not (yield from is_lease_live(transaction, lifetime.lease_id)):
-        raise Aborted("transaction aborted because a key whose TTL it keeps has just expired; retry the transaction")
+    if lifetime is not None and lifetime.lease_id:
+        yield from require_live(transaction, lifetime.lease_id)
     _put(transaction, key, value, if_new if lifetime is None else lifetime)
 
 
@@ -168,7 +168,10 @@ def _put(transaction: KvTransaction, key: bytes, value: bytes, lifetime: Lifetim
 
 def _lifetime_of(transaction: KvTransaction, key: bytes) -> Coro[Lifetime | None]:
     """Return the lifetime of a key as the transaction sees it, or None if the key is missing."""
-    if transaction.range_key(key) in transaction.state.writes:
+    range_key, writes = transaction.range_key(key), transaction.state.writes
+    if writes.adds_among((range_key,)):
+        return Lifetime((yield from find_lease(transaction, key)) or 0)
+    if range_key in writes:
         return None if (yield from transaction.get(key)) is None else buffered_lifetime(transaction, key)
     lease_id = yield from find_lease(transaction, key)
     return None if lease_id is None else Lifetime(lease_id)

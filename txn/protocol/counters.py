@@ -5,7 +5,7 @@ from operator import index
 from typing import ClassVar, Final, NamedTuple, SupportsIndex
 
 from argosy.node.base.codec import AppendedFields
-from argosy.node.protocol.versions import ADDS_VERSION, FIRST_VERSION
+from argosy.node.protocol.versions import ADDS_VERSION, FIRST_VERSION, SAFE_DEFAULTS_VERSION
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.txn.protocol.errors import BadInput, BadType, NotACounter, OutOfBounds
 from argosy.txn.protocol.validation import are_valid_keys, require
@@ -114,21 +114,25 @@ def as_integer(value: object, name: str) -> int:
 
 
 class CarriesAdds(AppendedFields, frozen=True, kw_only=True):
-    """The field of a commit or a prewrite whose `adds` replace the values of some of its writes (rule K6).
+    """The fields of a commit or a prewrite whose `adds` replace the values of some of its writes (rule K6).
 
-    An add whose key is not among the writes has no effect, so it needs no rights of its own.
+    An add whose key is not among the writes has no effect, so it needs no rights of its own. With `keeps_leases`, each
+    sum takes the window lease of the version before it, and a key with any other lease refuses its add (rule E11).
     """
 
     adds: KeyAdds = ()
-    plain_since: ClassVar[int] = FIRST_VERSION  # `since` without the field
+    keeps_leases: bool = False
+    plain_since: ClassVar[int] = FIRST_VERSION  # `since` without the fields
 
     @property
     def since(self) -> int:  # type: ignore[override]
         """The cluster version that understands the request."""
+        if self.keeps_leases:
+            return SAFE_DEFAULTS_VERSION
         return ADDS_VERSION if self.adds else self.plain_since
 
     def check_adds(self) -> None:
-        """Validate the field."""
+        """Validate the fields."""
         if self.adds:
             keys = [key for key, _ in self.adds]
             are_valid = [key.startswith(USER_SPACE) and addition.is_valid() for key, addition in self.adds]

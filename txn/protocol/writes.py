@@ -22,3 +22,4 @@ class IntentWrite(TxnWrite):
     write_keys: tuple[bytes, ...]
     reads_in_write_set: bool
     adds: KeyAdds
+    keeps_leases: bool

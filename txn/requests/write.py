@@ -30,6 +30,7 @@ from argosy.ranges.state.requests import RangeCommand
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
+from argosy.ranges.state.version_rows import KEPT
 from argosy.txn.evaluation import intents
 from argosy.txn.evaluation.adds import evaluate_adds
 from argosy.txn.evaluation.admission import EXACT_TRIAL, ONE_PHASE_COMMIT, Admitted, admit_transaction
@@ -180,20 +181,26 @@ class OnePhaseCommit(CarriesAdds, TxnWrite, RangeCommand, KeyedRequest, Message,
             return rejection
         if latest_ts >= commit_ts:
             return ApplyResult(TimestampPushed())
-        writes = self.writes
+        writes, kept = self.writes, None
         if self.adds:
-            if (sums := evaluate_adds(mvcc, self.adds, keys)) is None:
+            if (added := evaluate_adds(mvcc, self.adds, self.keeps_leases, keys)) is None:
                 return ApplyResult(AddRefused())
+            sums, kept = added
             writes = tuple([(key, sums.get(key, value)) for key, value in writes])
         if heads:
             mvcc.put_versions(writes, commit_ts, txn_id, heads)
         else:
             for (_, value), prefix, replaced in zip(writes, prefixes, replaced_bytes, strict=True):
                 mvcc.put_version(prefix, commit_ts, txn_id, value, replaced)
-        return self._finish(machine, commit_ts, lease_ids)
+        return self._finish(machine, commit_ts, lease_ids, kept)
 
-    def _finish(self, machine: RangeStateMachine, commit_ts: int, lease_ids: Sequence[int]) -> ApplyResult:
+    def _finish(
+        self, machine: RangeStateMachine, commit_ts: int, lease_ids: Sequence[int], kept: dict[bytes, int] | None
+    ) -> ApplyResult:
         """Name the leases of the new versions, and end the transaction's turns."""
+        if kept:
+            for key, lease_id in kept.items():
+                machine.mvcc.name_version(encode_key(key), commit_ts, lease_id, KEPT)
         if lease_ids:
             for (key, _), lease_id in zip(self.writes, lease_ids, strict=True):
                 if lease_id:
@@ -346,7 +353,8 @@ class Prewrite(CarriesAdds, IntentWrite, RangeCommand, KeyedRequest, Message, fr
     def plain(self) -> "Prewrite":
         """Return the prewrite without the fields of its subclass."""
         header = self.txn_id, self.start_ts, self.priority, self.min_commit_ts
-        return Prewrite(*header, self.writes, self.primary, self.write_keys, self.reads_in_write_set, adds=self.adds)
+        fields = *header, self.writes, self.primary, self.write_keys, self.reads_in_write_set
+        return Prewrite(*fields, adds=self.adds, keeps_leases=self.keeps_leases)
 
     def lacks_names(self, machine: RangeStateMachine) -> bool:
         """Return whether only a `NamingPrewrite` may carry these writes (rule E10)."""

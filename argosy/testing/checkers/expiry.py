@@ -24,6 +24,7 @@ class Effect(Enum):
 
     SET = "set"
     KEEP = "keep"  # A new key gets a TTL.
+    ADD = "add"  # The lease is kept, and a new key is permanent.
     REMOVE = "remove"
 
 
@@ -60,7 +61,7 @@ class ExpiryReplay:
             attached_id = self._attached.get((key, ts), 0)
             if effect is None and not has_ended:
                 raise Violation(f"{key!r} was deleted at {ts}, when it had no lease that had ended")
-            if effect is Effect.KEEP and before is not None:
+            if effect in (Effect.KEEP, Effect.ADD) and before is not None:
                 if attached_id not in (0, lease_id) and not has_ended:
                     raise Violation(f"a write of {key!r} at {ts} replaced the lease {lease_id} that it had to keep")
                 lease_id = attached_id or lease_id

@@ -18,7 +18,7 @@ from argosy.testing.workloads.ttl_leases import EXPIRY_SECONDS_MAX, POLL_SECONDS
 from argosy.txn.client.context import DEFAULT_LIMITS
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.leases.attachments import Lifetime, commit_expiring
+from argosy.txn.leases.attachments import Lifetime, buffer_add, commit_expiring
 from argosy.txn.leases.cleanup import read_leases
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.keeping import add_keeping, buffer_keeping, put_keeping, set_lifetime_last
@@ -29,6 +29,7 @@ KEY_COUNT = 8
 PUT_STEP = 1_000_000
 KEEPING_AMOUNT = 1
 PLAIN_AMOUNT = 2
+TRANSACTION_AMOUNT = 3
 SHORT_TTL = Lifetime(ttl=1.0)
 NOTE_SUFFIX = b"/note"
 
@@ -93,7 +94,8 @@ class ExpiryWorkload(Workload):
             return None
         if after in self._effect_by_value:
             return self._effect_by_value[after]
-        return Effect.REMOVE if int(after) - int(before or 0) == PLAIN_AMOUNT else Effect.KEEP
+        effects = {PLAIN_AMOUNT: Effect.REMOVE, TRANSACTION_AMOUNT: Effect.ADD}
+        return effects.get(int(after) - int(before or 0), Effect.KEEP)
 
     def _new_value(self, effect: Effect) -> bytes:
         value = b"%d" % (self.next_unique_id() * PUT_STEP)
@@ -115,7 +117,7 @@ class ExpiryWorkload(Workload):
 
     def _keep(self, database: KvDatabase, key: bytes) -> Coro[None]:
         value = self._new_value(Effect.KEEP)
-        match self.rng.choice(("add", "put", "compare", "transaction")):
+        match self.rng.choice(("add", "put", "compare", "transaction", "add in transaction")):
             case "add":
                 yield from add_keeping(database, key, KEEPING_AMOUNT, SHORT_TTL)
             case "put":
@@ -125,6 +127,8 @@ class ExpiryWorkload(Workload):
                 yield from put_keeping(database, key, value, SHORT_TTL, version)
             case "transaction":
                 yield from self.run_txn_once(database, partial(buffer_keeping, key=key, value=value, if_new=SHORT_TTL))
+            case "add in transaction":
+                yield from self.run_txn_once(database, partial(_add_to_all, {key, self.rng.choice(self.keys)}))
 
     def _remove(self, database: KvDatabase, key: bytes) -> Coro[None]:
         value = self._new_value(Effect.REMOVE)
@@ -153,6 +157,12 @@ class ExpiryWorkload(Workload):
         for _ in range(self.rng.randrange(6)):
             yield from add_keeping(database, key, KEEPING_AMOUNT, SHORT_TTL)
         yield from self.rng.choice((self._set, self._keep, self._remove))(database, key)
+
+
+def _add_to_all(keys: set[bytes], transaction: KvTransaction) -> Coro[None]:
+    yield from ()
+    for key in sorted(keys):
+        buffer_add(transaction, key, TRANSACTION_AMOUNT, None, None)
 
 
 def _change_lifetime(key: bytes, lifetime: Lifetime, effect: Effect, transaction: KvTransaction) -> Coro[None]:

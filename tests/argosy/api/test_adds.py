@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 import argosy
 import argosy.testing
 from argosy import dbapi
-from argosy.node.protocol.versions import ADDS_VERSION, VersionRange
+from argosy.node.protocol.versions import SAFE_DEFAULTS_VERSION, VersionRange
 from argosy.runtime import wiring
 from argosy.testing.runner import simulation
 from argosy.testing.sim import cluster as sim_cluster
@@ -26,7 +26,7 @@ REFUSALS = (argosy.NotACounter, argosy.OutOfBounds)
 def two_ranges(is_older=False):
     with pytest.MonkeyPatch.context() as patch:
         for module in (simulation, sim_cluster, wiring) if is_older else ():
-            patch.setattr(module, "CLUSTER_VERSIONS", VersionRange(1, ADDS_VERSION - 1))
+            patch.setattr(module, "CLUSTER_VERSIONS", VersionRange(1, SAFE_DEFAULTS_VERSION - 1))
         with argosy.testing.cluster(nodes=1, seed=1) as cluster:
             cluster.split("n")
             yield cluster
@@ -144,16 +144,41 @@ def test_autocommit_add_keeps_its_bounds(is_older, options):
         assert (error.value.value, db["a"], db.ttl("a") < 100) == (2, b"2", bool(options))
 
 
-def test_add_makes_its_key_permanent_beside_keys_with_a_ttl(cluster, db):
-    db.put("a", "1", ttl=2)
-    with db.transaction() as tx:
-        tx.put("b", "1", ttl=2)
-        tx.put("c", "1", ttl=2)
-        for key in KEYS:
-            tx.add(key)
-        db.add("x")
-    cluster.run_for(10)
-    assert list(db.scan()) == [(b"a", b"2"), (b"b", b"2"), (b"x", b"2")]
+@pytest.mark.parametrize("is_older", [False, True])
+@pytest.mark.parametrize("has_lease", [False, True])
+@pytest.mark.parametrize("keys", ["ab", "abx"])
+def test_adds_keep_the_lifetimes_of_their_keys(is_older, has_lease, keys):
+    with two_ranges(is_older) as cluster:
+        db = cluster.database
+        lifetime = {"lease": db.lease(60, keep_alive=False)} if has_lease else {"ttl": 60}
+        for key in "axyz":
+            db.put(key, "1", **lifetime)
+        with db.transaction() as tx:
+            tx.put("c", "1", **lifetime)
+            for key in f"{keys}c":
+                tx.add(key)
+        with db.transaction() as tx:
+            tx.add("z")
+            assert tx.ttl("z") < 100
+            tx._put_keeping(b"z", b"5", None)
+        assert (db.add("a"), db.add("y", keep_ttl=False), db["c"]) == (3, 2, b"2")
+        cluster.run_for(100)
+        assert list(db.scan()) == [(b"b", b"1"), (b"y", b"2")]
+
+
+@pytest.mark.parametrize("keys", ["a", "ax"])
+def test_add_to_a_key_with_a_ttl_causes_no_conflict_and_is_backed_up(tmp_path, keys):
+    with argosy.open(":memory:") as db, argosy.open(":memory:") as restored:
+        db.split("n")
+        db.put("a", "1", ttl=3_600)
+        with db.transaction() as tx:
+            assert tx.get("other") is None
+            for key in keys:
+                tx.add(key)
+            db.add("a")
+        db.backup(tmp_path)
+        restored.restore(tmp_path)
+        assert restored["a"] == b"3" and restored.ttl("a") < 4_000
 
 
 @pytest.mark.parametrize("count", [40, SENT_ADDS_MAX + 1])

@@ -87,7 +87,7 @@ class CommitSet:
         if terms is None:
             kind = ExactCommit if self.is_exact else OnePhaseCommit
             header = txn_id, self.start_ts, self.priority, min_commit_ts
-            return kind(*header, self.reads, self.spans, self.writes, adds=self.adds)
+            return kind(*header, self.reads, self.spans, self.writes, adds=self.adds, keeps_leases=bool(self.adds))
         commit = OnePhaseCommit(txn_id, self.start_ts, self.priority, min_commit_ts, (), (), self.writes)
         return LockedCommit(commit, terms.dependencies, terms.owner_id, terms.max_commit_ts)
 
@@ -96,7 +96,7 @@ class CommitSet:
         reads, spans, writes = chunks[-1]
         kind = ExactCommitRequest if self.is_exact else CommitRequest
         header = txn_id, self.start_ts, self.priority, timeout, len(chunks) - 1
-        request = kind(*header, reads, spans, writes, self.min_commit_ts, adds=self.adds)
+        request = kind(*header, reads, spans, writes, self.min_commit_ts, adds=self.adds, keeps_leases=bool(self.adds))
         if (terms := self.lock_terms) is not None:
             return LockedCommitRequest(
                 **request.as_dict(),

@@ -3,7 +3,7 @@
 from typing import TYPE_CHECKING
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import ADDS_VERSION
+from argosy.node.protocol.versions import SAFE_DEFAULTS_VERSION
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.txn.client.attempt.reads import ReadSet
 from argosy.txn.client.attempt.state import TxnState
@@ -52,13 +52,15 @@ def prepare(
 
 def _prepare_adds(transaction: "KvTransaction", validation: Validation, was_refused: bool) -> Coro[KeyAdds]:
     """Return the adds for the ranges to evaluate (rule K6), or else none, and buffer their sums (rule K8)."""
-    writes = transaction.state.writes
-    may_send = not was_refused and (yield from has_cluster_version(transaction.database, ADDS_VERSION))
-    if may_send and can_send_adds(writes):
+    writes, hook = transaction.state.writes, transaction.state.terms.hook
+    may_send = not was_refused and (yield from has_cluster_version(transaction.database, SAFE_DEFAULTS_VERSION))
+    if may_send and can_send_adds(writes) and (hook is None or (yield from hook.may_send_adds(transaction))):
         return tuple(sorted([(key, pending.addition) for key, pending in writes.adds.items()]))
     may_be_stale = validation is not Validation.NEW_SNAPSHOT and transaction.state.start_ts > 0
     try:
         yield from transaction.state.buffer_sums()
+        if hook is not None:
+            yield from hook.on_sums_buffered(transaction)
         return ()
     except (NotACounter, OutOfBounds) as error:
         refusal = error  # Compiled code must not wait inside a handler.

@@ -9,6 +9,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.base.spans import Span
 from argosy.ranges.base.keys import COORDINATION_SPACE
 from argosy.ranges.base.timestamp import LOGICAL_BITS
+from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.leases.cleanup import may_see_names, read_leases
 from argosy.txn.leases.client import lease_client
@@ -29,13 +30,19 @@ FIRST_PAGE_LEASES: Final = 32
 PAGE_LEASES_MAX: Final = 1_024
 
 
+def has_conversion_ended(database: KvDatabase) -> Coro[bool]:
+    """Return whether a version without a name is permanent. A connection remembers that."""
+    client = lease_client(database)
+    if not client.is_converted and (yield from conversion_position(database)) == CONVERTED:
+        client.is_converted = True
+    return client.is_converted
+
+
 def named_lease(transaction: KvTransaction, key: bytes) -> Coro[tuple[int, int | None]]:
     """Return the stored version of a key, and its lease: 0 if it has none, or None if only a search can tell."""
     if not (yield from may_see_names(transaction)):
         return (yield from transaction.get_versioned(key))[1], None
-    client = lease_client(transaction.database)
-    is_converted = client.is_converted or (yield from conversion_position(transaction.database)) == CONVERTED
-    client.is_converted |= is_converted
+    is_converted = yield from has_conversion_ended(transaction.database)
     ((version, lease_id),) = yield from read_leases(transaction, [transaction.range_key(key)])
     return version, lease_id if lease_id or is_converted else None
 

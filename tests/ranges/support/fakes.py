@@ -60,6 +60,9 @@ class FakeView:
                 self.rows_scanned += 1
                 yield prefix, suffix, self.get(prefix, suffix, cut)
 
+    def block_bounds(self, start: bytes, end: bytes, limit: int) -> list[bytes]:
+        return []
+
     def segment_sizes(self, start: bytes, end: bytes, limit: int) -> list[tuple[bytes, int]]:
         return []
 

@@ -794,6 +794,7 @@ class ClusterCatalog:
                 wants_sync=self.now < leader_state.probe_until,
                 snapshot_rate=self._snapshot_rate,
                 retention_seconds=self._retention_seconds,
+                unstepped_time=self.timeline.clock.unstepped(self.now),
             )
         )
 

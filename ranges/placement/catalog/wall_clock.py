@@ -18,8 +18,6 @@ class WatchedClock:
         self._confirmed_offset = -inf  # A stall after `now` was read looks like a step forward, but only once.
         self._peak = -inf
         self._behind_leader_seconds = 0.0
-        self._last_applied_at = inf  # by this clock
-        self._last_ahead_seconds = inf
         self.stepped_ms = 0
         self.has_unstored_step = False
 
@@ -31,24 +29,25 @@ class WatchedClock:
     def continue_from(self, stepped_ms: int, leader_time: float) -> None:
         """Adopt the steps that a leader has stored, and add the known difference from its clock.
 
-        A late log entry makes this clock seem ahead. That direction therefore counts only as far as steps explain it,
-        unless the previous entry showed about the same difference some time ago. The smaller one then counts.
+        A late log entry makes this clock seem ahead. That direction therefore counts only as far as it was measured.
         """
-        wall_time = self.read()
-        ahead_seconds = wall_time - leader_time
-        is_steady = abs(ahead_seconds - self._last_ahead_seconds) < STEP_SECONDS_MIN < wall_time - self._last_applied_at
-        least_seconds = min(ahead_seconds, self._last_ahead_seconds) if is_steady else ahead_seconds
-        self._last_applied_at = wall_time
-        self._last_ahead_seconds = ahead_seconds
-        ahead_ms = 0
-        if self.is_watched and abs(least_seconds) > STEP_SECONDS_MIN:
-            ahead_ms = round(least_seconds * 1000)
-        if not is_steady:
-            ahead_ms = min(ahead_ms, max(0, self.stepped_ms - stepped_ms))
+        ahead_seconds = self.read() - leader_time
+        ahead_ms = round(ahead_seconds * 1000) if self.is_watched and abs(ahead_seconds) > STEP_SECONDS_MIN else 0
+        ahead_ms = min(ahead_ms, max(0, self.stepped_ms - stepped_ms))
         self.stepped_ms = stepped_ms + ahead_ms
         self.has_unstored_step = False
         self._peak = -inf
         self._behind_leader_seconds = max(0, -ahead_ms) / 1000
+
+    def unstepped(self, now: float) -> float:
+        """Return what this clock would have shown at `now` without its known steps. Call `latest` first."""
+        return now + self._offset - self.stepped_ms / 1000
+
+    def compare(self, asked_at: float, leader_unstepped: float) -> None:
+        """Count it as a step forward if this clock is ahead of the leader's, which was read after `asked_at`."""
+        ahead_seconds = self.unstepped(asked_at) - leader_unstepped  # A slow round trip only lowers this.
+        if ahead_seconds > STEP_SECONDS_MIN:
+            self.stepped_ms += round(ahead_seconds * 1000)
 
     def forget_peak(self) -> None:
         """Begin a new interval for `latest`, in which this node leads."""

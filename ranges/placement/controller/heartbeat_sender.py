@@ -159,8 +159,8 @@ class LocalReplicas:
         )
         return LocalReplica(group_id, stats, machine.descriptor, machine.configuration.next_replica_id, split_sibling)
 
-    def apply_response(self, reply: NodeHeartbeatResponse) -> None:
-        """Act on a heartbeat response.
+    def apply_response(self, reply: NodeHeartbeatResponse, sent_at: float) -> None:
+        """Act on the response to the heartbeat that was sent at `sent_at`.
 
         Suspect and sick nodes are kept, and the wall clock is watched, in case this node leads the placement driver.
         """
@@ -172,6 +172,8 @@ class LocalReplicas:
             replica.machine.timeline.clock.latest(self._store.now)
             if replica.machine.leader_state is None:
                 replica.machine.cluster_view.sick_list.inherit(reply.sicknesses, self._store.now)
+                if reply.unstepped_time is not None:
+                    replica.machine.timeline.clock.compare(sent_at, reply.unstepped_time)
         self._store.snapshots.rate = reply.snapshot_rate
         if reply.wants_sync:
             self._store.log_batcher.probe()
@@ -303,7 +305,7 @@ class HeartbeatSender:
             count = count_fitting(
                 list(map(_longest_bound, islice(changes.values(), RANGES_PER_HEARTBEAT_MAX))), RANGES_PER_HEARTBEAT_MAX
             )
-            batch = dict(islice(changes.items(), count))
+            batch, sent_at = dict(islice(changes.items(), count)), self._replicas.now()
             try:
                 reply = yield from self._call_pd(self._build_heartbeat(batch), NODE_HEARTBEAT_TIMEOUT_SECONDS)
             except ClusterTooOld:  # A node of the previous release does not know `gateway_problems`.
@@ -319,6 +321,7 @@ class HeartbeatSender:
                 return
             has_news = self._versions.learn(reply.cluster_version, reply.target_version)
             self._on_response(reply)
+            self._replicas.apply_response(reply, sent_at)
             if not self._handle_response(reply, batch):
                 changes = self._collect_changes()  # a new leader needs a full report
                 continue
@@ -409,7 +412,6 @@ class HeartbeatSender:
 
     def _handle_response(self, reply: NodeHeartbeatResponse, batch: dict[int, LocalReplica | None]) -> bool:
         """Act on a response, and return whether the batch was accepted. A leader of another term does not accept it."""
-        self._replicas.apply_response(reply)
         self._address_version = reply.address_version
         for drop in reply.drops:
             self._replicas.drop(drop.group_id, drop.replica_id)

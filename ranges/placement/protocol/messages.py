@@ -300,6 +300,7 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONS
     wants_sync: bool = False  # The node is to measure its disk even if it has nothing to write.
     snapshot_rate: int = 0
     retention_seconds: float | None = None  # the stored retention period
+    unstepped_time: float | None = None  # the leader's wall clock without its steps (rule O8)
 
 
 # -- catalog commands ------------------------------------------------------------------------------------------------

@@ -383,22 +383,15 @@ def test_an_age_allows_for_the_clock_of_a_new_leader(skew, calm_network):
         assert values == ([5, 6] if skew >= 0 else [0, 1])
 
 
-def test_late_log_entries_are_no_difference_between_clocks():
-    clock = WatchedClock(lambda: 100.0)
-    clock.latest(0.0)
-    for leader_time in (40.0, 45.0, 45.5):
-        clock.continue_from(0, leader_time)
-        assert clock.stepped_ms == 0
-
-
-@pytest.mark.parametrize(("skew", "expected_ms"), [(0, 0), (40, 40_200)])
-def test_one_late_entry_after_a_prompt_one_adds_nothing_to_the_difference(skew, expected_ms):
-    clock = WatchedClock(Mock(return_value=100.0))
-    clock.latest(0.0)
-    for leader_time, lateness in ((100.0, 0.2), (105.0, 1.1)):
-        clock.read.return_value = leader_time + lateness + skew
-        clock.continue_from(0, leader_time)
-    assert clock.stepped_ms == expected_ms
+@pytest.mark.parametrize("skew", [0, 40])
+def test_late_entries_and_slow_heartbeats_add_nothing_to_the_difference_between_clocks(skew):
+    clock = WatchedClock(Mock())
+    for now, delay in ((0, 0), (5, 3), (10, 3), (15, 3)):
+        clock.read.return_value = 100 + now + delay + skew
+        clock.latest(now + delay)
+        clock.compare(now, 100 + now + delay / 2)
+        clock.continue_from(0, 100 + now)
+        assert clock.stepped_ms == 1_000 * skew
 
 
 def test_a_stall_between_the_readings_of_the_two_clocks_is_no_step():

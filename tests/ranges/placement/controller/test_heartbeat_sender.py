@@ -106,7 +106,7 @@ class FakeLocalReplicas:
         self.describe_calls += 1
         return self.replicas.get(group_id)
 
-    def apply_response(self, reply: NodeHeartbeatResponse) -> None:
+    def apply_response(self, reply: NodeHeartbeatResponse, sent_at: float) -> None:
         self.addresses = reply.addresses or self.addresses
         self.routes = reply.pd_nodes
 

@@ -15,16 +15,15 @@ import argosy
 
 def hold(db: argosy.Database) -> None:
     """Take the lock, and commit a write after a line arrives on standard input."""
-    with db.lease(ttl=2) as lease, db.lock("report", lease=lease) as lock:
-        try:
-            with db.transaction() as tx:
-                tx.guard(lock)  # This succeeds: the lock is still held.
-                tx["report"] = "from the paused holder"
-                print(lock.token, flush=True)
-                sys.stdin.readline()
-            print("committed")
-        except argosy.LockLost:
-            print("refused")
+    try:
+        with db.lease(ttl=2) as lease, db.lock("report", lease=lease) as lock, db.transaction() as tx:
+            tx.guard(lock)  # This succeeds: the lock is still held.
+            tx["report"] = "from the paused holder"
+            print(lock.token, flush=True)
+            sys.stdin.readline()
+        print("committed")
+    except argosy.LockLost:
+        print("refused")
 
 
 def main(db: argosy.Database, target: str) -> None:

@@ -140,7 +140,7 @@ class LeaseExpired(ArgosyError):
 
 @public
 class LockLost(ArgosyError):
-    """The lock that guards a transaction is no longer held. Nothing was written, and retrying cannot help."""
+    """A lock was lost during its `with` block, or before the commit that it guards, which has then written nothing."""
 
 
 # The failures of one key-value operation, after which the node or connection is still usable.

@@ -10,7 +10,14 @@ from argosy.txn.leases.attachments import attach
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.records import record_key
 from argosy.txn.leases.renewal import KvLease
-from argosy.txn.protocol.errors import QUORUM_HINT, LeaseExpired, OutcomeUnknown, PermissionDenied, Unavailable
+from argosy.txn.protocol.errors import (
+    QUORUM_HINT,
+    LeaseExpired,
+    OutcomeUnknown,
+    PermissionDenied,
+    Unavailable,
+    VersionMismatch,
+)
 from argosy.txn.recipes.client import RETRY_SECONDS, TRANSIENT_ERRORS, in_coordination_space, recipe_client
 
 ABANDON_SECONDS: Final = 1.0  # How long a call that has failed or was interrupted waits for the removal of its entry.
@@ -33,6 +40,7 @@ class Entry:
         self.lease = lease
         self.uses_shared_lease = lease is None
         self.ended = Signal()
+        self.was_there: bool | None = None  # whether `remove` has found its `version`, if that is known
         self._removed = Signal()
 
     def lease_remaining(self) -> float:
@@ -74,26 +82,33 @@ class Entry:
         if ordered:
             transaction.delete(self.prefix)  # Two commits that write one key have different timestamps (rule D1).
 
-    def remove(self) -> Coro[None]:
+    def remove(self, version: int = 0) -> Coro[None]:
         """Remove the row. If that takes longer than an operation may, return and let it finish in the background."""
-        return self._remove(self.database.timeout)
+        return self._remove(self.database.timeout, version)
 
     def abandon(self) -> Coro[None]:
         """Remove the row after a failure or an interruption, and wait only briefly. Repeating this does nothing."""
         if not self.ended.is_set:
             yield from self._remove(ABANDON_SECONDS)
 
-    def _remove(self, seconds: float) -> Coro[None]:
+    def _remove(self, seconds: float, version: int = 0) -> Coro[None]:
         if not self.ended.is_set:
             self.ended.set()
-            yield Spawn(self._delete(), is_awaited=True)
+            yield Spawn(self._delete(version), is_awaited=True)
         yield from Wait(self._removed, seconds)
 
-    def _delete(self) -> Coro[None]:
+    def _delete(self, version: int) -> Coro[None]:
         reusable = True
         while self.key:
             try:
-                yield from self.database.delete(self.key)
+                if version and reusable:  # After an unknown outcome, a missing row would prove nothing.
+                    yield from self.database.put_if(self.key, None, version)
+                    self.was_there = True
+                else:
+                    yield from self.database.delete(self.key)
+                break
+            except VersionMismatch:
+                self.was_there = False
                 break
             except PermissionDenied:  # If the row exists at all, it stays until its lease ends.
                 break

@@ -9,7 +9,7 @@ from argosy.node.base.coroutine import Coro, Sleep, Spawn, Wait
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.leases.renewal import KvLease
-from argosy.txn.protocol.errors import BadInput, InternalError, LeaseExpired
+from argosy.txn.protocol.errors import BadInput, InternalError, LeaseExpired, LockLost
 from argosy.txn.recipes.client import RETRY_SECONDS, recipe_client
 from argosy.txn.recipes.deadline import Deadline
 from argosy.txn.recipes.entry import Entry
@@ -103,6 +103,13 @@ class Contender:
             if not self.held:  # The entry of an expired lease exists until its cleanup.
                 yield from lease.keep_alive()
         return not lease.expired
+
+    def release_checked(self) -> Coro[None]:
+        """Release the place, and raise LockLost if others may have had it. None can while the entry exists."""
+        was_held = self.held
+        yield from self.entry.remove(self.token)
+        if not (was_held if self.entry.was_there is None else self.entry.was_there):
+            raise LockLost(f"{self.description} was lost before the end of its block, so others may have held it")
 
     def acquire(self, timeout: float | None) -> Coro[bool]:
         """Join the line and wait for a place. Returns False after `timeout`. Raises LeaseExpired or Unavailable."""

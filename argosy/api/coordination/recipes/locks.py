@@ -96,7 +96,10 @@ class _AsyncHolder(_Holder):
 
 
 class Lock(_Reusable, _SyncHolder):
-    """One contender for a lock or for a permit of a semaphore. `with` acquires and releases it."""
+    """One contender for a lock or for a permit of a semaphore. `with` acquires and releases it.
+
+    The end of the block raises `LockLost` if the lock was lost meanwhile, unless the block has raised.
+    """
 
     def __init__(self, runner: Runner, new_contender: Callable[[], Contender], timeout: Duration | None) -> None:
         super().__init__(new_contender, timeout)
@@ -125,12 +128,18 @@ class Lock(_Reusable, _SyncHolder):
     def __enter__(self) -> Self:
         return self.acquire()
 
-    def __exit__(self, *_: object) -> None:
-        self.release()
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is not None:
+            self.release()
+        elif (contender := self._end()) is not None:
+            run_or_undo(self._runner, contender.release_checked(), contender.entry.abandon)
 
 
 class AsyncLock(_Reusable, _AsyncHolder):
-    """One contender for a lock or for a permit of a semaphore. `async with` acquires and releases it."""
+    """One contender for a lock or for a permit of a semaphore. `async with` acquires and releases it.
+
+    The end of the block raises `LockLost` if the lock was lost meanwhile, unless the block has raised.
+    """
 
     def __init__(self, runner: AsyncRunner, new_contender: Callable[[], Contender], timeout: Duration | None) -> None:
         super().__init__(new_contender, timeout)
@@ -159,8 +168,11 @@ class AsyncLock(_Reusable, _AsyncHolder):
     async def __aenter__(self) -> Self:
         return await self.acquire()
 
-    async def __aexit__(self, *_: object) -> None:
-        await self.release()
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is not None:
+            await self.release()
+        elif (contender := self._end()) is not None:
+            await await_or_undo(self._runner, contender.release_checked(), contender.entry.abandon)
 
 
 class Term(_SyncHolder):

@@ -41,6 +41,11 @@ def rows_from(view: StateView, prefix: bytes, first_suffix: bytes, last: bytes) 
     return chain(rest_of_key, view.scan(encoded_key_end(prefix), last, cut=True))
 
 
+def shortest_separator(below: bytes, key: bytes) -> bytes:
+    """Return the shortest prefix of `key` that is above `below`. Every client learns a range's bounds."""
+    return key[: 1 + bisect_left(range(1, len(key)), True, key=lambda length: key[:length] > below)]
+
+
 class SplitKeyFinder:
     """An incremental scan for a key with about half of the range's bytes on each side.
 
@@ -130,8 +135,12 @@ class SplitKeyFinder:
         return min(self._candidates, key=lambda candidate: (abs(candidate[0] - half), candidate[1]))[1]
 
     def _finish(self) -> bytes | None:
-        """Return the candidate closest to the middle. If there is none, the next step restarts the scan."""
-        split_key = decode_key(self._middle_candidate()) if self._candidates else None
+        """Return a key just below the middle candidate. If there is none, the next step restarts the scan."""
+        split_key = None
+        if self._candidates:
+            prefix = self._middle_candidate()
+            below = next(self._view.first_rows(encode_key(self._start), prefix, reverse=True, cut=True), None)
+            split_key = shortest_separator(self._start if below is None else decode_key(below[0]), decode_key(prefix))
         self._reset()
         self._split_key = split_key
         return split_key
@@ -199,7 +208,13 @@ class LoadSplitKeyFinder:
             return LoadDivision()
         samples = sorted(self._samples)
         division = _divide_between_buckets(samples, start, end, parts)
-        return division if division.keys else _divide(samples, start, end, parts)
+        division = division if division.keys else _divide(samples, start, end, parts)
+        ends = sorted({start, *division.keys, *(key for _, *bounds in samples for key in bounds)})
+        keys = [
+            key if bucket_start(key) == key else shortest_separator(ends[bisect_left(ends, key) - 1], key)
+            for key in division.keys
+        ]
+        return division._replace(keys=tuple(keys))
 
 
 def _divide_between_buckets(samples: list[_Sample], start: bytes, end: bytes, parts: int) -> LoadDivision:

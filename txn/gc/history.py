@@ -9,7 +9,7 @@ from argosy.ranges.base.keys import decode_key
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.config import KEEP_EVERYTHING_SECONDS, Retention
 from argosy.txn.protocol.key_names import SHOWN_CHARACTERS_MAX
-from argosy.txn.protocol.key_notation import KeyNotation
+from argosy.txn.protocol.key_notation import KeyNotation, space_of
 
 WARNED_BYTES_MIN: Final = 64 << 20
 WARNED_TIMES_LIVE: Final = 8
@@ -67,10 +67,12 @@ class HistoryMonitor:
             return
         self._has_warned = True
         key = KeyNotation().format(decode_key(max(versions, key=versions.__getitem__)))
+        # A key can be a secret, and must stay out of the log.
+        place = key.partition("[")[0] if space_of(key) == "mapping" else f"range {machine.group_id}"
         logging.getLogger("argosy").warning(
-            "overwritten and deleted values, such as those of the key %s, take about %d MiB before compression, and "
+            "overwritten and deleted values, such as those in %s, take about %d MiB before compression, and "
             "the live data %d MiB; they are kept %s, so lower retention_seconds (--retention-seconds) to keep less",
-            f"{key[:SHOWN_CHARACTERS_MAX]}..." if key[SHOWN_CHARACTERS_MAX:] else key,
+            place[:SHOWN_CHARACTERS_MAX],
             history.dead_bytes >> 20,
             history.live_bytes >> 20,
             f"for {self._retention.seconds:g} seconds"

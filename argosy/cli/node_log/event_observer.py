@@ -11,7 +11,6 @@ from argosy.node.base.terminal import escape_control_chars
 from argosy.node.raft.messages import Configuration, EntryId
 from argosy.node.replica.observer import ReplicaObserver
 from argosy.node.replica.replica import Replica
-from argosy.ranges.base.keys import format_range_key
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.metadata.format import NodeRecord
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -42,8 +41,7 @@ class EventObserver(ReplicaObserver):
         current = list(catalog.cluster_view.load.hot_spots()) if isinstance(catalog, ClusterCatalog) else []
         for each in current:
             if (each.group_id, each.pattern) not in self._hot_spots:
-                key = format_range_key(each.key)
-                self._events.add(Event.HOT_SPOT, range=each.group_id, pattern=each.pattern, key=key)
+                self._events.add(Event.HOT_SPOT, range=each.group_id, pattern=each.pattern)
         self._hot_spots = {(each.group_id, each.pattern) for each in current}
 
     def _record_replay_end(self, replica: Replica) -> None:
@@ -73,15 +71,13 @@ class EventObserver(ReplicaObserver):
         """Record a split. A replayed split also brings back the right side's log, which is replayed next."""
         if right_group_id in self._replicas:
             self._record_replay_end(self._replicas[right_group_id])
-        key = format_range_key(_range_of(left).end)
-        self._add(left, entry, Event.RANGE_SPLIT, range=left.group_id, new_range=right_group_id, key=key)
+        self._add(left, entry, Event.RANGE_SPLIT, range=left.group_id, new_range=right_group_id)
 
     @containing("the log of events")
     def on_merge(self, left: Replica, entry: EntryId, right_group_id: int) -> None:
-        """Record a merge, with the boundary that has disappeared."""
+        """Record a merge."""
         self._replay_ends.pop(right_group_id, None)
-        key = format_range_key(_range_of(self._replicas[right_group_id]).start)
-        self._add(left, entry, Event.RANGE_MERGED, range=right_group_id, into_range=left.group_id, key=key)
+        self._add(left, entry, Event.RANGE_MERGED, range=right_group_id, into_range=left.group_id)
 
     @containing("the log of events")
     def on_configuration_changed(self, replica: Replica, entry: EntryId, previous: Configuration) -> None:

@@ -98,4 +98,4 @@ def test_hot_spot_is_logged_once(harness):
     for _ in range(3):
         events.flush()
         harness.catalog.cluster_view.load.record_no_split_key(1, HotSpot(1, HOT_KEY, b"\x10visits"))
-    assert lines == [("hot spot", {"range": 1, "pattern": "hot_key", "key": "visits"})]
+    assert lines == [("hot spot", {"range": 1, "pattern": "hot_key"})]

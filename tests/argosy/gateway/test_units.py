@@ -159,7 +159,7 @@ def test_event_that_every_replica_reports_is_listed_once_and_survives_a_burst():
     history = EventHistory()
     for node in (1, 2, 3):
         history.add(node, [NodeEvent(node, "replica moved", {"range": "0", "from_node": "1", "to_node": "4"})])
-    history.add(1, [NodeEvent(50 + n, "range split", {"range": str(n + 1), "key": "{x}"}) for n in range(100)])
+    history.add(1, [NodeEvent(50 + n, "range split", {"range": str(n + 1), "new_range": "{x}"}) for n in range(100)])
     texts = [each["text"] for each in history.to_json()]
     assert texts[20:] == ["The placement driver moved from node 1 to node 4"]
-    assert texts[0].endswith("from range 100 at {x}") and history.cursor(1) == 149
+    assert texts[0] == "Range {x} split from range 100" and history.cursor(1) == 149

@@ -249,7 +249,7 @@ def test_nothing_is_compressed_before_the_cluster_version_rises(tmp_path, monkey
 
 
 @pytest.mark.parametrize(("others", "overwrites", "warnings"), [(5, 80, 1), (40, 80, 0), (0, 20, 0)])
-def test_one_warning_names_the_key_with_much_history(tmp_path, monkeypatch, caplog, others, overwrites, warnings):
+def test_one_warning_names_the_range_with_much_history(tmp_path, monkeypatch, caplog, others, overwrites, warnings):
     monkeypatch.setattr(history, "WARNED_BYTES_MIN", 4 * MIB)
     for count in overwrites - 1, 1, 0:
         with argosy.open(tmp_path) as db:
@@ -258,7 +258,7 @@ def test_one_warning_names_the_key_with_much_history(tmp_path, monkeypatch, capl
                 db["hot"] = bytes(100_000)
         if count > 1:
             caplog.clear()
-    assert ["key hot," in text and "retention_seconds" in text for text in caplog.messages] == [True] * warnings
+    assert ["in range 1," in text and "retention_seconds" in text for text in caplog.messages] == [True] * warnings
 
 
 def test_a_child_that_is_forked_during_a_close_keeps_no_lock(bloated, monkeypatch):
@@ -325,10 +325,10 @@ def test_a_large_database_returns_the_log_of_a_bulk_load(tmp_path, monkeypatch):
     assert short_run(tmp_path) == rows
 
 
-def test_the_warning_names_the_key_of_a_mapping(tmp_path, monkeypatch, caplog):
+def test_the_warning_names_a_mapping_but_not_its_key(tmp_path, monkeypatch, caplog):
     monkeypatch.setattr(history, "WARNED_BYTES_MIN", MIB)
     for _ in range(2):  # The key is sought among the flushed rows.
         with argosy.open(tmp_path) as db:
             for _ in range(20):
                 db.mapping("stock")["pear"] = "x" * 100_000
-    assert "key mapping:stock['pear']," in caplog.text
+    assert "in mapping:stock," in caplog.text and "pear" not in caplog.text

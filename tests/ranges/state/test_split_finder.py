@@ -7,8 +7,10 @@ from itertools import pairwise
 import pytest
 
 from argosy.ranges.base.config import LOAD_SAMPLES_MAX, LOAD_SAMPLES_MIN, LOAD_SAMPLING_SECONDS
+from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.messages import HOT_KEY, SEQUENTIAL_KEYS
 from argosy.ranges.state.split_finder import LoadDivision, LoadSplitKeyFinder
+from tests.ranges.support.fakes import standalone_range
 
 START, END = b"\x10", b"\x11"
 
@@ -79,7 +81,7 @@ def test_key_that_would_divide_most_requests_is_not_chosen() -> None:
     full_scans = [(key(0), key(999))] * 1000
     assert find_split_key(full_scans) is None
     half_scans = [(key(0), key(499)), (key(500), key(999))] * 500
-    assert find_split_key([*half_scans, *full_scans[:500]]) == key(500)
+    assert find_split_key([*half_scans, *full_scans[:500]]) == key(500).rstrip(b"0")
 
 
 @pytest.mark.parametrize("parts", [3, 6, 16])
@@ -122,3 +124,15 @@ def test_sampling_is_limited_in_size_and_duration() -> None:
     assert len(finder._samples) == LOAD_SAMPLES_MAX
     assert not finder.is_done(9.9 + LOAD_SAMPLING_SECONDS)
     assert finder.is_done(10.0 + LOAD_SAMPLING_SECONDS)
+
+
+def test_split_keys_reveal_no_whole_key():
+    keys = [b"\x10session/" + random.Random(number).randbytes(16) for number in range(200)]
+    machine = standalone_range()
+    for each in keys:
+        machine.mvcc.put_version(encode_key(each), 1, bytes(16), b"value")
+    is_done, by_size = machine.find_size_split_key()
+    (by_load,) = divide([(each, each) for each in keys] * 5).keys
+    for split_key in (by_size, by_load):
+        assert is_done and len(split_key) <= len(b"\x10session/") + 2
+        assert 80 < sum(each < split_key for each in keys) < 120

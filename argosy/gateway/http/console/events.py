@@ -1,7 +1,7 @@
 """The recent events of the whole cluster: those that the nodes log, and the changes of its status."""
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from typing import Any, Final, NamedTuple
 
 from argosy.gateway.http.console.documents import shorten
@@ -17,8 +17,8 @@ TEXTS: Final = {
     "node changed state": ("node", "Node {node} changed from {previous} to {state}"),
     "became placement driver leader": ("node", "Node {reporter} leads the placement driver"),
     "became range leader": ("leader", "Node {reporter} leads range {range}"),
-    "hot spot": ("hot", "Range {range} has a hot spot at {key}"),
-    "range split": ("split", "Range {new_range} split from range {range} at {key}"),
+    "hot spot": ("hot", "Range {range} has a hot spot"),
+    "range split": ("split", "Range {new_range} split from range {range}"),
     "range merged": ("merge", "Range {range} merged into range {into_range}"),
     "replica moved": ("move", "Range {range} moved from node {from_node} to node {to_node}"),
     "replica added": ("move", "Range {range} gained a replica on node {node}"),
@@ -80,11 +80,7 @@ class EventHistory:
     def _add(self, time: float, kind: str, text: str) -> None:
         self._entries[kind] = sorted([*self._entries[kind], _Entry(time, kind, text)])[-EVENTS_PER_KIND_MAX:]
 
-    def to_json(self, name_key: Callable[[str], str] = str) -> list[dict[str, Any]]:
-        """Return the events, the newest first. `name_key` rewrites the key that ends a text."""
+    def to_json(self) -> list[dict[str, Any]]:
+        """Return the events, the newest first."""
         merged = sorted((each for entries in self._entries.values() for each in entries), reverse=True)
-        events = []
-        for each in merged:
-            head, at, key = each.text.partition(" at ")
-            events.append(each._replace(text=head + at + name_key(key))._asdict())
-        return events
+        return [each._asdict() for each in merged]

@@ -14,6 +14,7 @@ These classes convert arguments and hand the coroutines of `txn/client/` to a ru
 - `backup_methods`: the methods of both databases that back up and restore.
 - `cluster_methods`: the methods of both databases that ask about the cluster.
 - `cluster_info`: their records and requests.
+- `key_names`: the notation for the keys in a report.
 - `placement`: the same for placement rules.
 - `decorator`: the `transactional` decorator.
 - `bulk_sort`: the external sort of a bulk load whose rows are not in key order.

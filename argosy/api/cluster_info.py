@@ -2,13 +2,15 @@
 
 from dataclasses import dataclass
 
+from argosy.api.key_names import read_notation
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.protocol.messages import Done
-from argosy.ranges.base.keys import MIN_KEY, USER_SPACE, format_range_key
+from argosy.ranges.base.keys import MIN_KEY, USER_SPACE
 from argosy.ranges.placement.protocol import admin
 from argosy.ranges.placement.protocol.config import NODE_HEARTBEAT_SECONDS, RANGES_PER_LOOKUP_MAX
 from argosy.txn.client.admin import ask_pd
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.protocol.key_notation import KeyNotation
 
 LEADER_WAIT_SECONDS = 3.0  # After a start, a split or an election, the placement driver lacks some leaders.
 
@@ -125,25 +127,26 @@ def fetch_nodes(database: KvDatabase) -> Coro[list[NodeInfo]]:
 
 def fetch_ranges(database: KvDatabase) -> Coro[list[RangeInfo]]:
     """Return all ranges in key order."""
-    ranges: list[RangeInfo] = []
+    ranges: list[admin.RangeStatus] = []
     key: bytes | None = MIN_KEY
     while key is not None:
         page: admin.ListRangesResponse = yield from ask_pd(
             database, admin.ListRanges(key, RANGES_PER_LOOKUP_MAX), admin.ListRangesResponse
         )
-        ranges += map(_range_info, page.ranges)
+        ranges += page.ranges
         key = page.resume_key
-    return ranges
+    notation = yield from read_notation(database.router, [each.descriptor.start for each in ranges])
+    return [_range_info(each, notation) for each in ranges]
 
 
-def _range_info(status: admin.RangeStatus) -> RangeInfo:
+def _range_info(status: admin.RangeStatus, notation: KeyNotation) -> RangeInfo:
     descriptor = status.descriptor
     start, end = max(descriptor.start, USER_SPACE), descriptor.end
     keys = start.removeprefix(USER_SPACE), end.removeprefix(USER_SPACE) if end.startswith(USER_SPACE) else None
     return RangeInfo(
         id=descriptor.group_id,
         keys=keys if start.startswith(USER_SPACE) and start < end else None,
-        span=(format_range_key(descriptor.start), format_range_key(end)),
+        span=(notation.format(descriptor.start), notation.format(end)),
         replicas=tuple(each.node for each in descriptor.replicas),
         leader=status.leader or None,
         size=status.size,

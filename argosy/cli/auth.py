@@ -55,12 +55,17 @@ def role_options(command: Command) -> Command:
         help="Limit the role to keys, and names of locks and queues, that start with this. Can be repeated.",
     )
     @click.option("--sql", is_flag=True, help="Limit the role to SQL.")
+    @notation.text_option
     @wraps(command)
-    def with_grants(*arguments: Any, role: Any, prefixes: tuple[str, ...], sql: bool, **options: Any) -> None:
+    def with_grants(
+        *arguments: Any, role: Any, prefixes: tuple[str, ...], sql: bool, text: bool | None, **options: Any
+    ) -> None:
         if role is None and (prefixes or sql):
             raise click.UsageError("--prefix and --sql limit a role; add --role read or --role write")
         try:
-            grants = [Grant(role, "prefix", notation.parse(prefix)) for prefix in dict.fromkeys(prefixes)]
+            grants = [
+                Grant(role, "prefix", notation.parse(prefix, "PREFIX", text)) for prefix in dict.fromkeys(prefixes)
+            ]
             grants += [Grant(role, "sql")] if sql else []
             for grant in grants:
                 grant.check()

@@ -365,7 +365,7 @@ def _restore_copy(
     prefix = None
     new_name: str | bytes = to
     if selection.range_prefix():
-        copy = Selection(prefix=to) if selection.mapping is None else Selection(mapping=to)
+        copy = Selection(prefix=to, as_text=selection.as_text) if selection.mapping is None else Selection(mapping=to)
         prefix = selection.range_prefix().removeprefix(USER_SPACE)
         new_name = copy.range_prefix().removeprefix(USER_SPACE)
     with _one_line_errors(), target.open_database(collect=False) as db, stage_progress(format_size) as progress:

@@ -16,6 +16,7 @@ from argosy.api.mapping.rows import MARKER, RowFormat
 from argosy.api.sync import Database, Row, Transaction
 from argosy.cli.support import notation, output
 from argosy.cli.support.mappings import CODECS, list_mappings
+from argosy.cli.support.notation import InvalidArgument
 from argosy.cli.support.options import (
     CREATE_DATA_HELP,
     OPEN_DATA_HELP,
@@ -39,15 +40,8 @@ if TYPE_CHECKING:
     from argosy.txn.watch.buffer import Change
 
 DELETE_BATCH_KEYS = 5_000  # Keys per transaction of a delete that is not atomic. Long keys count as several.
-QUOTED_CHARS_MAX = 40  # The part of an invalid argument that its error message repeats.
 PREFIX_IS_START = "\0"  # The value of a bare `scan --prefix`. No real argument can contain this character.
 TTL_TYPE = TimeSpan(TTL_SECONDS_MIN, TTL_SECONDS_MAX)
-
-
-class InvalidArgument(click.ClickException):
-    """A usage error that is reported in one line."""
-
-    exit_code = 2
 
 
 class NotConfirmed(click.ClickException):
@@ -73,9 +67,8 @@ class KeyCommand(click.Command):
 
 
 def format_options[Command: Callable[..., object]](command: Command) -> Command:
-    """Add --text and --json."""
-    option = click.option("--text", is_flag=True, help="Take the arguments as text, even if they start with 0x.")
-    return option(json_option(command))
+    """Add --text, --hex and --json."""
+    return notation.text_option(json_option(command))
 
 
 def if_version_option[Command: Callable[..., object]](command: Command) -> Command:
@@ -125,11 +118,18 @@ def _tracing(db: Database, is_wanted: bool) -> Iterator[None]:
 @read_only_option
 @target_options(OPEN_DATA_HELP)
 def get_command(
-    target: Target, key: str, prefix: bool, show_version: bool, trace: bool, text: bool, as_json: bool, **listing: Any
+    target: Target,
+    key: str,
+    prefix: bool,
+    show_version: bool,
+    trace: bool,
+    text: bool | None,
+    as_json: bool,
+    **listing: Any,
 ) -> None:
     """Print the value of KEY. The exit status is 1 if the key does not exist.
 
-    KEY is UTF-8 text, or hexadecimal after 0x. A pipe or file receives exactly the value's bytes, with no newline
+    KEY is text, or with --hex bytes after 0x. A pipe or file receives exactly the value's bytes, with no newline
     added. On a terminal, control characters are escaped, a binary value is shown in hexadecimal, and the line is ended.
     """
     key_bytes = _parse_key(key, "KEY", text)
@@ -171,13 +171,13 @@ def put_command(
     value: str | None,
     show_version: bool,
     trace: bool,
-    text: bool,
+    text: bool | None,
     as_json: bool,
     **settings: Any,
 ) -> None:
     """Set KEY to VALUE.
 
-    Both are UTF-8 text, or hexadecimal after 0x. If VALUE is missing or -, the value is exactly the bytes of standard
+    Both are text, or with --hex bytes after 0x. If VALUE is missing or -, the value is exactly the bytes of standard
     input, including a final newline.
     """
     key_bytes = _parse_key(key, "KEY", text)
@@ -186,7 +186,7 @@ def put_command(
             click.echo("type the value, and end it with Ctrl-D", err=True)
         value_bytes = sys.stdin.buffer.read(VALUE_BYTES_MAX + 1)
     else:
-        value_bytes = _parse(value, "VALUE", text)
+        value_bytes = notation.parse(value, "VALUE", text)
     if len(value_bytes) > VALUE_BYTES_MAX:
         raise InvalidArgument(
             f"the value is larger than the limit of {VALUE_BYTES_MAX} bytes, so nothing was written; compress it, or "
@@ -208,7 +208,7 @@ def put_command(
 @click.option("--ttl", type=TTL_TYPE, help="Give a new counter this TTL. An existing one keeps its own.")
 @format_options
 @target_options(CREATE_DATA_HELP)
-def add_command(target: Target, key: str, amount: int, ttl: float | None, text: bool, as_json: bool) -> None:
+def add_command(target: Target, key: str, amount: int, ttl: float | None, text: bool | None, as_json: bool) -> None:
     """Add AMOUNT, by default 1, to the counter at KEY, and print its new value.
 
     A counter is a signed 64-bit integer in decimal, and a missing key counts as 0. The key keeps its TTL. To
@@ -227,7 +227,9 @@ def add_command(target: Target, key: str, amount: int, ttl: float | None, text: 
 @format_options
 @read_only_option
 @target_options(OPEN_DATA_HELP)
-def ttl_command(target: Target, key: str, seconds: float | None, remove: bool, text: bool, as_json: bool) -> None:
+def ttl_command(
+    target: Target, key: str, seconds: float | None, remove: bool, text: bool | None, as_json: bool
+) -> None:
     """Print the seconds until KEY expires, or "permanent". With SECONDS, first give the key that TTL.
 
     The exit status is 1 if the key does not exist.
@@ -257,11 +259,11 @@ def ttl_command(target: Target, key: str, seconds: float | None, remove: bool, t
 @format_options
 @target_options(OPEN_DATA_HELP)
 def delete_command(
-    target: Target, key: str, prefix: bool, yes: bool, if_version: int | None, text: bool, as_json: bool
+    target: Target, key: str, prefix: bool, yes: bool, if_version: int | None, text: bool | None, as_json: bool
 ) -> None:
     """Delete KEY, and print how many keys were deleted. A missing key is not an error.
 
-    KEY is UTF-8 text, or hexadecimal after 0x. With --prefix, the keys are deleted in one transaction. If they are too
+    KEY is text, or with --hex bytes after 0x. With --prefix, the keys are deleted in one transaction. If they are too
     many for that, nothing is deleted unless you pass --yes, which deletes them in batches. SQL tables are not affected.
     """
     key_bytes = _parse_key(key, "KEY", text)
@@ -293,12 +295,12 @@ def delete_command(
 @read_only_option
 @target_options(OPEN_DATA_HELP)
 def scan_command(
-    target: Target, start: str | None, end: str | None, prefix: str | None, text: bool, **listing: Any
+    target: Target, start: str | None, end: str | None, prefix: str | None, text: bool | None, **listing: Any
 ) -> None:
     """List the keys from START up to, but not including, END. All rows come from one snapshot.
 
-    Each line has a key, a tab and the value, or a JSON object with --json. Keys are UTF-8 text, or hexadecimal after
-    0x, both as arguments and in the output.
+    Each line has a key, a tab and the value, or a JSON object with --json. Binary data is printed in hexadecimal after
+    0x, and --hex takes such arguments.
     """
     if prefix == PREFIX_IS_START:
         if start is None:
@@ -371,7 +373,7 @@ def outcome_command(target: Target, ticket: str, as_json: bool) -> None:
 @format_options
 @target_options(OPEN_DATA_HELP)
 def watch_command(
-    target: Target, key: str | None, end: str | None, prefix: bool, text: bool, as_json: bool, **options: Any
+    target: Target, key: str | None, end: str | None, prefix: bool, text: bool | None, as_json: bool, **options: Any
 ) -> None:
     """Print each change of KEY, or of the keys from KEY up to but not including END, until Ctrl-C.
 
@@ -426,20 +428,8 @@ def _watch_table(target: Target, table: str, as_json: bool, **options: Any) -> N
 # -- Arguments and output ----------------------------------------------------------------------------------------------
 
 
-def _parse(argument: str, name: str, as_text: bool) -> bytes:
-    try:
-        return argument.encode("utf-8") if as_text else notation.parse(argument)
-    except UnicodeEncodeError as error:
-        raise InvalidArgument(f"{name} is not valid UTF-8; write its bytes in hexadecimal after 0x") from error
-    except ValueError as error:
-        quoted = escape_control_chars(argument[:QUOTED_CHARS_MAX]) + "..." * (len(argument) > QUOTED_CHARS_MAX)
-        raise InvalidArgument(
-            f"{name} {quoted} is not valid hexadecimal; write two digits per byte, or pass --text if it is text"
-        ) from error
-
-
-def _parse_key(argument: str, name: str, as_text: bool) -> bytes:
-    key = _parse(argument, name, as_text)
+def _parse_key(argument: str, name: str, as_text: bool | None) -> bytes:
+    key = notation.parse(argument, name, as_text)
     try:
         Keyspace(USER_SPACE).range_key(key)
     except BadInput as error:

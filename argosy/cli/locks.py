@@ -103,6 +103,7 @@ def lock_command(
 @click.argument("value", required=False)
 @click.option("--observe", is_flag=True, help="Print the leader now and after each change, until interrupted.")
 @holding_options
+@notation.text_option
 @json_option
 @target_options(CREATE_DATA_HELP)
 def elect_command(
@@ -114,6 +115,7 @@ def elect_command(
     timeout: float | None,
     ttl: float,
     grace: float,
+    text: bool | None,
     as_json: bool,
 ) -> None:
     """Show the leader of the election NAME, or campaign in it with VALUE.
@@ -131,7 +133,12 @@ def elect_command(
         return
     if observe:
         raise click.UsageError("--observe does not campaign; leave out either it or VALUE")
-    candidate, child = _parse_value(value), SupervisedCommand(command, grace) if command else None
+    candidate = notation.parse(value, "VALUE", text)
+    try:
+        check_entry_value(candidate, "VALUE is")
+    except ValueError as error:
+        raise click.UsageError(str(error)) from error
+    child = SupervisedCommand(command, grace) if command else None
     with _open_with_lease(target, ttl) as (db, lease):
         term = db.election(name, lease=lease).campaign(candidate, timeout=timeout)
         if child is None:
@@ -140,13 +147,6 @@ def elect_command(
             raise Lost(f"the lead of election {name!r} was lost, because its lease was revoked or not renewed in time")
         status = _run_while_held(child, term, lease, f"the lead of election {name!r}")
     sys.exit(status)
-
-
-def _parse_value(value: str) -> bytes:
-    try:
-        return check_entry_value(notation.parse(value), "VALUE is")
-    except ValueError as error:
-        raise click.UsageError(f"VALUE must be UTF-8 text, or hexadecimal after 0x: {error}") from error
 
 
 def _show_leader(target: Target, name: str, observe: bool, as_json: bool) -> None:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from itertools import count
 from textwrap import wrap
 
-from argosy.cli.support.notation import format_key
+from argosy.cli.support.notation import HEX_PREFIX, format_key
 from argosy.node.base.spans import SpanSet, after_prefix
 from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.keys import USER_SPACE
@@ -132,7 +132,8 @@ class LossAdvice:
             return self._restore("--mapping", name, "--to", name if in_place else f"{name}_restored")
         prefix = range_prefix.removeprefix(USER_SPACE)
         to = prefix if in_place else b"restored/" + prefix
-        return self._restore("--prefix", format_key(prefix), "--to", format_key(to))
+        words = "--prefix", format_key(prefix), "--to", format_key(to)
+        return self._restore(*words, *(["--hex"] if any(each.startswith(HEX_PREFIX) for each in words) else []))
 
     def _restore(self, *selection: str) -> str:
         placement = ("--ignore-placement",) if self.ignores_placement else ()

@@ -1,21 +1,49 @@
 """The notation for keys and values on the command line: UTF-8 text, or hexadecimal after `0x`.
 
-`parse` inverts `format_key`, `format_value` and `format_json` for any bytes. Text that starts with `0x` is therefore
-written in hexadecimal.
+With --hex, `parse` inverts `format_key`, `format_value` and `format_json` for any bytes. Text that starts with `0x` is
+therefore written in hexadecimal.
 """
 
 import json
 
+import click
+
 from argosy.node.base.terminal import escape_control_chars
 
+QUOTED_CHARS_MAX = 40  # The part of an invalid argument that its error message repeats.
 HEX_PREFIX = "0x"
 STDIN_VALUE = "-"  # The VALUE argument that stands for standard input.
 NO_VALUE = STDIN_VALUE  # The output for a missing value. `format_value` never returns it.
 
 
-def parse(text: str) -> bytes:
-    """Return the bytes that `text` stands for. Raises `ValueError` if it is invalid."""
-    return bytes.fromhex(text.removeprefix(HEX_PREFIX)) if text.startswith(HEX_PREFIX) else text.encode("utf-8")
+class InvalidArgument(click.ClickException):
+    """A usage error that is reported in one line."""
+
+    exit_code = 2
+
+
+text_option = click.option(
+    "--text/--hex", default=None, help="Take the arguments that start with 0x as text, or as hexadecimal bytes."
+)
+
+
+def parse(argument: str, name: str, as_text: bool | None) -> bytes:
+    """Return the bytes that an argument stands for. `as_text` is the value of `text_option`."""
+    quoted = escape_control_chars(argument[:QUOTED_CHARS_MAX]) + "..." * (len(argument) > QUOTED_CHARS_MAX)
+    if argument.startswith(HEX_PREFIX) and not as_text:
+        try:
+            data = bytes.fromhex(argument.removeprefix(HEX_PREFIX))
+        except ValueError:
+            if as_text is not None:
+                raise InvalidArgument(f"{name} {quoted} is not valid hexadecimal; write two digits per byte") from None
+        else:
+            if as_text is None:
+                raise InvalidArgument(f"{name} {quoted} can be text or hexadecimal bytes; pass --text or --hex")
+            return data
+    try:
+        return argument.encode()
+    except UnicodeEncodeError:
+        raise InvalidArgument(f"{name} is not valid UTF-8; write its bytes after 0x, and pass --hex") from None
 
 
 def format_key(key: bytes) -> str:

@@ -31,7 +31,7 @@ DATA_OPTIONS = {
     "index": ("NAME", "Select this SQL index."),
     "database": ("NAME", "Select this SQL database, or look for the table or index in it."),
     "mapping": ("NAME", "Select this mapping of the Python API."),
-    "prefix": ("KEY", "Select the keys with this prefix: UTF-8 text, or hexadecimal after 0x."),
+    "prefix": ("KEY", "Select the keys with this prefix: text, or with --hex bytes after 0x."),
     "etcd_prefix": ("KEY", "Select the keys of etcd clients that have this prefix."),
 }
 

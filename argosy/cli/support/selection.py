@@ -1,21 +1,22 @@
 """The data that the options of a command select, and the keys that its arguments name."""
 
 from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import wraps
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 import click
 
+from argosy.api.key_names import read_notation
 from argosy.api.mapping.rows import RowFormat
 from argosy.api.placement import find_data
 from argosy.cli.support.admin_client import AdminSession
+from argosy.cli.support.notation import parse, text_option
 from argosy.cli.support.options import DATA_OPTIONS, data_option
 from argosy.node.base.spans import Span, after_prefix
 from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.keys import BUCKET_TAG, ETCD_SPACE, MAX_KEY, MIN_KEY, USER_SPACE, is_valid_key
-from argosy.runtime.monitoring.key_names import read_notation
 from argosy.txn.protocol.errors import BadInput
 from argosy.txn.protocol.key_notation import KeyNotation, parse_bytes, parse_literal, space_of
 from argosy.txn.protocol.mapping_keys import pack
@@ -41,14 +42,15 @@ def selection_options(
     def decorate(command: Callback) -> Callback:
         @wraps(command)
         def with_selection(*arguments: object, **options: object) -> None:
+            as_text = cast(bool | None, options.pop("text"))
             texts = {name: text for name in DATA_OPTIONS if isinstance(text := options.pop(name), str)}
             for name in sorted(refusals.keys() & texts):
                 raise click.UsageError(f"--{name.replace('_', '-')} does not apply here: {refusals[name]}")
             if len({"table" if name in _SQL_FIELDS else name for name in texts}) > 1:
                 raise conflict_error("select only one table, index, database, mapping, prefix or etcd prefix")
-            command(*arguments, selection=Selection(**texts), **options)
+            command(*arguments, selection=Selection(**texts, as_text=as_text), **options)
 
-        decorated: Callback = with_selection
+        decorated: Callback = text_option(with_selection)
         for name in reversed(DATA_OPTIONS):
             decorated = data_option(name, hidden=name in refusals)(decorated)
         return decorated
@@ -72,15 +74,16 @@ class Selection:
     mapping: str | None = None
     prefix: str | None = None
     etcd_prefix: str | None = None
+    as_text: bool | None = field(default=None, compare=False)
 
     def __post_init__(self) -> None:
-        try:
-            parse_bytes(self.prefix or self.etcd_prefix or "")
-        except BadInput as error:
-            raise click.UsageError(escape_control_chars(str(error))) from error
+        self._bytes(self.prefix or self.etcd_prefix or "")
         # A prefix has always been plain text, so it cannot be read in the notation of `argosy ranges`.
         if self.prefix is not None and (option := _OPTION_OF_SPACE.get(space_of(self.prefix))):
             click.echo(f"warning: --prefix is read as plain text; to select that data by name, use {option}", err=True)
+
+    def _bytes(self, prefix: str) -> bytes:
+        return parse(prefix, "the prefix", self.as_text)
 
     @property
     def _has_owner(self) -> bool:
@@ -91,8 +94,8 @@ class Selection:
         if self.mapping is not None:
             return USER_SPACE + RowFormat(self.mapping, "cbor").prefix
         if self.prefix is not None:
-            return USER_SPACE + parse_bytes(self.prefix)
-        return b"" if self.etcd_prefix is None else ETCD_SPACE + parse_bytes(self.etcd_prefix)
+            return USER_SPACE + self._bytes(self.prefix)
+        return b"" if self.etcd_prefix is None else ETCD_SPACE + self._bytes(self.etcd_prefix)
 
     def rule_data(self) -> "RuleData":
         """Return the arguments that name this data in `Database.set_placement`."""
@@ -100,8 +103,8 @@ class Selection:
             "table": self.table,
             "database": self.database,
             "mapping": self.mapping,
-            "prefix": None if self.prefix is None else parse_bytes(self.prefix),
-            "etcd_prefix": None if self.etcd_prefix is None else parse_bytes(self.etcd_prefix),
+            "prefix": None if self.prefix is None else self._bytes(self.prefix),
+            "etcd_prefix": None if self.etcd_prefix is None else self._bytes(self.etcd_prefix),
         }
 
     def spans(self, session: AdminSession) -> Sequence[Span]:
@@ -126,8 +129,8 @@ class Selection:
             if self._has_owner:
                 keys = _index_keys(self._owner(session), texts)
             elif prefix := self.range_prefix():
-                parse = parse_bytes if self.mapping is None else _mapping_key
-                keys = [prefix + parse(each) for each in texts] or [prefix]
+                parse_key = parse_bytes if self.mapping is None else _mapping_key
+                keys = [prefix + parse_key(each) for each in texts] or [prefix]
             else:
                 keys = list(map(_input_notation(session, texts).parse, texts))
         except BadInput as error:

@@ -6,6 +6,5 @@
 - `catch_up`: checks whether a restarted node has what it missed.
 - `meter`: counts and times requests.
 - `summaries`: the garbage and the newest write of each range, for the console and the command line.
-- `key_names`: the notation for the keys in a report.
 - `activity`: the sessions and statements of all gateways, for the console and the command line.
 """

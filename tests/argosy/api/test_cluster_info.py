@@ -3,6 +3,7 @@
 import pytest
 
 import argosy
+from argosy.api.mapping.rows import RowFormat
 
 
 def test_a_split_shows_in_the_ranges_and_the_status(tmp_path):
@@ -34,3 +35,11 @@ def test_only_mappings_with_items_are_named():
         for key in (b"\xfe a", b"\xfe \xff\0x", b"\xfe \0x", b"\xff"):
             db[key] = "not an item"
         assert db.mapping_names() == names
+
+
+def test_a_span_tells_a_plain_key_from_the_item_that_it_names():
+    with argosy.open(":memory:") as db:
+        name = "mapping:stock['pear']"
+        db.split(name)
+        db.split(RowFormat("stock", "cbor").encode_key("pear"))
+        assert [each.span[0] for each in db.ranges()] == ["system:", f"0x{name.encode().hex()}", name]

@@ -151,6 +151,7 @@ def test_outcome_agrees_with_the_data(cluster, db, write, applied):
             for node in NODES:
                 cluster.crash(node, silent=True)
 
+    db.add("first")  # The first add of a connection asks for the cluster version.
     db.get_many(["a", "z"])
     with pytest.raises(argosy.OutcomeUnknown) as raised:
         WRITES[write](cluster, cut)

@@ -206,21 +206,6 @@ def test_status_shows_a_non_default_retention_period(address, tmp_path):
     assert text.splitlines()[-1] == "retention period: snapshots can read at least 90 s into the past at every replica"
 
 
-def test_reading_a_stopped_directory_keeps_its_history(tmp_path, monkeypatch):
-    periods, real_open = [], argosy.open
-    with real_open(tmp_path) as db:
-        db["key"] = "value"
-
-    def recording_open(path, **options):
-        periods.append(options["retention_seconds"])
-        return real_open(path, **options)
-
-    monkeypatch.setattr(argosy, "open", recording_open)
-    for command in (["get", "key"], ["scan"], ["leases"], ["services"], ["put", "key", "other"]):
-        assert run(*command, "--data", str(tmp_path)).exit_code == 0
-    assert [each > 365 * 86_400 for each in periods] == [True, True, True, True, False]
-
-
 def test_status_lists_splits_and_merges_in_progress(monkeypatch):
     splitting = ((2, False), (3, True), (4, False))
     status = ClusterStatusResponse(

@@ -54,7 +54,7 @@ def on_terminal(*arguments):
 def test_notation_is_lossless_and_printable(data):
     line = notation.format_json(value=data)
     for text in (notation.format_key(data), notation.format_value(data), json.loads(line)["value"]):
-        assert notation.parse(text) == data
+        assert notation.parse(text, "KEY", as_text=False) == data
     assert (notation.format_key(data) + notation.format_value(data) + line).isprintable()
 
 
@@ -79,19 +79,22 @@ def test_standard_input_and_output_are_byte_exact(db, dash):
 
 
 def test_hexadecimal_and_text_arguments(db):
-    run("put", "0x00ff", "0xdead")
+    for words in (("put", "0x00ff", "v"), ("put", "k", "0xdead"), ("get", "0x"), ("scan", "--prefix", "0x00")):
+        assert "pass --text or --hex" in run(*words, status=2).stderr
+    run("put", "--hex", "0x00ff", "0xdead")
+    run("put", "0xf", "0xyz")
     run("put", "--text", "0x00ff", "-")
     run("put", "--", "-k", "-5")
-    assert dict(db.scan()) == {b"\x00\xff": b"\xde\xad", b"0x00ff": b"-", b"-k": b"-5"}
+    assert dict(db.scan()) == {b"\x00\xff": b"\xde\xad", b"0x00ff": b"-", b"0xf": b"0xyz", b"-k": b"-5"}
 
 
 def test_listed_keys_and_values_are_valid_arguments(db):
     db.batch((each, each) for each in AWKWARD)
     rows = [line.split("\t") for line in run("scan").stdout.splitlines()]
-    assert [run("get", key).stdout_bytes for key, _ in rows] == sorted(AWKWARD)
+    assert [run("get", "--hex", key).stdout_bytes for key, _ in rows] == sorted(AWKWARD)
     run("delete", "--prefix", "", "--yes")
     for key, value in rows:
-        run("put", "--", key, value)
+        run("put", "--hex", "--", key, value)
     assert dict(db.scan()) == {each: each for each in AWKWARD}
 
 
@@ -139,7 +142,7 @@ def test_delete_prefix(db):
     db.batch((key, "") for key in ("a", "b", "b1", "c"))
     assert run("delete", "--prefix", "b").stdout == "deleted 2 keys\n"
     for empty in ("", "0x"):
-        assert "pass --yes" in run("delete", "--prefix", empty, status=3).stderr
+        assert "pass --yes" in run("delete", "--hex", "--prefix", empty, status=3).stderr
     assert list(dict(db.scan())) == [b"a", b"c"]
 
 
@@ -159,8 +162,8 @@ def test_delete_beyond_one_transaction_needs_yes(db, monkeypatch, limit, value):
 @pytest.mark.parametrize(
     ("words", "message"),
     [
-        (("put", "0xf", "v"), "KEY 0xf is not valid hexadecimal"),
-        (("put", "k", "0x\x1b" + "z" * 999), "pass --text"),
+        (("put", "--hex", "0xf", "v"), "KEY 0xf is not valid hexadecimal"),
+        (("put", "--hex", "k", "0x\x1b" + "z" * 999), "two digits per byte"),
         (("put", "\udcff", "v"), "KEY is not valid UTF-8"),
         (("put", "k" * 4097, "v"), "the limit is 4096"),
         (("put", "k", "-5"), "then --"),

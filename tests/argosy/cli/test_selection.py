@@ -59,7 +59,7 @@ def test_a_database_selects_the_ranges_of_its_tables(cli):
 
 
 def test_a_mapping_is_restored_by_name_and_a_prefix_stays_plain_text(cli, tmp_path):
-    cli(f"put 0x{RowFormat('people', 'cbor').encode_key(1).hex()} 0x07")
+    cli(f"put --hex 0x{RowFormat('people', 'cbor').encode_key(1).hex()} 0x07")
     cli("put 'mapping:people[]/1' plain")
     cli(f"backup {tmp_path}")
     assert "restored 1 row" in cli(f"restore {tmp_path} --mapping people --to copy")
@@ -136,7 +136,8 @@ def test_ids_replace_names_while_the_catalog_is_unavailable(cli, monkeypatch):
         ("ranges --table t --mapping m", "select only one"),
         ("split --database shop", "needs --table"),
         ("ranges --database nope", "does not exist"),
-        ("ranges --prefix 0xq", "not valid hexadecimal"),
+        ("ranges --hex --prefix 0xq", "not valid hexadecimal"),
+        ("restore --prefix a --to 0x00 --time 1", "pass --text or --hex"),
         ("placement remove --index by_city", "select the --table"),
         ("restore --etcd-prefix /a --to /b", "restore the whole backup"),
         ("restore --mapping m --prefix p --to q", "select only one"),

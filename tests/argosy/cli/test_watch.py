@@ -61,7 +61,7 @@ def test_the_rows_of_a_table_are_printed_as_text_and_as_json(served_node):
         (["a", "--table", "t"], 2, "not both"),
         (["a", "--snapshot"], 2, "need --table"),
         (["--table", "missing"], 1, "does not exist"),
-        (["0xz"], 2, "hexadecimal"),
+        (["--hex", "0xz"], 2, "hexadecimal"),
         (["a", "--after", str(1 << 60)], 1, "in the future"),
     ],
 )

@@ -88,3 +88,11 @@ def test_commands_that_collect_nothing_keep_few_samples(site, monkeypatch):
     with argosy.open(site.path, read_only=True) as db:
         samples = db.runner.run(safe_point.read_samples(db._core.with_keyspace(safe_point.SYSTEM_SPACE)))
     assert 2 < len(samples) <= 4
+
+
+def test_commands_that_only_read_keep_the_history_beyond_the_stored_period(site):
+    site.overwrite(retention_seconds=7 * DAY)
+    site.passed += 7 * DAY
+    for command in (["get", "key"], ["scan"], ["leases"], ["services"]):
+        cli(*command, "--data", site.path)
+    assert site.has_history()

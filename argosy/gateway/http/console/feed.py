@@ -12,16 +12,16 @@ from typing import Any, Final
 
 import trio
 
+from argosy.api.key_names import read_notation
 from argosy.gateway.base.context import Gateway
 from argosy.gateway.http.console import documents
 from argosy.gateway.http.console.events import EventHistory
 from argosy.gateway.http.console.series import RequestSeries
 from argosy.node.base.clock import wall_time
 from argosy.node.base.codec import Message
-from argosy.ranges.base.keys import MIN_KEY, format_range_key
+from argosy.ranges.base.keys import MIN_KEY
 from argosy.ranges.placement.protocol import admin
 from argosy.ranges.placement.protocol.config import RANGES_PER_LOOKUP_MAX
-from argosy.runtime.monitoring.key_names import read_notation
 from argosy.runtime.monitoring.messages import GetNodeMetrics, NodeMetricsResponse
 from argosy.runtime.monitoring.summaries import fetch_figures
 from argosy.txn.contention.messages import ContendedKey, ContendedKeysResponse, GetContendedKeys
@@ -69,7 +69,6 @@ class ConsoleFeed:
         self._notation = KeyNotation()
         self._starts: list[bytes] = []
         self._hot_keys: list[bytes] = []
-        self._logged_keys: dict[str, bytes] = {}  # by their form in the events of nodes
 
     async def note_viewer(self) -> None:
         """Poll at the rate for viewers from now on. Returns as soon as there is an overview."""
@@ -130,7 +129,7 @@ class ConsoleFeed:
                 ],
                 "series": list(self._series.points),
                 "contended": documents.contended_json(contended, self._notation),
-                "events": self._events.to_json(self._name_logged_key),
+                "events": self._events.to_json(),
             }
         )
         self._has_overview.set()
@@ -143,12 +142,7 @@ class ConsoleFeed:
                 await trio.sleep(VIEWED_POLL_SECONDS)  # The ranges are listed meanwhile.
             keys = self._starts + self._hot_keys
             self._notation = await self._gateway.run(read_notation(self._gateway.database.router, keys))
-            self._logged_keys = {format_range_key(each): each for each in keys}
             await trio.sleep(NAMES_SECONDS)
-
-    def _name_logged_key(self, text: str) -> str:
-        key = self._logged_keys.get(text)
-        return text if key is None else documents.shorten(self._notation.format(key))
 
     async def _poll_status(self) -> bool:
         """Update the status and the nodes, and return whether the placement driver has answered."""

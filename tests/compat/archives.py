@@ -23,6 +23,7 @@ from tests.compat import (
     dataset18,
     dataset20,
     dataset21,
+    dataset22,
 )
 from tests.compat.cluster import NODES, Cluster
 
@@ -85,6 +86,7 @@ def _embedded_session(folder: Path, killed: bool) -> None:
     with argosy.open(folder) as db:
         dataset20.write(db)
         dataset21.write(db)
+        dataset22.write(db)
         dataset8.write(db)
         ahead_seconds = 0  # From format 17, the later idle periods store this step of the clock.
         dataset7.write(db)
@@ -113,6 +115,7 @@ def _write_cluster(folder: Path, killed: bool) -> None:
         with argosy.connect(cluster.address) as db:
             dataset20.write(db)
             dataset21.write(db)
+            dataset22.write(db)
             dataset8.write(db)
             dataset7.write(db)
             dataset9.write(db)

@@ -78,6 +78,15 @@ def test_without_stored_deadlines_a_ttl_counts_from_the_time_of_the_backup(tmp_p
         assert ttls_in_hours(db) == {b"week": 5 * 24, b"year": 363 * 24}
 
 
+def test_format_4_with_deadlines_restores(tmp_path, monkeypatch):
+    source = FIXTURE.with_name("backup4_deadlines")  # Its keys were written 10 hours before it.
+    later = argosy.list_backups(source)[-1].time.timestamp() + 20 * 3_600
+    monkeypatch.setattr(time, "time", lambda: later)
+    assert argosy.restore(source, tmp_path).expired == 1
+    with argosy.open(tmp_path) as db:
+        assert ttls_in_hours(db) == {b"week": 7 * 24 - 30}
+
+
 def test_copies_come_from_every_format():
     with argosy.open(":memory:") as db:
         assert db.restore_copy(table="fruit", to="fruit", source=FIXTURE).rows == 2

@@ -8,6 +8,7 @@ from tests.compat.message_formats import message_classes
 pytestmark = pytest.mark.quick
 EFFECTS = entries.load()
 WITHOUT_STORED_EFFECT = ("CheckpointLeases", "EndSurvey")  # The second needs the memory of a `BeginSurvey`.
+LOGGED_AS_PLAIN = {"LockedCommit", "CheckedPrewrite"}  # Their leader logs the plain command inside them.
 
 
 def test_every_loggable_class_has_an_entry_that_changes_its_group():
@@ -17,7 +18,7 @@ def test_every_loggable_class_has_an_entry_that_changes_its_group():
         if rows or state != entry.state or cls.__name__ in WITHOUT_STORED_EFFECT:
             recorded.add(cls)
     loggable = {cls for cls in message_classes() if cls.kind == "command" or hasattr(cls, "split_results")}
-    assert not loggable - recorded, "record them with the plugin in tests/compat/entries.py"
+    assert {cls.__name__ for cls in loggable - recorded} == LOGGED_AS_PLAIN, "record them with the plugin in tests/compat/entries.py"
 
 
 def test_entries_have_their_recorded_effects():

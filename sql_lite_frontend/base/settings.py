@@ -229,6 +229,11 @@ class Settings:
         """The time zone."""
         return UTC
 
+    @property
+    def own_zone(self) -> tzinfo | None:
+        """The `zone` if the session can choose it. Otherwise its local time is that of the host."""
+        return None
+
     @cached_property
     def path_inputs(self) -> tuple[str, str, str] | None:
         """`search_path`, the user and the temporary schema, or None if bare names always mean `public`."""

@@ -252,7 +252,7 @@ class TransactionState(codec.FastStruct, eq=False):
 
     def environment(self) -> Environment:
         """Return the clock and the randomness for a statement that starts now."""
-        environment = self.sources.environment(self.start_time, self.session.settings.zone)
+        environment = self.sources.environment(self.start_time, self.session.settings.own_zone)
         self.start_time = environment.transaction_time
         functions = self.statement.session_functions
         return environment if functions is None else replace(environment, session=functions)

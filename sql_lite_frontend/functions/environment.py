@@ -45,7 +45,7 @@ class Environment:
     zone: tzinfo = UTC
     fixed_values: dict[int, FixedValue] = field(default_factory=dict, compare=False)
     runs_ahead: bool = False
-    local_offset: Callable[[float], int] = no_offset
+    local_offset: Callable[[float], int] | None = None  # that of the host, for a session without a zone of its own
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,11 +59,12 @@ class Sources:
     random_bytes: Callable[[int], bytes]
     local_offset: Callable[[float], int] = no_offset
 
-    def environment(self, transaction_time: float | None = None, zone: tzinfo = UTC) -> Environment:
+    def environment(self, transaction_time: float | None = None, zone: tzinfo | None = None) -> Environment:
         """Return the environment of a statement that starts now. By default, its transaction starts with it."""
         now = self.clock()
         started = now if transaction_time is None else transaction_time
-        return Environment(started, now, self.clock, self.random_bytes, None, zone, local_offset=self.local_offset)
+        host_offset = self.local_offset if zone is None else None
+        return Environment(started, now, self.clock, self.random_bytes, None, zone or UTC, local_offset=host_offset)
 
 
 def present_time(environment: Environment) -> float:

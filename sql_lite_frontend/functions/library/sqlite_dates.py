@@ -2,7 +2,8 @@
 
 import re
 from collections.abc import Callable
-from datetime import timedelta
+from datetime import timedelta, tzinfo
+from functools import partial
 
 from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.sql.base import temporal
@@ -33,8 +34,12 @@ _WEEKDAY = re.compile(r"weekday ([0-6])")
 
 @in_range
 def local_moment(environment: Environment, value: date | float | str, *modifiers: str) -> datetime:
-    """Return the `moment` for the time zone of the host."""
-    return _moment(environment.local_offset, value, *modifiers)
+    """Return the `moment` for the time zone of the session, or else of the host."""
+    return _moment(environment.local_offset or partial(_zone_offset, environment.zone), value, *modifiers)
+
+
+def _zone_offset(zone: tzinfo, seconds: float) -> int:
+    return (datetime.fromtimestamp(seconds, zone).utcoffset() or timedelta()) // timedelta(seconds=1)
 
 
 @in_range

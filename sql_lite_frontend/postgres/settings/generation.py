@@ -33,6 +33,11 @@ class PostgresSettings(Settings):
         order = self.value("datestyle").upper()[-3:]
         return OrderedZone(zone, order) if order in ("DMY", "YMD") else zone
 
+    @property
+    def own_zone(self) -> tzinfo:
+        """The `zone`, which also decides SQLite's local time."""
+        return self.zone
+
     @cached_property
     def text_style(self) -> TextStyle:
         """The settings on which the text of a value depends."""

@@ -103,7 +103,7 @@ class PortablePrinter(ExpressionPrinter):
                 text = f"date_trunc({quote_text(each.removeprefix('start of '))}, {text})"
             elif _AMOUNT.fullmatch(each):
                 text = f"({text} + {quote_text(each)}::interval)"
-            elif each == "localtime":  # The session's time zone stands in for the host's.
+            elif each == "localtime":
                 text = f"timezone('UTC', {text})::timestamp"
             elif each not in NEUTRAL_MODIFIERS:
                 raise UnprintableError

@@ -27,7 +27,6 @@ from argosy.sql.storage.databases import (
     DEFAULT_DATABASE_ID,
     DEFAULT_NAMES,
     is_temporary_key,
-    missing_database,
     resolve_database,
 )
 from argosy.sql.storage.descriptor_encoding import decode_table
@@ -102,11 +101,9 @@ class SqlCopy:
         return [decode_table(value) for key, value in rows if not is_temporary_key(key)]
 
     def _create_engine(self, core: KvDatabase) -> Coro[PostgresEngine]:
-        database_id: int | None = DEFAULT_DATABASE_ID
+        database_id = DEFAULT_DATABASE_ID
         if self._table is not None and self._database is not None:
             database_id = yield from resolve_database(core.with_keyspace(SQL_SPACE), self._database)
-        if database_id is None:
-            raise missing_database(str(self._database))
         engine = PostgresEngine(core.router, database_id)
         engine.database.timeout = core.timeout
         engine.load_limits = self.load_limits

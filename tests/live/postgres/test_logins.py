@@ -138,10 +138,7 @@ def test_user_who_cannot_write_takes_no_lock(node, has_defaults):
         wait_for("the node to enforce roles", lambda: fails(auditor, f"DELETE FROM {table}") == "42501")
         for clause in ("FOR UPDATE", "FOR KEY SHARE", "FOR UPDATE SKIP LOCKED"):
             auditor.execute("BEGIN")
-            if has_defaults:
-                assert fails(auditor, f"SELECT n FROM {table} {clause}") == "42501"
-            else:
-                assert auditor.execute(f"SELECT n FROM {table} {clause}").fetchall() == [(1,)]
+            assert fails(auditor, f"SELECT n FROM {table} {clause}") == "42501"
             assert owner.execute(f"SELECT n FROM {table} FOR UPDATE NOWAIT").fetchall() == [(1,)]
             auditor.execute("COMMIT")
 

@@ -294,7 +294,7 @@ def test_past_and_restored_copies_obey_the_present_grants(served):
                 return fails(guest, "SELECT * FROM past")
 
         root.execute("TRUNCATE past")
-        assert read_at(before_grant) is read_at(while_granted) is None
+        assert (read_at(before_grant), read_at(while_granted)) == ("42501", None)
         root.execute("REVOKE SELECT ON past FROM guest")
         assert wait_for("the revoke", lambda: read_at(while_granted)) == "42501"
         served.db.restore_copy(table="past", database="store", to="copied", at=while_granted)

@@ -116,6 +116,13 @@ def _fits_loosely(value: Expression) -> bool:
     return bool(value.type.element or enum_of(value) or composite_of(value)) or value.type is Type.DATE
 
 
+def _fits_closely(given: PgType, wanted: PgType) -> bool:
+    """Return whether a parameter has the type of its argument, or is the text that a literal or a string prefers."""
+    return given == wanted or (
+        wanted.category == "S" and wanted.preferred and (given is UNKNOWN or given.category == "S")
+    )
+
+
 def _call(function: Function, environment: Environment, *values: Value) -> Value:
     return call_session("routine", environment, function, values)
 
@@ -159,9 +166,10 @@ class CallBinder:
         path = (PUBLIC, PG_CATALOG) if node.schema == PUBLIC else () if node.schema else self._path.schemas
         is_earlier = PG_CATALOG in path and schema_of(match.function.routine.name) in path[: path.index(PG_CATALOG)]
         if not builtins:  # It is a form, which has no signatures.
-            is_generic = node.name in _TAKE_ANY_TYPE or any(map(_fits_loosely, args))
+            takes_any = node.name in _TAKE_ANY_TYPE and (node.name != "format" or len(args) > 1)
+            is_generic = takes_any or any(map(_fits_loosely, args))
             is_exact = all(given in (own, UNKNOWN) for given, own in zip(actual, wanted, strict=True))
-            return (is_earlier and is_exact) or (is_generic and wanted == actual)
+            return (is_earlier and is_exact) or (is_generic and all(map(_fits_closely, actual, wanted)))
         if wanted in builtins:
             return is_earlier
         rivals = [(False, types) for types in builtins]

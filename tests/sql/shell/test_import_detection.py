@@ -281,6 +281,7 @@ def test_delimiter_tells_whether_a_comma_may_be_a_list(shell, load, delimiter, v
         "apple,red\nlime,green\ncherry,red\n",
         "Ann,Oslo\nBo,Rome\n",
         "user1,tea\nuser2,milk\n",
+        "ann,NULL\nbo,3\ncy,4\n",
         "Town Hall,TWH,\\N\nPine Ridge,PNR,4\n",
     ],
 )

@@ -227,11 +227,14 @@ def _value_like_rows(first: Record, rows: Sequence[Record]) -> str:
     """Return a field that makes a line of text look like the rows below it, or an empty string.
 
     A single field is enough if it recurs in its column, or has the column's form of code or address. Capitalized words
-    count only if the line has nothing else. Text above a column of numbers or dates always shows a header.
+    count only if the line has nothing else. Text above a column of numbers or dates shows a header, unless it
+    marks a missing value.
     """
     names = list(map(loose_name, first.fields))
     rows = [each for each in rows[:EXAMINED_ROWS] if list(map(loose_name, each.fields)) != names]
     typed = value_columns(rows, len(first.fields))
+    if typed and all(first.fields[each].strip() in NULL_MARKERS for each in typed):
+        return first.fields[typed[0]].strip()
     shared: dict[str, str] = {}  # The shape that each field shares with its column, if there is one.
     for position, field in enumerate(first.fields):
         text = field.strip()

@@ -42,7 +42,8 @@ def convert_cast(convert: Convert, parsed: exp.Expr) -> ast.Cast | ast.Call:
     location, type_name = location_of(parsed), parsed.args["to"]
     target = parse_column_type(type_name, location)
     if enum_of(target):
-        raise SqlError("0A000", "a cast to an enum type is not supported in this dialect", location, "use TEXT")
+        hint = "use TEXT, or PostgreSQL's dialect, as in argosy sql --dialect postgres"
+        raise SqlError("0A000", "a cast to an enum type is not supported in this dialect", location, hint)
     kind, _, declared = value_type(target)
     cast = ast.Cast(convert(parsed.this), kind, location, type_name.meta["name"] == "BYTEA", declared)
     if (numeric := precision_of(target)) is None:

@@ -47,6 +47,7 @@ class _Attachments(CommitHook):
         self.ttl_by_key: dict[bytes, float] = {}
         self._live: set[int] = set()
         self._undo_log: list[tuple[bytes, int, float]] = []  # the earlier lease and TTL of each changed key
+        self._rows_of_sums: set[bytes] = set()  # the attachment rows that `on_sums_buffered` has written
 
     def on_write(self, range_key: bytes) -> None:
         """Forget the lease or TTL of the key's earlier write."""
@@ -114,6 +115,8 @@ class _Attachments(CommitHook):
 
         The first question starts the conversion, which is brief in a cluster without leases. A connection waits once.
         """
+        if self._rows_of_sums:  # Only `on_sums_buffered` can tell whether these still apply.
+            return False
         database, client = transaction.database, lease_client(transaction.database)
         while not (yield from has_conversion_ended(database)) and client.conversion_polls < CONVERSION_POLLS_MAX:
             client.conversion_polls += 1
@@ -121,7 +124,10 @@ class _Attachments(CommitHook):
         return client.is_converted
 
     def on_sums_buffered(self, transaction: KvTransaction) -> Coro[None]:
-        """Attach each sum to the lease of the stored value (rule E11)."""
+        """Attach each sum to the lease of the stored value (rule E11).
+
+        At READ COMMITTED, a later round of the commit can find other leases, and has dropped the reads of their records.
+        """
         writes = transaction.state.writes
         keys = sorted(writes.adds_among(writes.adds))
         if (yield from may_see_names(transaction)) and (yield from has_conversion_ended(transaction.database)):
@@ -130,10 +136,14 @@ class _Attachments(CommitHook):
             lease_ids = []
             for key in keys:
                 lease_ids.append((yield from find_lease(transaction.in_keyspace(key[:1]), key[1:])) or 0)
+        rows: dict[bytes, bytes | None] = dict.fromkeys(self._rows_of_sums)
+        self._live.clear()
         for key, lease_id in zip(keys, lease_ids, strict=True):
             if lease_id:
                 yield from require_live(transaction, lease_id)
-                transaction.in_keyspace(COORDINATION_SPACE).put(attachment_key(lease_id, key), key)
+                rows[attachment_key(lease_id, key)] = key
+        self._rows_of_sums.update(rows)
+        transaction.in_keyspace(COORDINATION_SPACE).write_many(rows)
 
 
 def _attachments_of(transaction: KvTransaction) -> _Attachments:

@@ -13,9 +13,12 @@ import argosy.testing
 from argosy import dbapi
 from argosy.node.protocol.versions import SAFE_DEFAULTS_VERSION, VersionRange
 from argosy.runtime import wiring
+from argosy.runtime.postgres_defaults import set_postgres_defaults
 from argosy.testing.runner import simulation
 from argosy.testing.sim import cluster as sim_cluster
 from argosy.txn.client.attempt import writes
+from argosy.txn.leases.attachments import _Attachments
+from argosy.txn.leases.client import lease_client
 from argosy.txn.protocol.counters import COUNTER_MAX, COUNTER_MIN, SENT_ADDS_MAX
 
 KEYS = ("a", "b", "x")  # The last is in the second range.
@@ -164,6 +167,28 @@ def test_adds_keep_the_lifetimes_of_their_keys(is_older, has_lease, keys):
         assert (db.add("a"), db.add("y", keep_ttl=False), db["c"]) == (3, 2, b"2")
         cluster.run_for(100)
         assert list(db.scan()) == [(b"b", b"1"), (b"y", b"2")]
+
+
+@pytest.mark.parametrize("is_revoked", [False, True])
+def test_repeated_commit_does_not_attach_a_sum_to_the_former_lease(db, monkeypatch, is_revoked):
+    db.runner.run(set_postgres_defaults(db._core, True))
+    lease = db.lease(60)
+    db.put("a", "1", lease=lease)
+    changes = [lease_client(db._core).revoke(lease.id) if is_revoked else db._core.put(b"a", b"10")]
+    on_sums_buffered = _Attachments.on_sums_buffered
+
+    def overtaken(hook, transaction):
+        yield from on_sums_buffered(hook, transaction)
+        if changes:
+            yield from changes.pop()
+
+    monkeypatch.setattr(_Attachments, "on_sums_buffered", overtaken)
+    with closing(dbapi.connect(db, dialect="postgres")) as connection:
+        connection.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+        connection.execute("SELECT 1")
+        db.join(connection).add("a")
+        connection.commit()
+    assert (db["a"], db.ttl("a")) == (b"1" if is_revoked else b"11", float("inf"))
 
 
 @pytest.mark.parametrize("keys", ["a", "ax"])

@@ -145,6 +145,10 @@ def test_an_add_with_a_ttl_is_retried_if_another_overtakes_it(cluster, app, monk
     assert app.get("app/calls") is None
 
 
+def test_a_user_adds_to_a_permanent_key_in_a_new_cluster(app):
+    assert [app.add("app/count") for _ in range(3)] == [1, 2, 3]
+
+
 def test_a_user_reads_and_keeps_a_ttl_that_another_has_set(cluster, app):
     cluster.database.add("app/calls", ttl=100)
     assert (app.add("app/calls", ttl=5), app.ttl("app/calls")) == (2, pytest.approx(100, abs=5))

@@ -5,7 +5,7 @@ It starts with the leases that were granted just before the key's last write.
 
 from typing import Final
 
-from argosy.node.base.coroutine import Coro
+from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.spans import Span
 from argosy.ranges.base.keys import COORDINATION_SPACE
 from argosy.ranges.base.timestamp import LOGICAL_BITS
@@ -28,6 +28,7 @@ from argosy.txn.protocol.errors import Aborted, PermissionDenied
 
 FIRST_PAGE_LEASES: Final = 32
 PAGE_LEASES_MAX: Final = 1_024
+POLL_SECONDS: Final = 0.05
 
 
 def has_conversion_ended(database: KvDatabase) -> Coro[bool]:
@@ -76,7 +77,7 @@ def search_lease(transaction: KvTransaction, key: bytes, version: int) -> Coro[i
     except PermissionDenied as denial:
         if not first_id:  # A limited user learns its ids at its first grant.
             yield from client.grant(TTL_SECONDS_MIN, keep_alive=False)
-        if client.first_id == first_id:
+        if client.first_id == first_id and not (yield from _await_conversion(transaction)):
             raise PermissionDenied(
                 f"cannot keep the TTL of key {key!r}, because it has none that user {denial.user!r} has set; write it "
                 "with a new TTL first",
@@ -86,7 +87,18 @@ def search_lease(transaction: KvTransaction, key: bytes, version: int) -> Coro[i
         return 0
     finally:
         rows.rollback()
-    return (yield from search_lease(transaction, key, version))
+    return (yield from find_lease(transaction, key)) or 0
+
+
+def _await_conversion(transaction: KvTransaction) -> Coro[bool]:
+    """Return whether the conversion ends in time. Only that shows a limited user that a key is permanent."""
+    database = transaction.database
+    deadline = database.router.now() + database.timeout
+    while (yield from may_see_names(transaction)) and database.router.now() < deadline:
+        if (yield from has_conversion_ended(database)):
+            return True
+        yield Sleep(POLL_SECONDS)
+    return False
 
 
 def _search(rows: KvTransaction, span: Span, range_key: bytes, version: int) -> Coro[int]:

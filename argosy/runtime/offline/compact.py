@@ -23,6 +23,8 @@ from argosy.ranges.base.keys import SQL_SPACE, SYSTEM_SPACE
 from argosy.ranges.placement.metadata.format import CatalogStorage
 from argosy.ranges.placement.recovery.quarantine import affected_groups
 from argosy.runtime.embedded import run_blocking
+from argosy.node.raftstore.store import Store
+from argosy.runtime.housekeeping import local_catalog
 from argosy.runtime.local_node import EMBEDDED_SETTINGS, LocalNode, NodeOptions
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.timestamps import fresh_timestamp
@@ -43,7 +45,7 @@ class CompactInfo:
 
     `collected` is false for a node of a cluster, whose old versions only the running cluster removes. `held` means that
     a backup's hold kept versions that were older than the retention period. `retention_seconds` is the period that was
-    applied, or None if none was given or stored.
+    given, or else the stored one that was applied, or None.
     """
 
     size_before: int
@@ -81,14 +83,14 @@ def _compact(root: PinnedPath, retention_seconds: float | None, report: Progress
         members = {each.node for each in CatalogStorage(node.view).nodes() if each.state != "removed"}
         has_peers = len(stores) > 1 or any(each != own_id for each, _ in node.identity.routes)
         is_alone = members == {own_id} and not has_peers
-        if retention_seconds is None:
-            retention_seconds = CatalogStorage(node.view).retention_seconds()
     held = False
     if is_alone:
         report("collecting garbage", 0, 0)
         options = NodeOptions(root, retention=NO_COLLECTION, attachable=False)
         running = LocalNode(options, EMBEDDED_SETTINGS)
         with run_blocking(running, False, TIMEOUT_SECONDS) as db:
+            if retention_seconds is None:
+                retention_seconds = db.runner.run(_stored_period(db._core, running.store))
             held = db.runner.run(
                 _collect(
                     db._core.with_keyspace(SYSTEM_SPACE),
@@ -99,6 +101,12 @@ def _compact(root: PinnedPath, retention_seconds: float | None, report: Progress
     for store in stores:
         compact_files(store, report)
     return CompactInfo(size_before, sum(map(directory_bytes, stores)), is_alone, held, retention_seconds)
+
+
+def _stored_period(database: KvDatabase, store: Store) -> Coro[float | None]:
+    """Wait until the catalog serves, and return its period. After a crash, only its log may have the latest one."""
+    yield from fresh_timestamp(database.router, database.timeout)
+    return local_catalog(store).stored_retention
 
 
 def _collect(database: KvDatabase, housekeeping: HousekeepingPort, retention_seconds: float) -> Coro[bool]:

@@ -189,7 +189,7 @@ class ClusterCatalog:
         self.gc_bounds = self._storage.gc_bounds()
         self._fixed_pd_voters = self._storage.fixed_pd_voters()
         self._snapshot_rate = self._storage.snapshot_rate()
-        self._retention_seconds = self._storage.retention_seconds()
+        self.stored_retention = self._storage.retention_seconds()
         self.access = AccessCatalog(self._storage)
         self.versions = VersionCatalog(self._storage, self.nodes)
         self.timeline = Timeline(self._storage, self.wall_clock)
@@ -227,7 +227,7 @@ class ClusterCatalog:
             self.refresh_view()
             reason = self.load_rules().refusal(request.message)
             return Answer(Refused(reason)) if reason else Proposal(b"")
-        if type(request.message) is SetRetention and request.message.seconds == self._retention_seconds:
+        if type(request.message) is SetRetention and request.message.seconds == self.stored_retention:
             return Answer(Done())  # A program passes the same option in each run.
         if type(request.message) not in _COMMANDS or type(request.message) is UnsafeRecoverCluster:
             return Answer(Refused(f"the placement driver does not accept the command {type(request.message).__name__}"))
@@ -298,7 +298,7 @@ class ClusterCatalog:
 
     def retention_seconds(self) -> float:
         """Return the retention period that is in force while this replica leads."""
-        return self.follow_retention(self._retention_seconds)
+        return self.follow_retention(self.stored_retention)
 
     def refresh_view(self) -> ClusterView:
         """Update the cluster view with the current state of the nodes, and return it."""
@@ -475,7 +475,7 @@ class ClusterCatalog:
 
     def _apply_retention(self, message: SetRetention) -> ApplyResult:
         self._storage.put_retention_seconds(message.seconds)
-        self._retention_seconds = message.seconds
+        self.stored_retention = message.seconds
         return ApplyResult(Done())
 
     def _apply_allocate_group(self, _: AllocateGroup) -> ApplyResult:
@@ -793,7 +793,7 @@ class ClusterCatalog:
                 is_avoided=heartbeat.node in leader_state.avoided,
                 wants_sync=self.now < leader_state.probe_until,
                 snapshot_rate=self._snapshot_rate,
-                retention_seconds=self._retention_seconds,
+                retention_seconds=self.stored_retention,
                 unstepped_time=self.timeline.clock.unstepped(self.now),
             )
         )

@@ -1,5 +1,7 @@
 """Tests of the stored retention period."""
 
+import subprocess
+import sys
 import time
 
 import pytest
@@ -78,6 +80,13 @@ def test_an_option_replaces_the_period_but_that_of_compact_does_not(site):
     assert argosy.compact(site.path).retention_seconds == 7 * DAY
     argosy.open(site.path, retention_seconds=HOUR).close()
     assert argosy.compact(site.path).retention_seconds == HOUR
+
+
+def test_compact_applies_a_period_that_was_stored_just_before_a_crash(tmp_path):
+    argosy.open(tmp_path, retention_seconds=HOUR).close()
+    program = f"import argosy, os\nwith argosy.open({str(tmp_path)!r}, retention_seconds={DAY}): os._exit(0)"
+    subprocess.run([sys.executable, "-c", program], check=True)
+    assert argosy.compact(tmp_path).retention_seconds == DAY
 
 
 def test_commands_that_collect_nothing_keep_few_samples(site, monkeypatch):

@@ -1,4 +1,7 @@
-"""The search for a split key, by an incremental scan of a range's rows or by sampling its requests."""
+"""The search for a split key, by an incremental scan of a range's rows or by sampling its requests.
+
+Every client learns a range's bounds, so a split key is only as long as it must be to separate two keys.
+"""
 
 from bisect import bisect_left
 from collections import Counter
@@ -6,6 +9,7 @@ from collections.abc import Iterator
 from itertools import chain, islice
 from typing import NamedTuple
 
+from argosy.node.base.spans import shortest_separator
 from argosy.node.protocol.state_machine import StateView, whole_size
 from argosy.ranges.base.config import (
     LOAD_SAMPLES_MAX,
@@ -39,11 +43,6 @@ def rows_from(view: StateView, prefix: bytes, first_suffix: bytes, last: bytes) 
     """Return the cut rows from a position, which may lie among those of one key, up to the prefix `last`."""
     rest_of_key = ((prefix, suffix, row) for suffix, row in view.rows(prefix, first_suffix, cut=True))
     return chain(rest_of_key, view.scan(encoded_key_end(prefix), last, cut=True))
-
-
-def shortest_separator(below: bytes, key: bytes) -> bytes:
-    """Return the shortest prefix of `key` that is above `below`. Every client learns a range's bounds."""
-    return key[: 1 + bisect_left(range(1, len(key)), True, key=lambda length: key[:length] > below)]
 
 
 class SplitKeyFinder:

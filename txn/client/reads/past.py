@@ -92,8 +92,8 @@ def age_of(at: datetime | timedelta, wall_time: float) -> float:
 def _find_period(database: KvDatabase, age: float) -> Coro[PastTimestamp]:
     """Return a period that began at least `age` seconds before this call, or else the oldest one.
 
-    The leader counts ages from its answer, which may come much later than the call. The result has the lowest ages that
-    the period can have had at the call.
+    The leader counts ages from its answer, which may come much later than the call. The result has the lowest age that
+    the period's start can have had at the call, and the highest that its end can have had.
     """
     clock = database.context.clock
     called_at = clock()
@@ -101,7 +101,7 @@ def _find_period(database: KvDatabase, age: float) -> Coro[PastTimestamp]:
     while delay < database.timeout:
         request = GetPastTimestamp(age + 2 * delay)
         reply = yield from _ask(database, request, database.timeout - delay)
-        delay = clock() - called_at
+        asked_after, delay = delay, clock() - called_at
         if reply.start_age - delay >= age or reply.start_age < request.seconds:
-            return reply.replace(start_age=reply.start_age - delay, end_age=reply.end_age - delay)
+            return reply.replace(start_age=reply.start_age - delay, end_age=reply.end_age - asked_after)
     raise Unavailable(NO_TIMESTAMP_MESSAGE)

@@ -55,6 +55,19 @@ def test_past_times_outlast_a_crash_of_all_nodes(nodes):
                 assert past["key"] == value
 
 
+def test_a_slow_reply_does_not_move_the_reported_time_past_a_missing_write():
+    with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+        db = cluster.database
+        db["key"] = b"old"
+        cluster.run_for(3)
+        db["key"] = b"new"
+        written_at = db._core.context.wall_clock()
+        cluster.run_for(1)
+        cluster.slow_link("client", 0.4)
+        with db.snapshot(timedelta(seconds=0.9)) as past:
+            assert past["key"] == b"old" and past.time.timestamp() < written_at
+
+
 def test_stored_periods_are_thinned_and_expire(monkeypatch):
     monkeypatch.setattr(timeline, "PERIODS_MAX", 8)
     stored, rows = empty_timeline()

@@ -18,7 +18,9 @@ def test_every_loggable_class_has_an_entry_that_changes_its_group():
         if rows or state != entry.state or cls.__name__ in WITHOUT_STORED_EFFECT:
             recorded.add(cls)
     loggable = {cls for cls in message_classes() if cls.kind == "command" or hasattr(cls, "split_results")}
-    assert {cls.__name__ for cls in loggable - recorded} == LOGGED_AS_PLAIN, "record them with the plugin in tests/compat/entries.py"
+    assert {cls.__name__ for cls in loggable - recorded} == LOGGED_AS_PLAIN, (
+        "record them with the plugin in tests/compat/entries.py"
+    )
 
 
 def test_entries_have_their_recorded_effects():

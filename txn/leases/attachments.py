@@ -126,7 +126,7 @@ class _Attachments(CommitHook):
     def on_sums_buffered(self, transaction: KvTransaction) -> Coro[None]:
         """Attach each sum to the lease of the stored value (rule E11).
 
-        At READ COMMITTED, a later round of the commit can find other leases, and has dropped the reads of their records.
+        At READ COMMITTED, a later round can find other leases, and has dropped the reads of their records.
         """
         writes = transaction.state.writes
         keys = sorted(writes.adds_among(writes.adds))

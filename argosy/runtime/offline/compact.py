@@ -16,6 +16,7 @@ from argosy.node.base.clock import wall_time
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.pinned_path import PinnedPath, pinned
 from argosy.node.protocol.ports import HousekeepingPort
+from argosy.node.raftstore.store import Store
 from argosy.node.storage.compaction import Progress, compact_files, directory_bytes
 from argosy.node.storage.disk.data_dir import store_directories
 from argosy.node.storage.recovery import open_stopped_node
@@ -23,7 +24,6 @@ from argosy.ranges.base.keys import SQL_SPACE, SYSTEM_SPACE
 from argosy.ranges.placement.metadata.format import CatalogStorage
 from argosy.ranges.placement.recovery.quarantine import affected_groups
 from argosy.runtime.embedded import run_blocking
-from argosy.node.raftstore.store import Store
 from argosy.runtime.housekeeping import local_catalog
 from argosy.runtime.local_node import EMBEDDED_SETTINGS, LocalNode, NodeOptions
 from argosy.txn.client.database import KvDatabase

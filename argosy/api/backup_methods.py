@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from argosy.backup.restore import RestoreInfo
 # The timestamps that a restored cluster skips. A cluster needs 11 days to allocate them at 10,000 operations a second.
 TIMESTAMP_GAP: Final = 10_000_000_000
-PLAIN_RETAIN_SECONDS_MIN: Final = 3_600  # A smaller number is probably meant as days, or as a count.
+PLAIN_RETAIN_SECONDS_MIN: Final = 3_600  # A smaller number is probably meant as days, a count or "forever".
 
 
 ProgressCallback = Callable[[str, int, int], None] | None
@@ -206,7 +206,7 @@ class AsyncBackupMethods:
 
 
 def _retained_seconds(retain: Duration | None) -> float | None:
-    if isinstance(retain, int | float) and 0 < retain < PLAIN_RETAIN_SECONDS_MIN:
+    if isinstance(retain, int | float) and 0 <= retain < PLAIN_RETAIN_SECONDS_MIN:
         raise BadInput(f"retain={retain} would keep only the backups of the last {retain} seconds; pass a timedelta")
     return to_seconds(retain)
 

@@ -86,12 +86,12 @@ class TimeSpan(StrictFloatRange):
 
 
 class TimeSpanWithUnit(TimeSpan):
-    """A `TimeSpan` for an option that deletes data, where a bare number could be meant as days or as a count."""
+    """A `TimeSpan` for an option that deletes data, where a bare number could be meant as days, a count or "forever"."""
 
     def convert(self, value: object, parameter: click.Parameter | None, context: click.Context | None) -> float:
         """Convert the value, and fail if it lacks a unit."""
         seconds = super().convert(value, parameter, context)
-        if seconds and isinstance(value, str) and not _TIME_SPAN.fullmatch(value):
+        if isinstance(value, str) and not _TIME_SPAN.fullmatch(value):
             self.fail(f"{value} needs a unit, as in 30d for days or 12h for hours", parameter, context)
         return seconds
 

@@ -6,6 +6,7 @@ import socket
 import subprocess
 import sys
 from contextlib import contextmanager, suppress
+from datetime import timedelta
 from pathlib import Path
 from random import Random
 from unittest.mock import patch
@@ -127,7 +128,7 @@ def check_long_chain(client, db):
             Path(key).parent.mkdir(parents=True, exist_ok=True)
             Path(key).write_bytes(client.get_object(Bucket=BUCKET, Key=key)["Body"].read())
         assert restored("long chain", passphrase=PASSPHRASE) == {b"count": b"19"}
-        db.backup(url, full=True, retain=0)
+        db.backup(url, full=True, retain=timedelta(0), passphrase=PASSPHRASE)
     assert {key.split("/")[1] for key in objects(client, "long chain/")} == {"000021"}
 
 

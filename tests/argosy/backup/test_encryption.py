@@ -1,6 +1,7 @@
 """Encrypted backups, which reveal no row or user, and refuse every change."""
 
 import shutil
+from datetime import timedelta
 from hashlib import sha256
 
 import pytest
@@ -85,7 +86,7 @@ def test_retention_ignores_a_forged_time(tmp_path):
             patch.setattr("argosy.backup.create.wall_time", lambda: first.time + 7_200)
             db.backup(tmp_path, full=True, passphrase=PASSPHRASE, retain=3_600)
         assert Repository(tmp_path).numbers() == [1, 2, 3, 4]
-        db.backup(tmp_path, full=True, passphrase=PASSPHRASE + "new", retain=0)
+        db.backup(tmp_path, full=True, passphrase=PASSPHRASE + "new", retain=timedelta(0))
         assert Repository(tmp_path).numbers() == [5]
 
 

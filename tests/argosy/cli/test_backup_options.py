@@ -18,6 +18,7 @@ def test_duration_has_units():
         ("--backup-every=0.5s", "the minimum is 1s"),
         ("--backup-retain=1w", "is not a duration"),
         ("--backup-retain=30", "needs a unit"),
+        ("--backup-retain=0", "needs a unit"),
         ("--backup-to=s3://user:secret@bucket/main", "must have the form"),
         ("--backup-passphrase-file={}/short", "12 to 4,096 bytes"),
     ],

@@ -1,6 +1,7 @@
 """The schedule of backups and their retention, on a clock of the test."""
 
 import shutil
+from datetime import timedelta
 from unittest.mock import Mock
 
 import pytest
@@ -100,7 +101,7 @@ def test_the_backups_of_another_cluster_are_neither_buried_nor_removed(site):
     assert (node.failures, node.last_time, site.backups()) == (2, 0, [(1, True)])
     assert "is of cluster" in site.log.error.call_args.kwargs["why"]
     site.db.backup(site.path, full=True)
-    site.db.backup(site.path, full=True, retain=0)
+    site.db.backup(site.path, full=True, retain=timedelta(0))
     assert site.backups() == [(1, True), (3, True)]
     assert node.step(site.db) == HOUR
 

@@ -132,9 +132,8 @@ def open(
     - `retention_seconds` is how long old versions are kept. The database stores it for later runs, and uses one hour
       until one is given. Active work keeps old versions for up to `max_hold_seconds`.
     - `reads` is the same as for `connect`. The nearest replica is the one on this node, or else the closest to it.
-    - `advertise`, `tls_dir` and `insecure` match the options of `argosy start`, and `locality` its labels.
+    - `advertise`, `tls_dir`, `insecure` and `allow_users` are as in `argosy start`, and `locality` sets its labels.
     - `read_only=True` changes nothing in the directory, which no writer may have open. Writes raise `PermissionDenied`.
-    - `allow_users` lists the other accounts of this machine that may connect to `listen`, like `--allow-user`.
 
     Raises `DirectoryError` if the directory is in use or belongs to something else, or if `path` is a network address.
     """

@@ -148,8 +148,7 @@ def build_store(
     parts.tracker = SafePointTracker(router, parts.gc_worker, retention, wall_clock, identity.cluster)
     parts.outage = OutageService(lambda: store, router, lambda: retention.seconds)
     parts.collector = NodeCollector(lambda: store, rng, busy_seconds, retention)
-    versions = versions or VersionGate()
-    make_range = _range_factory(parts, versions, settings.memory_scale)
+    make_range = _range_factory(parts, versions := versions or VersionGate(), settings.memory_scale)
 
     def make_machine(group_id: int, state: bytes, view: StateStorePort) -> StateMachine:
         if group_id != PD_GROUP_ID:

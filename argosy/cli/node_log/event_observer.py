@@ -13,7 +13,6 @@ from argosy.node.replica.observer import ReplicaObserver
 from argosy.node.replica.replica import Replica
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.metadata.format import NodeRecord
-from argosy.ranges.state.state_machine import RangeStateMachine
 
 
 class EventObserver(ReplicaObserver):
@@ -132,11 +131,6 @@ class EventObserver(ReplicaObserver):
                 self._add(
                     replica, entry, Event.NODE_STATE_CHANGED, state=record.state, previous=previous_state, **fields
                 )
-
-
-def _range_of(replica: Replica) -> RangeStateMachine:
-    assert isinstance(replica.machine, RangeStateMachine), "only initialized ranges split and merge"
-    return replica.machine
 
 
 def _voter_nodes(replica: Replica) -> list[int]:

@@ -86,7 +86,7 @@ class TimeSpan(StrictFloatRange):
 
 
 class TimeSpanWithUnit(TimeSpan):
-    """A `TimeSpan` for an option that deletes data, where a bare number could be meant as days, a count or "forever"."""
+    """A `TimeSpan` for an option that deletes data, where a bare number could mean days, a count or "forever"."""
 
     def convert(self, value: object, parameter: click.Parameter | None, context: click.Context | None) -> float:
         """Convert the value, and fail if it lacks a unit."""

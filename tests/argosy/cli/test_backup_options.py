@@ -39,4 +39,4 @@ def test_retain_needs_a_unit_and_names_what_it_has_removed(tmp_path):
     command = ["backup", f"{tmp_path}/backups", f"--data={tmp_path}/data", "--full", "--retain"]
     assert "needs a unit" in CliRunner().invoke(main, [*command, "30"]).output
     assert "removed" not in CliRunner().invoke(main, [*command, "30d"]).output
-    assert "removed these expired backups: 1, 2\n" in CliRunner().invoke(main, [*command, "0"]).output
+    assert "removed these expired backups: 1, 2\n" in CliRunner().invoke(main, [*command, "0s"]).output

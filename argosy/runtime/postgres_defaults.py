@@ -1,14 +1,11 @@
-"""The cluster setting `--postgres-defaults`. It is a key of SQL's catalog, which clients of older releases ignore."""
+"""The cluster setting `--postgres-defaults`. It is a key of SQL's catalog."""
 
 from functools import partial
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import POSTGRES_DEFAULTS, POSTGRES_DEFAULTS_ON, SQL_SPACE
-from argosy.txn.client.cluster_version import fetch_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.config import LOCKS_VERSION
-from argosy.txn.protocol.errors import ClusterTooOld
 
 _KEY = POSTGRES_DEFAULTS.removeprefix(SQL_SPACE)
 _OFF = b"off"  # It replaces the value for on. A cluster that never had the setting has no such key.
@@ -22,13 +19,8 @@ def has_postgres_defaults(database: KvDatabase) -> Coro[bool]:
 def set_postgres_defaults(database: KvDatabase, enabled: bool, only_first: bool = False) -> Coro[None]:
     """Turn the setting on or off for later logins. With `only_first`, keep it if it has ever been set.
 
-    Raises ClusterTooOld, and otherwise like `KvDatabase.run`.
+    Raises like `KvDatabase.run`.
     """
-    if enabled and (version := (yield from fetch_cluster_version(database))) < LOCKS_VERSION:
-        raise ClusterTooOld(
-            f"--postgres-defaults needs cluster version {LOCKS_VERSION}, but the cluster version is {version}; "
-            "upgrade all nodes, and run `argosy upgrade finalize`"
-        )
     yield from database.with_keyspace(SQL_SPACE).run(partial(_write, enabled, only_first))
 
 

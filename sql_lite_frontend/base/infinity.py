@@ -5,7 +5,7 @@ They are no `datetime`, so that code which does not know them fails, and never c
 
 from datetime import timedelta
 from functools import total_ordering
-from typing import ClassVar, NoReturn, Self
+from typing import NoReturn, Self
 
 from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.sql.base.errors import SqlError
@@ -15,15 +15,10 @@ __dir__ = hide_date_classes(globals())
 
 @total_ordering
 class Infinity:
-    """A time after or before all others. It has those methods of `datetime` that leave it as it is.
-
-    `times_stored` counts the calls of `stored`. By it, a writer sees whether its rows need cluster version 9, at no
-    cost to the rows that do not.
-    """
+    """A time after or before all others. It has those methods of `datetime` that leave it as it is."""
 
     __slots__ = ("is_future",)
     tzinfo = None
-    times_stored: ClassVar[int] = 0
 
     def __init__(self, is_future: bool) -> None:
         self.is_future = is_future
@@ -70,11 +65,6 @@ class Infinity:
     def number(self, bits: int) -> int:
         """Return the greatest or the least integer of that many bits, which stands for this value in binary formats."""
         return (1 << bits - 1) - 1 if self.is_future else -(1 << bits - 1)
-
-    def stored(self, bits: int) -> int:
-        """Return `number` for a row."""
-        Infinity.times_stored += 1
-        return self.number(bits)
 
 
 FUTURE, PAST = Infinity(True), Infinity(False)

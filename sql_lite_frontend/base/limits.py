@@ -85,11 +85,11 @@ def check_text(text: str) -> None:
         raise SqlError("42601", "statement contains invalid UTF-8 or an unpaired surrogate", error.start) from None
 
 
-def check_tokens(tokens: Iterable[tuple[str, bool, int]], combined_max: int | None = None) -> None:
+def check_tokens(tokens: Iterable[tuple[str, bool, int]]) -> None:
     """Raise 54000 if there are too many tokens, or 54001 if they nest too deeply.
 
     Each token is a tuple of its upper-case text, whether it is a type or function keyword, and its offset. Tokens do
-    not tell a sign from a binary operator, so signs are counted apart from brackets. `combined_max` limits their sum.
+    not tell a sign from a binary operator, so signs are counted apart from brackets.
     """
     depth: list[bool] = []  # for each open bracket, whether it follows a type name
     types = unary_count = 0
@@ -105,8 +105,6 @@ def check_tokens(tokens: Iterable[tuple[str, bool, int]], combined_max: int | No
             types -= depth.pop()
         if len(depth) > DEPTH_MAX or unary_count > DEPTH_MAX:
             raise SqlError("54001", f"statement is nested more than {DEPTH_MAX} levels deep", offset)
-        if combined_max is not None and len(depth) + unary_count > combined_max:
-            raise SqlError("54001", f"statement is nested more than {combined_max} levels deep", offset)
         if types > TYPE_DEPTH_MAX:
             raise SqlError("54001", f"type names are nested more than {TYPE_DEPTH_MAX} levels deep", offset)
         after_type = is_type

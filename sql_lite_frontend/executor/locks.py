@@ -259,7 +259,7 @@ def lock_and_read(
         earlier_ts = dependency_of(transaction).reusable_snapshot(table)
         if earlier_ts and held.reread(range_key, mode or modes.SHARE, earlier_ts):
             return transaction.get(key)
-    if mode is not None:  # The statement runs under a pin, which came with the same cluster version as this request.
+    if mode is not None:  # The statement runs under a pin.
         return locks_of(transaction).acquire_early(range_key, mode, scope, partial(transaction.get, key))
     return transaction.get(key)
 

@@ -65,7 +65,7 @@ class SqlCheck:
             for index in table.indexes:
                 if (state := validity_of(table, index)) is not Validity.READY:
                     command = "ANALYZE" if state is Validity.UNCHECKED else "REINDEX TABLE"
-                    advice = f"Run {command} {name}, after `argosy upgrade finalize` if an upgrade is under way."
+                    advice = f"Run {command} {name}."
                     self.report.outdated.append(OutdatedIndex(database, name, index.name, state.value, advice))
             try:
                 yield from self._check_table(table, tables, reader, findings)

@@ -41,8 +41,7 @@ class Damage(Enum):
     )
     MARKED_STORAGE = (
         "storage that is in use is marked as dropped",
-        "Upgrade all nodes now: release 0.4.0 would remove the data, and later releases withdraw the marker. "
-        "Then take a backup with --full.",
+        "Garbage collection withdraws the marker. Then take a backup with --full.",
     )
     SHARED_INDEX = "index {name} shares its storage with another", "Run REINDEX TABLE {table}."
     SHARED_ROWS = (

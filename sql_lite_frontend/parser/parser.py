@@ -232,7 +232,7 @@ def _syntax_text(token: Token) -> str:
     return "" if token.token_type in _QUOTED_TOKENS else token.text.upper()
 
 
-def tokenize(text: str, combined_max: int | None = None) -> list[Token]:
+def tokenize(text: str) -> list[Token]:
     """Return the tokens of a text that is within the limits of `check_tokens`. Raises SqlError."""
     check_text(text)
     try:
@@ -244,7 +244,7 @@ def tokenize(text: str, combined_max: int | None = None) -> list[Token]:
         terminated = _TERMINATED_PREFIX.match(text)
         raise unterminated(terminated.end() if terminated else 0) from None
     words = ((_syntax_text(token), token.token_type in parser.Parser.TYPE_TOKENS, token.start) for token in tokens)
-    check_tokens(words, combined_max)
+    check_tokens(words)
     for token in tokens:
         followed_by_letter = token.token_type is TokenType.NUMBER and text[token.end + 1 : token.end + 2].isidentifier()
         if followed_by_letter or (token.token_type is TokenType.HEX_STRING and text[token.start] == "0"):

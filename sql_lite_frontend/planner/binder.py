@@ -44,7 +44,7 @@ class _LastResort(ast.Column):
 def can_refer_to(column: ast.Column, field: Field) -> bool:
     """Return False for the `xmin` of a system table, until every other meaning of an unqualified name has been tried.
 
-    Release 0.4.0 has no such column, so its queries can use the name for an outer column, an alias or a variable.
+    In stored data, a view or a function can use the name for an outer column, an alias or a variable.
     """
     is_xmin = type(field) is nodes.ImplicitField and field.name == "xmin"
     return not is_xmin or bool(column.table) or isinstance(column, _LastResort)

@@ -1,6 +1,5 @@
 """Advisory locks. Each is a lock of the cluster (txn/recipes/lock.py), so it excludes all gateways."""
 
-from contextlib import suppress
 from dataclasses import dataclass, field
 
 from argosy.node.base.coroutine import Coro, Gather
@@ -11,7 +10,7 @@ from argosy.sql.session.result import deadlock_error
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention.lock_messages import PARTY_BYTES
-from argosy.txn.protocol.errors import ClusterTooOld, LeaseExpired, LockLost, PermissionDenied
+from argosy.txn.protocol.errors import LeaseExpired, LockLost, PermissionDenied
 from argosy.txn.recipes.lock import Contender, Sharing
 from argosy.txn.recipes.names import ADVISORY_LOCKS, LOCK
 
@@ -84,9 +83,8 @@ class AdvisoryLocks(Participant):
 
         def find_deadlock(values: list[bytes]) -> Coro[None]:
             blockers = _parties(values)
-            with suppress(ClusterTooOld):
-                if blockers and (cycle := (yield from locker.find_deadlock(wait_id, blockers))):
-                    raise deadlock_error(f"advisory lock {numbers}", cycle)
+            if blockers and (cycle := (yield from locker.find_deadlock(wait_id, blockers))):
+                raise deadlock_error(f"advisory lock {numbers}", cycle)
 
         def note_blockers(values: list[bytes]) -> None:
             locker.blocked = "advisory", _parties(values)

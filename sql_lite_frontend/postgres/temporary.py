@@ -15,7 +15,6 @@ from functools import partial
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import ROUTINES_VERSION
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.qualified import TEMPORARY_PREFIX
 from argosy.sql.executor.session_state import Participant
@@ -25,7 +24,6 @@ from argosy.sql.parser.schema import changes
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.session.loading import schema_context
 from argosy.sql.session.session import Session
-from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.statements.namespaces.statements import drop_namespace
 from argosy.sql.statements.privileges.tracking import keeping_records
 from argosy.sql.statements.schema.context import SchemaContext
@@ -80,10 +78,9 @@ class TemporarySchema(Participant):
         self.is_due = False
 
     def claim(self, transaction: KvTransaction) -> Coro[Namespace]:
-        """Return the schema, for which the caller writes the descriptor. Raises 0A000 before cluster version 9."""
+        """Return the schema, for which the caller writes the descriptor."""
         engine = self._engine
         if not self._namespace.name:
-            yield from require_postgres_version(engine, ROUTINES_VERSION)
             yield from self._unlock()  # An earlier call may have been interrupted.
             number = yield from allocate_id(transaction)
             name = f"{TEMPORARY_PREFIX}{number}"

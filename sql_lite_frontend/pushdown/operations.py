@@ -20,7 +20,7 @@ from argosy.sql.functions.arithmetic import ARITHMETIC
 from argosy.sql.functions.builtin import OVERLOADS
 
 MEMBER = "member"  # IN, whose operands are a list and a value
-TRUNCATION = "pg date_trunc"  # PostgreSQL's `date_trunc`, which needs cluster version 14
+TRUNCATION = "pg date_trunc"  # PostgreSQL's `date_trunc`
 LIKE_FUNCTIONS = {"like": like, "ilike": ilike}
 _CAST_FAMILIES = ((*NUMBER_TYPES, Type.BOOLEAN), TEMPORAL_TYPES)
 _BOOLEANS = frozenset((Type.BOOLEAN, Type.NULL))

@@ -80,5 +80,5 @@ decode_program = msgspec.msgpack.Decoder(Program, dec_hook=lambda _, name: STORA
 
 
 def encode_program(program: Program) -> bytes:
-    """Encode a program. An empty order is left out, because nodes before cluster version 14 lack the field."""
-    return encode_part(program if program[-1] else program[:-1])
+    """Encode a program."""
+    return encode_part(program)

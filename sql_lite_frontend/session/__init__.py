@@ -12,7 +12,6 @@ literal_insert.py  INSERTs of plain literals, which share one plan
 explain.py       EXPLAIN and EXPLAIN ANALYZE
 utility.py       dispatch of the statements without a cached plan
 schema_changes.py  dispatch of schema changes, and CREATE TABLE ... AS
-versions.py      the statements that need a later cluster version
 loading.py       running the statements that write unpublished storage
 temporary.py     transactions that write temporary tables
 joining.py       key-value calls in the open transaction

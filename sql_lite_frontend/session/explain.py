@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from itertools import zip_longest
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.sql.base.errors import shown
 from argosy.sql.base.rows import Row
 from argosy.sql.base.system.qualified import SearchPath
@@ -23,13 +22,11 @@ from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.session.planning import parameter_types, prepare_statement
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
-from argosy.sql.session.versions import creates_non_finite, require_postgres_version
 from argosy.sql.statements.explain.advice import SUGGESTION_PREFIX, suggest_index
 from argosy.sql.statements.explain.profiler import Profiler, count_rows, format_reads
 from argosy.sql.statements.explain.text import Annotator, counted, format_plan, locate_scans
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import VERSION_KEY
-from argosy.txn.client.cluster_version import has_cluster_version
 
 
 def execute_explain(
@@ -38,8 +35,6 @@ def execute_explain(
     """Return the plan that a statement has for `params`. Without ANALYZE, their values may be missing."""
     explain = parsed.statement
     assert isinstance(explain, ast.Explain), "the statement must be EXPLAIN"
-    if creates_non_finite(parsed):
-        yield from require_postgres_version(engine)
     types = parsed.param_types or parameter_types(params or (None,) * parsed.param_spec.count)
     values = params if len(params) == len(types) else None
     prepared = yield from prepare_statement(explain.statement, parsed.param_spec, schema, state, types, params=values)
@@ -112,8 +107,7 @@ def _explain_analyze(
     """Execute the statement and return the lines of EXPLAIN ANALYZE, with statistics for each operator."""
     range_notes = yield from locate_scans(prepared, engine.database, params)
     estimates = _estimates(prepared, estimator)
-    counts_skipped = yield from has_cluster_version(engine.database, PLANS_VERSION)
-    profiler = Profiler(_nodes(prepared), engine.now, engine.database if counts_skipped else None)
+    profiler = Profiler(_nodes(prepared), engine.now, engine.database)
     path = yield from state.search_path(schema)
     started = engine.now()
     executable = compile_plan(prepared, profiler.instrument)

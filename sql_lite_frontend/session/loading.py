@@ -15,10 +15,9 @@ from argosy.sql.statements.privileges.tracking import keeping_records
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.storage import empty_table
 from argosy.sql.statements.table import ProgressCallback, purge_dropped
-from argosy.sql.storage.catalog import Schema, Table
-from argosy.sql.storage.key_encoding import VERSION_BYTES, prefix_end
+from argosy.sql.storage.catalog import Table
+from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.login_settings import require_room
-from argosy.sql.storage.unpublished.fence import wait_at_fence
 from argosy.sql.storage.unpublished.leases import revoke_leases
 from argosy.sql.storage.unpublished.storage import UnpublishedStorage
 from argosy.txn.access.privileges import DELETE, INSERT
@@ -70,12 +69,6 @@ class StorageAttempts:
         is_granted = self._has_more_time and self._latest is not None and bool(self._latest.scanned_tables)
         self._has_more_time = False
         return is_granted
-
-
-def respect_fence(schema: Schema, table: str, engine: EngineResources) -> Coro[None]:
-    """Wait and raise Aborted if a schema change of an older release has fenced the table."""
-    if schema.version is not None and len(schema.version) > VERSION_BYTES:
-        yield from wait_at_fence(engine.database, schema.version, table)
 
 
 def reclaim(engine: EngineResources, progress: ProgressCallback) -> Coro[None]:
@@ -134,7 +127,6 @@ def delete_all_rows(name: ast.TableName, state: TransactionState, engine: Engine
         return None
     if not (yield from may_write_directly(table, DELETE, schema, state)):
         return None
-    yield from respect_fence(schema, table.name, engine)
     state.catalog.open(table).removals += 1
     count = yield from transaction.count(table.prefix, prefix_end(table.prefix))
     if count * (1 + len(table.indexes)) <= engine.load_limits.delete_keys:

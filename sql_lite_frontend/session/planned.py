@@ -37,7 +37,6 @@ from argosy.sql.session.planning import (
 )
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
-from argosy.sql.session.versions import creates_non_finite, require_postgres_version
 from argosy.sql.statements.definition.sqlite_sequence import write_sqlite_sequence
 from argosy.sql.storage.catalog import PlanKey, Schema
 from argosy.sql.storage.key_encoding import table_key
@@ -109,8 +108,6 @@ def _look_up_and_run(
             return Result((), (yield from write))
         if (result := (yield from insert_literals(parsed.statement, schema, state))) is not None:
             return result
-        if creates_non_finite(parsed):
-            yield from require_postgres_version(engine)
         compiled = yield from new_plan(parsed, params, schema, state)
     elif compiled.prepared.measures:
         compiled = yield from plan_variant(compiled, parsed, params, schema, state)
@@ -309,8 +306,6 @@ def execute_batches(
     """
     schema = yield from state.current_schema()
     plans: dict[tuple[TypeInfo, ...], Executable] = {}
-    if creates_non_finite(parsed):
-        yield from require_postgres_version(engine)
     for batch in batches:
         if batch.param_types in plans:
             yield from engine.workspace.pace(len(batch.param_rows))

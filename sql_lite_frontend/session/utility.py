@@ -4,7 +4,6 @@ from dataclasses import replace
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import APPLICATIONS_VERSION
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.generation.restarts import lock_restarted_counters
@@ -27,7 +26,6 @@ from argosy.sql.session.loading import schema_context
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
 from argosy.sql.session.schema_changes import change_schema
-from argosy.sql.session.versions import creates_non_finite, require_postgres_version
 from argosy.sql.statements.definition.foreign_keys import ORPHAN_COLUMNS, find_orphans, set_constraints
 from argosy.sql.statements.maintenance import maintain
 from argosy.sql.statements.schema.requirements import require_storable_writes
@@ -45,7 +43,7 @@ def execute_utility(
 ) -> Coro[Result]:
     """Execute a schema change, EXPLAIN, SHOW or a statement about notifications."""
     if isinstance(parsed.statement, Listen | Notify):
-        return (yield from _use_channel(parsed.statement, engine, state))
+        return _use_channel(parsed.statement, state)
     transaction = state.transaction
     schema = yield from state.current_schema()
     match parsed.statement:
@@ -104,8 +102,6 @@ def _execute_schema_change(
     parsed: CachedStatement, params: tuple[Any, ...], engine: EngineResources, state: TransactionState
 ) -> Coro[Result]:
     context = replace(schema_context(state, engine), dialect=parsed.dialect)
-    if context.rules.needs_postgres_version or creates_non_finite(parsed):
-        yield from require_postgres_version(engine)
     if not (isinstance(parsed.statement, CreateIndex) and state.scope.autocommit):  # An online build lets writers pass.
         yield from protect_retry(context.transaction)
     if context.rules.ignores_case:
@@ -124,9 +120,7 @@ def _execute_schema_change(
     return Result((), count)
 
 
-def _use_channel(statement: Listen | Notify, engine: EngineResources, state: TransactionState) -> Coro[Result]:
-    if isinstance(statement, Notify) or statement.listens:
-        yield from require_postgres_version(engine, APPLICATIONS_VERSION)
+def _use_channel(statement: Listen | Notify, state: TransactionState) -> Result:
     if isinstance(statement, Notify):
         state.notify(statement.channel, statement.payload)
     else:

@@ -37,7 +37,6 @@ from math import inf
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import TABLE_FEATURES_VERSION
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.system.qualified import sibling_name
@@ -47,7 +46,6 @@ from argosy.sql.parser.schema.changes import CreateIndex
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.host_data import has_other_data, with_record
 from argosy.sql.planner.stored.indexes import compile_entries
-from argosy.sql.planner.stored.long_decimals import long_entry_test
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.index_definition import choose_index_name, describe_index
 from argosy.sql.statements.schema.key_forms import inert_index_warning, with_key_form
@@ -64,8 +62,6 @@ from argosy.sql.storage.key_encoding import backfill_key, prefix_end
 from argosy.sql.storage.row_decoder import KeyValues, compile_decoder
 from argosy.sql.storage.statistics.sampling import has_more_rows
 from argosy.sql.storage.unpublished.placement import is_pinned
-from argosy.sql.storage.versions import require_long_entries
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.transaction import KvTransaction, ScanPage
@@ -100,7 +96,7 @@ class BackfillBatch:
 def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
     """Execute CREATE INDEX, and schedule the backfill if it needs one. Raises 42P01, 42P07, 23505 and others."""
     transaction, table = context.transaction, (yield from context.table(statement.table))
-    index = yield from _describe(context, table, statement)
+    index = _describe(context, table, statement)
     autocommit = context.state.scope.autocommit
     existing = (
         (yield from context.schema.index(transaction, sibling_name(table.name, index.name))) if index.name else None
@@ -124,7 +120,7 @@ def create_index(context: SchemaContext, statement: CreateIndex) -> Coro[None]:
         return
     yield from _wait_for_writers(context, table)
     if index.is_inert:
-        context.state.session.warn(inert_index_warning(table, index))
+        context.state.session.warn(inert_index_warning(index))
         context.save(table, replace(table, indexes=(*table.indexes, index), next_index_id=index.id + 1))
         return
     if not autocommit:
@@ -148,15 +144,10 @@ def _plan_backfill(table: Table, index: Index, transaction: KvTransaction) -> Co
     )
 
 
-def _describe(context: SchemaContext, table: Table, statement: CreateIndex) -> Coro[Index]:
-    """Return the new index. Like earlier releases, it ignores a NULLS order that the cluster version cannot store."""
+def _describe(context: SchemaContext, table: Table, statement: CreateIndex) -> Index:
+    """Return the new index. Only an ordered one keeps a NULLS order."""
     index = describe_index(table, statement, context.state.session.settings.zone)
-    database = context.transaction.database
-    if index.reversed_nulls and (
-        index.method or not (yield from has_cluster_version(database, TABLE_FEATURES_VERSION, 0.0))
-    ):
-        return replace(index, reversed_nulls=())
-    return index
+    return replace(index, reversed_nulls=()) if index.method else index
 
 
 def _wait_for_writers(context: SchemaContext, table: Table) -> Coro[None]:
@@ -277,9 +268,6 @@ def _read_batch(
     if last is not None and last.resume_key is not None and last.resume_key > start:
         rows_done, start = last.rows_done, last.resume_key
     page = yield from transaction.scan_batch(start, prefix_end(table.prefix), limit)
-    has_long_entry = long_entry_test(table, index, index.source_columns)
-    if has_long_entry and has_long_entry(decode_rows(page.rows, ())):
-        yield from require_long_entries(transaction, index.name)
     if index.term_classes:
         return _term_batch(page, lambda pairs: entry_values(decode_rows(pairs, ())), encoder, rows_done)
     new_entries = unique_entries(table, encoder, entry_values(decode_rows(page.rows, ())))

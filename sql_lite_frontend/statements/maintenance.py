@@ -54,7 +54,7 @@ def _named_tables(targets: Sequence[MaintainedTable], schema: Schema, state: Tra
 
 
 def _check_columns(table: Table, columns: Sequence[ast.Column], state: TransactionState) -> None:
-    """Warn of each unknown column. It is no error, because release 0.3.0 accepts any name."""
+    """Warn of each unknown column. Unlike in PostgreSQL, it is no error."""
     for each in columns:
         try:
             column_position(table, each)

@@ -14,7 +14,7 @@ from argosy.sql.statements.alter.rebuild import rebuild_index
 from argosy.sql.statements.alter.rewrite import rewrite_table
 from argosy.sql.statements.namespaces.creation import schema_exists
 from argosy.sql.statements.schema.context import SchemaContext
-from argosy.sql.statements.schema.key_forms import inert_index_warning, with_key_form
+from argosy.sql.statements.schema.key_forms import with_key_form
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.catalog_dependency import find_by_term, find_in_catalog
 from argosy.sql.storage.descriptor_encoding import decode_table
@@ -62,8 +62,6 @@ def _rebuild(context: SchemaContext, table: Table, indexes: Sequence[Index]) -> 
         indexes = [each for each in indexes if is_unbuilt(table, each) or lacks_formulas(table, each)]
     for old in indexes:
         if old.is_inert and (yield from with_key_form(context, table, old)).is_inert:
-            if is_unbuilt(table, old):
-                context.state.session.warn(inert_index_warning(table, old))
             continue
         table = yield from rebuild_index(context, table, old)
 

@@ -25,14 +25,10 @@ from argosy.sql.storage.key_encoding import (
     prefix_end,
     table_prefix,
 )
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.dropped_spans import push_writers
 from argosy.txn.client.transaction import KvTransaction, Row
-from argosy.txn.protocol.config import CLEAR_SPAN_VERSION
-from argosy.txn.protocol.drop_markers import is_storage
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
-from argosy.txn.sql_catalog.owners import read_owners
 
 # Most rows per batch. A batch is one scan page, which is also bounded by bytes and by keys visited.
 PURGE_BATCH_ROWS = 2_000
@@ -93,17 +89,14 @@ def column_positions(names: Sequence[str], columns: Sequence[ast.Column], contex
 def purge_dropped(database: KvDatabase, progress: ProgressCallback, storage: Sequence[bytes] = ()) -> Coro[None]:
     """Delete the dropped keys that garbage collection does not clear, reporting their number to `progress`.
 
-    Those are the counters of sequences and the catalogs of databases, whose watchers must see the deletes. Below
-    cluster version 10, they include the rows of tables and indexes. `storage` has the prefixes of the tables and
-    indexes that the caller has just dropped.
+    Those are the counters of sequences and the catalogs of databases, whose watchers must see the deletes. `storage`
+    has the prefixes of the tables and indexes that the caller has just dropped.
 
     If a transaction fails, the remaining data is left for the next DROP to purge.
     """
     try:
-        clears_spans = yield from has_cluster_version(database, CLEAR_SPAN_VERSION)
-        if clears_spans:
-            yield from push_writers(database, storage)
-        end = dropped_key(table_prefix(CATALOG_TABLE_ID + 1)) if clears_spans else prefix_end(DROPPED_PREFIX)
+        yield from push_writers(database, storage)
+        end = dropped_key(table_prefix(CATALOG_TABLE_ID + 1))
         markers = yield from database.scan(DROPPED_PREFIX, end)
         rows_done = 0
         for marker_key, prefix in (yield from _without_owner(database.with_keyspace(SQL_SPACE), markers)):
@@ -123,9 +116,6 @@ def _without_owner(database: KvDatabase, markers: list[Row]) -> Coro[list[Row]]:
     A search of all catalogs is too slow for each dropped sequence or database. A database is in use while it has a
     catalog version, and only the transaction that retires a counter ever marks it.
     """
-    if any(is_storage(prefix) for _, prefix in markers):
-        owners = yield from database.run(read_owners)
-        return [(key, prefix) for key, prefix in markers if owners.is_unowned(prefix)]
     unused = []
     for key, prefix in markers:
         if prefix.startswith(COUNTERS_PREFIX) or (yield from database.get(prefix + VERSION_KEY)) is None:

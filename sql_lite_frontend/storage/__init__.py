@@ -3,7 +3,6 @@
 descriptors.py          the descriptors of tables, views and sequences
 routines.py             those of functions and triggers
 descriptor_encoding.py  their stored form
-versions.py             the refusal of what needs a later cluster version
 catalog.py              reads of the catalog, the catalog version and the schema cache
 catalog_dependency.py   what a transaction needs of the catalog to commit
 catalog_searches.py     the searches of the catalog by index that statements share
@@ -32,6 +31,7 @@ terms.py                the operator classes of GIN indexes
 long_keys.py            the keys of index entries whose values are too long for a key
 relocation.py           the keys of a table's copy
 transaction.py          the transaction of a SQL session, over published and unpublished storage
+legacy/                 the readers that only the stored data of old releases needs
 statistics/             the samples and statistics of tables
 unpublished/            the storage that a transaction fills before its commit publishes it
 """

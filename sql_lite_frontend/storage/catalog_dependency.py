@@ -12,7 +12,6 @@ from typing import cast
 
 from argosy.node.base.codec import FastStruct
 from argosy.node.base.coroutine import Coro, Gather
-from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.ranges.base.sql_layout import CATALOG_END
 from argosy.sql.base.datatypes.keys import encode_integer
@@ -21,7 +20,6 @@ from argosy.sql.storage.compatibility import as_enforced, keeps_reads_valid, kee
 from argosy.sql.storage.key_encoding import (
     CHANGE_LOG_KEY,
     PRIMARY_INDEX_ID,
-    VERSION_BYTES,
     VERSION_KEY,
     new_version,
     prefix_end,
@@ -34,7 +32,6 @@ from argosy.sql.storage.mirror.refresh import Overlay
 from argosy.sql.storage.mirror.sections import Kind, Section, Terms
 from argosy.sql.storage.privileges import Access
 from argosy.txn.client.attempt.state import TxnState
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.errors import conflict_error
 from argosy.txn.client.reads.pinned import PinnedKey
 from argosy.txn.client.transaction import KvTransaction, ScanPage
@@ -162,7 +159,7 @@ class CatalogDependency(VersionReader):
         if pin is None or state.start_ts or state.before_snapshot is not None or self.key in state.writes:
             return None
         is_same = pin.value == schema.version and (not self.version_ts or pin.value == self._version)
-        return (schema, pin.until_ts) if is_same and len(pin.value or b"") == VERSION_BYTES else None
+        return (schema, pin.until_ts) if is_same else None
 
     def confirm(self, schema: Schema, state: TxnState) -> None:
         """Record that the attempt's snapshot has the `pinned_schema`."""
@@ -208,8 +205,7 @@ class CatalogDependency(VersionReader):
 
     def prepare_commit(self, transaction: KvTransaction) -> Coro[None]:
         """Add the attempt's schema changes, if it has any, to the change log."""
-        is_change = self.version_ts and transaction.state.writes.get(self.key) is not None
-        if is_change and (yield from has_cluster_version(transaction.database, PLANS_VERSION)):
+        if self.version_ts and transaction.state.writes.get(self.key) is not None:
             yield from self._log_change(transaction, self._version)
 
     def _log_change(self, transaction: KvTransaction, parent: bytes | None) -> Coro[None]:
@@ -218,8 +214,7 @@ class CatalogDependency(VersionReader):
 
     def follow_changes(self, transaction: KvTransaction) -> Coro[None]:
         """Let the engine's mirror follow the changes before the `current` schema. That spares the commit its reads."""
-        if (yield from has_cluster_version(transaction.database, PLANS_VERSION)):
-            yield from self._schemas.mirror.log_up_to(self._version, transaction.database)
+        yield from self._schemas.mirror.log_up_to(self._version, transaction.database)
         yield from self._schemas.mirror.follow(self._version, transaction.database.read_at(self.version_ts))
 
     def committed_version(self, transaction: KvTransaction) -> Coro[bytes | None]:

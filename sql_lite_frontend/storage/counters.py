@@ -2,7 +2,7 @@
 
 A counter is one key. A statement's transaction never reads it, so inserts do not conflict over it. An engine reserves a
 *block* of values and hands them out from memory. It gets those of a sequence from the leader of the counter's range
-(docs/internals/sequences.md). For row ids, and below cluster version 15, it advances the counter in a transaction.
+(docs/internals/sequences.md). For row ids, it advances the counter in a transaction.
 
 Blocks start with the values that are needed and grow with use. Light use therefore leaves no gaps. The unused end of a
 block can be given back as long as the counter is as its reservation left it.
@@ -13,7 +13,6 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from argosy.node.base.coroutine import Coro, Signal, Wait
-from argosy.node.protocol.versions import WINDOWS_VERSION
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.sql.base.errors import SqlError
@@ -22,7 +21,6 @@ from argosy.sql.storage.descriptor_encoding import decode_table
 from argosy.sql.storage.descriptors import Sequence, Table
 from argosy.sql.storage.draws import Guard, draw, read_position
 from argosy.sql.storage.key_encoding import VERSION_KEY, row_counter_key, sequence_counter_key, sequence_key, table_key
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.commit.committer import TxnIdGenerator
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
@@ -145,15 +143,6 @@ class _SharedRead:
     position: Position | None = None
 
 
-@dataclass(slots=True, eq=False)
-class _Claim:
-    """A waiting call for `count` values of a counter without blocks. A later reservation sets its `values`."""
-
-    counter: Counter
-    count: int
-    values: range = range(0)
-
-
 class Counters:
     """The blocks of one engine, which its sessions share. Other sessions can run whenever a method waits.
 
@@ -170,7 +159,6 @@ class Counters:
         self._reservations: dict[bytes, int] = {}
         self._in_progress: dict[bytes, Signal] = {}  # Each is set when a reservation from that counter has ended.
         self._reads: dict[bytes, _SharedRead] = {}
-        self._claims: dict[_Claim, None] = {}
         self._past_stored: dict[bytes, None] = {}
         self.honors_cache = False
         self.reserved_ts = 0  # No reservation of this engine has committed above this timestamp.
@@ -187,8 +175,7 @@ class Counters:
 
     def asks_leader_first(self, counter: Counter) -> bool:
         """Return whether `take` would begin with a draw of its own, which can give a statement its snapshot."""
-        has_windows = self._database.context.cluster_version >= WINDOWS_VERSION
-        return has_windows and self._is_uncached(counter) and not self.has_reserved(counter)
+        return self._is_uncached(counter) and not self.has_reserved(counter)
 
     def _is_uncached(self, counter: Counter) -> bool:
         return self.honors_cache and counter.cache == 1
@@ -213,8 +200,6 @@ class Counters:
         therefore waits for the reservation that is in progress.
         """
         if counter.cache and self._is_uncached(counter):
-            if not (yield from self._is_served_by_leader(counter)):
-                return (yield from self._take_uncached(counter, count, floor, guard))
             left = yield from self._take_from_block(counter, count, floor)
             return left or self._keep_rest((yield from self._draw(counter, count, floor, guard)), count)
         called_at = self._database.router.now()
@@ -222,28 +207,6 @@ class Counters:
             if not (yield from self._wait_for_reservation(counter, called_at)):
                 return (yield from self._lead_reservation(counter, count, floor, guard))
         return values
-
-    def _take_uncached(self, counter: Counter, count: int, floor: int | None, guard: Guard | None) -> Coro[range]:
-        """Get values from a later reservation of another call, or else reserve for all calls that are waiting."""
-        called_at = self._database.router.now()
-        claim = _Claim(counter, count)
-        if floor is None:
-            self._claims[claim] = None
-        try:
-            while not claim.values and (yield from self._wait_for_reservation(counter, called_at)):
-                pass
-        finally:
-            self._claims.pop(claim, None)
-        if claim.values:
-            if guard is not None:
-                yield from guard.check(self.reserved_ts)
-            return claim.values
-        claims = [claim, *(each for each in self._claims if each.counter == counter and not each.values)]
-        values = yield from self._lead_reservation(counter, sum(each.count for each in claims), floor, guard)
-        for each in claims:
-            each.values = values[: each.count]
-            values = values[each.count :]
-        return claim.values
 
     def _wait_for_reservation(self, counter: Counter, called_at: float) -> Coro[bool]:
         """Return whether a reservation was in progress, and has ended in time."""
@@ -260,7 +223,7 @@ class Counters:
     def _lead_reservation(self, counter: Counter, count: int, floor: int | None, guard: Guard | None) -> Coro[range]:
         own = self._in_progress[counter.key] = Signal()
         try:
-            reserve = self._draw if (yield from self._is_served_by_leader(counter)) else self._advance
+            reserve = self._draw if counter.sequence else self._advance
             return self._keep_rest((yield from reserve(counter, count, floor, guard)), count)
         finally:
             own.set()
@@ -355,9 +318,6 @@ class Counters:
             own.done.set()
             if self._reads.get(key) is own:
                 del self._reads[key]
-
-    def _is_served_by_leader(self, counter: Counter) -> Coro[bool]:
-        return bool(counter.sequence) and (yield from has_cluster_version(self._database, WINDOWS_VERSION))
 
     def _draw(self, counter: Counter, count: int, floor: int | None, guard: Guard | None) -> Coro[_Block]:
         """Get a block from the leader of the counter's range."""

@@ -1,10 +1,7 @@
 """The stored form of descriptors.
 
-Format 4 stores a descriptor as (field name, value) pairs, without the fields that have their default. Format 3 stores a
-table as a tuple of fixed fields. It is written whenever it holds the whole descriptor, so that clients of earlier
-releases can use every table that needs no newer feature. Format 5 is format 4 for a descriptor that has a type or a
-text of PostgreSQL's dialect, which makes the clients that would misread it refuse it. Format 6 does the same for an
-object outside the schema `public`.
+Format 6 stores a descriptor as (field name, value) pairs, without the fields that have their default. Stored data also
+has formats 4 and 5, which differ only in their number, and format 3 (see `read_table`).
 
 Only this module knows how a declared type is stored.
 """
@@ -25,17 +22,15 @@ from argosy.sql.base.datatypes.builtin.text import Record
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.registry import REGISTERED_TYPES, TYPE_NAMES, resolve_type, type_info
 from argosy.sql.base.datatypes.user_types import Composite, Domain, Member, TypeDescriptor
-from argosy.sql.base.errors import SEPARATOR, SqlError
+from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import STORAGE_TYPES, Type, TypeInfo
-from argosy.sql.storage.descriptors import Check, Column, Index, Namespace, Sequence, Table, View
+from argosy.sql.storage.descriptors import Column, Namespace, Sequence, Table, View
+from argosy.sql.storage.legacy.tuple_format import TUPLE_FORMAT, read_table
 from argosy.sql.storage.routines import Overloads
-from argosy.sql.storage.versions import needs_postgres_version
 
-TUPLE_FORMAT, NAMED_FORMAT, POSTGRES_FORMAT, QUALIFIED_FORMAT = 3, 4, 5, 6
-TUPLE_FORMAT_TYPES = frozenset({"BOOLEAN", "INTEGER", "NUMERIC", "REAL", "TEXT", "BLOB", "DATE", "TIMESTAMP"})
-# Format 3 does not tell a UNIQUE constraint from a unique index, except by the generated name.
-GENERATED_UNIQUE_NAME = re.compile(r"_key\d*$")
+FORMAT = 6
+NAMED_FORMATS = (4, 5, FORMAT)
 
 _ENUM, _USER_TYPE = "ENUM ", "USER_TYPE "
 _SPELLINGS = {str(each): each for each in REGISTERED_TYPES if type_info(each).declared}
@@ -43,35 +38,25 @@ _field_types = cache(get_type_hints)
 
 
 def encode_table(table: Table) -> bytes:
-    """Encode a table descriptor in the oldest format that holds it."""
-    parts = _to_tuple(table)
-    has_old_types = all(each.type.value in TUPLE_FORMAT_TYPES for each in table.columns)
-    if (
-        has_old_types
-        and SEPARATOR not in table.name
-        and _from_tuple(*parts) == table
-        and not needs_postgres_version(table)
-    ):
-        return encode_plain((TUPLE_FORMAT, *parts))
+    """Encode a table descriptor."""
     return encode_descriptor(table)
 
 
 def decode_table(stored: bytes) -> Table:
     """Decode a table descriptor. Raises 0A000 if it needs a later release."""
     version, *parts = decode_plain(stored)
-    return _from_tuple(*parts) if version == TUPLE_FORMAT else decode_descriptor(Table, stored)
+    return read_table(parts) if version == TUPLE_FORMAT else decode_descriptor(Table, stored)
 
 
 def encode_descriptor(descriptor: Table | View | Sequence | Namespace | EnumType | TypeDescriptor | Overloads) -> bytes:
-    """Encode a descriptor in format 4, 5 or 6."""
-    version = POSTGRES_FORMAT if needs_postgres_version(descriptor) else NAMED_FORMAT
-    return encode_plain((QUALIFIED_FORMAT if SEPARATOR in descriptor.name else version, _to_plain(descriptor)))
+    """Encode a descriptor."""
+    return encode_plain((FORMAT, _to_plain(descriptor)))
 
 
 def decode_descriptor[T](kind: type[T], stored: bytes) -> T:
     """Decode a descriptor of format 4, 5 or 6. Raises 0A000 if it needs a later release."""
     version, *parts = decode_plain(stored)
-    if version not in (NAMED_FORMAT, POSTGRES_FORMAT, QUALIFIED_FORMAT):
+    if version not in NAMED_FORMATS:
         raise _too_new(f"format {version}")
     descriptor: T = _from_plain(kind, parts[0])
     return descriptor
@@ -92,7 +77,7 @@ def spell_declared(declared: DataType | None) -> str:
 
 
 def _to_json(parts: object) -> str:
-    # Earlier releases take any parenthesis for the start of a modifier.
+    # A spelling has no parenthesis except that of a modifier, so it equals the one in stored data.
     return json.dumps(parts, ensure_ascii=False, separators=(",", ":")).replace("(", "\\u0028")
 
 
@@ -191,29 +176,3 @@ def _from_plain(kind: object, value: Value) -> Value:
             raise _too_new(f"the field {name}")
         values[name] = _from_plain(types[name], each)
     return kind(**values)
-
-
-def _to_tuple(table: Table) -> tuple[Value, ...]:
-    columns = tuple(
-        (each.name, each.type.value, each.not_null, each.default, *_precision(each)) for each in table.columns
-    )
-    indexes = tuple(
-        (each.id, each.name, each.columns, each.suffix_columns, each.unique, each.building) for each in table.indexes
-    )
-    checks = tuple((each.name, each.text) for each in table.checks)
-    return table.id, table.name, columns, table.primary_key, indexes, table.next_index_id, checks
-
-
-def _from_tuple(*parts: Value) -> Table:
-    table_id, name, stored_columns, primary_key, stored_indexes, next_index_id, checks = parts
-    columns = tuple(
-        Column(column_name, STORAGE_TYPES[kind], not_null, default, declared=Numeric(digits, scale) if digits else None)
-        for column_name, kind, not_null, default, digits, scale in stored_columns
-    )
-    indexes = tuple(_index_from_tuple(*each) for each in stored_indexes)
-    return Table(table_id, name, columns, primary_key, indexes, next_index_id, tuple(Check(*each) for each in checks))
-
-
-def _index_from_tuple(*parts: Value) -> Index:
-    index_id, name, columns, suffix, unique, building = parts
-    return Index(index_id, name, columns, suffix, unique, building, unique and bool(GENERATED_UNIQUE_NAME.search(name)))

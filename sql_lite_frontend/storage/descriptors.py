@@ -9,24 +9,10 @@ Expressions and queries are stored as SQL text, which shows its dialect (sql_lit
 
 from collections.abc import Callable
 from collections.abc import Sequence as Items
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from typing import NamedTuple
 
-from argosy.node.protocol.versions import (
-    APPLICATIONS_VERSION,
-    EXACT_DECIMALS_VERSION,
-    FIRST_VERSION,
-    HOSTS_VERSION,
-    NORMALIZED_KEYS_VERSION,
-    PLANS_VERSION,
-    POSTGRES_VERSION,
-    ROUNDED_ONCE_VERSION,
-    ROUTINES_VERSION,
-    SHARDED_KEYS_VERSION,
-    TABLE_FEATURES_VERSION,
-    TRIGRAMS_VERSION,
-)
 from argosy.sql.base.datatypes.builtin.text import NAME_BYTES_MAX as POSTGRES_NAME_BYTES_MAX
 from argosy.sql.base.datatypes.definition import Converter, DataType
 from argosy.sql.base.datatypes.pg_types import data_type
@@ -84,9 +70,9 @@ class Column:
     manual_key: bool = False
     generated: str = ""
     default_source: str = ""
-    domain: DataType | None = field(default=None, metadata={"since": APPLICATIONS_VERSION})
-    inherits_default: bool = field(default=False, metadata={"since": APPLICATIONS_VERSION})
-    collation: str = field(default="", metadata={"since": NORMALIZED_KEYS_VERSION})
+    domain: DataType | None = None
+    inherits_default: bool = False
+    collation: str = ""
 
     @property
     def full_type(self) -> TypeInfo:
@@ -159,19 +145,19 @@ class Index:
     inputs: tuple[int, ...] = ()
     included: tuple[int, ...] = ()
     comment: str = ""
-    nulls_not_distinct: bool = field(default=False, metadata={"since": POSTGRES_VERSION})
-    method: str = field(default="", metadata={"since": POSTGRES_VERSION})
+    nulls_not_distinct: bool = False
+    method: str = ""
     operator_classes: tuple[str, ...] = ()
-    deferral: str = field(default="", metadata={"since": POSTGRES_VERSION})
-    normalized: tuple[int, ...] = field(default=(), metadata={"since": NORMALIZED_KEYS_VERSION})
-    term_classes: tuple[str, ...] = field(default=(), metadata={"since": PLANS_VERSION})
-    bucket_count: int = field(default=0, metadata={"since": SHARDED_KEYS_VERSION})
-    exclusion: str = field(default="", metadata={"since": TABLE_FEATURES_VERSION})
-    reversed_nulls: tuple[int, ...] = field(default=(), metadata={"since": TABLE_FEATURES_VERSION})
-    has_trigrams: bool = field(default=False, metadata={"since": TRIGRAMS_VERSION})
-    host_data: tuple[str, ...] = field(default=(), metadata={"since": HOSTS_VERSION})
-    has_long_decimals: bool = field(default=False, metadata={"since": EXACT_DECIMALS_VERSION})
-    has_formulas: bool = field(default=False, metadata={"since": ROUNDED_ONCE_VERSION})
+    deferral: str = ""
+    normalized: tuple[int, ...] = ()
+    term_classes: tuple[str, ...] = ()
+    bucket_count: int = 0
+    exclusion: str = ""
+    reversed_nulls: tuple[int, ...] = ()
+    has_trigrams: bool = False
+    host_data: tuple[str, ...] = ()
+    has_long_decimals: bool = False
+    has_formulas: bool = False
 
     @property
     def is_key(self) -> bool:
@@ -326,11 +312,11 @@ class Table:
     foreign_keys: tuple[ForeignKey, ...] = ()
     comment: str = ""
     short_names: bool = False
-    triggers_disabled: bool = field(default=False, metadata={"since": POSTGRES_VERSION})
-    triggers: tuple[Trigger, ...] = field(default=(), metadata={"since": ROUTINES_VERSION})
-    normalized_key: tuple[int, ...] = field(default=(), metadata={"since": NORMALIZED_KEYS_VERSION})
-    bucket_count: int = field(default=0, metadata={"since": SHARDED_KEYS_VERSION})
-    row_security: bool = field(default=False, metadata={"since": TABLE_FEATURES_VERSION})
+    triggers_disabled: bool = False
+    triggers: tuple[Trigger, ...] = ()
+    normalized_key: tuple[int, ...] = ()
+    bucket_count: int = 0
+    row_security: bool = False
 
     def __post_init__(self) -> None:
         """Give the table its first storage id, and ids to the columns that have none."""
@@ -340,11 +326,6 @@ class Table:
             columns = tuple([each if each.id else replace(each, id=next(ids)) for each in self.columns])
             object.__setattr__(self, "columns", columns)
             object.__setattr__(self, "next_column_id", next(ids))
-
-    @property
-    def since(self) -> int:
-        """The cluster version that the table needs apart from its fields."""
-        return FIRST_VERSION if self.visible_columns else TABLE_FEATURES_VERSION
 
     @property
     def layout(self) -> RowLayout:
@@ -560,8 +541,6 @@ class Namespace:
     id: int
     name: str
     comment: str = ""
-
-    since = ROUTINES_VERSION
 
 
 @dataclass(frozen=True, slots=True)

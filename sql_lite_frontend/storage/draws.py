@@ -3,9 +3,7 @@
 from typing import Protocol
 
 from argosy.node.base.coroutine import Coro, Sleep
-from argosy.node.protocol.versions import WINDOWS_VERSION
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.errors import blocked_error, is_last_chance, read_error
 from argosy.txn.protocol.replies import BelowSafePoint, Locked
@@ -62,11 +60,10 @@ def draw(database: KvDatabase, request: DrawValues, guard: Guard | None) -> Coro
 
 def read_position(database: KvDatabase, key: bytes, read_ts: int = 0) -> Coro[bytes | None]:
     """Return the encoded position of a sequence at `read_ts`, or now (rule SQ6). Raises Aborted or Unavailable."""
-    if (yield from has_cluster_version(database, WINDOWS_VERSION)):
-        request = ReadCounter(database.keyspace.range_key(key), read_ts)
-        result = yield from database.router.call(request.key, request, database.timeout)
-        if type(result.reply) is CounterValue:
-            return result.reply.position
-        if type(result.reply) is not BelowSafePoint:  # An ordinary read reports that, or takes a new timestamp.
-            raise read_error(result)
+    request = ReadCounter(database.keyspace.range_key(key), read_ts)
+    result = yield from database.router.call(request.key, request, database.timeout)
+    if type(result.reply) is CounterValue:
+        return result.reply.position
+    if type(result.reply) is not BelowSafePoint:  # An ordinary read reports that, or takes a new timestamp.
+        raise read_error(result)
     return (yield from (database.read_at(read_ts) if read_ts else database).get(key))

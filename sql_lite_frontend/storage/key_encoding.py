@@ -66,7 +66,7 @@ def _encode_record(row: RowValue) -> bytes:
 
 ENCODERS: dict[type, Sender] = {
     **{each: PLAIN_TYPES[kind].key for each, kind in SQL_TYPES.items() if each is not RowValue},
-    Infinity: lambda value: encode_integer(value.stored(64)),
+    Infinity: lambda value: encode_integer(value.number(64)),
     NamedOid: encode_integer,
     NotANumber: encode_real,
     PaddedText: PLAIN_TYPES[Type.TEXT].key,
@@ -137,9 +137,8 @@ def prefix_end(prefix: bytes) -> bytes:
 
 
 VERSION_KEY = part_key(CatalogPart.VERSION)
-VERSION_BYTES = 8  # A longer catalog version is a fence (sql_lite_frontend/storage/unpublished/fence.py).
+VERSION_BYTES = 8  # of a new catalog version. One in stored data can be longer, and is just as opaque.
 CHANGE_LOG_KEY = VERSION_KEY + NULL
-FENCE_HEARTBEAT_KEY = part_key(CatalogPart.FENCE_HEARTBEAT)
 POSTGRES_DEFAULTS_KEY = part_key(CatalogPart.POSTGRES_DEFAULTS)
 SIZE_LIMIT_KEY = part_key(CatalogPart.SIZE_LIMIT)
 DATABASE_SETTINGS_KEY = part_key(CatalogPart.DATABASE_SETTINGS)

@@ -90,7 +90,7 @@ def _existing(schema: Schema, transaction: KvTransaction, group: Group, names: S
 def require_no_type(transaction: KvTransaction, name: str, location: int) -> Coro[None]:
     """Raise 42710 if a domain has the stored name of a new table or view, or 42P07 if a composite type has it.
 
-    An enum type may have it, because release 0.2.0 allows that.
+    An enum type may have it, because stored data has such types.
     """
     other = yield from transaction.get(user_type_key(name))
     if other and isinstance(decode_descriptor(TypeDescriptor, other).declared, Composite):

@@ -44,7 +44,7 @@ def with_lengths(value: Value, lengths: Lengths) -> Value:
 
 
 def without_lengths(value: Value) -> Value:
-    """Return a value or a row without those spaces, as releases up to 0.4.0 read it."""
+    """Return a value or a row without those spaces."""
     if not lengths_of(value):
         return value
     if isinstance(value, Array):

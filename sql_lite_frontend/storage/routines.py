@@ -2,8 +2,6 @@
 
 from dataclasses import dataclass
 
-from argosy.node.protocol.versions import ROUTINES_VERSION
-
 INPUT_MODES, OUTPUT_MODES = "ibv", "obt"
 
 
@@ -35,8 +33,6 @@ class Routine:
     strict: bool = False
     settings: tuple[tuple[str, ...], ...] = ()
     comment: str = ""
-
-    since = ROUTINES_VERSION
 
     @property
     def input_oids(self) -> tuple[int, ...]:

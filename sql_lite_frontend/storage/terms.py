@@ -10,7 +10,7 @@ from hashlib import blake2b
 from itertools import product, zip_longest
 from typing import NamedTuple
 
-from argosy.node.protocol.versions import PLANS_VERSION, TEXT_SEARCH_VERSION, TRIGRAMS_VERSION
+from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.sql.base import json_text, unicode
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.keys import END, encode_bytes, encode_integer, encode_string
@@ -42,7 +42,7 @@ class OperatorClass(NamedTuple):
     accepts: Callable[[Type], bool]
     terms: Callable[[Value], Iterable[bytes]]
     queries: Mapping[str, Callable[[Value], TermQuery]]
-    since: int = PLANS_VERSION  # the cluster version from which an index can have its terms
+    since: int = FIRST_VERSION  # the cluster version from which an index can have its terms
     has_prefixes: bool = False
     is_default: bool = True
 
@@ -172,13 +172,11 @@ OPERATOR_CLASSES = {
         terms=lambda text: map(str.encode, Vector(text)),
         queries={"@@": _lexeme_query},
         has_prefixes=True,
-        since=TEXT_SEARCH_VERSION,
     ),
     "gin_trgm_ops": OperatorClass(
         accepts=lambda kind: kind is Type.TEXT,
         terms=lambda text: _trigrams(_with_edges(text)),
         queries={"like": _pattern_query, "ilike": _pattern_query},
-        since=TRIGRAMS_VERSION,
         is_default=False,
     ),
 }

@@ -8,7 +8,6 @@ from hypothesis import HealthCheck, settings
 import argosy
 from argosy import dbapi
 from argosy.bench.results.environment import IS_COMPILED
-from argosy.node.protocol.versions import VERSION_MAX
 from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.lexical import quote_identifier
 from tests.sql.optimizer.checked_rules import verify_after_every_rule
@@ -39,14 +38,6 @@ def run(module_session):
     yield session
     if session.session.transaction is not None:
         session("ROLLBACK")
-
-
-@pytest.fixture
-def purging(run, monkeypatch):
-    """Start without dropped rows, and have sessions delete them one by one, as they do below cluster version 10."""
-    run.collect()
-    for module in ("sql.statements.table", "txn.gc.dropped_tables"):
-        monkeypatch.setattr(f"argosy.{module}.CLEAR_SPAN_VERSION", VERSION_MAX)
 
 
 @pytest.fixture

@@ -19,7 +19,6 @@ from argosy.sql.base.system.qualified import is_temporary
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.session.loading import schema_context
-from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.statements.restore.database import define_database
 from argosy.sql.statements.restore.past_catalog import PastCatalog, RestorePlan, StorageCopy
 from argosy.sql.statements.restore.table import define_table, find_table
@@ -161,7 +160,6 @@ class SqlCopy:
             yield rule_like(rule, SqlSubject(new_id).rule(sql_name(self._name), prefixes))
 
     def _define(self, engine: PostgresEngine, past: PastCatalog, state: TransactionState) -> Coro[RestorePlan]:
-        yield from require_postgres_version(engine)
         yield from state.current_schema()
         context = schema_context(state, engine)
         if self._table is None:

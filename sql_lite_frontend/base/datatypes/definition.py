@@ -75,7 +75,6 @@ class DataType:
     names = ""  # its names in Argosy's dialect, separated by commas
     postgres_only = False  # Argosy's dialect reads its name as a wider type, and writes this one with `PG_` in front.
     since = FIRST_VERSION  # the cluster version from which a descriptor can mention the type, even in a cast
-    rows_since = FIRST_VERSION  # the one from which a table's column can have the type, if that came later
 
     # -- storage, which only a plain type defines
     value_class: type | None = None  # the Python class of its values, unless another type has it. They must be ordered.

@@ -11,7 +11,6 @@ from functools import cached_property, partial
 from struct import Struct
 from typing import NamedTuple
 
-from argosy.node.protocol.versions import APPLICATIONS_VERSION
 from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.datatypes.builtin.arrays import NULL_FIELD, checked_receiver, with_length
 from argosy.sql.base.datatypes.builtin.enums import Enumeration
@@ -267,8 +266,6 @@ class TypeDescriptor:
     declared: DataType
     comment: str = ""
     is_row_type: bool = False
-
-    since = APPLICATIONS_VERSION
 
 
 def nested_types(declared: DataType | None) -> Iterator[Enumeration | Composite | Domain]:

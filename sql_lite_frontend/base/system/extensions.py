@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from argosy.node.protocol.versions import APPLICATIONS_VERSION, OPERATIONS_VERSION, POSTGRES_VERSION
+from argosy.node.protocol.versions import FIRST_VERSION
 
 
 class Extension(NamedTuple):
@@ -11,7 +11,7 @@ class Extension(NamedTuple):
     oid: int
     version: str
     description: str
-    since: int = POSTGRES_VERSION
+    since: int = FIRST_VERSION
 
 
 TRIGRAM_THRESHOLDS = {
@@ -20,8 +20,8 @@ TRIGRAM_THRESHOLDS = {
     "pg_trgm.word_similarity_threshold": "0.6",
 }
 EXTENSIONS = {
-    "pg_stat_statements": Extension(16393, "1.11", "statistics of statements in all nodes", OPERATIONS_VERSION),
-    "pg_trgm": Extension(16394, "1.6", "similarity of texts, and indexes for LIKE", APPLICATIONS_VERSION),
+    "pg_stat_statements": Extension(16393, "1.11", "statistics of statements in all nodes"),
+    "pg_trgm": Extension(16394, "1.6", "similarity of texts, and indexes for LIKE"),
     "pgcrypto": Extension(16390, "1.3", "digest, hmac, gen_random_bytes and gen_random_uuid"),
     "plpgsql": Extension(16391, "1.0", "PL/pgSQL procedural language"),
     "uuid-ossp": Extension(16392, "1.1", "UUIDs of versions 3, 4 and 5"),

@@ -10,7 +10,6 @@ from typing import NamedTuple
 
 from argosy.node.base.codec import replace_fields
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import Type, TypeInfo
@@ -38,7 +37,6 @@ from argosy.sql.pushdown.values import decode_rows, encode_arguments
 from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder
 from argosy.sql.storage.wide_numerics import is_wide, zero_restorer
-from argosy.txn.client.cluster_version import try_refresh_cluster_version
 from argosy.txn.client.reads.compute import SpanComputation
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.config import PROGRAM_BYTES_MAX
@@ -55,7 +53,6 @@ class _Call(NamedTuple):
 
     program: bytes
     arguments: bytes
-    since: int
 
 
 class _Caller:
@@ -77,7 +74,7 @@ class _Caller:
             return None
         if len(arguments) > PROGRAM_BYTES_MAX or (self._is_top and not 0 < (values[-1] or 0) <= TOP_ROWS_MAX):
             return None
-        return _Call(self._pushdown.program, arguments, self._pushdown.since)
+        return _Call(self._pushdown.program, arguments)
 
 
 class PushedPlan:
@@ -180,21 +177,12 @@ class PushedScan:
             return batch
         if self._unfiltered_rows is not None:
             self._add_join_keys(self._unfiltered_rows)
-        while self._calls and self._calls[0].since > FIRST_VERSION and not (yield from self._is_supported()):
-            self._calls = self._calls[1:]
         rows = yield from self._next_part()
         if self._workspace.clock is not None:  # The reply may have been waiting, so that nothing else has paused.
             yield from self._workspace.pace(0)
         if self._unfiltered_rows is not None:
             self._unfiltered_rows += len(rows)
         return rows
-
-    def _is_supported(self) -> Coro[bool]:
-        """Return whether all nodes know the first program. A client that never reached the driver does not wait."""
-        database, since = self._transaction.database, self._calls[0].since
-        if 0 < database.context.cluster_version < since:
-            yield from self._read(try_refresh_cluster_version(database))
-        return database.context.cluster_version >= since
 
     def _add_join_keys(self, returned_rows: int) -> None:
         if returned_rows >= UNFILTERED_ROWS_MIN and self._execution.join_tables:
@@ -221,7 +209,7 @@ class PushedScan:
             computation = SpanComputation(self._transaction, position, end, b"", b"")
         computation.is_pushed = bool(self._calls)
         if self._calls:
-            computation.program, computation.arguments, _ = self._calls[0]
+            computation.program, computation.arguments = self._calls[0]
         page_size = self._unused_limit or next(self._page_sizes)
         limit = min(filter(None, (page_size, self._workspace.slice_rows)), default=None)
         if self._pushed.merged_buckets is not None:

@@ -5,7 +5,6 @@ from dataclasses import dataclass, replace
 from itertools import takewhile
 from math import prod
 
-from argosy.node.protocol.versions import EXACT_DECIMALS_VERSION, FIRST_VERSION, PLANES_VERSION, ROUNDED_ONCE_VERSION
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.fractions import Numeric
 from argosy.sql.base.datatypes.builtin.uuid import Uuid
@@ -22,7 +21,6 @@ from argosy.sql.pushdown.program import (
     ARGUMENT,
     COLUMN,
     COUNT_ROWS,
-    FORMULA_PROGRAM_VERSION,
     LIST_VALUES_MAX,
     NULLABLE_COLUMN,
     PATTERN_CHARS_MAX,
@@ -54,7 +52,6 @@ class Pushdown:
 
     `arguments` has the expression of each slot, which uses no field. For an IN list it is a constant tuple. The rows
     of a projection have `fields`, and the client applies `residual`, the rest of the condition, to them.
-    `since` is the cluster version from which all nodes can run the program.
     """
 
     program: bytes
@@ -64,7 +61,6 @@ class Pushdown:
     condition: Expression | None
     fields: tuple[Field, ...] = ()
     residual: Expression | None = None
-    since: int = FIRST_VERSION
 
 
 def push_scan(scan: plan.Scan) -> Pushdown | None:
@@ -294,13 +290,10 @@ def _translate(
         types = check_program(program).result_types
     except Declined:
         return None
-    since = PLANES_VERSION if order or any(each.name == TRUNCATION for each in writer.nodes) else FIRST_VERSION
-    if program.version != PROGRAM_VERSION:
-        since = ROUNDED_ONCE_VERSION if program.version == FORMULA_PROGRAM_VERSION else EXACT_DECIMALS_VERSION
     body, fields = encode_program(program), tuple(each for each in outputs if isinstance(each, Field))
     if len(body) > PROGRAM_BYTES_MAX:
         return None
-    return Pushdown(body, slots, tuple(writer.arguments), types, condition, fields, residual, since)
+    return Pushdown(body, slots, tuple(writer.arguments), types, condition, fields, residual)
 
 
 class _NodeWriter:

@@ -8,7 +8,6 @@ from functools import partial
 from math import inf
 
 from argosy.node.base.coroutine import Coro, Signal, Wait
-from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.executor.statistics.summary import summarize
 from argosy.sql.storage.descriptors import Table
@@ -17,7 +16,6 @@ from argosy.sql.storage.statistics.model import TableStatistics
 from argosy.sql.storage.statistics.records import StatisticsRecord, decode_record, encode_record, put_record
 from argosy.sql.storage.statistics.sampling import COUNTING, QUICK, SMALL_TABLE_KEYS, THOROUGH, TableSampler
 from argosy.sql.storage.transaction import SqlTransaction
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.sampling import Sample, confirm_intents
 from argosy.txn.protocol.errors import OPERATION_ERRORS
@@ -92,7 +90,6 @@ class StatisticsCache:
     def analyze(self, table: Table, transaction: SqlTransaction) -> Coro[str]:
         """Take a thorough sample, and store its statistics. Returns like `_try_store`, and raises Unavailable."""
         database = transaction.database
-        can_store = yield from has_cluster_version(database, PLANS_VERSION, 0.0)
         sampled_ts = (yield from database.router.get_timestamps()) or database.router.latest_ts
         sampler = TableSampler(table, transaction, database)
         sample = yield from sampler.sample(THOROUGH)
@@ -101,13 +98,12 @@ class StatisticsCache:
         entry = self._entries.get(table.prefix) or self._add_entry(table)
         entry.record = record
         self._schedule(entry, sample, database)
-        if can_store and transaction.is_unpublished(table.prefix):
+        if transaction.is_unpublished(table.prefix):
             transaction.put(statistics_key(table.storage_id), encode_record(record))
-        elif can_store:
-            if sampler.has_own_rows:  # Others must not see these values.
-                record = StatisticsRecord(sampled_ts, record.statistics.rows, record.statistics.row_bytes, {})
-            return (yield from _try_store(table, record, database))
-        return ""
+            return ""
+        if sampler.has_own_rows:  # Others must not see these values.
+            record = StatisticsRecord(sampled_ts, record.statistics.rows, record.statistics.row_bytes, {})
+        return (yield from _try_store(table, record, database))
 
     def _add_entry(self, table: Table) -> _Entry:
         if len(self._entries) >= TABLES_MAX:

@@ -40,7 +40,7 @@ from argosy.txn.access.privileges import DATABASE, MONITOR, SELECT, USAGE, Recor
 from argosy.txn.activity.client import describe_silence, find_gateways
 from argosy.txn.activity.messages import SessionInfo, StatementList
 from argosy.txn.client.admin import ranges_between
-from argosy.txn.protocol.errors import ClusterTooOld, PermissionDenied
+from argosy.txn.protocol.errors import PermissionDenied
 from argosy.txn.sequences.model import Position
 from argosy.txn.size_limits.measurement import measure_database
 
@@ -239,7 +239,7 @@ class StatementContext(SystemContext):
         access = self.roles.access
         snapshot = self._state.transaction.database.with_keyspace(SQL_SPACE).begin()
         size = None
-        with suppress(ClusterTooOld, PermissionDenied):
+        with suppress(PermissionDenied):
             record = (yield from RecordStore(snapshot, database_id).get(DATABASE)) or UNMANAGED_DATABASE
             if MONITOR in access.roles or access.in_database(record).owns(record):
                 size = (yield from measure_database(snapshot, database_id)).size
@@ -248,11 +248,7 @@ class StatementContext(SystemContext):
 
     def _read_sessions(self) -> Coro[dict[int, SessionInfo]]:
         session = self._state.session
-        try:
-            gateways = yield from find_gateways(session.locker.database.router)
-        except ClusterTooOld as error:  # Tools read pg_stat_activity as a matter of course, so that must not fail.
-            session.warn(f"no other session is shown, because {error}")
-            return {}
+        gateways = yield from find_gateways(session.locker.database.router)
         sessions, silent = yield from gateways.sessions()
         if silent:
             session.warn(f"{describe_silence(silent)}, so sessions may be missing")

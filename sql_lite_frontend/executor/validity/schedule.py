@@ -8,14 +8,12 @@ from math import inf
 from weakref import WeakValueDictionary
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import EXACT_RECORDS_VERSION
 from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.session_state import SessionState
 from argosy.sql.executor.statistics.cache import PATIENCE_SECONDS, RETRY_SECONDS
 from argosy.sql.executor.validity.comparison import IndexVerification, Progress, RowComparison
 from argosy.sql.executor.validity.steps import Step, claimed_step, forget_differing_rows, next_step, unchecked_indexes
 from argosy.sql.storage.descriptors import Table
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 
@@ -72,11 +70,10 @@ class CheckSchedule:
         steps: list[Step] = []
         try:
             with suppress(*OPERATION_ERRORS):
-                if (yield from has_cluster_version(database, EXACT_RECORDS_VERSION, 0.0)):
-                    while self.pending and len(steps) < self._steps and self._now() - started_at < seconds:
-                        name = next(iter(self.pending))
-                        steps.append((yield from self._step(database, name, self._is_embedded, session.warn)))
-                    pause = PAUSE_FACTOR * (self._now() - started_at) if self.pending else 0.0
+                while self.pending and len(steps) < self._steps and self._now() - started_at < seconds:
+                    name = next(iter(self.pending))
+                    steps.append((yield from self._step(database, name, self._is_embedded, session.warn)))
+                pause = PAUSE_FACTOR * (self._now() - started_at) if self.pending else 0.0
                 self._failures = 0
         finally:
             self._due_at = self._now() + pause
@@ -101,11 +98,10 @@ class CheckSchedule:
         """Check a table to the end, including the indexes that a process with other data has recorded."""
         database = self._database
         try:
-            if (yield from has_cluster_version(database, EXACT_RECORDS_VERSION, 0.0)):
-                yield from database.run(partial(forget_differing_rows, table))
-                step = yield from self._step(database, table.name, True, warn)
-                while not step.is_last:  # Two processes must not take an index from each other forever.
-                    step = yield from self._step(database, table.name, False, warn)
+            yield from database.run(partial(forget_differing_rows, table))
+            step = yield from self._step(database, table.name, True, warn)
+            while not step.is_last:  # Two processes must not take an index from each other forever.
+                step = yield from self._step(database, table.name, False, warn)
         except OPERATION_ERRORS as error:
             warn(f"could not check the indexes and constraints of a table, so run ANALYZE again: {error}")
 

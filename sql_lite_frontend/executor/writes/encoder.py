@@ -5,12 +5,10 @@ from typing import NamedTuple
 
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.types import Type
 from argosy.sql.executor.writes.store import RowStore
 from argosy.sql.planner.stored.host_data import compile_checked_entries, is_outdated
-from argosy.sql.planner.stored.long_decimals import long_entry_test
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.index_entries import IndexEncoder, entry_encoder
 
@@ -41,12 +39,7 @@ class RowEncoder:
         self._can_have_long_keys = any(table.columns[each].type is not Type.INTEGER for each in table.primary_key)
         self._indexes: list[_Entries] = []
         self.has_terms = any(each.term_classes for each in indexes)
-        self._long_tests: list[tuple[str, Callable[[Rows], bool], Callable[[Rows], bool]]] = []
         for index in indexes:
-            if (new_test := long_entry_test(table, index)) and (
-                old_test := long_entry_test(table, index, old_positions)
-            ):
-                self._long_tests.append((index.name, new_test, old_test))
             may_lack_entries = index.unique and (index.building or is_outdated(table, index))
             of_new = compile_checked_entries(table, index)
             of_old = compile_checked_entries(table, index, old_positions) if old_positions else of_new
@@ -57,9 +50,6 @@ class RowEncoder:
         keys = self._put_rows(store, old_rows, new_rows) if new_rows else []
         if not new_rows:
             store.delete(self.old_keys(old_rows))
-        for name, new_test, old_test in self._long_tests:
-            if new_test(new_rows) or old_test(old_rows):
-                store.index_with_long_entry = name
         for encoder, of_new, of_old, may_lack_entries in self._indexes:
             if old_rows and new_rows and encoder.index.term_classes:
                 _write_changed_entries(store, encoder, of_old(old_rows), of_new(new_rows))
@@ -79,11 +69,9 @@ class RowEncoder:
                 yield encoder.index, encoder.unique_values(of_new(new_rows))
 
     def _put_rows(self, store: RowStore, old_rows: Rows, new_rows: Rows) -> list[bytes]:
-        infinities = Infinity.times_stored
         keys = self.new_keys(new_rows)
         values = self._layout.encode_rows(new_rows)
         store.moves_rows |= self._moves_rows
-        store.has_infinite_time |= infinities != Infinity.times_stored
         if self._can_have_long_keys:
             require_short_key(max(keys, key=len))
         is_in_place = bool(old_rows)

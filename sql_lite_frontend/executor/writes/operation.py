@@ -27,8 +27,6 @@ from argosy.sql.executor.writes.triggers import (
 )
 from argosy.sql.executor.writes.verification import require_matching_entries, require_same_zones
 from argosy.sql.storage.index_entries import split_by_terms
-from argosy.sql.storage.key_encoding import VERSION_BYTES
-from argosy.sql.storage.unpublished.fence import wait_at_fence
 from argosy.txn.contention.modes import NO_KEY_UPDATE, UPDATE, Mode
 
 BATCH_ROWS_MAX = maxsize  # Tests set it to 1, which must change no result.
@@ -66,8 +64,6 @@ class RowOperation:
         state, table = self._state, self.table
         if table.id in state.statement.rewritten_tables:
             raise SqlError("55006", f'cannot write to table "{table.name}" while ALTER TABLE converts its rows')
-        if len(version := self.command.schema.version or b"") > VERSION_BYTES:
-            yield from wait_at_fence(state.transaction.database, version, table.name)
         links = NO_LINKS
         if self._needs_links and not table.triggers_disabled:
             is_presumed = not state.transaction.state.start_ts  # The first request will confirm the schema.

@@ -24,8 +24,6 @@ from argosy.sql.executor.spill.key_map import KeyMap
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.transaction import get_values
-from argosy.sql.storage.versions import require_infinite_times, require_long_entries
-from argosy.txn.client.commit.large import require_large_transactions
 from argosy.txn.contention.modes import NO_KEY_UPDATE, UPDATE
 
 BATCH_KEYS = 2_000  # Only a first batch with locks is larger, so that most statements lock in key order.
@@ -46,8 +44,7 @@ class RowStore:
     """
 
     def __init__(self, table: Table, state: TransactionState, frees_keys: bool = False) -> None:
-        self.has_infinite_time = self.moves_rows = False
-        self.index_with_long_entry = ""
+        self.moves_rows = False
         self.find_parents: Callable[[], list[bytes]] | None = None  # as for `lock_keys`
         self._table = table
         self._state = state
@@ -99,7 +96,6 @@ class RowStore:
         if max(len(self._puts), len(self._deletes)) > keys_max or self._put_bytes > limits.size:
             if needs_locks:
                 protect_large_write(transaction, self._table, self._only_adds_keys())
-                yield from require_large_transactions(transaction.database)
                 self._is_large = True
             yield from self.flush(may_stay_stale=True)
         elif self._state.workspace.clock is not None:
@@ -129,10 +125,6 @@ class RowStore:
             return
         yield from announce_write(self._state, self._table, self._handle, self.conditional_deletes)
         self._handle.is_kept = True
-        if self.has_infinite_time:
-            yield from require_infinite_times(transaction)
-        if self.index_with_long_entry:
-            yield from require_long_entries(transaction, self.index_with_long_entry)
         if locks_writes(transaction, self._table):
             yield from self._lock()
         if self._is_stale:
@@ -175,9 +167,6 @@ class RowStore:
         transaction = self._transaction
         if not transaction.state.start_ts:  # The snapshot must confirm the schema while the write can be undone.
             yield from transaction.ensure_start_ts()
-        # The commit would fail much later.
-        if transaction.state.writes.is_large and is_lockable(transaction, self._table):
-            yield from require_large_transactions(transaction.database)
         if transaction.loading is None:
             transaction.published.write_many(changes)
         else:

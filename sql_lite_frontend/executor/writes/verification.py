@@ -19,7 +19,7 @@ from argosy.txn.contention.modes import UPDATE
 
 def require_same_zones(table: Table, index: Index, state: TransactionState) -> Coro[None]:
     """Raise 55000 if a process with other time zone data has written an index, which would void the comparison."""
-    for is_coarse in (True, False):  # Writers that lack cluster version 16 compare only the coarse versions.
+    for is_coarse in (True, False):  # In stored data, a writer may have left only the coarse versions.
         yield from _require_same_versions(table, index, state, is_coarse)
 
 

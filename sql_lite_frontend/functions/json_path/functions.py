@@ -1,8 +1,7 @@
 """The SQL functions and operators that take a JSON path, which they read from text."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
-from decimal import Decimal
 from functools import partial
 
 from argosy.sql.base.errors import SqlError
@@ -79,16 +78,6 @@ def has_arithmetic(path: str) -> bool:
     with suppress(SqlError):
         return compile_path(path).has_arithmetic
     return False
-
-
-def watch_results(on_result: Callable[[Decimal], object], document: str, path: str, variables: str = "{}") -> None:
-    """Call a function with each number that a path computes before its first error."""
-    scope = _scope(document, variables)._replace(on_result=on_result)
-    try:
-        _first_of(iter(compile_path(path).evaluate(scope)))
-    except SqlError as error:
-        if not items.is_data_error(error):
-            raise
 
 
 FUNCTIONS = (

@@ -15,13 +15,12 @@ from argosy.sql.functions.pg_library.arithmetic import divide_numeric
 
 
 class Scope(NamedTuple):
-    """The values of `$`, of the variables, of `@` and of `last`. `on_result` sees each computed number."""
+    """The values of `$`, of the variables, of `@` and of `last`."""
 
     root: Value
     variables: Mapping[str, Value]
     current: Value = None
     last: int = 0
-    on_result: Callable[[Decimal], object] | None = None
 
 
 class Mode(NamedTuple):
@@ -183,10 +182,7 @@ def calculate(mode: Mode, symbol: str, left: Expression, right: Expression, scop
     """Evaluate an arithmetic operator."""
     operands = [list(unwrapped(mode, each(scope))) for each in (left, right)]
     numbers = [_only_number(each, "22038", f"an operand of jsonpath operator {symbol}") for each in operands]
-    result = _OPERATORS[symbol](*numbers)
-    if scope.on_result:
-        scope.on_result(result)
-    return (result,)
+    return (_OPERATORS[symbol](*numbers),)
 
 
 def compare(symbol: str, left: Value, right: Value) -> bool | None:

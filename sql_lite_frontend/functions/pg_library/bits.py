@@ -4,13 +4,11 @@ import operator
 from collections.abc import Callable
 from functools import partial
 
-from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.sql.base.datatypes.builtin.bits import Bit
 from argosy.sql.base.errors import SqlError
 from argosy.sql.functions.registry import in_postgres
 
 _INVERTED = str.maketrans("01", "10")
-_operator = partial(in_postgres, since=PLANES_VERSION)
 
 
 def _combine(function: Callable[[int, int], int], left: str, right: str) -> str:
@@ -25,11 +23,11 @@ def _shift_left(bits: str, count: int) -> str:
 
 
 FUNCTIONS = (
-    _operator("&", "bit bit", "bit", partial(_combine, operator.and_)),
-    _operator("|", "bit bit", "bit", partial(_combine, operator.or_)),
-    _operator("#", "bit bit", "bit", partial(_combine, operator.xor)),
-    _operator("~", "bit", "bit", lambda bits: bits.translate(_INVERTED)),
-    _operator("<<", "bit int4", "bit", _shift_left),
-    _operator(">>", "bit int4", "bit", lambda bits, count: _shift_left(bits, -count)),
-    _operator("||", "bit bit", "bit", lambda left, right: Bit().read(left + right)),
+    in_postgres("&", "bit bit", "bit", partial(_combine, operator.and_)),
+    in_postgres("|", "bit bit", "bit", partial(_combine, operator.or_)),
+    in_postgres("#", "bit bit", "bit", partial(_combine, operator.xor)),
+    in_postgres("~", "bit", "bit", lambda bits: bits.translate(_INVERTED)),
+    in_postgres("<<", "bit int4", "bit", _shift_left),
+    in_postgres(">>", "bit int4", "bit", lambda bits, count: _shift_left(bits, -count)),
+    in_postgres("||", "bit bit", "bit", lambda left, right: Bit().read(left + right)),
 )

@@ -5,7 +5,6 @@ import re
 from collections.abc import Callable, Iterator
 from functools import partial
 
-from argosy.node.protocol.versions import DAY_FIRST_VERSION
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.text import read_bytea
 from argosy.sql.base.errors import SqlError
@@ -193,9 +192,7 @@ FUNCTIONS = (
     ),
     in_postgres("like_escape", "text text", "text", _like_escape),
     in_postgres("quote_ident", "text", "text", quote_name),
-    in_postgres(
-        "parse_ident", "text bool?", "text[]", lambda *both: Array(split_identifier(*both)), since=DAY_FIRST_VERSION
-    ),
+    in_postgres("parse_ident", "text bool?", "text[]", lambda *both: Array(split_identifier(*both))),
     in_postgres(
         "encode", "bytea text", "text", lambda data, how: _to_escaped(data) if how == "escape" else _encode(data, how)
     ),

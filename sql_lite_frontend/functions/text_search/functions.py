@@ -3,7 +3,6 @@
 from collections.abc import Callable, Iterator
 from functools import partial
 
-from argosy.node.protocol.versions import TEXT_SEARCH_VERSION
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.text_search import configurations
 from argosy.sql.base.datatypes.text_search.lexemes import WEIGHTS
@@ -27,8 +26,6 @@ from argosy.sql.functions.text_search.headlines import headline
 from argosy.sql.functions.text_search.matching import Search
 from argosy.sql.functions.text_search.query_parsers import PARSERS
 from argosy.sql.functions.text_search.ranking import DEFAULT_WEIGHTS, rank, rank_by_covers
-
-_entry = partial(in_postgres, since=TEXT_SEARCH_VERSION)
 
 
 def _to_vector(configuration: int, text: str) -> str:
@@ -100,11 +97,11 @@ def _with_default(name: str, arguments: str, result: str, compute: Callable[...,
     def call(environment: Environment, *values: Value) -> Value:
         return compute(_default_configuration(environment), *values)
 
-    return _entry(name, arguments, result, call, context="session")
+    return in_postgres(name, arguments, result, call, context="session")
 
 
 def _configurable(name: str, arguments: str, result: str, compute: Callable[..., Value]) -> Iterator[Function]:
-    yield _entry(name, f"regconfig {arguments}", result, compute)
+    yield in_postgres(name, f"regconfig {arguments}", result, compute)
     yield _with_default(name, arguments, result, compute)
 
 
@@ -112,26 +109,26 @@ FUNCTIONS = (
     *_configurable("to_tsvector", "text", "tsvector", _to_vector),
     *(each for name, parser in PARSERS.items() for each in _configurable(name, "text", "tsquery", parser)),
     *_configurable("ts_headline", "text tsquery text?", "text", headline),
-    _entry("get_current_ts_config", "", "regconfig", _default_configuration, context="session"),
-    _entry("@@", "tsvector tsquery", "bool", _matches),
-    _entry("@@", "tsquery tsvector", "bool", lambda query, vector: _matches(vector, query)),
+    in_postgres("get_current_ts_config", "", "regconfig", _default_configuration, context="session"),
+    in_postgres("@@", "tsvector tsquery", "bool", _matches),
+    in_postgres("@@", "tsquery tsvector", "bool", lambda query, vector: _matches(vector, query)),
     _with_default("@@", "text tsquery", "bool", _text_matches),
     _with_default("@@", "text text", "bool", _text_has_words),
-    _entry("ts_rank", "float4[] tsvector tsquery int4?", "float4", rank),
-    _entry("ts_rank", "tsvector tsquery int4?", "float4", partial(rank, DEFAULT_WEIGHTS)),
-    _entry("ts_rank_cd", "float4[] tsvector tsquery int4?", "float4", rank_by_covers),
-    _entry("ts_rank_cd", "tsvector tsquery int4?", "float4", partial(rank_by_covers, DEFAULT_WEIGHTS)),
-    _entry("||", "tsvector tsvector", "tsvector", _concatenate),
-    _entry("length", "tsvector", "int4", lambda text: len(Vector(text))),
-    _entry("setweight", "tsvector char text[]?", "tsvector", _set_weight),
-    _entry("strip", "tsvector", "tsvector", lambda text: format_vector({each: {} for each in Vector(text)})),
-    _entry("tsvector_to_array", "tsvector", "text[]", lambda text: Array(tuple(Vector(text)))),
-    _entry("&&", "tsquery tsquery", "tsquery", partial(_join, AND)),
-    _entry("||", "tsquery tsquery", "tsquery", partial(_join, OR)),
-    _entry("!!", "tsquery", "tsquery", lambda text: text and format_query((*parse_query(text), NOT))),
-    _entry("<->", "tsquery tsquery", "tsquery", _phrase),
-    _entry("tsquery_phrase", "tsquery tsquery int4?", "tsquery", _phrase),
-    _entry("@>", "tsquery tsquery", "bool", _contains),
-    _entry("<@", "tsquery tsquery", "bool", lambda inner, outer: _contains(outer, inner)),
-    _entry("numnode", "tsquery", "int4", lambda text: len(parse_query(text))),
+    in_postgres("ts_rank", "float4[] tsvector tsquery int4?", "float4", rank),
+    in_postgres("ts_rank", "tsvector tsquery int4?", "float4", partial(rank, DEFAULT_WEIGHTS)),
+    in_postgres("ts_rank_cd", "float4[] tsvector tsquery int4?", "float4", rank_by_covers),
+    in_postgres("ts_rank_cd", "tsvector tsquery int4?", "float4", partial(rank_by_covers, DEFAULT_WEIGHTS)),
+    in_postgres("||", "tsvector tsvector", "tsvector", _concatenate),
+    in_postgres("length", "tsvector", "int4", lambda text: len(Vector(text))),
+    in_postgres("setweight", "tsvector char text[]?", "tsvector", _set_weight),
+    in_postgres("strip", "tsvector", "tsvector", lambda text: format_vector({each: {} for each in Vector(text)})),
+    in_postgres("tsvector_to_array", "tsvector", "text[]", lambda text: Array(tuple(Vector(text)))),
+    in_postgres("&&", "tsquery tsquery", "tsquery", partial(_join, AND)),
+    in_postgres("||", "tsquery tsquery", "tsquery", partial(_join, OR)),
+    in_postgres("!!", "tsquery", "tsquery", lambda text: text and format_query((*parse_query(text), NOT))),
+    in_postgres("<->", "tsquery tsquery", "tsquery", _phrase),
+    in_postgres("tsquery_phrase", "tsquery tsquery int4?", "tsquery", _phrase),
+    in_postgres("@>", "tsquery tsquery", "bool", _contains),
+    in_postgres("<@", "tsquery tsquery", "bool", lambda inner, outer: _contains(outer, inner)),
+    in_postgres("numnode", "tsquery", "int4", lambda text: len(parse_query(text))),
 )

@@ -3,7 +3,6 @@
 from dataclasses import replace
 from functools import partial
 
-from argosy.node.protocol.versions import PLANES_VERSION, TEXT_SEARCH_VERSION
 from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import OID_TYPES, named_type
 from argosy.sql.base.errors import SqlError
@@ -97,8 +96,8 @@ def _quantified(args: Arguments, site: Site) -> Expression:
 
 
 FUNCTIONS = (
-    form(_in_array, "in array", internal=True, since=PLANES_VERSION),
+    form(_in_array, "in array", internal=True),
     form(_quantified, *(f"{operator} {quantifier}" for operator in OPERATORS for quantifier in ("any", "all"))),
-    form(_quantified, "@@ any", "@@ all", since=TEXT_SEARCH_VERSION),
-    *(form(_quantified, f"{operator} any", f"{operator} all", since=PLANES_VERSION) for operator in BYTE_COMPARISONS),
+    form(_quantified, "@@ any", "@@ all"),
+    *(form(_quantified, f"{operator} any", f"{operator} all") for operator in BYTE_COMPARISONS),
 )

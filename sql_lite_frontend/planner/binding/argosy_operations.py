@@ -6,7 +6,6 @@ from dataclasses import replace
 from difflib import get_close_matches
 from functools import partial
 
-from argosy.node.protocol.versions import TABLE_FEATURES_VERSION
 from argosy.sql.base.datatypes.builtin.integers import INT4, SMALLINT
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.registry import TEXT_FORM_TYPES
@@ -336,7 +335,7 @@ FUNCTIONS = (
     form(_printf, "printf", "format"),
     form(_quote, "quote"),
     form(_typeof, "typeof"),
-    form(_version, "version", since=TABLE_FEATURES_VERSION),
+    form(_version, "version"),
     form(_mod, "mod"),
     form(_iif, "iif"),
     form(_coalesce, "coalesce", "ifnull"),

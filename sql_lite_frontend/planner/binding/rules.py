@@ -44,7 +44,6 @@ class DialectRules(ABC):
     converts_values_by_column = False  # A long VALUES list is planned with one conversion for each column.
 
     accepts_sqlite_scripts = False  # A foreign key may precede its table, and need not prevent DROP TABLE IF EXISTS.
-    needs_postgres_version = False  # Every schema change needs the cluster version that added PostgreSQL's dialect.
     shortens_names = False  # See `short_names` in `Table`.
     allows_null_default = False  # A NOT NULL column may have DEFAULT NULL.
     allows_no_columns = False  # A table's last column can be dropped.

@@ -4,7 +4,6 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
-from argosy.node.protocol.versions import TEXT_SEARCH_VERSION
 from argosy.sql.base import json_text
 from argosy.sql.base.datatypes.builtin.enums import reference_of
 from argosy.sql.base.datatypes.builtin.integers import INT4, OID_ALIASES
@@ -238,7 +237,7 @@ FUNCTIONS = (
     form(_concat, "concat"),
     form(_with_outputs, "concat_ws", "format"),
     form(_quote, "quote_literal", "quote_nullable"),
-    form(_typed_strip, "strip", since=TEXT_SEARCH_VERSION),
+    form(_typed_strip, "strip"),
     form(_octet_length, "octet_length"),
     form(_count_nulls, "num_nulls", "num_nonnulls"),
     form(_pg_typeof, "pg_typeof"),

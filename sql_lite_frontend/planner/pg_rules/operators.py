@@ -8,7 +8,6 @@ from functools import partial
 from itertools import chain, compress
 
 from argosy.node.base.dates import date, datetime, hide_date_classes
-from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.sql.base.datatypes.builtin.bits import Bit
 from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.builtin.text import Char
@@ -308,7 +307,7 @@ def _concatenate(args: Arguments, site: Site) -> Expression | None:
     """Bind `||`, which converts its other operand to text if one is a string."""
     if len(args) != 2 or any(each.type.element for each in args):
         return None
-    # Beside a bit string, an untyped operand stays text, as in release 0.4.0. PostgreSQL reads it as bits.
+    # Beside a bit string, an untyped operand stays text, as stored data expects. PostgreSQL reads it as bits.
     has_one_bit_string = isinstance(args[0].declared, Bit) != isinstance(args[1].declared, Bit)
     bound = None if has_one_bit_string else bind_overloaded(args, site)
     if bound is None and any(is_untyped(each) or type_of(each).category in "SZ" for each in args):
@@ -325,7 +324,7 @@ def _untyped_containment(args: Arguments, site: Site) -> Expression | None:
 
 FUNCTIONS = (
     form(_comparison, *COMPARISONS),
-    form(_compare_bytes, *BYTE_COMPARISONS, since=PLANES_VERSION),
+    form(_compare_bytes, *BYTE_COMPARISONS),
     form(_distinct_from, "distinct_from"),
     form(_in, "in"),
     form(_logic, "and", "or", "not", "is_true", "is_false"),

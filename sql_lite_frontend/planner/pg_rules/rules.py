@@ -65,7 +65,7 @@ class PostgresRules(DialectRules):
     width_error_state = "42601"
     normalizes_keys = True
     aliases_every_output = lists_common_columns_first = keeps_declared_types = reports_column_origins = True
-    reads_sequences_as_tables = converts_values_by_column = needs_postgres_version = shortens_names = True
+    reads_sequences_as_tables = converts_values_by_column = shortens_names = True
     allows_null_default = alters_any_relation = drops_shared_constraints = retypes_by_assignment = True
     alters_in_passes = True
     allows_no_columns = True

@@ -3,7 +3,6 @@
 from collections.abc import Iterator, Sequence
 from datetime import tzinfo
 
-from argosy.node.protocol.versions import TABLE_FEATURES_VERSION
 from argosy.sql.base.datatypes.builtin.records import RECORD, RowValue
 from argosy.sql.base.datatypes.user_types import Composite, composite_of, has_regclass, record_type
 from argosy.sql.base.errors import SqlError
@@ -84,6 +83,6 @@ def _populate_one(args: Arguments, site: Site) -> Expression:
 
 FUNCTIONS = (
     form(_without_columns, *JSON_RECORD_FUNCTIONS),
-    form(_populate_one, *_POPULATE_ONE, since=TABLE_FEATURES_VERSION),
-    *(set_function(_populate_set, each, TABLE_FEATURES_VERSION) for each in _POPULATE_SET),
+    form(_populate_one, *_POPULATE_ONE),
+    *(set_function(_populate_set, each) for each in _POPULATE_SET),
 )

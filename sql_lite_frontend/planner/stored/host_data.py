@@ -247,7 +247,7 @@ def _has_disputed_letter(text: str) -> bool:
 
 def needs_reindex(index: Index, reason: str) -> SqlError:
     """Return the error for a statement that cannot rely on an index."""
-    hint = f"try ANALYZE, or run REINDEX INDEX {index.name}; during an upgrade, run `argosy upgrade finalize` first"
+    hint = f"try ANALYZE, or run REINDEX INDEX {index.name}"
     return SqlError("55000", f"index {index.name} needs REINDEX: {reason}", hint=hint)
 
 

@@ -101,7 +101,7 @@ def compile_entries(table: Table, index: Index, positions: Sequence[int] | None 
 
 
 def _entries_without_padding(index: Index, entry_columns: Callable[[Rows], Rows], rows: Rows) -> Rows:
-    """Raise 0A000 for an entry that a client of 0.4.0 would not delete with its row, because it sees no spaces."""
+    """Raise 0A000 for an entry that depends on the trailing spaces of a `bpchar` without a length."""
     padded = list(filter(lengths_of, rows))
     if entry_columns(padded) != entry_columns(list(map(without_lengths, padded))):
         message = f"an entry of index {index.name} cannot depend on the trailing spaces of a bpchar without a length"

@@ -1,22 +1,17 @@
 """The stored expressions whose results can differ in a release that rounds each decimal result to 38 digits."""
 
-from collections.abc import Callable, Sequence
-from dataclasses import replace
+from collections.abc import Sequence
 from decimal import Decimal
-from functools import partial
 from math import inf
 from typing import NamedTuple
 
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.fractions import Numeric
-from argosy.sql.base.rows import Rows, Value
+from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.base.values import INTEGER_MAX, SHORT_DIGITS, scale_of
-from argosy.sql.expression.compiler import COMPARISON_OPS, compile_filter, compile_projection
-from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, split_conjuncts, walk
-from argosy.sql.planner.plan import table_fields
-from argosy.sql.planner.stored.indexes import bind_index_expressions, bind_index_predicate
-from argosy.sql.storage.descriptors import Index, Table
+from argosy.sql.expression.compiler import COMPARISON_OPS
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, walk
 from argosy.sql.storage.wide_numerics import is_wide
 
 _CHOICES = ("abs", "case", "coalesce", "greatest", "least", "nullif")  # They return the digits of an argument.
@@ -113,58 +108,3 @@ def _is_long(value: Value) -> bool:
     if isinstance(value, Array | tuple):
         return any(map(_is_long, value.items if isinstance(value, Array) else value))
     return isinstance(value, Decimal) and len(value.as_tuple().digits) > SHORT_DIGITS
-
-
-class _LongDecimal(Exception):
-    """The end of an evaluation at a number of over 38 digits."""
-
-
-def _require_short(value: Value) -> Value:
-    if _is_long(value):
-        raise _LongDecimal
-    return value
-
-
-def _apply_short_path(apply: Callable[..., Value], *arguments: Value) -> Value:
-    from argosy.sql.functions.json_path.functions import watch_results
-
-    watch_results(_require_short, *arguments[:3])
-    return apply(*arguments)
-
-
-def _watched(value: Expression, is_compared: bool = False) -> Expression:
-    if isinstance(value, Operation):
-        value = replace(
-            value, arguments=tuple([_watched(each, value.name in _COMPARISONS) for each in value.arguments])
-        )
-        if value.function and _computes_in_path(value):
-            return replace(value, function=partial(_apply_short_path, value.function))
-    if (_is_decimal(value) and _size(value).is_long) or (_is_wide_column(value) and not is_compared):
-        return Operation("short", (value,), value.type, value.nullable, _require_short)
-    return value
-
-
-def long_entry_test(table: Table, index: Index, positions: Sequence[int] = ()) -> Callable[[Rows], bool] | None:
-    """Return a test for the rows whose entries such a release may compute differently, or None if there are none.
-
-    The rows start with the columns at `positions`, or else have all columns.
-    """
-    if index.is_plain or index.is_inert or index.has_long_decimals:
-        return None
-    fields = table_fields(table)
-    keys = bind_index_expressions(index, fields)
-    predicate = bind_index_predicate(index, fields)
-    if not may_be_long((*keys, *split_conjuncts(predicate))):
-        return None
-    inputs = [fields[each] for each in positions] or list(fields)
-    select = compile_filter(_watched(predicate or Constant(True, Type.BOOLEAN)), inputs)
-    project = compile_projection(tuple(map(_watched, keys)), inputs)
-
-    def has_long_entry(rows: Rows) -> bool:
-        try:
-            project(select(rows, ()), ())
-        except _LongDecimal:
-            return True
-        return False
-
-    return has_long_entry

@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 from functools import partial
 
-from argosy.node.protocol.versions import FIRST_VERSION, PLANES_VERSION, SEQUENCE_DATA_VERSION
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.text import BYTE, NAME
 from argosy.sql.base.datatypes.definition import Mode
@@ -35,10 +34,7 @@ _CATEGORIES = {
 def _system_function(name: str, arguments: str, result: str, nullable: str) -> Function:
     strict = name != "format_type"  # Its modifier may be NULL.
     compute = partial(call_system_function, name, len(arguments.split()) if strict else 1)
-    since = PLANES_VERSION if name == "pg_is_wal_replay_paused" else FIRST_VERSION
-    return in_postgres(
-        name, arguments, result, compute, nullable=bool(nullable), strict=strict, context="session", since=since
-    )
+    return in_postgres(name, arguments, result, compute, nullable=bool(nullable), strict=strict, context="session")
 
 
 def _sequence_function(args: Arguments, site: Site) -> Expression | None:
@@ -101,5 +97,5 @@ FUNCTIONS = (
         _no_rows,
     ),
     set_function(partial(_system_rows, "aclitem[]", _ACL_COLUMNS), "aclexplode"),
-    set_function(partial(_system_rows, "regclass", _SEQUENCE_COLUMNS), "pg_get_sequence_data", SEQUENCE_DATA_VERSION),
+    set_function(partial(_system_rows, "regclass", _SEQUENCE_COLUMNS), "pg_get_sequence_data"),
 )

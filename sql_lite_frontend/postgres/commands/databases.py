@@ -1,10 +1,9 @@
 """CREATE, ALTER and DROP DATABASE, and database names in statements."""
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import APPLICATIONS_VERSION
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_unless_plain
-from argosy.sql.base.settings import SIZE_LIMIT, TIMEOUT_LIMITS
+from argosy.sql.base.settings import SIZE_LIMIT
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser.pg_query.script import PostgresStatement
@@ -18,9 +17,7 @@ from argosy.sql.postgres.settings.definitions import (
 )
 from argosy.sql.session.loading import schema_context
 from argosy.sql.session.resources import EngineResources
-from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.statements.privileges.owners import own_new_database, require_database_creator, require_database_owner
-from argosy.sql.statements.privileges.users import require_sharing_version
 from argosy.sql.storage.databases import (
     DEFAULT_DATABASE_ID,
     DEFAULT_NAMES,
@@ -32,9 +29,7 @@ from argosy.sql.storage.databases import (
 )
 from argosy.sql.storage.login_settings import change_database_setting, change_size_limit
 from argosy.sql.storage.unpublished.leases import allow_on_full_disk
-from argosy.sql.storage.versions import require_login_setting
 from argosy.sql.system.functions.session import parse_size
-from argosy.txn.client.cluster_version import fetch_cluster_version
 from argosy.txn.client.revalidation import ALL_KEYS
 
 
@@ -42,20 +37,16 @@ def change_databases(
     statement: CreateDatabase | DropDatabase, engine: EngineResources, state: TransactionState
 ) -> Coro[None]:
     """Create or drop a database. Raises SqlError."""
-    yield from require_postgres_version(engine)
     name = statement.name
     used = statement.template if isinstance(statement, CreateDatabase) else name
     if used in (yield from created_databases(state.transaction)):
         yield from require_database_owner(state, used)
     if isinstance(statement, CreateDatabase):
         require_database_creator(state)
-        has_c_ctype = statement.has_c_ctype
         transaction = schema_context(state, engine).transaction
-        if has_c_ctype:
+        if statement.has_c_ctype:
             state.session.warn("letter case and character classes follow Unicode, also with LC_CTYPE 'C'")
-            if (yield from fetch_cluster_version(engine.database)) < APPLICATIONS_VERSION:
-                has_c_ctype = None  # Earlier releases accept the option, and do not store it.
-        yield from create_database(name, statement.template, transaction, engine.rng, has_c_ctype)
+        yield from create_database(name, statement.template, transaction, engine.rng, statement.has_c_ctype)
         yield from own_new_database(state, name, statement.template, statement.owner)
         owner = f" OWNER {quote_unless_plain(statement.owner)}" if statement.owner else ""
         state.audit(f"CREATE DATABASE {quote_unless_plain(name)} TEMPLATE {quote_unless_plain(used)}{owner}")
@@ -85,8 +76,6 @@ def alter_database(statement: AlterDatabase, backend: Backend, state: Transactio
     if setting and setting != SIZE_LIMIT:
         require_settable(setting)
     require_permitted(setting, value, backend)
-    if setting in (SIZE_LIMIT, *TIMEOUT_LIMITS.values()):
-        yield from require_sharing_version(state, setting)
     if setting in ADMIN_ONLY and not backend.is_admin:
         state.session.warn(admin_only_warning(setting))
         return
@@ -96,7 +85,6 @@ def alter_database(statement: AlterDatabase, backend: Backend, state: Transactio
         change_size_limit(state.transaction, ids[name], parse_size(value or "0"))
         return
     value = None if value is None else standard_value(setting, value, backend.user, has_levels=True)
-    yield from require_login_setting(state.transaction.database, setting, value)
     state.statement.kept_reads, kept = ALL_KEYS, () if backend.is_admin else ADMIN_ONLY
     yield from change_database_setting(state.transaction, ids[name], setting, value, kept)
 

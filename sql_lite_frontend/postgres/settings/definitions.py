@@ -280,7 +280,7 @@ def tracking_of(setting: Callable[[str], str]) -> Tracking:
 
 
 def admin_only_warning(name: str) -> str:
-    """Return the warning for another user's change. Earlier releases have ignored some, so it is no error."""
+    """Return the warning for another user's change. The change is ignored, and is no error."""
     return f'only an admin can set parameter "{name}", so it is unchanged'
 
 

@@ -14,7 +14,6 @@ from argosy.sql.session.loading import StorageAttempts, reclaim
 from argosy.sql.session.statement_runs import run_statement
 from argosy.sql.session.transactions.commit import audited_commit, prepare_commit
 from argosy.sql.session.transactions.records import Client, Work
-from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.storage.catalog import SchemaCache
 from argosy.sql.storage.catalog_dependency import CatalogDependency
 from argosy.sql.storage.key_names import describe_key
@@ -65,9 +64,7 @@ class Transaction:
 
     def run[T](self, work: Work[T], may_retry: bool) -> Coro[T]:
         """Execute work, and commit it if it is the whole transaction. If it `may_retry`, a conflict repeats it."""
-        engine, session, rules, _, _ = self._client
-        if work.writes and engine.database.context.cluster_version < rules.write_version:
-            yield from require_postgres_version(engine)
+        engine, session, _, _, _ = self._client
         # A schema change is left out, because it may have read a descriptor that a check replaces.
         self.state.is_first_statement = not (
             work.storage or self.attempt.state.start_ts or self.state.catalog.version_ts

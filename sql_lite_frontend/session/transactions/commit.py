@@ -3,7 +3,6 @@
 from functools import partial
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import APPLICATIONS_VERSION
 from argosy.sql.executor.references.enforcement import recheck_constraints, run_deferred_checks
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.session.loading import reclaim
@@ -11,7 +10,6 @@ from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.statement_runs import run_statement
 from argosy.sql.session.temporary import prepare_temporary_commit
 from argosy.sql.session.transactions.records import Cancellation
-from argosy.sql.session.versions import require_postgres_version
 from argosy.sql.statements.index import run_backfill
 from argosy.sql.statements.table import purge_dropped
 from argosy.txn.client.revalidation import next_snapshot
@@ -32,8 +30,6 @@ def prepare_commit(state: TransactionState, engine: EngineResources) -> Coro[boo
         if state.rechecks:
             state.catalog.recheck_constraints = partial(recheck_constraints, state)
     if state.outbox is not None:
-        if state.outbox.notifications:
-            yield from require_postgres_version(engine, APPLICATIONS_VERSION)
         yield from session.publish(state.outbox, transaction)
     state.prepare_commit()
     if transaction.loading is not None:

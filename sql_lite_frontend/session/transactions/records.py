@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from argosy.node.base.codec import FastStruct
-from argosy.node.protocol.versions import POSTGRES_VERSION
 from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.session_state import SessionState
 from argosy.sql.session.loading import Body, StorageAttempts
@@ -17,12 +16,10 @@ class Rules(NamedTuple):
 
     survives_deadlock: bool  # whether a savepoint can undo the statement that a deadlock has failed
     retries_blocks: bool  # whether a block may begin again, and its commit looks up an unknown outcome
-    write_version: int  # the cluster version that writes need
 
 
-ARGOSY_RULES: Final = Rules(survives_deadlock=False, retries_blocks=False, write_version=0)
-# Any REAL column could get NaN from a PostgreSQL client.
-POSTGRES_RULES: Final = Rules(survives_deadlock=True, retries_blocks=True, write_version=POSTGRES_VERSION)
+ARGOSY_RULES: Final = Rules(survives_deadlock=False, retries_blocks=False)
+POSTGRES_RULES: Final = Rules(survives_deadlock=True, retries_blocks=True)
 
 
 class Work[T](FastStruct):

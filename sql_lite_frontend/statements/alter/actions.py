@@ -54,7 +54,8 @@ def apply_action(context: SchemaContext, table: Table, action: changes.Action) -
 
 def _set_row_security(context: SchemaContext, table: Table, is_enabled: bool) -> Coro[None]:
     with suppress(PermissionDenied):  # Without a gateway, only an admin can read the users.
-        if is_enabled and (yield from users.fetch_users(context.state)):
+        if is_enabled:
+            yield from users.fetch_users(context.state)
             users.warn_if_unenforced(context.state, [PUBLIC])
     if table.row_security != is_enabled:
         context.save(table, replace(table, row_security=is_enabled))

@@ -68,7 +68,7 @@ def set_types(context: SchemaContext, table: Table, actions: Sequence[SetType]) 
     indexes = []
     for each in changed.indexes:  # An index whose expression has become a formula has no older arithmetic to keep.
         index = _retyped(changed, each)
-        indexes.append(index if lacks_formulas(table, each) else (yield from with_formulas(context, changed, index)))
+        indexes.append(index if lacks_formulas(table, each) else with_formulas(changed, index))
     changed = replace(changed, indexes=tuple(indexes))
     plan_checks(changed)
     table = yield from rewrite_table(context, table, changed, values, narrowed)
@@ -83,7 +83,7 @@ def _change_column(
     wanted = action.definition
     location = action.column.location
     new = replace(old, type=wanted.type, declared=base_type(wanted).declared, domain=domain_of(wanted))
-    new = replace(new, collation=(yield from stored_collation(wanted, context.state)))
+    new = replace(new, collation=stored_collation(wanted))
     if old.inherits_default or (new.domain and not old.has_default):
         new = yield from with_domain_default(new, context.state)
         old = replace(old, default=b"", default_text="")

@@ -10,6 +10,7 @@ from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import is_volatile
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema import changes
+from argosy.sql.planner.columns import stored_default
 from argosy.sql.planner.context import PlanContext
 from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.stored.defaults import bind_default
@@ -18,7 +19,6 @@ from argosy.sql.statements.alter.rewrite import rewrite_table, save_layout
 from argosy.sql.statements.alter.shape import find_column, has_column, require_new_column, with_column, with_columns
 from argosy.sql.statements.definition.columns import (
     build_column,
-    encode_default,
     with_default,
     with_domain_default,
     with_generated_columns,
@@ -69,7 +69,8 @@ def _value_in_old_rows(context: SchemaContext, column: Column) -> Coro[bytes | N
 
     def evaluate() -> Coro[bytes]:
         params = (context.state.environment(),) if planning.extra_params else ()
-        return (yield from encode_default(column, compile_scalar(default)(params), context.state))
+        yield from ()  # `calls` serves only a coroutine.
+        return stored_default(column, compile_scalar(default)(params))
 
     calls = SessionCalls(Schema(), context.state)  # These serve a default such as current_user.
     return (yield from (calls.run(evaluate()) if planning.uses_session else evaluate()))

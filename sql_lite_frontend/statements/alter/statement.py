@@ -51,7 +51,7 @@ def _alter_in_either_order(
 ) -> Coro[None]:
     """Run the actions in PostgreSQL's passes. If they make no sense in that order, try the written one.
 
-    PostgreSQL refuses a statement such as `ADD c int DEFAULT 1, ALTER c DROP DEFAULT`, but release 0.3.0 accepts it.
+    PostgreSQL refuses a statement such as `ADD c int DEFAULT 1, ALTER c DROP DEFAULT`, but Argosy accepts it.
     """
     try:
         yield from context.state.atomically(alter_in_passes(context, target, actions), ON_ROLLBACK | {Effect.NOTICES})

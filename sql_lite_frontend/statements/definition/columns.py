@@ -5,14 +5,11 @@ from dataclasses import replace
 from datetime import tzinfo
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import NORMALIZED_KEYS_VERSION
 from argosy.sql.base.datatypes.builtin.enums import enum_of
 from argosy.sql.base.datatypes.builtin.integers import REGCLASS
 from argosy.sql.base.datatypes.user_types import Domain, base_type, domain_of, is_pseudo_type
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.lexical import quote_text
-from argosy.sql.base.rows import Value
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.qualified import qualified_name, schema_of
 from argosy.sql.base.types import Type
@@ -40,8 +37,6 @@ from argosy.sql.statements.definition.sequences import create_owned_sequence
 from argosy.sql.statements.schema.clock_words import with_clock_words, with_fixed_clock
 from argosy.sql.storage.catalog import Column, Schema, Table
 from argosy.sql.storage.catalog_writes import Rng
-from argosy.sql.storage.versions import require_infinite_times
-from argosy.txn.client.cluster_version import has_cluster_version
 
 # The primary key of a table that declares none. Its name appears only in messages.
 ROW_ID_COLUMN = Column("row id", Type.INTEGER, True, hidden=True)
@@ -58,7 +53,7 @@ def build_column(table: Table, definition: ast.ColumnDef, state: TransactionStat
         declared=base_type(definition).declared,
         generated=definition.generated_text,
         domain=domain_of(definition),
-        collation=(yield from stored_collation(definition, state)),
+        collation=stored_collation(definition),
     )
     if definition.default is not None:
         return (
@@ -70,12 +65,9 @@ def build_column(table: Table, definition: ast.ColumnDef, state: TransactionStat
     return (yield from with_sequence(table, column, definition.generation, options, state, rng, location))
 
 
-def stored_collation(definition: ast.ColumnDef, state: TransactionState) -> Coro[str]:
-    """Return a column's collation if pg_collation lists it and the cluster version can store it, or else ""."""
-    if definition.collation not in ("C", "POSIX", "ucs_basic"):
-        return ""
-    can_store = yield from has_cluster_version(state.transaction.database, NORMALIZED_KEYS_VERSION, 0.0)
-    return definition.collation if can_store else ""
+def stored_collation(definition: ast.ColumnDef) -> str:
+    """Return a column's collation if pg_collation lists it, or else ""."""
+    return definition.collation if definition.collation in ("C", "POSIX", "ucs_basic") else ""
 
 
 def with_domain_default(column: Column, state: TransactionState) -> Coro[Column]:
@@ -114,7 +106,7 @@ def with_default(
         text = fixed
         value, is_constant = _bind_default(column, parse_stored_expression(text), text, location, routines)
     if is_constant and not (column.domain and compile_scalar(value)(()) is None):  # NULL overrides a domain's default.
-        constant = yield from encode_default(column, compile_scalar(value)(()), state)
+        constant = stored_default(column, compile_scalar(value)(()))
         source = text if constant and postgres_source(text) and not enum_of(column) else ""
         return replace(column, default=constant, default_text="", default_source=source, inherits_default=False)
     return replace(column, default=b"", default_text=text, default_source="", inherits_default=False)
@@ -127,15 +119,6 @@ def _qualified_regclass(literal: ast.Constant, state: TransactionState) -> Coro[
     found = yield from find_uses(uses, (yield from state.search_path(schema)), schema, state.transaction)
     name = next(filter(schema_of, found.values()), "")
     return name and embed_postgres(f"{quote_text(quote_name(qualified_name(name)))}::regclass")
-
-
-def encode_default(column: Column, value: Value, state: TransactionState) -> Coro[bytes]:
-    """Encode a value for a column's descriptor. Raises 0A000 if the cluster version does not allow it."""
-    infinities = Infinity.times_stored
-    constant = stored_default(column, value)
-    if infinities != Infinity.times_stored:
-        yield from require_infinite_times(state.transaction)
-    return constant
 
 
 def _bind_default(

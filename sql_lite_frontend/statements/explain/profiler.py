@@ -33,7 +33,7 @@ class Profiler:
     `database` is as in `ReadMeter`. `total` is the meter for the whole statement.
     """
 
-    def __init__(self, nodes: list[plan.Root], now: Callable[[], float], database: KvDatabase | None) -> None:
+    def __init__(self, nodes: list[plan.Root], now: Callable[[], float], database: KvDatabase) -> None:
         self.now = now
         self.node_stats: dict[int, OperatorStats] = {}
         self.total = ReadMeter()

@@ -34,7 +34,7 @@ def grant(context: SchemaContext, statement: privileges.Grant) -> Coro[None]:
         statement = yield from _applicable(context, statement)
         if not statement.grantees:
             return
-    yield from users.require_users(state)
+    yield from users.fetch_users(state)
     access = yield from read_access(state)
     if statement.kind == "database":
         for name in statement.names:
@@ -140,7 +140,7 @@ def alter_default_privileges(context: SchemaContext, statement: privileges.Alter
     """Execute ALTER DEFAULT PRIVILEGES. Raises SqlError."""
     state = context.state
     kind = statement.action.kind
-    yield from users.require_users(state)
+    yield from users.fetch_users(state)
     access = yield from read_access(state)
     if access.database is UNMANAGED_DATABASE:
         access.require_owner(access.database)

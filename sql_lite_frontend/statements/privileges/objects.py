@@ -91,7 +91,7 @@ def schema_id_of(context: SchemaContext, name: str) -> Coro[int]:
 
 
 def current_record(context: SchemaContext, owned: Owned) -> Coro[Record]:
-    """Return the record of an object. A client of an earlier release may have left the stored one behind."""
+    """Return the record of an object. In stored data, a dropped object may have left its record behind."""
     stored = yield from own_store(context).get(owned.descriptor.id)
     return owned.described(stored, (yield from schema_id_of(context, owned.descriptor.name)))
 

@@ -141,7 +141,7 @@ def _new_database_owner(state: TransactionState, name: str, access: Access) -> i
 def set_database_owner(context: SchemaContext, statement: privileges.SetDatabaseOwner) -> Coro[None]:
     """Execute ALTER DATABASE ... OWNER TO. Raises SqlError."""
     state = context.state
-    yield from users.require_users(state)
+    yield from users.fetch_users(state)
     yield from require_database_owner(state, statement.name)
     owner = _new_database_owner(state, statement.owner, (yield from read_access(state)))
     store = yield from objects.database_store(state, statement.name)
@@ -186,7 +186,7 @@ def _require_no_sessions(state: TransactionState, database_id: int, name: str) -
 def release_owned(context: SchemaContext, statement: privileges.ReleaseOwned) -> Coro[None]:
     """Execute REASSIGN OWNED or DROP OWNED, for the objects of this database and for all databases themselves."""
     state = context.state
-    yield from users.require_users(state)
+    yield from users.fetch_users(state)
     access = yield from read_access(state)
     roles = {_new_database_owner(state, each, access) for each in statement.roles}
     owner = None if statement.new_owner is None else _new_database_owner(state, statement.new_owner, access)

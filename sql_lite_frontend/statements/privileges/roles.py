@@ -10,7 +10,6 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.base.permissions import USER_NAME_RULE, is_user_name
 from argosy.ranges.placement.protocol.access import ADMIN, AccessRules, SqlRole
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.settings import TIMEOUT_LIMITS
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.executor.privileges import committed_rules, rules_of
 from argosy.sql.executor.transaction_state import TransactionState
@@ -29,7 +28,6 @@ from argosy.sql.storage.privileges import (
     RecordStore,
     database_id_of,
 )
-from argosy.sql.storage.versions import require_login_setting
 from argosy.txn.access import editing
 from argosy.txn.access import privileges as p
 from argosy.txn.access.grants_follower import scan_records
@@ -44,9 +42,7 @@ DEPENDENTS_SHOWN: Final = 20
 def change_roles(context: SchemaContext, statement: privileges.RoleChange) -> Coro[None]:
     """Execute a statement on roles. Raises SqlError."""
     state = context.state
-    yield from users.require_users(state)
-    for feature in _new_features(statement):
-        yield from users.require_sharing_version(state, feature)
+    yield from users.fetch_users(state)
     match statement:
         case privileges.CreateRole():
             _create(context, statement)
@@ -54,7 +50,7 @@ def change_roles(context: SchemaContext, statement: privileges.RoleChange) -> Co
         case privileges.AlterRole():
             _alter(state, statement)
         case privileges.SetRoleDefault():
-            yield from _set_default(state, statement)
+            _set_default(state, statement)
         case privileges.GrantRole():
             _change_members(state, statement)
             users.warn_if_unenforced(state, statement.members)
@@ -65,16 +61,6 @@ def change_roles(context: SchemaContext, statement: privileges.RoleChange) -> Co
                     state.session.notify(f'role "{name}" does not exist, skipping')
                 else:
                     yield from _drop(state, name)
-
-
-def _new_features(statement: privileges.RoleChange) -> list[str]:
-    """Return the built-in roles and the maximum timeouts that a statement names."""
-    match statement:
-        case privileges.CreateRole(member_of=names) | privileges.GrantRole(roles=names):
-            return [each for each in names if each in p.BUILTIN_ROLES]
-        case privileges.SetRoleDefault() if statement.setting in TIMEOUT_LIMITS.values():
-            return [statement.setting]
-    return []
 
 
 def _builtin_id(rules: AccessRules, name: str) -> int | None:
@@ -171,13 +157,12 @@ def _verifier(password: str, seed: bytes) -> str:
     return derive_verifier(password.encode(), blake2b(seed, digest_size=SALT_BYTES).digest()).to_text()
 
 
-def _set_default(state: TransactionState, statement: privileges.SetRoleDefault) -> Coro[None]:
+def _set_default(state: TransactionState, statement: privileges.SetRoleDefault) -> None:
     name = statement.name or users.own_name(state)
     if name != users.own_name(state) or users.existing_user(rules_of(state), name).sql is None:
         _require_manager(state, "alter role", name)
     names = [statement.setting] if statement.setting else list(dict(users.role_of(state, name).settings))
     values = {each: state.session.checked_default(each, statement.value) for each in names}
-    yield from require_login_setting(state.transaction.database, statement.setting, values.get(statement.setting))
 
     def change(role: SqlRole) -> SqlRole:
         settings = tuple(

@@ -5,7 +5,6 @@ from hashlib import blake2b
 from typing import Final
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import FINALIZE_ADVICE, PRIVILEGES_VERSION, SHARING_VERSION
 from argosy.ranges.placement.protocol.access import FIRST_ROLE_ID, AccessRules, SqlRole, User
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.relations import PUBLIC
@@ -16,45 +15,23 @@ from argosy.sql.storage.privileges import (
 )
 from argosy.txn.access import editing
 from argosy.txn.access import privileges as p
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.protocol.errors import ArgosyError, BadInput
 
-TOO_OLD: Final = f"roles, owners and grants need cluster version {PRIVILEGES_VERSION}"
 _ROLE_ID_BYTES: Final = 7
 
 
-def fetch_users(state: TransactionState) -> Coro[bool]:
-    """Let the session know the newest users. Returns False if the cluster version is too low for roles."""
+def fetch_users(state: TransactionState) -> Coro[None]:
+    """Let the session know the newest users."""
     database = state.transaction.database
-    if not (yield from has_cluster_version(database, PRIVILEGES_VERSION, 0.0)):
-        return False
     state.session.rules = yield from editing.read_rules(database.router, database.timeout)
-    return True
-
-
-def require_users(state: TransactionState) -> Coro[None]:
-    """Like `fetch_users`, but raise 0A000 if the cluster version is too low."""
-    if not (yield from fetch_users(state)):
-        raise SqlError("0A000", TOO_OLD, hint=FINALIZE_ADVICE)
-
-
-def require_sharing_version(state: TransactionState, feature: str) -> Coro[None]:
-    """Raise 0A000 while the cluster may have nodes that would not enforce a feature."""
-    if not (yield from has_cluster_version(state.transaction.database, SHARING_VERSION, 0.0)):
-        raise SqlError("0A000", f"{feature} needs cluster version {SHARING_VERSION}", hint=FINALIZE_ADVICE)
 
 
 def can_apply(state: TransactionState, name: str, builtin: Collection[str] = ()) -> Coro[bool]:
-    """Return whether a statement that release 0.3.0 has ignored can take effect for a role. If not, warn of that."""
-    is_own = name in ("", own_name(state))
-    if not (yield from fetch_users(state)):
-        problem = TOO_OLD
-    elif is_own or name in builtin or is_limited(state) or rules_of(state).find(name):
+    """Return whether a statement that tolerates an unknown role can take effect for a role. If not, warn of that."""
+    yield from fetch_users(state)
+    if name in ("", own_name(state)) or name in builtin or is_limited(state) or rules_of(state).find(name):
         return True
-    else:
-        problem = f'role "{name}" does not exist'
-    if not is_own:
-        state.session.warn(f"no owner or privilege was changed, because {problem}")
+    state.session.warn(f'no owner or privilege was changed, because role "{name}" does not exist')
     return False
 
 

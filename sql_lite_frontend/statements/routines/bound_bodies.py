@@ -1,7 +1,7 @@
 """Bodies that are written as RETURN or BEGIN ATOMIC, whose names are resolved when the function is created.
 
-Such a body is stored as ordinary text, with a schema before each name and a comment that marks it. Earlier releases
-can thus run it, and a dump keeps its meaning.
+Such a body is stored as ordinary text, with a schema before each name and a comment that marks it. A dump thus
+keeps its meaning.
 """
 
 from argosy.node.base.coroutine import Coro

@@ -6,13 +6,6 @@ The choice is made whenever an index is empty and about to be filled, and holds 
 from dataclasses import replace
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import (
-    EXACT_RECORDS_VERSION,
-    FINALIZE_ADVICE,
-    HOSTS_VERSION,
-    NORMALIZED_KEYS_VERSION,
-    ROUNDED_ONCE_VERSION,
-)
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.datatypes.user_types import composite_of
 from argosy.sql.base.errors import SqlError
@@ -22,42 +15,29 @@ from argosy.sql.planner.stored.indexes import bind_index_expressions, lacks_form
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.requirements import require_storable
 from argosy.sql.storage.descriptors import Index, Table
-from argosy.sql.storage.terms import GIN, OPERATOR_CLASSES, is_unbuilt, supported_classes
-from argosy.txn.client.cluster_version import has_cluster_version
+from argosy.sql.storage.terms import GIN, OPERATOR_CLASSES, supported_classes
 
 
 def with_key_form(context: SchemaContext, table: Table, index: Index) -> Coro[Index]:
     """Return an index without entries, with the form of its future keys. One that was normalized stays so."""
-    index = yield from with_formulas(context, table, index)
-    return (yield from _with_form_and_record(context, table, index))
+    return _with_form_and_record(context, table, with_formulas(table, index))
 
 
-def with_formulas(context: SchemaContext, table: Table, index: Index) -> Coro[Index]:
-    """Return an index without entries, with the arithmetic of queries if the cluster version allows that."""
-    database = context.transaction.database
-    if lacks_formulas(table, index) and (yield from has_cluster_version(database, ROUNDED_ONCE_VERSION, 0.0)):
-        return replace(index, has_formulas=True)
-    return index
+def with_formulas(table: Table, index: Index) -> Index:
+    """Return an index without entries, with the arithmetic of queries."""
+    return replace(index, has_formulas=True) if lacks_formulas(table, index) else index
 
 
 def _with_form_and_record(context: SchemaContext, table: Table, index: Index) -> Coro[Index]:
-    index = yield from _with_terms_or_normalized(context, table, index)
-    versions = host_data(table, index)
-    if versions and not (yield from has_cluster_version(context.transaction.database, HOSTS_VERSION, 0.0)):
-        return index
-    if versions and not (yield from has_cluster_version(context.transaction.database, EXACT_RECORDS_VERSION, 0.0)):
-        versions = host_data(table, index, is_coarse=True)
-    return with_record(index, versions)
+    index = _with_terms_or_normalized(context, table, index)
+    yield from require_storable(context, index)
+    return with_record(index, host_data(table, index))
 
 
-def _with_terms_or_normalized(context: SchemaContext, table: Table, index: Index) -> Coro[Index]:
+def _with_terms_or_normalized(context: SchemaContext, table: Table, index: Index) -> Index:
     if index.bucket_count and index.method:
         raise SqlError("0A000", f"a {index.method} index cannot be hash-sharded", hint="leave out bucket_count")
-    yield from require_storable(context, index)
     if classes := supported_classes(table, index):
-        for name in filter(None, classes):
-            if not (yield from has_cluster_version(context.transaction.database, OPERATOR_CLASSES[name].since, 0.0)):
-                classes = tuple("" if each == name else each for each in classes)
         return index.with_terms(classes)
     if index.method:
         return index.with_terms(())
@@ -76,13 +56,7 @@ def _with_terms_or_normalized(context: SchemaContext, table: Table, index: Index
         for offset, position in enumerate(index.columns)
         if position not in verbatim and data_type(table.key_column(typed, position)).normalizer()
     )
-    if offsets and not (yield from has_cluster_version(context.transaction.database, NORMALIZED_KEYS_VERSION, 0.0)):
-        return index
     return replace(typed, normalized=offsets)
-
-
-def _terms_version(classes: tuple[str, ...]) -> int:
-    return max(OPERATOR_CLASSES[each].since for each in classes if each)
 
 
 def with_key_forms(context: SchemaContext, table: Table) -> Coro[Table]:
@@ -91,24 +65,21 @@ def with_key_forms(context: SchemaContext, table: Table) -> Coro[Table]:
     table = replace(table, normalized_key=primary.normalized)
     indexes = []
     for each in table.indexes:
-        # Older clients may refuse a table with a built GIN key, so TRUNCATE or a rewrite must not build one unasked.
+        # In stored data, an index can lack GIN entries or a record. TRUNCATE and a rewrite leave those to REINDEX.
         # An index also keeps its arithmetic, under which its rows are known to be unique.
         formed = each if each.is_inert else (yield from _with_form_and_record(context, table, each))
-        if not each.host_data:  # They would refuse this field too.
+        if not each.host_data:
             formed = with_record(formed, ())
         pairs = zip(each.term_classes, formed.term_classes, strict=False)
         indexes.append(formed.with_terms(tuple(new if old else "" for old, new in pairs)))
         if each.term_classes and indexes[-1].is_inert:
-            context.state.session.warn(inert_index_warning(table, indexes[-1]))
+            context.state.session.warn(inert_index_warning(indexes[-1]))
     return replace(table, indexes=tuple(indexes))
 
 
-def inert_index_warning(table: Table, index: Index) -> str:
+def inert_index_warning(index: Index) -> str:
     """Return the warning for an index that `with_key_form` has left without entries."""
-    if is_unbuilt(table, index):
-        version = _terms_version(supported_classes(table, index))
-        reason = f"building it needs cluster version {version}; {FINALIZE_ADVICE}, then REINDEX it"
-    elif index.method == GIN:
+    if index.method == GIN:
         reason = f"a query can use a gin index only with the operator classes {', '.join(OPERATOR_CLASSES)}"
     else:
         reason = f"no query can use a {index.method} index"

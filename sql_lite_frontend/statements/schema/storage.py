@@ -10,7 +10,6 @@ from argosy.sql.executor.generation.keys import retire_keys
 from argosy.sql.executor.references.uniqueness import exclusion_violation, find_duplicates
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.indexes import compile_entries
-from argosy.sql.planner.stored.long_decimals import long_entry_test
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.key_forms import with_key_form, with_key_forms
 from argosy.sql.storage.catalog import Index, Table
@@ -21,7 +20,6 @@ from argosy.sql.storage.transaction import get_values
 from argosy.sql.storage.unpublished.leases import allow_on_full_disk
 from argosy.sql.storage.unpublished.placement import is_pinned
 from argosy.sql.storage.unpublished.splits import carried_splits
-from argosy.sql.storage.versions import require_long_entries
 
 # Added to an allocated id, this gives an index id that counting within a table never reaches.
 UNPUBLISHED_INDEX_IDS = 1 << 23
@@ -113,11 +111,8 @@ def add_built_index(context: SchemaContext, table: Table, index: Index, old: Ind
     if old is not None:
         context.loading.add_splits(carried_splits(splits, table, old, table, index, context.state.session.warn))
     encoder, entry_values = entry_encoder(table, index), compile_entries(table, index, index.source_columns)
-    has_long_entry = long_entry_test(table, index, index.source_columns)
 
     def add_entries(rows: Rows) -> Coro[None]:
-        if has_long_entry and has_long_entry(rows):
-            yield from require_long_entries(transaction, index.name)
         values = entry_values(rows)
         entries = unique_entries(table, encoder, values)
         if index.unique and (taken := next(filter(None, (yield from get_values(transaction, list(entries)))), None)):

@@ -2,7 +2,6 @@
 
 model.py          the statistics of a table and of its columns
 sampling.py       samples of a table, with the rows that a transaction has not committed yet
-ends.py           the substitute for a sample below cluster version 12
 distributions.py  from sampled values to the statistics of a column
 records.py        the stored form
 """

@@ -25,13 +25,12 @@ def describe(values: Sequence[Value], sample: Sample, points: int, is_ordered: b
     common = _common_values(present, sample, points)
     others = [each for each in present if each[1] not in common] if common else present
     widths = [_width(value) for _, value in present[:MEASURED_VALUES]]
-    buckets = points if sample.is_random else 1
     return ColumnStatistics(
         null_share=1 - len(present) / len(values),
         distinct=len(common) + _distinct(others, sample),
         width=sum(widths) / len(widths),
         common={value: count / len(values) for value, count in common.items()},
-        histogram=_histogram([value for _, value in others], buckets) if is_ordered else (),
+        histogram=_histogram([value for _, value in others], points) if is_ordered else (),
     )
 
 

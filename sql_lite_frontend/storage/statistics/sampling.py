@@ -2,12 +2,9 @@
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.state_machine import BLOCK_ROWS
-from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.sql.storage.descriptors import Table
 from argosy.sql.storage.key_encoding import prefix_end
-from argosy.sql.storage.statistics.ends import sample_ends
 from argosy.sql.storage.transaction import loading_of
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.sampling import Effort, Sample, SpanSampler, sample_spilled, sample_writes
 from argosy.txn.client.transaction import KvTransaction
@@ -36,11 +33,7 @@ class TableSampler:
 
     def sample_small(self, effort: Effort, since_ts: int = 0) -> Coro[Sample | None]:
         """Return a sample at little cost, or None if the table needs `sample_large`. Raises Unavailable."""
-        sample: Sample | None
-        if (yield from has_cluster_version(self._database, PLANS_VERSION)):
-            sample = yield from SpanSampler(self._database, self._span, effort, since_ts).read_whole(SMALL_TABLE_KEYS)
-        else:
-            sample = yield from sample_ends(self._table, self._database.begin())
+        sample = yield from SpanSampler(self._database, self._span, effort, since_ts).read_whole(SMALL_TABLE_KEYS)
         return sample and self._with_own_rows(sample, effort)
 
     def sample_large(self, effort: Effort, since_ts: int = 0) -> Coro[Sample]:
@@ -82,7 +75,7 @@ def has_more_rows(table: Table, transaction: KvTransaction, count: int) -> Coro[
     database = transaction.database
     loading = loading_of(transaction)
     has_own_rows = transaction.state.writes.is_large or (loading and loading.is_unpublished(table.prefix))
-    if not has_own_rows and (yield from has_cluster_version(database, PLANS_VERSION)):
+    if not has_own_rows:
         blocks = yield from SpanSampler(database, prefix_span(table.prefix), COUNTING).count_blocks()
         if 2 * blocks * BLOCK_ROWS <= count:
             return False

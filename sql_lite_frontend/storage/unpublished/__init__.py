@@ -10,5 +10,4 @@ the commit of the descriptor publishes them all at once. docs/internals/schema-c
     leases.py       the records by which storage is reclaimed if it is never published
     placement.py    the wait until the storage lies where a placement rule requires
     splits.py       the kept splits that the storage takes over from the one that it replaces
-    fence.py        the wait of a writer for a schema change of an older release
 """

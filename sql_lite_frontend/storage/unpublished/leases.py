@@ -16,10 +16,8 @@ from functools import partial
 
 from argosy.node.base.codec import encode_plain
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import RULES_VERSION, SHARING_VERSION
 from argosy.sql.storage.key_encoding import dropped_key, lease_key
 from argosy.sql.storage.privileges import database_id_of
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
 
@@ -34,14 +32,12 @@ def allow_on_full_disk(transaction: KvTransaction) -> None:
 def take_leases(prefixes: Collection[bytes], table_ids: Mapping[bytes, int], transaction: KvTransaction) -> Coro[None]:
     """Write leases with the present timestamp. A READ COMMITTED holder has none of its own between two statements."""
     yield from transaction.ensure_start_ts()
-    # The rows count towards the size of their database.
-    has_limits = yield from has_cluster_version(transaction.database, SHARING_VERSION)
-    owner = (database_id_of(transaction),) if has_limits else ()
-    has_rules = has_limits and (yield from has_cluster_version(transaction.database, RULES_VERSION))
+    database_id = database_id_of(transaction)  # The rows count towards its size.
     allow_on_full_disk(transaction)  # TRUNCATE of a pinned table takes a lease.
     for prefix in prefixes:
-        table = (table_ids.get(prefix, 0),) if has_rules else ()
-        transaction.put(lease_key(prefix), encode_plain((transaction.start_ts, prefix, *owner, *table)))
+        transaction.put(
+            lease_key(prefix), encode_plain((transaction.start_ts, prefix, database_id, table_ids.get(prefix, 0)))
+        )
 
 
 def holds_leases(prefixes: Collection[bytes], transaction: KvTransaction) -> Coro[bool]:

@@ -5,10 +5,8 @@ from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
 from argosy.node.base.coroutine import Coro, Sleep
-from argosy.node.protocol.versions import RULES_VERSION
 from argosy.sql.storage.descriptors import Table
 from argosy.sql.storage.privileges import database_id_of
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Unavailable
 
@@ -28,8 +26,6 @@ class Placement(NamedTuple):
 def find_placement(transaction: KvTransaction, table: Table, prefix: bytes) -> Coro[Placement]:
     """Return the placement of the storage with `prefix`, which is to belong to `table`. Raises Unavailable."""
     database = transaction.database
-    if not (yield from has_cluster_version(database, RULES_VERSION)):
-        return Placement()
     from argosy.txn.placement.messages import GetStoragePlacement, StoragePlacement
 
     request = GetStoragePlacement(database_id_of(transaction), table.id, prefix)

@@ -5,10 +5,8 @@ from typing import Final
 
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.protocol.messages import Done, Refused
-from argosy.node.protocol.versions import CARRIED_SPLITS_VERSION
 from argosy.ranges.base.keys import BUCKET_BYTES, BUCKET_TAG
 from argosy.sql.storage.descriptors import Index, Table
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import PermissionDenied
 
@@ -22,8 +20,6 @@ Warn = Callable[[str], None]
 def find_splits(transaction: KvTransaction, prefix: bytes, warn: Warn) -> Coro[Collection[bytes]]:
     """Return the keys of the kept splits in published storage."""
     database = transaction.database
-    if not (yield from has_cluster_version(database, CARRIED_SPLITS_VERSION)):
-        return ()
     from argosy.txn.placement.messages import GetKeptSplits, KeptSplits
 
     reply = yield from database.router.call_pd(GetKeptSplits(prefix), database.timeout)

@@ -52,16 +52,16 @@ def stored_view(version, storage, *fields):
 )
 def test_declared_type_keeps_its_stored_spelling(declared, version, spelling):
     view = View(1, "v", "", (Column("c", declared.storage, False, declared=declared),))
-    stored = encode_descriptor(view)
-    assert decode_plain(stored) == stored_view(version, declared.storage.value, ("declared", spelling))
-    assert decode_descriptor(View, stored) == view
+    old, new = (stored_view(each, declared.storage.value, ("declared", spelling)) for each in (version, 6))
+    assert decode_plain(encode_descriptor(view)) == new
+    assert decode_descriptor(View, encode_plain(old)) == decode_descriptor(View, encode_plain(new)) == view
 
 
 def test_precision_and_sequence_type_keep_their_own_stored_fields():
     view = View(1, "v", "", (Column("c", Numeric.storage, False, id=3, declared=Numeric(8, 2)),))
     sequence = Sequence(1, "s", declared=INT4)
-    assert decode_plain(encode_descriptor(view)) == stored_view(4, "NUMERIC", ("digits", 8), ("scale", 2), ("id", 3))
-    assert decode_plain(encode_descriptor(sequence)) == (4, (("id", 1), ("name", "s"), ("declared", "INTEGER")))
+    assert decode_plain(encode_descriptor(view)) == stored_view(6, "NUMERIC", ("digits", 8), ("scale", 2), ("id", 3))
+    assert decode_plain(encode_descriptor(sequence)) == (6, (("id", 1), ("name", "s"), ("declared", "INTEGER")))
     for each in (view, sequence):
         assert decode_descriptor(type(each), encode_descriptor(each)) == each
 

@@ -8,10 +8,9 @@ from datetime import datetime
 import pytest
 
 from argosy import dbapi
-from argosy.node.protocol.versions import VERSION_MAX
 from argosy.sql.base import zone_files
 from argosy.sql.base.text_formats import zone_versions
-from argosy.sql.statements.schema import key_forms
+from tests.sql.support.recorded import install_recorded
 
 ZONE = "Test/Town"
 RULE = "EET-2EEST,M3.5.0,M10.5.0/3"
@@ -83,13 +82,14 @@ def test_listing_the_transitions_of_the_final_rule_keeps_the_version(install):
 
 
 @pytest.mark.parametrize(("key", "is_coarse"), [(NAMED, False), (NAMED, True), ("(at AT TIME ZONE zone)", False)])
-def test_moved_hour_neither_hides_a_row_nor_admits_a_duplicate(install, connect, monkeypatch, key, is_coarse):
+def test_moved_hour_neither_hides_a_row_nor_admits_a_duplicate(install, connect, tmp_path, key, is_coarse):
     install(RULE)
-    with connect() as connection, monkeypatch.context() as patch:
-        if is_coarse:
-            patch.setattr(key_forms, "EXACT_RECORDS_VERSION", VERSION_MAX)
-        create_index(connection, key)
-        connection.execute("INSERT INTO t (at) VALUES ('2020-01-01Z')")
+    if is_coarse:
+        install_recorded("coarse_zone", tmp_path / "db")
+    else:
+        with connect() as connection:
+            create_index(connection, key)
+            connection.execute("INSERT INTO t (at) VALUES ('2020-01-01Z')")
     install(AN_HOUR_LATER)
     with connect() as connection:
         assert connection.execute(f"SELECT id FROM t WHERE {key} = '2025-03-30 02:30'").fetchall() == [(1,)]

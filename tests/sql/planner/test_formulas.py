@@ -4,7 +4,6 @@ from decimal import Decimal
 
 import pytest
 
-from argosy.node.protocol.versions import ROUNDED_ONCE_VERSION, VERSION_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.executor import builder
 from argosy.sql.executor.pushed.translation import push_scan
@@ -93,13 +92,13 @@ def test_tree_beyond_the_limit_of_digits_rounds_each_operator(one):
     assert str(one(query, (long, long))) == str(expected)
 
 
-def test_explain_shows_the_tree_and_ranges_compute_it_from_the_new_version(one, monkeypatch):
+def test_explain_shows_the_tree_and_ranges_compute_it(one, monkeypatch):
     pushed = []
     monkeypatch.setattr(builder, "push_scan", lambda scan: pushed.append(push_scan(scan)) or pushed[-1])
     query = "SELECT k FROM t WHERE n / 3 * (1 + 2) = 1"
     assert "((t.n / 3) * 3)" in str(one.plan(query))
     assert one(query) == [(1,)]
-    assert (pushed[-1].since, pushed[-1].residual) == (ROUNDED_ONCE_VERSION, None)
+    assert pushed[-1].residual is None
 
 
 @pytest.mark.parametrize("shape", ["", "x", "xx", "x/x", "xx%", "xx/x*", "xx//"])
@@ -195,10 +194,7 @@ def test_older_unique_index_keeps_its_uniqueness(one):
     assert one.verify_indexes("t") == {"i": 1}
 
 
-def test_only_an_index_with_a_formula_gets_the_field_and_only_from_its_version(one, monkeypatch):
+def test_only_an_index_with_a_formula_gets_the_field(one):
     one("CREATE INDEX quotient ON t ((n / 3))")
     one("CREATE INDEX formula ON t ((n / 3 * 3))")
-    monkeypatch.setattr("argosy.sql.statements.schema.key_forms.ROUNDED_ONCE_VERSION", VERSION_MAX)
-    one("CREATE INDEX early ON t ((n / 3 * 6))")
-    assert has_formulas(one) == [False, True, False]
-    assert one("SELECT k FROM t WHERE n / 3 * 6 = 2") == [(1,)]
+    assert has_formulas(one) == [False, True]

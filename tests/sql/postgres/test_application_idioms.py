@@ -5,8 +5,6 @@ from pathlib import Path
 
 import pytest
 
-from argosy.node.protocol.versions import PLANES_VERSION
-
 SECTIONS = Path(__file__).with_name("application_idioms.txt").read_text().split("\n== ")[1:]
 ABSENT = {
     "custom text search configurations": (
@@ -111,11 +109,3 @@ def test_database_reports_its_character_type(pg):
 
 def test_a_function_of_an_absent_type_need_not_exist_to_be_dropped(pg):
     assert pg("DROP FUNCTION IF EXISTS f(hstore), f(vector)") == "DROP FUNCTION"
-
-
-@pytest.mark.parametrize("condition", ["n::bit(4) & B'0001' = B'0001'", "n::text ~<~ '5'"])
-def test_a_new_operator_is_stored_only_once_all_nodes_know_it(pg, at_version, condition):
-    with at_version(PLANES_VERSION - 1):
-        pg("CREATE TABLE flags (n int CHECK (n::bit(4)::int & 1 = 1))")
-        assert pg.error(f"ALTER TABLE flags ADD CHECK ({condition})").state == "0A000"
-    pg(f"ALTER TABLE flags ADD CHECK ({condition})")

@@ -6,7 +6,6 @@ import pytest
 
 from argosy.sql.base.datatypes.pg_types import binary_decoder, binary_encoder
 from argosy.sql.base.errors import SqlError
-from argosy.txn.client import cluster_version
 
 SECTIONS = Path(__file__).with_name("enum_types.txt").read_text().split("\n== ")[1:]
 SCHEMA = """
@@ -97,14 +96,3 @@ def test_the_other_dialect_has_text_with_the_labels_enforced(run):
     ):
         with pytest.raises(SqlError, match="22P02"):
             run(statement)
-
-
-def test_the_other_dialect_waits_for_the_cluster_version(run, monkeypatch):
-    def first_version(*_):
-        yield from ()
-        return 1
-
-    monkeypatch.setattr(run.session.engine.database.context, "cluster_version", 0)
-    monkeypatch.setattr(cluster_version, "fetch_cluster_version", first_version)
-    with pytest.raises(SqlError, match="needs cluster version 2"):
-        run("CREATE PG_ENUM other ('a')")

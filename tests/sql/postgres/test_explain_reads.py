@@ -4,7 +4,6 @@ import json
 
 import pytest
 
-from argosy.sql.session import explain
 from argosy.sql.statements.explain import advice
 from argosy.txn.client.reads import metering
 from argosy.txn.requests import skipped
@@ -35,7 +34,7 @@ def test_each_kind_of_scan_reports_its_reads(pg, analyze, monkeypatch):
         assert f"; {reads}" in analyze(text)[-2], text
 
 
-def test_old_versions_are_counted_if_the_cluster_can(pg, analyze, monkeypatch):
+def test_old_versions_are_counted(pg, analyze, monkeypatch):
     monkeypatch.setattr(skipped, "SCAN_ROWS_MAX", 7)
     monkeypatch.setattr(metering, "PENDING_SPANS_MAX", 0)
     pg("UPDATE t SET flag = false WHERE id <= 20")
@@ -43,8 +42,6 @@ def test_old_versions_are_counted_if_the_cluster_can(pg, analyze, monkeypatch):
     for text in ("SELECT count(*) FROM t", "SELECT * FROM t ORDER BY id DESC"):
         for line in analyze(text)[-2:]:
             assert "295 keys read in 1 round trip, 25 old versions and 5 deleted keys skipped" in line
-    monkeypatch.setattr(explain, "PLANS_VERSION", 1_000)
-    assert analyze("SELECT * FROM t")[-1].endswith("; 295 keys read in 1 round trip")
 
 
 def test_suggested_indexes_are_valid_and_used(pg, analyze):

@@ -6,7 +6,6 @@ from operator import add
 
 import pytest
 
-from argosy.node.protocol.versions import HOSTS_VERSION
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import expression
 from argosy.sql.parser.pg_query.expression import operators
@@ -91,9 +90,8 @@ def test_chain_of_float_parameters_meets_a_numeric_exactly(run, count):
     assert run(f"SELECT {chain} r FROM t WHERE k = 1", floats) == [(reduce(add, floats) + 0.1,)]
 
 
-def test_chain_within_the_depth_limit_needs_no_upgrade(run, at_version):
-    with at_version(HOSTS_VERSION - 1):
-        run(f"CREATE VIEW long AS SELECT 1{' + 1' * 119} AS a")
+def test_chain_within_the_depth_limit_is_stored(run):
+    run(f"CREATE VIEW long AS SELECT 1{' + 1' * 119} AS a")
     assert run("SELECT a FROM long") == [(120,)]
 
 
@@ -120,7 +118,5 @@ def test_chain_equals_the_nested_operators(sql, monkeypatch):
     ],
     ids=lambda statement: statement.split()[2],
 )
-def test_definition_beyond_the_earlier_limits_waits_for_the_upgrade(run, at_version, statement):
-    with at_version(HOSTS_VERSION - 1), pytest.raises(SqlError, match="upgrade finalize"):
-        run(statement)
+def test_large_definition_is_stored(run, statement):
     run(statement)

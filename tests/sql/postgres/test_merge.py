@@ -22,14 +22,13 @@ def test_a_small_source_looks_up_its_rows(pg):
     assert pg.text("SELECT min(id), max(id) FROM t") == [("2", "7000")]
 
 
-def test_a_trigger_can_merge_before_the_upgrade_is_finalized(pg, at_version):
-    with at_version(13):
-        pg("""CREATE TABLE t (n int); CREATE TABLE totals (total int);
-            CREATE FUNCTION add_up() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN
-                MERGE INTO totals USING (SELECT NEW.n AS n) s ON true
-                WHEN MATCHED THEN UPDATE SET total = total + n WHEN NOT MATCHED THEN INSERT VALUES (n);
-                RETURN NEW;
-            END';
-            CREATE TRIGGER added AFTER INSERT ON t FOR EACH ROW EXECUTE FUNCTION add_up()""")
-        pg("INSERT INTO t VALUES (1), (2)")
+def test_a_trigger_can_merge(pg):
+    pg("""CREATE TABLE t (n int); CREATE TABLE totals (total int);
+        CREATE FUNCTION add_up() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN
+            MERGE INTO totals USING (SELECT NEW.n AS n) s ON true
+            WHEN MATCHED THEN UPDATE SET total = total + n WHEN NOT MATCHED THEN INSERT VALUES (n);
+            RETURN NEW;
+        END';
+        CREATE TRIGGER added AFTER INSERT ON t FOR EACH ROW EXECUTE FUNCTION add_up()""")
+    pg("INSERT INTO t VALUES (1), (2)")
     assert pg.text("TABLE totals") == [("3",)]

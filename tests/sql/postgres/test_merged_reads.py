@@ -20,7 +20,7 @@ REQUESTS = {
 }
 
 
-def test_reads_are_merged_if_the_cluster_can(pg, monkeypatch):
+def test_reads_are_merged(pg, monkeypatch):
     def requests(text):
         sends = []
         pg.wait(intercept(simple_query(pg.session, text), lambda send: sends.append(send) or send))
@@ -32,9 +32,6 @@ def test_reads_are_merged_if_the_cluster_can(pg, monkeypatch):
     pg("COMMIT; ANALYZE t")
     assert list(map(pg, REQUESTS)) == unpublished
     assert {text: requests(text) for text in REQUESTS} == REQUESTS
-    monkeypatch.setattr(spans, "PLANS_VERSION", 1_000)
-    assert list(map(pg, REQUESTS)) == unpublished
-    assert not any("ScanSpans" in requests(text) for text in REQUESTS)
 
 
 def test_constraints_read_all_buckets_with_one_request(pg):

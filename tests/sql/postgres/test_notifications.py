@@ -7,7 +7,6 @@ import pytest
 from argosy.sql.postgres import listening
 from argosy.sql.storage import notifications
 from argosy.sql.storage.key_encoding import NOTIFICATIONS_END, NOTIFICATIONS_PREFIX
-from argosy.txn.client import cluster_version
 from argosy.txn.protocol.errors import HistoryCollected
 
 MARKS = count()
@@ -119,15 +118,3 @@ def test_listeners_are_dropped_if_their_history_is_gone(pg, monkeypatch):
     other("LISTEN a; NOTIFY a, 'again'")
     assert received(other) == ["again"]
     pg.wait(other.session.close())
-
-
-def test_notifications_need_cluster_version_8(pg, postgres_engine, monkeypatch):
-    def version_7(*_):
-        yield from ()
-        return 7
-
-    monkeypatch.setattr(postgres_engine.database.context, "cluster_version", 7)
-    monkeypatch.setattr(cluster_version, "fetch_cluster_version", version_7)
-    for text in ("LISTEN a", "NOTIFY a", "SELECT pg_notify('a', '')"):
-        assert "needs cluster version 8" in pg.error(text).message
-    pg("UNLISTEN *")

@@ -1,4 +1,4 @@
-"""Expressions that keep the meaning that release 0.4.0 gave them, although PostgreSQL gives them another."""
+"""Expressions that keep the meaning that they have in stored data, although PostgreSQL gives them another."""
 
 import pytest
 

@@ -2,7 +2,6 @@
 
 import pytest
 
-from argosy.sql.statements.privileges import users
 from argosy.txn.access.editing import change_rules
 
 RELEASED = (
@@ -40,34 +39,3 @@ def test_released_statements_accept_an_unknown_role(pg):
     pg("CREATE TABLE t (n int)")
     for each in RELEASED:
         assert "does not exist" in warnings_of(pg, each)
-
-
-def test_earlier_cluster_version_accepts_only_the_released_statements(pg, monkeypatch):
-    pg("CREATE TABLE t (n int); CREATE USER ann")
-    monkeypatch.setattr(users, "PRIVILEGES_VERSION", 1_000)
-    for each in RELEASED:
-        assert "need cluster version" in warnings_of(pg, each)
-    assert pg(OWNER) != [("ann",)]
-    assert pg.error("CREATE USER bob").state == pg.error("GRANT SELECT ON t TO ann").state == "0A000"
-
-
-def test_limits_and_builtin_roles_need_their_cluster_version(pg, at_version):
-    pg("CREATE SCHEMA s; CREATE USER ann")
-    pg("CREATE DATABASE d")
-    with at_version(13):
-        for each in (
-            "GRANT pg_monitor TO ann",
-            "CREATE USER bob IN ROLE pg_read_all_data",
-            "ALTER ROLE ann SET argosy.max_lock_timeout = 5",
-            "ALTER DATABASE d SET argosy.max_lock_timeout = 5",
-            "ALTER DATABASE d SET argosy.size_limit = 5",
-        ):
-            assert "cluster version 14" in pg.error(each).message
-
-
-def test_a_stored_order_with_the_day_first_needs_its_cluster_version(pg, at_version):
-    pg("CREATE SCHEMA s; CREATE USER ann")
-    pg("CREATE DATABASE d")
-    with at_version(14):
-        for each in ("ROLE ann", "DATABASE d"):
-            assert "cluster version 15" in pg.error(f"ALTER {each} SET DateStyle = 'ISO, DMY'").message

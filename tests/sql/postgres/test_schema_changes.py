@@ -9,7 +9,6 @@ from argosy.node.base.codec import decode_plain
 from argosy.sql.base.errors import SqlError
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.storage.key_encoding import table_key
-from argosy.txn.client import cluster_version
 
 pytestmark = pytest.mark.quick
 
@@ -83,24 +82,23 @@ def test_a_stored_expression_names_the_extra_that_it_needs(pg, run, monkeypatch)
         run("INSERT INTO t VALUES (1)")
 
 
-@pytest.mark.parametrize(
-    ("column", "version"),
-    [("n BIGINT", 4), ("n PG_INT4", 5), ("n TEXT[]", 5), ("n BIGINT CHECK (postgres('n > 0'))", 5)],
-)
-def test_new_descriptors_have_a_new_format_and_wait_for_the_cluster_version(run, monkeypatch, column, version):
-    def first_version(*_):
-        yield from ()
-        return 1
+def test_tables_of_each_stored_format_are_read_and_change_to_format_6(recorded):
+    pg, run = recorded("descriptor_formats")
 
-    engine, statement = run.session.engine, f"CREATE TABLE t ({column})"
-    if version == 5:
-        with monkeypatch.context() as old:
-            old.setattr(engine.database.context, "cluster_version", 0)
-            old.setattr(cluster_version, "fetch_cluster_version", first_version)
-            with pytest.raises(SqlError, match="needs cluster version 2"):
-                run(statement)
-    run(statement)
-    assert decode_plain(run.wait(engine.database.get(table_key("t"))))[0] == version
+    def formats():
+        return [decode_plain(run.wait(run.engine.database.get(table_key(f"t{each}"))))[0] for each in (3, 4, 5)]
+
+    assert formats() == [3, 4, 5]
+    for key in (2, 3):
+        assert pg.text("SELECT v.n, a FROM v JOIN t4 ON t4.n = v.k JOIN t5 ON t5.k = v.k") == [("1.50", "{a}")]
+        assert pg.error("INSERT INTO t3 (k, u) VALUES (2, 'a')").state == "23505"
+        assert pg.error("INSERT INTO t3 VALUES (2, -1)").state == "23514"
+        assert pg.error("INSERT INTO t4 VALUES (2, 2)").state == "23503"
+        assert pg("INSERT INTO t5 DEFAULT VALUES RETURNING k") == [(key,)]
+        assert pg("SELECT conname FROM pg_constraint WHERE contype = 'u'") == [("t3_u_key",)]
+        for each in (3, 4, 5):
+            pg(f"ALTER TABLE t{each} ADD extra{key} bigint")
+        assert formats() == [6, 6, 6]
 
 
 def test_an_index_of_another_method_is_only_recorded(pg, run):
@@ -109,27 +107,6 @@ def test_an_index_of_another_method_is_only_recorded(pg, run):
     pg("INSERT INTO t VALUES (1, 5)")
     assert pg("SELECT id FROM t WHERE n = 5") == [(1,)]
     assert "ranged" not in str(pg("EXPLAIN SELECT id FROM t WHERE n = 5") + run("SHOW CREATE TABLE t"))
-
-
-def test_nan_cannot_be_stored_before_the_cluster_version(pg, run, monkeypatch):
-    def first_version(*_):
-        yield from ()
-        return 1
-
-    run("CREATE TABLE t (r REAL, non_finite TEXT)")
-    monkeypatch.setattr(cluster_version, "fetch_cluster_version", first_version)
-    for engine in (pg.engine, run.session.engine):
-        monkeypatch.setattr(engine.database.context, "cluster_version", 0)
-    for text in ("INSERT INTO t VALUES ('NaN')", "BEGIN; COPY t FROM STDIN"):
-        assert "needs cluster version 2" in pg.error(text).message
-    insert = "INSERT INTO t (r) VALUES (NON_FINITE('nan'))"
-    for text in (insert, f"EXPLAIN ANALYZE {insert}", "ALTER TABLE t ADD s REAL DEFAULT (non_finite('inf'))"):
-        with pytest.raises(SqlError, match="needs cluster version 2"):
-            run(text)
-    with pytest.raises(SqlError, match="needs cluster version 2"):
-        run.wait(run.session.execute_many(insert, [()]))
-    run("UPDATE t SET non_finite = 'non_finite()'")
-    assert pg("ROLLBACK; TABLE t") == []
 
 
 @pytest.mark.parametrize(

@@ -1,25 +1,21 @@
 """A sequence never goes back by accident: not after its counter was deleted (rule SQ8), and not in a dump."""
 
-from contextlib import nullcontext
-
 import pytest
 
-from argosy.node.protocol.versions import WINDOWS_VERSION
 from argosy.sql.base.errors import SqlError
 from argosy.sql.executor import transaction_state
 from argosy.txn.protocol.errors import Aborted
 
 
-@pytest.fixture(params=["leader", "engine"])
-def drawing(request, pg, at_version):
-    """Yield a connection that has drawn 1 from `s` and then taken a snapshot, with each way to reserve values."""
-    with nullcontext() if request.param == "leader" else at_version(WINDOWS_VERSION - 1):
-        pg("CREATE SEQUENCE s; CREATE SEQUENCE unused")
-        client = pg.connect()
-        assert client("SELECT nextval('s')") == [(1,)]
-        client("BEGIN; SELECT * FROM s")
-        yield client
-        client("ROLLBACK")
+@pytest.fixture
+def drawing(pg):
+    """Yield a connection that has drawn 1 from `s` and then taken a snapshot."""
+    pg("CREATE SEQUENCE s; CREATE SEQUENCE unused")
+    client = pg.connect()
+    assert client("SELECT nextval('s')") == [(1,)]
+    client("BEGIN; SELECT * FROM s")
+    yield client
+    client("ROLLBACK")
 
 
 @pytest.mark.sampled(every=8)
@@ -42,11 +38,10 @@ def test_a_change_that_keeps_the_counter_aborts_no_draw(pg, drawing, change):
 
 @pytest.mark.parametrize("increment", [1, 50, -50])
 @pytest.mark.parametrize("is_called", [False, True])
-def test_the_row_of_a_sequence_shows_what_setval_has_set(pg, at_version, increment, is_called):
+def test_the_row_of_a_sequence_shows_what_setval_has_set(pg, increment, is_called):
     pg(f"CREATE SEQUENCE s INCREMENT {increment} MINVALUE 1 MAXVALUE 60")
     pg(f"SELECT setval('s', 31, {is_called})")
-    with at_version(WINDOWS_VERSION):
-        rows = pg("SELECT last_value, is_called, pg_sequence_last_value('s') FROM s")
+    rows = pg("SELECT last_value, is_called, pg_sequence_last_value('s') FROM s")
     assert rows == [(31, is_called, 31 if is_called else None)]
 
 

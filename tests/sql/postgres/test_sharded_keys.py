@@ -72,14 +72,10 @@ def test_an_invalid_count_is_refused(sql, value):
         assert caught.value.state == "22023"
 
 
-def test_gin_indexes_and_earlier_cluster_versions_are_refused(pg, at_version):
+def test_gin_indexes_are_refused(pg):
     pg("CREATE TABLE t (a int UNIQUE, j jsonb); CREATE INDEX g ON t USING gin (j)")
     for head in ("CREATE INDEX ON t USING gin (j) WITH", "ALTER INDEX g SET"):
         assert pg.error(f"{head} (bucket_count = 2)").state == "0A000"
-    creations = ("CREATE TABLE u (a int) WITH", "CREATE INDEX ON t (a) WITH", "ALTER TABLE t ADD PRIMARY KEY (a) WITH")
-    for head in (*creations, "ALTER TABLE t SET", "ALTER INDEX t_a_key SET"):
-        with at_version(12):
-            assert "needs cluster version" in pg.error(f"{head} (bucket_count = 2)").message
 
 
 @pytest.mark.parametrize("key", ["INTEGER PRIMARY KEY", "SERIAL PRIMARY KEY", "SERIAL"])

@@ -3,7 +3,6 @@
 import pytest
 
 from argosy.node.base.coroutine import Gather
-from argosy.node.protocol.versions import VERSION_MAX
 from argosy.ranges.state.mvcc import MvccStorage
 from argosy.sql.executor.statistics import cache
 from argosy.sql.session.session import SqlEngine
@@ -172,18 +171,6 @@ def test_failed_sample_does_not_fail_the_query_and_is_not_repeated(run, monkeypa
     monkeypatch.setattr(SpanSampler, "_call", fail)
     assert run(QUERY) == run(QUERY) == []
     assert len(calls) == 1
-
-
-def test_older_cluster_gets_estimates_without_new_requests_or_keys(run, monkeypatch):
-    for module in (cache, sampling):
-        monkeypatch.setattr(module, "PLANS_VERSION", VERSION_MAX)
-    monkeypatch.setattr(sampling, "SpanSampler", None)
-    monkeypatch.setattr(cache, "put_record", None)
-    run(CREATE)
-    load(run)
-    run("ANALYZE")
-    statistics = used(other_client(run))
-    assert (statistics.rows, statistics.columns[A].distinct, statistics.columns[1].histogram) == (3_000, 3, (1, 3_000))
 
 
 @pytest.mark.parametrize("text", ["ANALYZE", 'ANALYZE "T" (a, k), t', "VACUUM ANALYZE t"])

@@ -9,7 +9,6 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.dump.outline import outline_dump
 from argosy.sql.statements.reflection.objects import read_catalog
-from argosy.txn.client import cluster_version
 
 SECTIONS = Path(__file__).with_name("user_types.txt").read_text().split("\n== ")[1:]
 
@@ -48,19 +47,6 @@ def test_a_composite_parameter_passes_through_the_binary_format(pg):
     ((value,),) = pg.execute("insert", '{"(1,a)",NULL,"(2,)"}').rows
     assert value.items == ((1, "a"), None, (2, None))
     assert binary_decoder(info)(binary_encoder(info)(value)) == value
-
-
-@pytest.mark.parametrize("statement", ["CREATE DOMAIN d AS int", "CREATE TYPE c AS (n int)", "CREATE TABLE u (r t)"])
-def test_the_types_need_cluster_version_8(pg, monkeypatch, statement):
-    def version_7(*_):
-        yield from ()
-        return 7
-
-    pg("CREATE TABLE t (id int)")
-    monkeypatch.setattr(cluster_version, "fetch_cluster_version", version_7)
-    monkeypatch.setattr(pg.engine.database.context, "cluster_version", 7)
-    assert "cluster version 8" in pg.error(statement).message
-    assert pg.error("SELECT FROM u").state == "42P01"
 
 
 @pytest.mark.parametrize("kind", ["positive", "positive[]", "pair", "pair[]", "t"])

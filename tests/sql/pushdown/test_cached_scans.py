@@ -5,12 +5,8 @@ from random import Random
 import msgspec
 import pytest
 
-from argosy.ranges.placement.protocol.upgrade import GetClusterVersion
-from argosy.ranges.routing.router import Router
 from argosy.sql.executor import builder
 from argosy.sql.postgres.engine import PostgresEngine
-from argosy.sql.pushdown.operations import TRUNCATION
-from argosy.txn.client.cluster_version import OPTIONAL_WAIT_SECONDS
 from argosy.txn.client.reads.compute import SpanComputation
 from tests.shortcuts.entries import SHORTCUTS
 from tests.shortcuts.hooks import Findings, Hook
@@ -112,34 +108,6 @@ def test_truncation_follows_the_zone_and_stays_in_the_client_unless_that_is_fixe
         replies.clear()
         assert pg.text(BY_DAY) == pg.text(BY_DAY) == plain(pg, BY_DAY)
         assert bool(replies) is is_pushed
-
-
-def test_nodes_of_the_previous_release_get_only_programs_that_they_know(pg, replies, monkeypatch):
-    context = pg.engine.database.context
-    monkeypatch.setattr(context, "cluster_version", 13)
-    monkeypatch.setattr(context, "version_known_at", float("inf"))
-    for text in (TOP, BY_DAY, JOIN):
-        assert pg.text(text) == plain(pg, text)
-    assert replies
-    assert all(len(msgspec.msgpack.decode(each)) == 7 and TRUNCATION.encode() not in each for each, _ in replies)
-
-
-def test_a_scan_goes_on_if_the_request_for_the_cluster_version_gets_no_answer(pg, replies, monkeypatch):
-    database, text = pg.engine.database, "SELECT sum(p) FROM t"
-    expected, call_pd, timeouts = plain(pg, text), Router.call_pd, []
-
-    def lose_version_requests(router, message, timeout, *others):
-        if isinstance(message, GetClusterVersion):
-            timeouts.append(timeout)
-            return None
-        return (yield from call_pd(router, message, timeout, *others))
-
-    monkeypatch.setattr(database.context, "cluster_version", 14)
-    monkeypatch.setattr(database.context, "version_known_at", float("-inf"))
-    monkeypatch.setattr(Router, "call_pd", lose_version_requests)
-    assert pg.text(text) == pg.text(text) == expected
-    assert timeouts == [OPTIONAL_WAIT_SECONDS]
-    assert not replies
 
 
 @pytest.mark.parametrize("outputs", ["k", "k, r"])

@@ -8,7 +8,6 @@ from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.storage.login_settings import LoginSettings
-from argosy.txn.client import cluster_version
 from tests.sql.support.postgres_client import PostgresClient
 from tests.sql.support.sync_session import SyncSession, expect_error
 
@@ -149,15 +148,3 @@ def test_transaction_goes_on_when_other_clients_have_used_up_its_pin(run, other)
     unnoticed(other, lambda: run.wait(router.get_timestamps(PIN_TIMESTAMPS)))
     assert other(text, ("c",)) == 1
     assert run("SELECT v FROM t") == [("c",)]
-
-
-def test_older_cluster_gets_no_request_for_a_pin(run, other, monkeypatch):
-    def fetch(database):
-        return 4
-        yield
-
-    monkeypatch.setattr(cluster_version, "fetch_cluster_version", fetch)
-    rounds = []
-    older = SyncSession(other.engine, lambda coroutine: run.wait(recording(coroutine, rounds)))
-    assert older("SELECT v FROM t WHERE k = 1") == older("SELECT v FROM t WHERE k = 1") == [("a",)]
-    assert {type(message).__name__ for each in rounds for message in each} == {"ReadRequest"}

@@ -7,7 +7,15 @@ import pytest
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.session.session import SqlEngine
-from argosy.sql.storage.key_encoding import CHANGE_LOG_KEY, NEXT_ID_KEY, VERSION_KEY
+from argosy.sql.statements.table import purge_dropped
+from argosy.sql.storage.key_encoding import (
+    CHANGE_LOG_KEY,
+    COUNTERS_PREFIX,
+    NEXT_ID_KEY,
+    VERSION_KEY,
+    dropped_key,
+    prefix_end,
+)
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
@@ -94,25 +102,30 @@ def test_rolled_back_schema_is_not_cached(run):
 
 
 @pytest.mark.parametrize("error", [Aborted, OutcomeUnknown, Unavailable])
-def test_drop_commits_even_if_cleanup_fails(table, purging, monkeypatch, error):
+def test_drop_commits_even_if_cleanup_fails(table, monkeypatch, error):
     def fail(*_):
         raise error("no response")
         yield
 
     table("INSERT INTO t VALUES (1, 'a')")
     table("CREATE INDEX i ON t (v)")
+    table("CREATE SEQUENCE s")
+    table("SELECT nextval('s')")
     with monkeypatch.context() as patch:
         patch.setattr(KvDatabase, "scan", fail)
         table("BEGIN")
         table("DROP INDEX i")
+        table("DROP SEQUENCE s")
         table("INSERT INTO t VALUES (2, 'b')")
         table("COMMIT")
         table("CREATE INDEX i ON t (v)")
         table("DROP INDEX i")
     assert table("SELECT count(*) FROM t") == [(2,)]
     table("DROP TABLE t")
+    assert not table._run(table.engine.database.scan(COUNTERS_PREFIX, prefix_end(COUNTERS_PREFIX)))
+    table.collect()
     stored_keys = [key for key, _ in table._run(table.engine.database.scan())]
-    assert stored_keys == [VERSION_KEY, CHANGE_LOG_KEY, NEXT_ID_KEY], "the next DROP must delete the leftover data"
+    assert stored_keys == [VERSION_KEY, CHANGE_LOG_KEY, NEXT_ID_KEY], "no leftover data may stay"
 
 
 @pytest.mark.parametrize("later", ["BEGIN; COMMIT", "INSERT INTO t VALUES (-1, 'z')"])
@@ -132,50 +145,6 @@ def test_failed_statement_discards_its_follow_up_work(table, monkeypatch, later)
     for text in later.split("; "):
         table(text)
     assert table.verify_indexes("t") == {}
-
-
-def test_drop_leaves_the_purge_to_a_session_that_has_deleted_its_batch(table, purging, monkeypatch):
-    table("INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c')")
-    database, original = table.engine.database, KvTransaction.scan_page
-
-    def overtaken_scan_page(self, start, *args):
-        page = yield from original(self, start, *args)
-        if start.startswith(b"\x21") and len(page.rows) == 3:
-            yield from database.delete(page.rows[0][0])
-        return page
-
-    monkeypatch.setattr(KvTransaction, "scan_page", overtaken_scan_page)
-    table("DROP TABLE t")
-    assert len(table._run(database.scan(b"\x21"))) == 2
-    table("CREATE TABLE u (k INTEGER PRIMARY KEY)")
-    table("DROP TABLE u")
-    assert not table._run(database.scan(b"\x21"))
-
-
-def test_drop_table_deletes_its_rows_in_batches(table, purging, monkeypatch):
-    monkeypatch.setattr("argosy.sql.statements.table.PURGE_BATCH_ROWS", 2)
-    table("INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c'), (4, 'd'), (5, 'e')")
-    database = table.engine.database
-
-    def stored_rows():
-        return table._run(database.scan(b"\x21"))
-
-    assert len(stored_rows()) == 5
-    starts, original = [], KvTransaction.scan_page
-
-    def recording_scan_page(self, start, *args):
-        starts.append(start)
-        return original(self, start, *args)
-
-    monkeypatch.setattr(KvTransaction, "scan_page", recording_scan_page)
-    progress = []
-    table.session.session_state.progress = lambda done, total: progress.append((done, total))
-    table("DROP TABLE t")
-    assert progress == [(2, None), (4, None)]
-    rows = [each for each in starts if each.startswith(b"\x21")]
-    assert stored_rows() == []
-    assert len(set(rows)) == len(rows) == 3, "each batch must resume after the rows that are already deleted"
-    assert not [key for key, _ in table._run(database.scan()) if b"t" in key]
 
 
 def test_positional_and_named_parameters(table):
@@ -397,3 +366,44 @@ def test_only_a_change_that_scans_a_table_gets_more_time_and_only_once(table, mo
     loop = type("ExpiredLoop", (RetryLoop,), {"commit": fail, "prepare_retry": give_up})
     monkeypatch.setattr("argosy.sql.session.transactions.attempts.RetryLoop", loop)
     assert (error_state(table, text), len(failures)) == ("40001", attempts)
+
+
+@pytest.fixture
+def marked(run):
+    """The prefix of five keys of the catalog, which has a drop marker."""
+    prefix, transaction = COUNTERS_PREFIX + b"\xfe", run.engine.database.begin()
+    transaction.write_many({dropped_key(prefix): prefix} | {prefix + bytes([each]): b"" for each in range(1, 6)})
+    run.wait(transaction.commit())
+    return prefix
+
+
+def test_purge_leaves_the_rest_to_a_session_that_has_deleted_its_batch(run, marked, monkeypatch):
+    database, original = run.engine.database, KvTransaction.scan_page
+
+    def overtaken_scan_page(self, start, *args):
+        page = yield from original(self, start, *args)
+        if start.startswith(marked) and len(page.rows) == 5:
+            yield from database.delete(page.rows[0][0])
+        return page
+
+    monkeypatch.setattr(KvTransaction, "scan_page", overtaken_scan_page)
+    for left in (4, 0):
+        run.wait(purge_dropped(database, lambda *_: None))
+        assert run.wait(database.count(marked, prefix_end(marked))) == left
+
+
+def test_purge_deletes_keys_in_batches(run, marked, monkeypatch):
+    monkeypatch.setattr("argosy.sql.statements.table.PURGE_BATCH_ROWS", 2)
+    database, starts, progress, original = run.engine.database, [], [], KvTransaction.scan_page
+
+    def recording_scan_page(self, start, *args):
+        starts.append(start)
+        return original(self, start, *args)
+
+    monkeypatch.setattr(KvTransaction, "scan_page", recording_scan_page)
+    run.wait(purge_dropped(database, lambda *report: progress.append(report)))
+    assert progress == [(2, None), (4, None)]
+    batches = [each for each in starts if each.startswith(marked)]
+    assert len(set(batches)) == len(batches) == 3, "each batch must resume after the keys that are already deleted"
+    assert not run.wait(database.scan(marked, prefix_end(marked)))
+    assert run.wait(database.get(dropped_key(marked))) is None

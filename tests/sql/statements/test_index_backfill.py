@@ -85,7 +85,7 @@ def test_backfill_of_an_index_with_a_record_can_be_resumed(table):
     assert building(table) == [False]
 
 
-def test_large_rows_make_batches_smaller(run, purging):
+def test_large_rows_make_batches_smaller(run):
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, b TEXT)")
     run.execute_many("INSERT INTO t VALUES (?, ?)", [(k, "x" * 400_000) for k in range(7)])
     progress = []
@@ -96,9 +96,6 @@ def test_large_rows_make_batches_smaller(run, purging):
     run("CREATE INDEX j ON t (k)")
     run("COMMIT")
     assert run.verify_indexes("t") == {"i": 7, "j": 7}
-    progress.clear()
-    run("DROP TABLE t")
-    assert (3, None) in progress
 
 
 def test_backfill_completes_under_constant_write_contention(table, monkeypatch):

@@ -7,7 +7,6 @@ import pytest
 
 from argosy.node.base.codec import decode_plain
 from argosy.sql.base.errors import SqlError
-from argosy.sql.statements.table import purge_dropped
 from argosy.sql.storage.key_encoding import LEASES_PREFIX, prefix_end
 from argosy.sql.storage.unpublished.leases import revoke_leases
 from argosy.sql.storage.unpublished.storage import LoadLimits
@@ -19,7 +18,8 @@ INSERT = "INSERT INTO t SELECT k + 1 FROM t"
 
 
 @pytest.fixture(autouse=True)
-def spill_every_write(run, purging, monkeypatch):
+def spill_every_write(run, monkeypatch):
+    run.collect()
     monkeypatch.setattr(run.engine, "load_limits", LoadLimits(spill_bytes=1, inline_bytes=0))
 
 
@@ -34,7 +34,7 @@ def reclaim_all(run):
     database = run.engine.database
     leases = run.wait(database.scan(LEASES_PREFIX, prefix_end(LEASES_PREFIX)))
     assert run.wait(database.run(partial(revoke_leases, [decode_plain(value)[1] for _, value in leases])))
-    run.wait(purge_dropped(database, run.session.session_state.progress))
+    run.collect()
 
 
 def stored_keys(run):
@@ -66,6 +66,7 @@ def test_batch_with_an_unknown_outcome_cannot_commit_after_the_purge(run):
     )
     assert expect_error(run, INSERT).state == "40001"
     run("ROLLBACK")
+    run.collect()
     (batch,) = delayed
     with pytest.raises(Aborted):
         run.wait(batch.commit())

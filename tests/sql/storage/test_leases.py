@@ -38,7 +38,7 @@ def test_collection_leaves_the_lease_of_a_commit_alone(pg, monkeypatch, is_old_c
     def collect_first(prefixes, transaction):
         (prefix,) = prefixes
         stored_ts, *_ = decode_plain((yield from database.get(lease_key(prefix))))
-        assert stored_ts > safe_point, "a node of release 0.4.0 goes by this timestamp"
+        assert stored_ts > safe_point
         if is_old_client:
             yield from database.put(lease_key(prefix), encode_plain((0, prefix)))
         yield from DroppedTableCleaner(database).resume(safe_point)

@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 
 import argosy
-from argosy.node.protocol.versions import VERSION_MAX
 from argosy.ranges.base.sql_layout import database_prefix, encode_ids
 from argosy.sql.integrity.check import check_databases
 from argosy.sql.session.session import SqlEngine
@@ -84,10 +83,7 @@ def test_markers_are_withdrawn_and_counted_before_they_expire(db):
     assert not stored(db, keys.DROPPED_PREFIX)
 
 
-@pytest.mark.parametrize("purges_rows", [False, True])
-def test_purge_of_a_session_keeps_tables_and_databases(db, monkeypatch, purges_rows):
-    if purges_rows:
-        monkeypatch.setattr("argosy.sql.statements.table.CLEAR_SPAN_VERSION", VERSION_MAX)
+def test_purge_of_a_session_keeps_tables_and_databases(db):
     mark_everything(db)
     with connect(db, "argosy") as pg:
         pg("CREATE TABLE other (a int); DROP TABLE other")

@@ -7,7 +7,6 @@ import pytest
 from argosy.node.base.codec import encode_plain
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.sql.storage.key_encoding import LEASES_PREFIX, VERSION_BYTES, VERSION_KEY, prefix_end
-from argosy.sql.storage.unpublished import fence
 from argosy.sql.storage.unpublished.storage import LoadLimits, UnpublishedStorage
 from argosy.testing.checkers.sql_indexes import find_keyspace_error
 from argosy.txn.gc.dropped_tables import LEASE_PREFIX, DroppedTableCleaner
@@ -20,9 +19,7 @@ CREATE = "CREATE TABLE t (k INTEGER PRIMARY KEY, a INTEGER UNIQUE)"
 @pytest.fixture(autouse=True)
 def small_limits(run, monkeypatch):
     monkeypatch.setattr(run.engine, "load_limits", LoadLimits(5_000, 1_000, 10, 20))
-    monkeypatch.setattr(
-        "argosy.sql.executor.writes.store.require_large_transactions", None
-    )  # No statement may outgrow the memory.
+    monkeypatch.setattr("argosy.sql.executor.writes.store.protect_large_write", None)  # None may outgrow the memory.
     monkeypatch.setattr(run.engine.database, "limits", run.engine.database.limits._replace(keys=100))
     monkeypatch.setattr("argosy.sql.session.executemany.LOAD_BATCH_ROWS", 20)
     yield
@@ -63,7 +60,8 @@ def test_rollback_reclaims_the_load(run):
     assert stored_keys(run) == 0
 
 
-def test_garbage_collection_reclaims_a_load_only_when_it_is_too_old_to_commit(run, purging):
+def test_garbage_collection_reclaims_a_load_only_when_it_is_too_old_to_commit(run):
+    run.collect()
     load(run)
     cleaner = DroppedTableCleaner(run.engine.database)
     for _ in range(2):
@@ -170,12 +168,12 @@ def test_retried_change_locks_the_table(run, monkeypatch):
     assert locked == [False, True] and not run.session.session_state.locker.attempts
 
 
-def test_writer_lifts_the_fence_of_an_older_release_s_dead_session(run, monkeypatch):
-    monkeypatch.setattr(fence, "SILENCE_SECONDS_MAX", 0.0)
+def test_fence_that_a_dead_session_has_left_in_the_catalog_version_holds_up_nothing(run):
     run(CREATE)
     run.wait(run.engine.database.put(VERSION_KEY, bytes(VERSION_BYTES) + encode_plain(("t",))))
     assert run("INSERT INTO t VALUES (1, 1)") == 1
-    assert len(run.wait(run.engine.database.get(VERSION_KEY))) == VERSION_BYTES
+    run("ALTER TABLE t ADD b INTEGER")
+    assert run.new_session()("SELECT * FROM t") == [(1, 1, None)]
 
 
 @pytest.mark.parametrize("disturbed", [False, True])

@@ -11,7 +11,6 @@ the id, because it outlives changes of the type. sql_lite_frontend/planner/store
 from dataclasses import dataclass
 from functools import cached_property
 
-from argosy.node.protocol.versions import POSTGRES_VERSION
 from argosy.sql.base.datatypes.builtin.text import Text
 from argosy.sql.base.datatypes.definition import Converter, SortKey, UserType
 from argosy.sql.base.errors import SqlError
@@ -76,8 +75,6 @@ class EnumType:
     name: str
     labels: tuple[str, ...]
     comment: str = ""
-
-    since = POSTGRES_VERSION
 
     @property
     def declared(self) -> Enumeration:

@@ -7,7 +7,6 @@ from decimal import ROUND_HALF_UP, Decimal
 from functools import partial
 from struct import Struct
 
-from argosy.node.protocol.versions import TABLE_FEATURES_VERSION
 from argosy.sql.base.datatypes.definition import (
     CatalogEntry,
     Conversion,
@@ -169,7 +168,6 @@ _OID_ALIASES = {
 # The reg* types, whose values are written as the names of objects. Their `reader` takes only plain OIDs.
 OID_ALIASES = {name: Identifier(oid, name, array_oid) for name, (oid, array_oid) in _OID_ALIASES.items()}
 REGCLASS = OID_ALIASES["regclass"]
-REGCLASS.rows_since = TABLE_FEATURES_VERSION
 INTEGER_TYPES = (
     INTEGER, INT4, SMALLINT, _Unsigned(), OID, *OID_ALIASES.values(),
     Identifier(28, "xid", 1011, "Uip", postgres_only=True), Identifier(29, "cid", 1012, "Uip"),

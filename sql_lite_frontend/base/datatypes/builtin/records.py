@@ -10,7 +10,6 @@ from struct import pack, unpack
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.dates import datetime, hide_date_classes
-from argosy.node.protocol.versions import APPLICATIONS_VERSION
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.definition import CatalogEntry, DataType, Writer
 from argosy.sql.base.errors import SqlError
@@ -92,7 +91,6 @@ class RecordType(DataType):
     """A record whose fields have unknown types. The arguments are the registry's look-ups."""
 
     storage = RECORD
-    since = APPLICATIONS_VERSION
     catalog = CatalogEntry(2249, "record", 2287, -1, "Pdx")
     value_class, filler = RowValue, RowValue()
     parse = staticmethod(parse_record)

@@ -75,7 +75,7 @@ _KEYWORD_LITERAL = "{type} '{text}'"
 
 
 def _encode_date(value: date | Infinity) -> int:
-    return value.stored(32) if isinstance(value, Infinity) else value.toordinal() - EPOCH_ORDINAL
+    return value.number(32) if isinstance(value, Infinity) else value.toordinal() - EPOCH_ORDINAL
 
 
 def _decode_date(origin: int, days: int) -> date | Infinity:
@@ -89,7 +89,7 @@ def _decode_date(origin: int, days: int) -> date | Infinity:
 
 def _encode_timestamp(value: datetime | Infinity) -> int:
     if isinstance(value, Infinity):
-        return value.stored(64)
+        return value.number(64)
     return (value - (EPOCH if value.tzinfo is None else EPOCH_UTC)) // MICROSECOND
 
 

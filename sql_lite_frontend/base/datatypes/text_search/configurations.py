@@ -2,7 +2,6 @@
 
 from datetime import UTC, tzinfo
 
-from argosy.node.protocol.versions import TEXT_SEARCH_VERSION
 from argosy.sql.base.datatypes.builtin.integers import Identifier
 from argosy.sql.base.datatypes.definition import Reader, Writer
 from argosy.sql.base.errors import SqlError
@@ -38,8 +37,6 @@ def _read(text: str) -> int:
 
 
 class _RegConfig(Identifier):
-    since = TEXT_SEARCH_VERSION
-
     def reader(self, zone: tzinfo = UTC) -> Reader:
         return _read
 

@@ -11,7 +11,6 @@ from struct import pack, unpack
 from typing import Literal, NamedTuple
 from zlib import crc32
 
-from argosy.node.protocol.versions import TEXT_SEARCH_VERSION
 from argosy.sql.base.datatypes.definition import CatalogEntry, DataType, Receiver, Sender, SortKey
 from argosy.sql.base.datatypes.text_search import lexemes
 from argosy.sql.base.datatypes.text_search.lexemes import QUOTED, SPACES, WEIGHTS
@@ -250,7 +249,6 @@ class TsQuery(DataType):
     storage = Type("TSQUERY")
     catalog = CatalogEntry(3615, "tsquery", 3645, -1, "Uip")
     names = "TSQUERY"
-    since = TEXT_SEARCH_VERSION
     filler = ""
     accepts = "literal"
     encode = staticmethod(str.encode)

@@ -7,7 +7,6 @@ from functools import partial
 from io import BytesIO
 from struct import pack, unpack
 
-from argosy.node.protocol.versions import TEXT_SEARCH_VERSION
 from argosy.sql.base.datatypes.definition import CatalogEntry, DataType, Receiver, Sender, SortKey
 from argosy.sql.base.datatypes.text_search import lexemes
 from argosy.sql.base.datatypes.text_search.lexemes import QUOTED, SPACES, WEIGHTS
@@ -138,7 +137,6 @@ class TsVector(DataType):
     storage = Type("TSVECTOR")
     catalog = CatalogEntry(3614, "tsvector", 3643, -1, "Uix")
     names = "TSVECTOR"
-    since = TEXT_SEARCH_VERSION
     filler = ""
     accepts = "literal"
     encode = staticmethod(str.encode)

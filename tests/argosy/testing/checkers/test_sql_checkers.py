@@ -2,9 +2,7 @@
 
 import pytest
 
-from argosy.node.protocol.versions import VERSION_MAX
 from argosy.sql.statements import index as indexes
-from argosy.sql.statements import table as ddl
 from argosy.sql.storage.catalog import decode_table
 from argosy.sql.storage.key_encoding import (
     DROPPED_PREFIX,
@@ -218,10 +216,3 @@ def test_simulation_backfills_in_small_batches_and_restores_the_batch_size(monke
     assert simulation.totals()["committed"] > 50
     assert min(sizes) < default_rows // 10
     assert default_rows == indexes.BACKFILL_BATCH_ROWS
-
-
-@pytest.mark.long
-def test_transfer_does_not_time_out_while_purging_dropped_data(monkeypatch):
-    monkeypatch.setattr(ddl, "PURGE_BATCH_ROWS", 1)
-    monkeypatch.setattr(ddl, "CLEAR_SPAN_VERSION", VERSION_MAX)
-    assert Simulation(2, "sql", 15.0, nodes=3, faults=(), ranges=1).run().totals()["committed"] > 50

@@ -110,14 +110,10 @@ def test_the_check_finds_missing_and_stray_terms(pg):
     assert not damage(pg)
 
 
-def test_an_index_from_an_earlier_version_waits_for_reindex(pg, run, lookups, at_version):
+def test_an_index_from_an_earlier_version_waits_for_reindex(recorded, lookups):
+    pg, run = recorded("unbuilt_gin")
     query = "SELECT count(*) FROM t WHERE a @> '{1}'"
     unbuilt = "SELECT indexrelid::regclass::text FROM pg_index WHERE indcheckxmin"
-    with at_version(11):
-        pg("CREATE TABLE t (a int[]); CREATE INDEX i ON t USING gin (a)")
-        assert "needs cluster version" in pg.notices()[0]
-        pg("REINDEX INDEX i")
-        assert "needs cluster version" in pg.notices()[0]
     pg("TRUNCATE t; INSERT INTO t VALUES ('{1}')")
     assert (pg.value(query), lookups, pg(unbuilt), run.verify_indexes("t")) == (1, [], [("i",)], {"i": 0})
     assert "index i is unbuilt" in str(pg(f"EXPLAIN {query}"))

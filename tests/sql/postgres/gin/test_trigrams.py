@@ -4,7 +4,6 @@ import re
 import sys
 from random import Random
 
-from argosy.node.protocol.versions import TRIGRAMS_VERSION
 from argosy.sql.base.values import ilike
 from argosy.sql.storage.descriptor_encoding import decode_table
 from argosy.sql.storage.key_encoding import table_key
@@ -36,9 +35,8 @@ def test_characters_that_match_have_the_same_terms():
         assert each in matches and all(terms(other) == terms(each) for other in matches), each
 
 
-def test_a_key_without_entries_is_not_read_until_it_is_built(pg, lookups, at_version):
-    with at_version(TRIGRAMS_VERSION - 1):
-        pg("CREATE TABLE t (s text, a int[]); CREATE INDEX i ON t USING gin (s gin_trgm_ops, a)")
+def test_a_key_without_entries_is_not_read_until_it_is_built(recorded, lookups):
+    pg, _ = recorded("unbuilt_trigrams")
     pg("INSERT INTO t VALUES ('word', '{1}')")
     search, unbuilt = "SELECT count(*) FROM t WHERE s LIKE '%ord'", "SELECT count(*) FROM pg_index WHERE indcheckxmin"
     assert (pg.value(search), lookups, pg.value(unbuilt)) == (1, [], 1)
@@ -47,9 +45,8 @@ def test_a_key_without_entries_is_not_read_until_it_is_built(pg, lookups, at_ver
     assert (pg.value(search), lookups, pg.value(unbuilt)) == (1, ["i", "i"], 0)
 
 
-def test_only_reindex_builds_a_key_that_older_clients_refuse(pg, run, at_version):
-    with at_version(TRIGRAMS_VERSION - 1):
-        pg("CREATE TABLE t (s text, a int[], n int); CREATE INDEX i ON t USING gin (s gin_trgm_ops, a)")
+def test_only_reindex_builds_a_key_without_entries(recorded):
+    pg, run = recorded("unbuilt_trigrams")
     for statement, is_built in [
         ("TRUNCATE t", False),
         ("ALTER TABLE t ALTER n TYPE text", False),

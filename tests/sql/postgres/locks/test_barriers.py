@@ -5,7 +5,6 @@ from contextlib import suppress
 import pytest
 
 from argosy.node.base.coroutine import Gather, Sleep
-from argosy.node.protocol.versions import VERSION_MAX
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.sql.base.errors import SqlError
 from argosy.txn.client.commit import prepare
@@ -87,12 +86,6 @@ def test_read_committed_commits_beside_steady_writers_and_an_idle_one(limited, r
 )
 def test_a_serializable_block_commits_beside_steady_writers(limited, race, large, small):
     assert race(limited(), f"{SERIALIZABLE}; {large}; COMMIT", small) == "COMMIT"
-
-
-@pytest.mark.parametrize("large", [f"BEGIN; {ADD_CHILDREN}", f"{SERIALIZABLE}; DELETE FROM t WHERE id >= 10"])
-def test_before_the_upgrade_is_finalized_a_table_lock_stands_in(limited, race, monkeypatch, large):
-    monkeypatch.setattr("argosy.txn.client.locks.barriers.PLANES_VERSION", VERSION_MAX)
-    assert race(limited(), f"{large}; COMMIT", UPDATE) == "COMMIT"
 
 
 @pytest.mark.parametrize(("large", "tag"), [("UPDATE t SET v = v + 1", "UPDATE 32"), (ADD_CHILDREN, "INSERT 0 30")])

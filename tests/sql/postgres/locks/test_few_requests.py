@@ -5,7 +5,6 @@ import pytest
 from argosy.node.base.codec import encode
 from argosy.node.replica.proposal_batch import build_entries
 from argosy.sql.storage import counters
-from argosy.txn.client.commit import prepare
 from argosy.txn.client.commit.one_phase import OnePhaseSender
 from argosy.txn.requests.locked_commit import LockedCommit
 from tests.sql.support.interleavings import lock_table, traced
@@ -63,12 +62,6 @@ def test_commit_of_many_rows_finds_the_one_that_changed_while_its_lock_was_lost(
         lock_table(cluster).remove(owner, 0.0)
     assert both.send("b", "UPDATE t SET v = 2 WHERE id = 125") == "UPDATE 1"
     assert both.send("a", "COMMIT") == "40001"
-
-
-def test_older_cluster_gets_separate_requests(both, monkeypatch):
-    monkeypatch.setattr(prepare, "LOCKED_COMMIT_VERSION", 1_000)
-    both.send("a", f"BEGIN; {INCREMENT}")
-    assert traced(both, "COMMIT")[1][-3:] == ["CheckKeys", "OnePhaseCommit", "UnlockKeys"]
 
 
 def test_log_holds_an_ordinary_commit(both, monkeypatch):

@@ -3,7 +3,6 @@
 import pytest
 
 from argosy.node.base.coroutine import Gather, Sleep
-from argosy.node.protocol.versions import VERSION_MAX
 from argosy.sql.executor.query import row_locks
 from argosy.sql.executor.writes.statement import WritePlan
 from argosy.sql.storage.unpublished.storage import LoadLimits
@@ -186,20 +185,6 @@ def test_two_copies_into_an_empty_table_both_commit(limited, cluster, level, del
 
     cluster.run(load_both())
     assert both.send("c", "SELECT count(*) FROM child", 10.0) == "40"
-
-
-@pytest.mark.parametrize(("key", "outcome"), [(80, "40001"), (100, "COMMIT")])
-def test_before_the_upgrade_is_finalized_the_client_gives_way(limited, monkeypatch, key, outcome):
-    monkeypatch.setattr("argosy.txn.client.locks.held.PLANES_VERSION", VERSION_MAX)
-    monkeypatch.setattr("argosy.txn.client.locks.held.TRANSACTION_KEYS_MAX", 10)
-    run_script(
-        limited(),
-        f"""-
-a: BEGIN; {FILL}; INSERT INTO t SELECT generate_series(61, 90)
-b: SELECT count(*) FROM pg_locks => 58
-b: INSERT INTO t VALUES ({key}) => INSERT 0 1
-a: COMMIT => {outcome}""",
-    )
 
 
 def test_a_statement_sees_a_change_in_a_page_that_it_locks_without_a_wait(limited):

@@ -8,7 +8,6 @@ from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.sql_layout import CATALOG_END
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.sql.storage.key_encoding import COUNTERS_PREFIX, prefix_end
-from argosy.txn.client.commit import prepare
 from argosy.txn.coordinator.ending import TxnEnder
 from argosy.txn.sequences.model import Position
 from tests.sql.support.interleavings import lock_table, run_script, traced
@@ -38,12 +37,6 @@ def test_single_statement_needs_no_further_timestamp(both):
     # Earlier tests on this cluster decide when the catalog's pin is due for renewal.
     requests = [each for each in traced(both, ADD_CHILD)[1] if each != "PinKey"]
     assert requests[-2:] == ["LockKeys", "LockedCommitRequest"]
-
-
-def test_older_cluster_gets_separate_requests(both, monkeypatch):
-    monkeypatch.setattr(prepare, "SHARDED_COMMIT_VERSION", 1_000)
-    both.send("a", f"BEGIN; {BOTH_ROWS}")
-    assert {"CheckKeys", "CommitRequest", "UnlockKeys"} <= set(traced(both, "COMMIT")[1])
 
 
 @pytest.mark.parametrize(

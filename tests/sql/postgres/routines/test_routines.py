@@ -8,7 +8,6 @@ import pytest
 
 import argosy
 from argosy.gateway.postgres.preemption import GreenletStack
-from argosy.node.base.codec import decode_plain
 from argosy.node.base.coroutine import CoroutineRunner, Sleep
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.stacks import ThreadStack
@@ -18,8 +17,6 @@ from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.pager import Screen
 from argosy.sql.shell.dump.outline import outline_dump
 from argosy.sql.statements.reflection.objects import read_catalog
-from argosy.sql.storage.descriptor_encoding import TUPLE_FORMAT, encode_table
-from argosy.txn.client import cluster_version
 from argosy.txn.client.context import MemoryLimits
 from tests.sql.shell.conftest import ShellHarness
 from tests.sql.support.postgres_client import PostgresClient
@@ -112,22 +109,9 @@ def test_what_is_missing_is_refused_by_name(pg, statement, words):
     assert (error.state, words in error.message) == ("0A000", True), error
 
 
-def test_functions_need_cluster_version_9(pg, monkeypatch):
-    def version_8(*_):
-        yield from ()
-        return 8
-
-    with monkeypatch.context() as patch:
-        patch.setattr(cluster_version, "fetch_cluster_version", version_8)
-        patch.setattr(pg.engine.database.context, "cluster_version", 8)
-        assert "cluster version 9" in pg.error("CREATE FUNCTION f() RETURNS int RETURN 1").message
-
-
-def test_an_earlier_release_and_the_shell_dump_refuse_a_table_with_triggers(pg):
+def test_the_shell_dump_refuses_a_table_with_triggers(pg):
     pg(AUDITED)
     catalog = pg.wait(pg.engine.database.run(read_catalog))
-    version, fields = decode_plain(encode_table(catalog.tables["t"]))
-    assert version != TUPLE_FORMAT and "triggers" in dict(fields)  # Every release refuses a field that it lacks.
     with pytest.raises(ShellError, match="t has triggers"):
         pg.wait(outline_dump(["t"], catalog, [], pg.engine.counters, pg.engine.database.begin()))
 

@@ -4,11 +4,14 @@ from dataclasses import replace
 
 import pytest
 
+from argosy.node.protocol.versions import CLUSTER_VERSIONS
 from argosy.sql.base.datatypes.builtin.uuid import Uuid
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.statements.schema import requirements
+from argosy.sql.storage.descriptors import Index
 
+NEWEST = CLUSTER_VERSIONS.highest
 SCHEMA = """
 CREATE TABLE t (s text);
 CREATE OR REPLACE FUNCTION fire() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'
@@ -39,11 +42,11 @@ WITH_EXPRESSION = (
 
 @pytest.fixture(autouse=True)
 def new_entries(monkeypatch):
-    """Pretend that cluster version 13 has added `uuid` and `initcap`."""
+    """Pretend that the newest cluster version has added `uuid` and `initcap`."""
     overloads = rules_of(Dialect.POSTGRES).functions.overloads
-    later = [replace(each, function=replace(each.function, since=13)) for each in overloads["initcap"]]
+    later = [replace(each, function=replace(each.function, since=NEWEST)) for each in overloads["initcap"]]
     monkeypatch.setitem(overloads, "initcap", later)
-    monkeypatch.setattr(Uuid, "since", 13)
+    monkeypatch.setattr(Uuid, "since", NEWEST)
     yield
     requirements._stored_requirements.cache_clear()
 
@@ -53,12 +56,20 @@ def test_nothing_stores_a_new_type_or_function_before_its_version(pg, at_version
     statements = [each.format(kind) for each in WITH_TYPE for kind in ("uuid", "uuid[]")]
     statements += [each.format(value) for each in WITH_EXPRESSION for value in ("initcap('a')", "NULL::uuid::text")]
     for each in statements:
-        with at_version(12):
-            assert "needs cluster version 13, and it is 12" in pg.error(each).message, each
+        with at_version(NEWEST - 1):
+            assert f"needs cluster version {NEWEST}, and it is {NEWEST - 1}" in pg.error(each).message, each
         pg(f"BEGIN; {each}; ROLLBACK")
 
 
 def test_queries_and_a_users_function_of_the_same_name_need_no_version(pg, at_version):
-    with at_version(12):
+    with at_version(NEWEST - 1):
         pg("CREATE TABLE t AS SELECT initcap('a'), NULL::uuid::text")
         pg("BEGIN; CREATE FUNCTION initcap(n int) RETURNS int RETURN n; CREATE VIEW v AS SELECT initcap(1); ROLLBACK")
+
+
+def test_nothing_stores_a_new_field_before_its_version(pg, at_version, monkeypatch):
+    monkeypatch.setattr(Index.__dataclass_fields__["bucket_count"], "metadata", {"since": NEWEST})
+    pg("CREATE TABLE t (n int)")
+    with at_version(NEWEST - 1):
+        pg("CREATE INDEX ON t (n)")
+        assert "bucket_count needs" in pg.error("CREATE INDEX ON t (n) WITH (bucket_count = 2)").message

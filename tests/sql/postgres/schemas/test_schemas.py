@@ -5,15 +5,12 @@ from pathlib import Path
 import pytest
 
 import argosy
-from argosy.node.base.codec import decode_plain, encode_plain
-from argosy.sql.base.errors import SEPARATOR, SqlError
+from argosy.node.base.codec import encode_plain
+from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.postgres.temporary import remove_abandoned
-from argosy.sql.storage.descriptor_encoding import QUALIFIED_FORMAT
-from argosy.sql.storage.key_encoding import prefix_end, temporary_schema_key
-from argosy.sql.storage.namespaces import RELATIONS, TYPES
-from argosy.txn.client import cluster_version
+from argosy.sql.storage.key_encoding import temporary_schema_key
 from argosy.txn.recipes.lock import Contender
 from tests.compat.dataset8 import connect
 
@@ -142,32 +139,6 @@ def test_a_session_that_does_not_know_of_its_loss_reaches_no_permanent_table(pg,
     sweep(pg)
     assert other.error("DELETE FROM t").state == "57P01"
     assert pg("SELECT * FROM t") == [(1,)]
-
-
-@pytest.mark.parametrize("statement", ["CREATE SCHEMA a", "CREATE TEMP TABLE t (id int)", "CREATE TEMP SEQUENCE s"])
-def test_schemas_need_cluster_version_9(pg, monkeypatch, statement):
-    def version_8(*_):
-        yield from ()
-        return 8
-
-    monkeypatch.setattr(cluster_version, "fetch_cluster_version", version_8)
-    monkeypatch.setattr(pg.engine.database.context, "cluster_version", 8)
-    error = pg.error(statement)
-    assert (error.state, "cluster version 9" in error.message) == ("0A000", True)
-    assert pg("SELECT nspname FROM pg_namespace WHERE nspname = 'a' OR nspname LIKE 'pg_temp%'") == []
-    pg("CREATE SCHEMA IF NOT EXISTS public; SET search_path = a, public; CREATE TABLE t (id int)")
-
-
-def test_only_objects_outside_public_have_a_format_that_older_clients_refuse(pg):
-    pg("CREATE SCHEMA a")
-    for name in ("a", "public", "pg_temp"):
-        pg(f"CREATE TABLE {name}.t (id serial); CREATE VIEW {name}.v AS SELECT 1")
-    pg("CREATE TYPE a.hue AS ENUM ('red'); CREATE TYPE a.pair AS (n int)")
-    formats = {False: set(), True: set()}
-    for prefix in RELATIONS + TYPES:
-        for key, stored in pg.wait(pg.engine.database.scan(prefix, prefix_end(prefix))):
-            formats[SEPARATOR.encode() in key].add(decode_plain(stored)[0])
-    assert formats[True] == {QUALIFIED_FORMAT} and max(formats[False]) < QUALIFIED_FORMAT
 
 
 def test_a_restored_backup_loses_only_the_temporary_objects(tmp_path):

@@ -24,22 +24,6 @@ def test_copy_reads_what_it_wrote(pg, form, columns):
     assert pg.text("TABLE t") == rows * 2
 
 
-def test_cluster_version_12_stores_none_of_them(pg, at_version):
-    pg("CREATE TABLE t (n int)")
-    with at_version(12):
-        for each in (
-            "CREATE TABLE u ()",
-            "ALTER TABLE t DROP n",
-            "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
-            "ALTER TABLE t ADD r regclass",
-            "ALTER TABLE t ADD EXCLUDE (n WITH =)",
-            "CREATE VIEW v AS SELECT n FROM json_populate_recordset(NULL::t, '[]')",
-        ):
-            assert "needs cluster version 13" in pg.error(each).message, each
-        pg("CREATE VIEW v AS SELECT 't'::regclass; CREATE INDEX i ON t (n NULLS FIRST)")
-    assert pg.value("SELECT pg_get_indexdef('i'::regclass)").endswith("(n)")
-
-
 @pytest.mark.parametrize("change", ["INSERT INTO t VALUES (2)", "DELETE FROM t", "TRUNCATE t", "DROP TABLE t"])
 def test_a_function_in_using_cannot_change_the_table(pg, change):
     pg("CREATE TABLE t (n int); INSERT INTO t VALUES (1)")

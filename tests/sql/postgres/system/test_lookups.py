@@ -176,7 +176,7 @@ def test_another_gateway_reads_only_what_has_changed(pg, other, work):
 @pytest.mark.parametrize(
     ("module", "name", "value"),
     [
-        (catalog_dependency, "PLANS_VERSION", 999),
+        (catalog_dependency, "log_change", lambda *_: None),
         (change_log, "RECORD_BYTES_MAX", 0),
         (change_log, "HISTORY_BYTES_MAX", 0),
     ],
@@ -185,7 +185,7 @@ def test_changes_that_the_log_lacks_are_found(pg, other, monkeypatch, module, na
     pg("CREATE TABLE a (k int)")
     assert other.value(TABLES) == "a"
     pg("CREATE TABLE b (k int)")
-    with monkeypatch.context() as patch:  # A client of an earlier release writes no record either.
+    with monkeypatch.context() as patch:  # Stored data can lack the records too.
         patch.setattr(module, name, value)
         pg("DROP TABLE a; CREATE VIEW v AS TABLE b")
     pg("CREATE TABLE c (k int)")

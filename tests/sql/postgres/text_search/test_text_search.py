@@ -125,15 +125,3 @@ def test_missing_or_different_stemmer_is_refused(pg, monkeypatch, is_installed):
         monkeypatch.setitem(sys.modules, "snowballstemmer.english_stemmer", None)
     assert "snowballstemmer 2.2" in pg.error("SELECT to_tsvector('added')").message
     assert pg.value("SELECT to_tsvector('simple', 'added')") == "'added':1"
-
-
-def test_schema_needs_the_cluster_version_but_a_query_does_not(pg, at_version):
-    pg("CREATE TABLE t (body text)")
-    with at_version(12):
-        assert pg.value("SELECT to_tsvector('figs') @@ 'fig'")
-        for text in (
-            *(f"ALTER TABLE t ADD x {each}" for each in ("tsvector", "tsquery[]", "regconfig")),
-            "CREATE INDEX ON t USING gin (to_tsvector('english', body))",
-            "CREATE VIEW v AS SELECT body @@ to_tsquery('a') FROM t",
-        ):
-            assert "cluster version 13" in pg.error(text).message, text

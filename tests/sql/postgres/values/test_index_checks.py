@@ -5,7 +5,6 @@ from decimal import Decimal
 
 import pytest
 
-from argosy.sql.base.errors import SqlError
 from argosy.sql.base.values import DECIMAL_CONTEXT, SHORT_DIGITS
 from argosy.sql.executor.validity import comparison, schedule
 from argosy.sql.executor.validity.schedule import CheckSchedule
@@ -106,13 +105,9 @@ def test_index_with_rounded_entries_needs_reindex(pg, state, definition):
 
 
 @pytest.mark.parametrize("test", ["to_jsonb(n) @@ '$ + 1 > $'", "jsonb_path_exists(to_jsonb(n), '$ ? (@ + 1 > @)')"])
-def test_arithmetic_in_a_json_path_is_checked(pg, state, at_version, test):
+def test_arithmetic_in_a_json_path_is_checked(pg, state, test):
     with earlier_release(pg):
         pg(f"INSERT INTO t VALUES (0, 1e50, 0); CREATE INDEX i ON t (price) WHERE {test}")
-    with at_version(15):
-        pg("UPDATE t SET n = 1.5 WHERE id = 1")
-        with pytest.raises(SqlError, match="over 38 digits needs cluster version 16"):
-            pg("UPDATE t SET n = 1e50 WHERE id = 1")
     restart(pg)
     assert pg(f"SELECT id FROM t WHERE price = 0 AND {test}") == [(0,)]
     assert state() == "needs REINDEX"
@@ -186,17 +181,10 @@ def test_check_leaves_a_statement_most_of_its_timeout(pg, state, monkeypatch):
     assert state() == "unchecked"
 
 
-def test_long_entries_and_the_check_wait_for_the_cluster_version(pg, state, at_version):
+def test_index_with_long_entries_is_checked_and_stays_writable(pg, state):
     with earlier_release(pg):
         pg(f"INSERT INTO t VALUES (0, {LONG}); CREATE INDEX i ON t ((n * n))")
     writes = f"UPDATE t SET n = {LONG} WHERE id = 1", "DELETE FROM t WHERE id = 0"
-    with at_version(15):
-        pg("UPDATE t SET n = 1.5 WHERE id = 1")
-        for each in (*writes, "REINDEX INDEX i", "CREATE INDEX ON t ((n * n))"):
-            with pytest.raises(SqlError, match="over 38 digits needs cluster version 16"):
-                pg(each)
-        pg("ANALYZE t")
-        assert state() == "unchecked"
     pg("BEGIN; ANALYZE t; ALTER TABLE t ADD note text; COMMIT")
     assert state() == "needs REINDEX"
     for each in writes:
@@ -229,14 +217,10 @@ def test_rows_with_other_results_are_reported_until_they_are_repaired(pg, change
         *((each, "needs REINDEX") for each in ("((w::text))", "((w::numeric), abs(id))", "(id) WHERE scale(w) = 30")),
     ],
 )
-def test_index_that_shows_the_zeros_of_a_wide_column_is_checked(pg, state, at_version, definition, expected):
+def test_index_that_shows_the_zeros_of_a_wide_column_is_checked(pg, state, definition, expected):
     with earlier_release(pg):
         pg("ALTER TABLE t ADD w numeric(65, 30); UPDATE t SET w = 1e10 WHERE id = 1")
         pg(f"CREATE INDEX i ON t {definition}")
-    with at_version(15):
-        pg("UPDATE t SET w = 1 WHERE id = 2")
-        if expected != "ready":
-            assert pg.error("DELETE FROM t WHERE id = 1").state == "0A000"
     restart(pg)
     assert pg(f"SELECT id FROM t WHERE w::text = '{10**10:.30f}' AND scale(w) = 30") == [(1,)]
     assert state() == expected

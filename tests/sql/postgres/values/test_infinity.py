@@ -5,7 +5,6 @@ import pytest
 from argosy.sql.base.datatypes.pg_types import binary_decoder, binary_encoder, named_type
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.infinity import FUTURE, PAST
-from argosy.txn.client import cluster_version
 
 
 @pytest.mark.parametrize(("name", "size"), [("date", 4), ("timestamp", 8), ("timestamptz", 8)])
@@ -22,23 +21,3 @@ def test_the_other_dialect_reads_and_writes_them(pg, run):
     assert run("SELECT CAST(d + 1 AS TEXT) FROM t ORDER BY d") == [("-infinity",), ("infinity",)]
     with pytest.raises(SqlError, match="22P02"):
         run("SELECT datetime(d, '+1 day') FROM t")
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        "INSERT INTO t (d) VALUES ('infinity')",
-        "UPDATE t SET ts = '{-infinity}'",
-        "ALTER TABLE t ADD z timestamptz DEFAULT 'infinity'",
-    ],
-)
-def test_storing_one_needs_cluster_version_9(pg, monkeypatch, text):
-    def version_8(*_):
-        yield from ()
-        return 8
-
-    pg("CREATE TABLE t (d date, ts timestamp[])")
-    monkeypatch.setattr(cluster_version, "fetch_cluster_version", version_8)
-    monkeypatch.setattr(pg.engine.database.context, "cluster_version", 8)
-    pg("INSERT INTO t (d) VALUES ('9999-12-31')")
-    assert "needs cluster version 9" in pg.error(text).message

@@ -4,8 +4,6 @@ from pathlib import Path
 
 import pytest
 
-from argosy.txn.client import cluster_version
-
 SECTIONS = Path(__file__).with_name("jsonb_equality.txt").read_text().split("\n== ")[1:]
 
 
@@ -15,16 +13,8 @@ def test_statements_give_the_results_of_postgres(pg, section):
 
 
 @pytest.mark.parametrize("target", ["INDEX t_pkey", "TABLE t"])
-def test_keys_of_cluster_version_9_keep_their_form_until_they_are_rebuilt(pg, monkeypatch, target):
-    def version_9(*_):
-        yield from ()
-        return 9
-
-    with monkeypatch.context() as patch:
-        patch.setattr(cluster_version, "fetch_cluster_version", version_9)
-        patch.setattr(pg.engine.database.context, "cluster_version", 9)
-        pg("CREATE TABLE t (k jsonb PRIMARY KEY, u jsonb UNIQUE, n int)")
-        pg("INSERT INTO t VALUES ('1', '2', 0), ('1.0', '2.0', 0)")
+def test_keys_of_cluster_version_9_keep_their_form_until_they_are_rebuilt(recorded, target):
+    pg, _ = recorded("jsonb_keys")
     pg("CREATE INDEX ON t (n, k)")
     for condition in ("k = '1.00'", "u = '2'", "n = 0"):
         assert pg(f"SELECT count(*) FROM t WHERE {condition}") == [(2,)]

@@ -168,14 +168,11 @@ def test_the_scale_counts_all_places(text, scale):
     assert scale_of(Decimal(text)) == scale
 
 
-def test_ranges_compute_decimals_once_all_nodes_can(account, at_version, monkeypatch):
+def test_ranges_compute_decimals(account, monkeypatch):
     account("CREATE TABLE parts (p decimal(38, 30)); INSERT INTO parts VALUES (5e7), (5e7)")
     replies, encode = [], evaluation.encode_rows
     monkeypatch.setattr(evaluation, "encode_rows", lambda *reply: replies.append(reply) or encode(*reply))
     query = "SELECT (sum(p / 1.5 * 10) / 20)::decimal(65, 30) FROM parts"
-    with at_version(15):
-        assert account.value(query) == THIRD
-    assert not replies
     assert account.value(query) == THIRD
     assert replies
 
@@ -308,9 +305,3 @@ def test_ranges_leave_the_arithmetic_of_earlier_releases_to_the_client(account, 
     monkeypatch.setattr(translation, "encode_program", lambda program: encode(program._replace(version=version)))
     monkeypatch.setattr(evaluation, "encode_rows", lambda *_: pytest.fail("the node has run the program"))
     assert account.value(query) == 10**8
-
-
-@pytest.mark.parametrize("value", ["CAST(1 AS NUMERIC(65, 30))", "9" * 39])
-def test_a_text_that_earlier_releases_cannot_parse_waits_for_the_upgrade(run, at_version, value):
-    with at_version(15), pytest.raises(SqlError, match="needs cluster version 16"):
-        run(f"CREATE TABLE wide (n NUMERIC CHECK (n < {value}))")

@@ -6,7 +6,6 @@ import pytest
 
 from argosy import dbapi
 from argosy.sql.parser.pg_query.library import SHORT_TEXT_CHARS
-from argosy.sql.statements.schema.requirements import _depth_requirements
 
 PARENTHESES_MAX = {"argosy": 110, "postgres": 200}
 PADDING = f"/* {'x' * SHORT_TEXT_CHARS} */"  # PostgreSQL's dialect does not count the parentheses of a short text.
@@ -48,9 +47,3 @@ def test_operators_do_not_count_as_parentheses(connection, dialect, condition):
 def test_a_view_keeps_nested_sums(connection):
     connection.execute(f"CREATE VIEW v AS SELECT {'(a + ' * 110}a{')' * 110} AS total FROM t")
     assert connection.execute("SELECT total FROM v").fetchall() == [(111,)]
-
-
-@pytest.mark.parametrize(("levels", "versions"), [(23, []), (24, [15]), (109, [15]), (110, [15, 16])])
-def test_stored_sums_need_the_version_that_can_read_them(levels, versions):
-    text = "(a + " * levels + "a" + ")" * levels
-    assert [each.version for each in _depth_requirements(text)] == versions

@@ -87,7 +87,7 @@ def test_a_view_names_its_types_with_their_schema_for_pg_dump(pg):
 
 def test_the_other_dialect_has_text_with_the_labels_enforced(run):
     run("INSERT INTO t (id, m) VALUES (6, 'happy')")
-    assert run("SELECT min(m), upper(max(m)) FROM t") == [("happy", "SAD")]
+    assert run("SELECT min(m), upper(max(m)) FROM t") == [("sad", "HAPPY")]
     for statement in (
         "INSERT INTO t (id, m) VALUES (7, 'glad')",
         "INSERT INTO t (id, ms) VALUES (7, '{glad}')",

@@ -7,7 +7,7 @@ import pytest
 
 from argosy.node.base.codec import decode_plain
 from argosy.sql.base.errors import SqlError
-from argosy.sql.storage.key_encoding import LEASES_PREFIX, prefix_end
+from argosy.sql.storage.key_encoding import DROPPED_PREFIX, LEASES_PREFIX, prefix_end
 from argosy.sql.storage.unpublished.leases import revoke_leases
 from argosy.sql.storage.unpublished.storage import LoadLimits
 from argosy.testing.checkers.sql_indexes import find_keyspace_error
@@ -34,7 +34,18 @@ def reclaim_all(run):
     database = run.engine.database
     leases = run.wait(database.scan(LEASES_PREFIX, prefix_end(LEASES_PREFIX)))
     assert run.wait(database.run(partial(revoke_leases, [decode_plain(value)[1] for _, value in leases])))
-    run.collect()
+    clear_dropped(run)
+
+
+def clear_dropped(run):
+    """Delete the marked storage like garbage collection, whose safe point would abort the writers in any case."""
+
+    def clear(transaction):
+        for marker, prefix in (yield from transaction.scan(DROPPED_PREFIX, prefix_end(DROPPED_PREFIX))):
+            rows = yield from transaction.scan(prefix, prefix_end(prefix))
+            transaction.write_many(dict.fromkeys([marker, *dict(rows)]))
+
+    run.wait(run.engine.database.run(clear))
 
 
 def stored_keys(run):
@@ -66,7 +77,7 @@ def test_batch_with_an_unknown_outcome_cannot_commit_after_the_purge(run):
     )
     assert expect_error(run, INSERT).state == "40001"
     run("ROLLBACK")
-    run.collect()
+    clear_dropped(run)
     (batch,) = delayed
     with pytest.raises(Aborted):
         run.wait(batch.commit())
@@ -78,6 +89,7 @@ def test_stale_insert_does_not_create_the_counter_of_purged_storage(run, removal
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, a INTEGER)")
     run("BEGIN")
     run.new_session()(removal)
+    clear_dropped(run)
     with pytest.raises(SqlError) as caught:
         run("INSERT INTO t (a) VALUES (1)")
         run("COMMIT")

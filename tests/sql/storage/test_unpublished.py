@@ -67,10 +67,11 @@ def test_garbage_collection_reclaims_a_load_only_when_it_is_too_old_to_commit(ru
     for _ in range(2):
         run.wait(cleaner.resume(run.session.transaction.start_ts))
     assert stored_keys(run) > ROWS
-    for _ in range(2):
-        run.wait(cleaner.resume(TIMESTAMP_MAX))
-    assert stored_keys(run) == 0
+    run.wait(cleaner.resume(TIMESTAMP_MAX))
+    assert not leases(run)
     assert expect_error(run, "COMMIT").state == "40001"
+    run.collect()
+    assert stored_keys(run) == 0
     assert LEASE_PREFIX == LEASES_PREFIX
 
 

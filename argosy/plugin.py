@@ -50,9 +50,6 @@ class ClusterFactory:
         return testing.run(main, nodes=nodes, seed=self.seed, library=library, labels=labels)
 
 
-Clusters = ClusterFactory  # An alias kept for backward compatibility.
-
-
 @pytest.fixture
 def argosy_cluster(request: pytest.FixtureRequest) -> ClusterFactory:
     """Provide simulated Argosy clusters that use this test's seed.

@@ -25,3 +25,6 @@ etcd, PostgreSQL, SQLite and LMDB.
 - `suite`: the benchmark suite and its HTML report.
 - `demo`: the program behind `make demo`.
 """
+
+if __name__ != "argosy.bench":  # Under a second name, each module would be loaded twice.
+    raise ImportError(f"import `argosy.bench`, not `{__name__}`")

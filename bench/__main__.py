@@ -1,4 +1,4 @@
-"""Entry point of `argosy bench` and `python -m bench`."""
+"""Entry point of `argosy bench`."""
 
 from argosy.bench.cli import run
 

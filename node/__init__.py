@@ -39,3 +39,6 @@ Packages:
 Liveness support is not persisted, and a node has one event loop. To use more cores, run several nodes on a machine and
 give them the same `host` label, which keeps the replicas of a range on different machines.
 """
+
+if __name__ != "argosy.node":  # Under a second name, each module would be loaded twice.
+    raise ImportError(f"import `argosy.node`, not `{__name__}`")

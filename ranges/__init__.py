@@ -17,3 +17,6 @@ routed by, so that the range can reject a misrouted request and return newer des
 See `docs/internals/placement.md` for the design and its invariants. Rules cited by letter and number, such as M1 and
 L2, are defined in `docs/internals/commit-protocol.md`.
 """
+
+if __name__ != "argosy.ranges":  # Under a second name, each module would be loaded twice.
+    raise ImportError(f"import `argosy.ranges`, not `{__name__}`")

@@ -81,3 +81,6 @@ table or index from the catalog at once and deletes its data afterwards in batch
 
 ALTER TABLE, TRUNCATE and large loads fill storage that their commit publishes (docs/internals/schema-changes.md).
 """
+
+if __name__ != "argosy.sql":  # Under a second name, each module would be loaded twice.
+    raise ImportError(f"import `argosy.sql`, not `{__name__}`")

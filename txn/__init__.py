@@ -28,3 +28,6 @@ X, U, Q and M), and argues their correctness.
 - `gc`: garbage collection of old versions and of dropped tables.
 - `sql_catalog`: the databases, tables and indexes, as far as nodes must know them.
 """
+
+if __name__ != "argosy.txn":  # Under a second name, each module would be loaded twice.
+    raise ImportError(f"import `argosy.txn`, not `{__name__}`")

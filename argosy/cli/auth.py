@@ -234,9 +234,6 @@ def user_group() -> None:
     """Add and remove users, and set their passwords."""
 
 
-user_group.add_command(status, "list")
-
-
 @user_group.command(short_help="Add a user.")
 @name_argument
 @click.option("--role", type=ROLES, help="Give the user this role.")

@@ -82,17 +82,6 @@ def if_version_option[Command: Callable[..., object]](command: Command) -> Comma
     return option(command)
 
 
-def listing_options[Command: Callable[..., object]](command: Command) -> Command:
-    """Add the options that shape a list of rows."""
-    for option in (
-        click.option("--keys-only", is_flag=True, help="List the keys without their values."),
-        click.option("--reverse", is_flag=True, help="List the keys in descending order."),
-        click.option("--limit", type=click.IntRange(min=1), metavar="N", help="List at most this many keys."),
-    ):
-        command = option(command)
-    return command
-
-
 trace_option = click.option("--trace", is_flag=True, help="Draw the requests and their times on standard error.")
 
 
@@ -110,36 +99,18 @@ def _tracing(db: Database, is_wanted: bool) -> Iterator[None]:
 
 @click.command("get", cls=KeyCommand)
 @click.argument("key")
-@click.option("--prefix", is_flag=True, help="List all keys that start with KEY, as `argosy scan` does.")
 @click.option("--show-version", is_flag=True, help="Print the key's version on a line before the value.")
 @trace_option
-@listing_options
 @format_options
 @read_only_option
 @target_options(OPEN_DATA_HELP)
-def get_command(
-    target: Target,
-    key: str,
-    prefix: bool,
-    show_version: bool,
-    trace: bool,
-    text: bool | None,
-    as_json: bool,
-    **listing: Any,
-) -> None:
+def get_command(target: Target, key: str, show_version: bool, trace: bool, text: bool | None, as_json: bool) -> None:
     """Print the value of KEY. The exit status is 1 if the key does not exist.
 
     KEY is text, or with --hex bytes after 0x. A pipe or file receives exactly the value's bytes, with no newline
     added. On a terminal, control characters are escaped, a binary value is shown in hexadecimal, and the line is ended.
     """
     key_bytes = _parse_key(key, "KEY", text)
-    if prefix and show_version:
-        raise InvalidArgument("--show-version applies to one key; remove --prefix")
-    if prefix:
-        _list_rows(target, b"", None, key_bytes, as_json, trace=trace, **listing)
-        return
-    if any(listing.values()):
-        raise InvalidArgument("--limit, --reverse and --keys-only apply to a list of keys; add --prefix")
     with target.open_database(collect=False) as db, _tracing(db, trace):
         value, version = db.get_versioned(key_bytes) if show_version else (db.get(key_bytes), 0)
     if value is None:
@@ -290,7 +261,10 @@ def delete_command(
     metavar="[PREFIX]",
     help="List only the keys that start with PREFIX, which defaults to START.",
 )
-@listing_options
+@click.option("--limit", type=click.IntRange(min=1), metavar="N", help="List at most this many keys.")
+@click.option("--reverse", is_flag=True, help="List the keys in descending order.")
+@click.option("--keys-only", is_flag=True, help="List the keys without their values.")
+@trace_option
 @format_options
 @read_only_option
 @target_options(OPEN_DATA_HELP)
@@ -449,7 +423,7 @@ def _list_rows(
     prefix: bytes,
     as_json: bool,
     keys_only: bool,
-    trace: bool = False,
+    trace: bool,
     **scan: Any,
 ) -> None:
     format_value = notation.format_for_terminal if sys.stdout.isatty() else notation.format_value

@@ -240,10 +240,6 @@ class Connection(ConnectionBase):
         """
         return self._run(self._statement(execute, operation, parameters))
 
-    # Aliases kept for backward compatibility.
-    carry_out = run_statement
-    known = ConnectionBase.execute_nowait
-
     def fetch(self, result: Result) -> list[Row]:
         """Return the next batch of rows of a result, or an empty list at its end."""
         while not result.exhausted:

@@ -24,6 +24,13 @@ connection.close()"""
     assert (result.stdout, result.stderr) == ("[(2,)]\n", "")
 
 
+@pytest.mark.parametrize("folder", ["node", "ranges", "txn", "bench", "sql_lite_frontend"])
+def test_a_root_folder_is_not_imported_by_its_own_name(folder):
+    code = compile((ROOT / folder / "__init__.py").read_text(), folder, "exec")
+    with pytest.raises(ImportError, match=rf"import `argosy\.\w+`, not `{folder}`"):
+        exec(code, {"__name__": folder})
+
+
 def test_helper_processes_do_not_import_the_client_api():
     code = (
         "import argosy.node.storage.state.writer_process, sys; "

@@ -60,7 +60,7 @@ class Cluster(Launcher):
 
     def ask(self, *arguments: object, status: int | None = 0) -> Any:
         """Run a command with `--json` against the cluster and return the parsed output."""
-        output = cli(*arguments, "--at", self.address, "--json", *self._client_options, status=status)
+        output = cli(*arguments, "--connect", self.address, "--json", *self._client_options, status=status)
         return json.loads(output or "{}")
 
     def retry(self, *arguments: object) -> Any:

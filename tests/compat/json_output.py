@@ -154,7 +154,7 @@ def _row_keys(name: str, row: dict[str, Any]) -> Iterator[tuple[str, list[str]]]
 
 
 def _bench(*arguments: object) -> str:
-    command = [sys.executable, "-m", "bench", *map(str, arguments), "--json"]
+    command = [sys.executable, "-m", "argosy.bench", *map(str, arguments), "--json"]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     return done.stdout

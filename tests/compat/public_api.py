@@ -19,7 +19,7 @@ MODULES = (argosy, argosy.dbapi, argosy.testing)
 PROTOCOL_METHODS = {"__getitem__", "__setitem__", "__delitem__", "__contains__"}
 PROTOCOL_METHODS |= {"__enter__", "__exit__", "__iter__", "__next__"}
 # These attributes have no underscore because other modules of Argosy use them. They are not documented.
-INTERNAL = {"router", "runner", "require_open", "carry_out", "run_statement", "known", "execute_nowait", "fetch"}
+INTERNAL = {"router", "runner", "require_open", "run_statement", "execute_nowait", "fetch"}
 
 
 def describe() -> Contract:
@@ -38,7 +38,7 @@ def describe() -> Contract:
         else:
             contract[name] = [f"equals {value!r}"] if type(value) in (str, int) else []
     contract.update(describe_command("$ argosy", argosy.cli.main))
-    contract.update(describe_command("$ python -m bench", argosy.bench.cli.main))
+    contract.update(describe_command("$ argosy bench", argosy.bench.cli.main))
     return contract
 
 

@@ -64,7 +64,18 @@ def test_etcd_api_is_measured_on_each_installed_system():
 
 @pytest.mark.long
 def test_ctrl_c_writes_partial_report_and_stops_nodes(tmp_path):
-    command = [sys.executable, "-m", "bench", "suite", "--only", "ycsb", "--only", "idle", "--output", str(tmp_path)]
+    command = [
+        sys.executable,
+        "-m",
+        "argosy.bench",
+        "suite",
+        "--only",
+        "ycsb",
+        "--only",
+        "idle",
+        "--output",
+        str(tmp_path),
+    ]
     with subprocess.Popen(command, stderr=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         assert process.stderr is not None
         nodes: list[int] = []

@@ -81,7 +81,7 @@ def test_connect_leaves_other_keys_and_the_settings_alone(tls_node, monkeypatch)
 @pytest.mark.long
 def test_ctrl_c_stops_the_load_and_deletes_its_keys(tls_node):
     address, client = tls_node
-    command = [sys.executable, "-m", "bench", "scaling", "--connect", address, "--tls-dir", client, *SHORT]
+    command = [sys.executable, "-m", "argosy.bench", "scaling", "--connect", address, "--tls-dir", client, *SHORT]
     with subprocess.Popen(
         [*command, "--workload", "put", "--runs", "100000"],
         stderr=subprocess.PIPE,

@@ -51,7 +51,7 @@ def test_stopping_node_transfers_its_leaderships(cluster):
     cluster.processes[slot - 1].terminate()
     assert cluster.processes[slot - 1].wait(30.0) == 0
     assert "transferred leaderships to other nodes" in (cluster.directory / f"n{slot}.log").read_text()
-    assert CliRunner().invoke(main, ["status", "--at", cluster.address()]).exit_code == 1, (
+    assert CliRunner().invoke(main, ["status", "--connect", cluster.address()]).exit_code == 1, (
         "status reports the missing node"
     )
     cluster.restart(slot, "--label", "host=b")
@@ -69,7 +69,7 @@ def test_move_command_transfers_leadership(cluster):
     target = next(each.node for each in first_range.descriptor.replicas if each.node != first_range.leader)
 
     def moved() -> bool:
-        arguments = ["move", str(first_range.descriptor.group_id), str(target), "--at", cluster.address()]
+        arguments = ["move", str(first_range.descriptor.group_id), str(target), "--connect", cluster.address()]
         return CliRunner().invoke(main, arguments).exit_code == 0 and cluster.ranges()[0].leader == target
 
     wait_for("the leader to move", moved)

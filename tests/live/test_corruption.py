@@ -16,7 +16,7 @@ VICTIM = USER_SPACE + b"acct401"
 
 
 def cli(cluster: ProcessCluster, *arguments: str):
-    return CliRunner().invoke(main, [*arguments, "--at", cluster.address()])
+    return CliRunner().invoke(main, [*arguments, "--connect", cluster.address()])
 
 
 def stop(cluster: ProcessCluster, slot: int):

@@ -24,7 +24,7 @@ def cluster(tmp_path_factory):
 
 
 def run(cluster: ProcessCluster, *command: str, code: int = 0):
-    result = CliRunner().invoke(main, [*command, "--at", cluster.address()])
+    result = CliRunner().invoke(main, [*command, "--connect", cluster.address()])
     assert result.exit_code == code, result.output
     return result.output
 

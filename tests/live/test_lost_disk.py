@@ -31,7 +31,7 @@ def test_first_node_with_lost_disk_is_refused_then_replaced(cluster):
         assert "check that its disk is mounted" in error
 
     cluster.restart(1, "--join", cluster.addresses[1])
-    arguments = ["decommission", str(lost), "--yes", "--at", cluster.address()]
+    arguments = ["decommission", str(lost), "--yes", "--connect", cluster.address()]
     # The command succeeds once three nodes are up.
     wait_for("the lost node's removal", lambda: CliRunner().invoke(main, arguments).exit_code == 0)
     cluster.wait_healthy(3)

@@ -52,7 +52,7 @@ def test_running_node_loads_renewed_certificate(launcher, tmp_path):
     process = launcher.launch("node", *ARGOSY, "start", *options)
 
     def status_output() -> str:
-        return CliRunner().invoke(main, ["status", "--at", address, "--tls-dir", client]).output
+        return CliRunner().invoke(main, ["status", "--connect", address, "--tls-dir", client]).output
 
     wait_for("the node to be refused", lambda: "certificate has expired" in status_output())
     assert "renewed node.crt" in cert("node", node, "--authority", authority)

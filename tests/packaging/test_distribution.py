@@ -48,16 +48,16 @@ def run_python(installed: Path, directory: Path, *arguments: str) -> str:
     return done.stdout
 
 
-def test_wheel_works_beside_user_modules_and_keeps_the_old_commands(installed, tmp_path):
+def test_wheel_works_beside_user_modules(installed, tmp_path):
     """One test, so that the workers of a parallel run build the wheel only once."""
     top_level = {path.name for path in installed.iterdir() if path.suffix != ".dist-info"}
-    assert top_level == {"argosy", "bench", "sql_lite_frontend"}
+    assert top_level == {"argosy"}
     assert len(list((installed / "argosy").rglob("*.py"))) == len(list(modules(ROOT, *PACKAGES)))
     for pattern in ("argosy/gateway/http/alerts.yml", "argosy/gateway/http/console/static/*"):
         assert {each.name for each in installed.glob(pattern)} == {each.name for each in ROOT.glob(pattern)} != set()
 
-    assert run_python(installed, tmp_path, "-m", "bench", "--help").startswith("Usage: argosy bench")
-    assert "docs/reference/sql/index.md" in run_python(installed, tmp_path, "-m", "pydoc", "sql_lite_frontend")
+    assert run_python(installed, tmp_path, "-m", "argosy.bench", "--help").startswith("Usage: argosy bench")
+    assert "docs/reference/sql/index.md" in run_python(installed, tmp_path, "-m", "pydoc", "argosy.sql")
 
     (metadata,) = installed.glob("*.dist-info")
     dialects = PathDistribution(metadata).entry_points.select(group="sqlalchemy.dialects")

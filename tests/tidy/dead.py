@@ -23,8 +23,6 @@ OUTSIDE = {
     "list_commands": "click calls it",
     "format_commands": "click calls it",
     "serializable": "etcd's clients may send this field, and it changes nothing",
-    "Clusters": "an alias of a released name",
-    "carry_out": "an alias of a released name",
     "start_clock": "trio calls it",
     "deadline_to_sleep_time": "trio calls it",
     "__class__": "assigning it changes an object's class",

@@ -126,21 +126,21 @@ def data_option[Command: Callable[..., object]](name: str, hidden: bool = False)
 
 def address_options[Command: Callable[..., object]](command: Command) -> Command:
     """Add --connect and --tls-dir to a command, as the parameters `address` and `tls_dir`."""
-    address: dict[str, Any] = {"default": DEFAULT_ADDRESS, "envvar": "ARGOSY_ADDRESS", "metavar": "ADDRESSES"}
     for option in (
         click.option(
             "--tls-dir",
             type=click.Path(exists=True, file_okay=False),
             help="Use the client certificate in this directory.",
         ),
-        click.option("--at", "address", hidden=True, **address),  # A released spelling of --connect.
         click.option(
             "--connect",
             "address",
+            default=DEFAULT_ADDRESS,
+            envvar="ARGOSY_ADDRESS",
+            metavar="ADDRESSES",
             show_default=True,
             show_envvar=True,
             help="Connect to any of these nodes: HOST:PORT, separated by commas.",
-            **address,
         ),
     ):
         command = option(command)

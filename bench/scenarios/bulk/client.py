@@ -26,7 +26,7 @@ FILLER_BYTES = 4 << 20  # More than a snapshot chunk, so that the rows of a chun
 
 def admin(address: str, *arguments: str) -> Any:
     """Run a command of the command line in this process, and return its JSON output, or None if there is none."""
-    sys.argv, printed = ["argosy", *arguments, "--at", address, "--json"], io.StringIO()
+    sys.argv, printed = ["argosy", *arguments, "--connect", address, "--json"], io.StringIO()
     with redirect_stdout(printed), suppress(SystemExit):
         runpy.run_module("argosy.cli", run_name="__main__")
     return json.loads(printed.getvalue() or "null")

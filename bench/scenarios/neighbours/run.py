@@ -91,7 +91,7 @@ def _create_applications(cluster: PostgresCluster) -> tuple[str, str]:
         for database, owner in (("quiet", "quiet"), ("busy", "busy"), ("limited", "busy")):
             admin.execute(f"CREATE DATABASE {database} OWNER {owner}")
         admin.execute(f"ALTER DATABASE limited SET argosy.size_limit = '{work.SIZE_LIMIT}'")
-    command = [sys.executable, "-m", "argosy.cli", "auth", "enable", "--gateway-only", "--at", cluster.address()]
+    command = [sys.executable, "-m", "argosy.cli", "auth", "enable", "--gateway-only", "--connect", cluster.address()]
     enabled = subprocess.run(command, env=without_start_variables(), capture_output=True, text=True, check=False)
     if enabled.returncode:
         raise BenchFailed(f"cannot turn on access control: {enabled.stderr.strip()}")

@@ -34,29 +34,25 @@ def refusing_address():
 
 
 @pytest.mark.parametrize(("path", "command"), list(client_commands(main)))
-def test_every_client_command_accepts_both_spellings_and_shows_one(path, command):
-    assert {"--at", "--connect", "--data"} <= {each for option in command.params for each in option.opts}
-    words = CliRunner().invoke(main, [*path, "--help"]).output.split()
-    assert "--connect" in words
-    assert "--at" not in words
+def test_every_client_command_accepts_an_address_and_a_directory(path, command):
+    assert {"--connect", "--data"} <= {each for option in command.params for each in option.opts}
+    assert "--connect" in CliRunner().invoke(main, [*path, "--help"]).output.split()
 
 
 @pytest.mark.parametrize("words", [("nodes",), ("check",), ("scan",), ("sql", "-c", "SELECT 1")], ids=" ".join)
-def test_either_option_overrides_the_environment(tmp_path, refusing_address, words):
+def test_the_option_overrides_the_environment(tmp_path, refusing_address, words):
     with argosy.open(tmp_path, listen="127.0.0.1:0") as db:
         assert CliRunner(env={"ARGOSY_ADDRESS": address_of(db)}).invoke(main, words).exit_code == 0
         runner = CliRunner(env={"ARGOSY_ADDRESS": refusing_address})
-        for option in ("--at", "--connect"):
-            assert runner.invoke(main, [*words, option, address_of(db)]).exit_code == 0
+        assert runner.invoke(main, [*words, "--connect", address_of(db)]).exit_code == 0
         (line,) = runner.invoke(main, words).output.splitlines()
         assert refusing_address in line
         assert "`argosy dev`" in line
 
 
-@pytest.mark.parametrize("option", ["--at", "--connect"])
 @pytest.mark.parametrize("command", ["status", "scan", "sql"])
-def test_data_conflicts_with_an_address(tmp_path, refusing_address, command, option):
-    result = CliRunner().invoke(main, [command, "--data", str(tmp_path), option, refusing_address])
+def test_data_conflicts_with_an_address(tmp_path, refusing_address, command):
+    result = CliRunner().invoke(main, [command, "--data", str(tmp_path), "--connect", refusing_address])
     assert result.exit_code == 2
     assert "use either a data directory or a cluster" in result.output
 
@@ -79,7 +75,6 @@ def test_completion_offers_commands_and_their_options(shell):
     for command in ("scan", "sql", "status"):
         offered = complete(shell, f"argosy {command} --")
         assert "--connect" in offered
-        assert "--at" not in offered
 
 
 def test_bash_completes_command_names_without_importing_the_commands(tmp_path):

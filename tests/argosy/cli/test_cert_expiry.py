@@ -21,7 +21,11 @@ def address(tmp_path):
 
 
 def status(address, tmp_path, *options):
-    return CliRunner().invoke(main, ["status", "--at", address, "--tls-dir", str(tmp_path / "client"), *options]).output
+    return (
+        CliRunner()
+        .invoke(main, ["status", "--connect", address, "--tls-dir", str(tmp_path / "client"), *options])
+        .output
+    )
 
 
 def test_status_mentions_certificates_only_near_expiry(address, tmp_path):

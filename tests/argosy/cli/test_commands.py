@@ -80,7 +80,7 @@ def test_unknown_command_is_a_usage_error():
     ],
 )
 def test_invalid_argument_is_rejected_before_connecting(command, message):
-    result = run(*command, "--at", f"127.0.0.1:{free_ports(1)[0]}")
+    result = run(*command, "--connect", f"127.0.0.1:{free_ports(1)[0]}")
     assert result.exit_code == 2
     assert message in result.output
 
@@ -102,7 +102,7 @@ def test_invalid_argument_is_rejected_before_connecting(command, message):
     ],
 )
 def test_unreachable_cluster_is_a_one_line_error(command):
-    result = run(*command, "--at", f"127.0.0.1:{free_ports(1)[0]}")
+    result = run(*command, "--connect", f"127.0.0.1:{free_ports(1)[0]}")
     assert result.exit_code == 1
     assert result.output.startswith("Error: ")
     assert len(result.output.splitlines()) == 1
@@ -176,18 +176,18 @@ def address(tmp_path_factory):
 def healthy_address(db):
     """Return the address of a new node, once it has reported its leaders."""
     address = db._runner.loop.transport._listener.address
-    wait_for("a healthy status", lambda: run("status", "--at", address).exit_code == 0)
+    wait_for("a healthy status", lambda: run("status", "--connect", address).exit_code == 0)
     return address
 
 
 def run_json(address, *command):
-    result = run(*command, "--at", address, "--json")
+    result = run(*command, "--connect", address, "--json")
     assert result.exit_code == 0, result.output
     return json.loads(result.output)
 
 
 def test_status_of_a_healthy_single_node(address):
-    result = run("status", "--at", address)
+    result = run("status", "--connect", address)
     assert result.exit_code == 0
     assert result.output.splitlines() == [
         "healthy: 1 node, 1 range",
@@ -202,7 +202,7 @@ def test_status_of_a_healthy_single_node(address):
 def test_status_shows_a_non_default_retention_period(address, tmp_path):
     assert run_json(address, "status")["kept_seconds"] == 3_600
     with argosy.open(tmp_path / "data", listen="127.0.0.1:0", retention_seconds=90) as db:
-        text = run("status", "--at", healthy_address(db)).output
+        text = run("status", "--connect", healthy_address(db)).output
     assert text.splitlines()[-1] == "retention period: snapshots can read at least 90 s into the past at every replica"
 
 
@@ -264,12 +264,12 @@ def test_narrow_table_wraps_cells_without_truncating(capsys):
 
 def test_nodes_lists_the_node_address(address):
     assert [row["address"] for row in run_json(address, "nodes")] == [address]
-    assert address in run("nodes", "--at", address).output
+    assert address in run("nodes", "--connect", address).output
 
 
 def test_full_output_device_is_a_one_line_error(address):
     with open("/dev/full", "wb") as full:
-        command = [sys.executable, "-m", "argosy.cli", "nodes", "--at", address]
+        command = [sys.executable, "-m", "argosy.cli", "nodes", "--connect", address]
         result = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, text=True, check=False)
     expected = "Error: write failed because there is not enough disk space: No space left on device\n"
     assert (result.returncode, result.stderr) == (1, expected)
@@ -300,13 +300,13 @@ def test_rules_shows_settings_and_each_option_changes_one(address):
     before = run_json(address, "rules")
     assert before == run_json(address, "status")["rules"] | {"postgres_defaults": False}
     assert (before["split_load"], before["split_bytes"]) == (0, 64 << 20)
-    table = run("rules", "--at", address).output
+    table = run("rules", "--connect", address).output
     assert "64.0 MiB" in table
     assert " off " in table
     after = run_json(address, "rules", "--split-load", "2500", "--dead-seconds", "90")
     assert after == {**before, "split_load": 2500, "dead_milliseconds": 90_000} == run_json(address, "rules")
-    assert "2500 requests/s" in run("rules", "--at", address).output
-    refused = run("rules", "--replicas", "4", "--at", address)
+    assert "2500 requests/s" in run("rules", "--connect", address).output
+    refused = run("rules", "--replicas", "4", "--connect", address)
     assert refused.exit_code == 1
     assert refused.output == "Error: the number of replicas must be 1, 3, 5 or 7, not 4\n"
     assert run_json(address, "rules") == after
@@ -316,13 +316,13 @@ def test_rules_shows_settings_and_each_option_changes_one(address):
 
 def test_split_appears_in_ranges_with_its_key_escaped(address):
     before = len(run_json(address, "ranges"))
-    result = run("split", "b\x1b", "--at", address)
+    result = run("split", "b\x1b", "--connect", address)
     assert result.exit_code == 0, result.output
     assert "\x1b" not in result.output
     after = run_json(address, "ranges")
     assert len(after) == before + 1
     assert "b\\x1b" in [row["start"] for row in after]
-    table = run("ranges", "--at", address).output
+    table = run("ranges", "--connect", address).output
     assert "0x621b" in table
     assert "\x1b" not in table
 
@@ -330,22 +330,22 @@ def test_split_appears_in_ranges_with_its_key_escaped(address):
 @pytest.mark.parametrize("charset", ["ascii", "latin-1"])
 def test_characters_outside_the_output_encoding_are_escaped(address, charset):
     def output_of(*command):
-        return CliRunner(charset=charset).invoke(main, [*command, "--at", address]).output
+        return CliRunner(charset=charset).invoke(main, [*command, "--connect", address]).output
 
-    assert run("split", f"€{charset}", "--at", address).exit_code == 0
+    assert run("split", f"€{charset}", "--connect", address).exit_code == 0
     assert f"\\u20ac{charset}" in output_of("ranges")
     assert f"€{charset}" in [row["start"] for row in json.loads(output_of("ranges", "--json"))]
 
 
 def test_merge_undoes_a_split(address):
-    assert run("split", "m", "--at", address).exit_code == 0
+    assert run("split", "m", "--connect", address).exit_code == 0
     before = [row["start"] for row in run_json(address, "ranges")]
-    result = run("merge", "m", "--at", address)
+    result = run("merge", "m", "--connect", address)
     assert result.output.splitlines() == ["merged at m"]
     after = [row["start"] for row in run_json(address, "ranges")]
     assert "m" in before
     assert after == [each for each in before if each != "m"]
-    assert "no range starts at m" in run("merge", "m", "--at", address).output
+    assert "no range starts at m" in run("merge", "m", "--connect", address).output
 
 
 @pytest.mark.parametrize("timeout", [60.0, 0.0])
@@ -360,14 +360,14 @@ def test_retryable_refusal_is_retried_until_the_timeout(monkeypatch, timeout):
     monkeypatch.setattr(ClusterConnection, "admin_request", admin_request)
     monkeypatch.setattr(admin_client, "RETRY_INTERVAL_SECONDS", 0.0)
     monkeypatch.setattr(admin_client, "RETRY_TIMEOUT_SECONDS", timeout)
-    result = run("split", "m", "--at", f"127.0.0.1:{free_ports(1)[0]}")
+    result = run("split", "m", "--connect", f"127.0.0.1:{free_ports(1)[0]}")
     expected = (0, "split at m\n") if timeout else (1, "Error: range 1 is being changed\n")
     assert (result.exit_code, result.output) == expected
 
 
 def test_only_node_cannot_be_drained_or_decommissioned(address):
     for operation in ("drain", "decommission"):
-        result = run(operation, "1", "--yes", "--at", address)
+        result = run(operation, "1", "--yes", "--connect", address)
         assert (result.exit_code, result.output.splitlines()[-1]) == (
             1,
             "Error: node 1 is the only node; add another node first",
@@ -388,7 +388,7 @@ def test_only_node_cannot_be_drained_or_decommissioned(address):
     ],
 )
 def test_impossible_command_fails_without_a_traceback(address, command):
-    result = run(*command, "--at", address)
+    result = run(*command, "--connect", address)
     assert result.exit_code in (1, 2)
     assert result.output.splitlines()[-1].startswith("Error: ")
     assert "Traceback" not in result.output

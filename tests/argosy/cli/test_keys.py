@@ -109,8 +109,8 @@ def test_listed_keys_and_values_are_valid_arguments(db):
         ("scan b --prefix", "b1 b2"),
         ("scan --prefix=b b2", "b2"),
         ("scan --prefix b c", ""),
-        ("get b --prefix --reverse", "b2 b1"),
-        ("get --prefix z", ""),
+        ("scan b --prefix --reverse", "b2 b1"),
+        ("scan --prefix z", ""),
     ],
 )
 def test_listed_keys_agree_in_every_output_format(db, words, listed):

@@ -56,7 +56,7 @@ def dbapi_error(addresses):
 
 
 def cli_error(addresses):
-    result = CliRunner().invoke(main, ["split", "m", "--at", addresses])
+    result = CliRunner().invoke(main, ["split", "m", "--connect", addresses])
     assert result.exit_code == 1
     return result.output
 

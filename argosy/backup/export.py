@@ -16,12 +16,10 @@ from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.base.errors import Malformed
 from argosy.node.base.spans import Span
 from argosy.node.protocol.messages import Refused
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.keys import COORDINATION_SPACE, MAX_KEY, MIN_KEY, SYSTEM_SPACE
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.placement.protocol.admin import ListRanges
 from argosy.ranges.placement.protocol.backup import GetTimeline
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.errors import read_error
 from argosy.txn.client.timestamps import fresh_timestamp
@@ -38,7 +36,7 @@ from argosy.txn.protocol.errors import (
     Unavailable,
 )
 from argosy.txn.protocol.replies import BelowSafePoint
-from argosy.txn.requests.export import ExportResponse, ExportVersions, ExportWithLeases
+from argosy.txn.requests.export import ExportResponse, ExportWithLeases
 
 HOLD_SECONDS: Final = 120
 RENEW_SECONDS: Final = 15.0
@@ -148,16 +146,16 @@ class RangeUnavailable(Unavailable):
 
 
 class SpanReader:
-    """The pages of some ascending spans, with the versions that `ExportVersions` selects."""
+    """The pages of some ascending spans, with the versions that `ExportWithLeases` selects."""
 
     def __init__(self, database: KvDatabase, spans: Sequence[Span], after: int, read_ts: int) -> None:
         self._database = database
-        self._requests: deque[ExportVersions] = deque()
+        self._requests: deque[ExportWithLeases] = deque()
         self.extend(spans, after, read_ts)
 
     def extend(self, spans: Sequence[Span], after: int, read_ts: int) -> None:
         """Read these spans after the others."""
-        self._requests.extend(ExportVersions(start, end, after, read_ts, 0) for start, end in spans)
+        self._requests.extend(ExportWithLeases(start, end, after, read_ts, 0) for start, end in spans)
 
     @property
     def done(self) -> bool:
@@ -179,10 +177,8 @@ class SpanReader:
             self._requests.appendleft(request.replace(start=page.resume_key, start_ts=page.resume_ts))
         return page
 
-    def _fetch(self, request: ExportVersions) -> Coro[ExportResponse]:
+    def _fetch(self, request: ExportWithLeases) -> Coro[ExportResponse]:
         timeout = PAGE_TIMEOUT_FACTOR * self._database.timeout
-        if (yield from has_cluster_version(self._database, LEASE_NAMES_VERSION)):
-            request = ExportWithLeases(**request.as_dict())
         result = yield from self._database.router.call(request.start, request, timeout)
         page = result.reply
         if type(page) is BelowSafePoint:

@@ -11,7 +11,6 @@ import msgspec
 from argosy.backup.encryption import Cipher
 from argosy.node.base.errors import ArgosyError, Malformed, public
 from argosy.node.base.terminal import escape_control_chars
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.access import AccessRules, Grant, SqlRole, User
 from argosy.ranges.placement.protocol.messages import (
@@ -22,9 +21,8 @@ from argosy.ranges.placement.protocol.messages import (
 )
 from argosy.ranges.placement.protocol.rules import PlacementRule
 
-FORMAT_VERSION: Final = 2
-ENCRYPTED_FORMAT: Final = 3  # Other backups keep FORMAT_VERSION, which earlier releases can restore.
-KEPT_LEASES_FORMAT: Final = 4  # from LEASE_NAMES_VERSION on, with or without encryption
+FORMAT_VERSION: Final = 4
+ENCRYPTED_FORMAT: Final = 3  # Formats 1 and 2 are never encrypted, and format 4 may be.
 MANIFEST_BYTES_MAX: Final = 16 << 20
 FILES_MAX: Final = 64
 _MAGIC: Final = b"argosy backup "
@@ -197,10 +195,7 @@ class Manifest(msgspec.Struct, frozen=True):
             body += b64encode(cipher.seal(msgspec.json.encode(self.placement_rules), b"rules")) + b"\n"
         if cipher is not None:
             body += b64encode(cipher.seal(msgspec.json.encode(self.users), body)) + b"\n"
-        version = FORMAT_VERSION if cipher is None else ENCRYPTED_FORMAT
-        if self.cluster_version >= LEASE_NAMES_VERSION:
-            version = KEPT_LEASES_FORMAT
-        return b"%s%d %s\n%s" % (_MAGIC, version, sha256(body).hexdigest().encode(), body)
+        return b"%s%d %s\n%s" % (_MAGIC, FORMAT_VERSION, sha256(body).hexdigest().encode(), body)
 
 
 def decode_manifest(content: bytes, path: object) -> Manifest:
@@ -209,14 +204,14 @@ def decode_manifest(content: bytes, path: object) -> Manifest:
     version, _, checksum = header.removeprefix(_MAGIC).partition(b" ")
     if not header.startswith(_MAGIC) or not version.isdigit() or len(version) > 9:
         raise damaged(path, "it is not the manifest of an Argosy backup")
-    if version not in [b"%d" % each for each in range(1, KEPT_LEASES_FORMAT + 1)]:
+    if version not in [b"%d" % each for each in range(1, FORMAT_VERSION + 1)]:
         raise BackupError(
             f"{escape_control_chars(str(path))} has backup format {int(version)}, but this version of Argosy reads "
-            f"formats 1 to {KEPT_LEASES_FORMAT}; use the version that wrote it, or a newer one"
+            f"formats 1 to {FORMAT_VERSION}; use the version that wrote it, or a newer one"
         )
     if checksum != sha256(body).hexdigest().encode():
         raise damaged(path, "its checksum is wrong")
-    is_encrypted = int(version) == ENCRYPTED_FORMAT or (int(version) == KEPT_LEASES_FORMAT and body.count(b"\n") > 1)
+    is_encrypted = int(version) == ENCRYPTED_FORMAT or (int(version) == FORMAT_VERSION and body.count(b"\n") > 1)
     try:
         manifest = msgspec.json.decode(body.partition(b"\n")[0] if is_encrypted else body, type=Manifest)
         manifest.cluster_settings()

@@ -10,7 +10,6 @@ from argosy.backup.selection import RestoreTarget
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.terminal import escape_control_chars
 from argosy.node.protocol.messages import Done
-from argosy.node.protocol.versions import RULES_VERSION
 from argosy.ranges.placement.protocol.admin import ListNodes, ListNodesResponse
 from argosy.ranges.placement.protocol.config import NODE_HEARTBEAT_SECONDS, RULE_SPANS_MAX, SUSPECT_SECONDS
 from argosy.ranges.placement.protocol.rules import (
@@ -23,7 +22,6 @@ from argosy.ranges.placement.protocol.rules import (
     format_labels,
 )
 from argosy.txn.client.admin import ask_pd
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.placement.messages import ExportedRules, ExportRules
 from argosy.txn.placement.subjects import INCOMPLETE, joined_spans, sql_subject
@@ -35,13 +33,11 @@ SPAN_SECONDS: Final = 2.0
 
 
 def fetch_rules(database: KvDatabase) -> Coro[tuple[PlacementRule, ...]]:
-    """Return all rules with their present spans. A cluster of an earlier version has none."""
+    """Return all rules with their present spans."""
     return (yield from _export_rules(database)).rules
 
 
 def _export_rules(database: KvDatabase) -> Coro[ExportedRules]:
-    if not (yield from has_cluster_version(database, RULES_VERSION, recheck_seconds=0.0)):
-        return ExportedRules(())
     return (yield from ask_pd(database, ExportRules(is_fresh=True), ExportedRules))
 
 

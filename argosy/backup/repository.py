@@ -15,6 +15,7 @@ from typing import Final
 from argosy.backup.blocks import BlockWriter, read_blocks
 from argosy.backup.counting import UnrestoredRows
 from argosy.backup.encryption import SALT_BYTES, Cipher, Passphrase
+from argosy.backup.legacy.false_expiries import corrected_blocks
 from argosy.backup.manifest import (
     MANIFEST_BYTES_MAX,
     BackupError,
@@ -28,7 +29,6 @@ from argosy.backup.retention import oldest_needed
 from argosy.backup.storage.base import MANIFEST_FILE, Storage, StrPath, file_errors, folder_name, skipping_damage
 from argosy.backup.storage.directory import Directory
 from argosy.node.base.terminal import escape_control_chars
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.txn.evaluation.export import Version
 
 LEASES_FILE: Final = "leases"
@@ -168,9 +168,7 @@ class Repository:
     def blocks(self, manifest: Manifest) -> Iterator[tuple[list[Version], int]]:
         """Yield the versions and the stored size of each block of a backup's data files, in key order."""
         blocks = self._read_files(manifest, self._data_files(manifest))
-        if manifest.after and manifest.cluster_version == LEASE_NAMES_VERSION:
-            return _without_false_expiries(blocks)
-        return blocks
+        return corrected_blocks(manifest, blocks)
 
     def lease_blocks(self, manifest: Manifest) -> Iterator[tuple[list[Version], int]]:
         """Yield the versions and the stored size of each block of a backup's lease file, if it has one."""
@@ -192,25 +190,6 @@ class Repository:
         for name, file in files:
             with file_errors("read", path := self.storage.path(name)), self.storage.open(name) as stream:
                 yield from read_blocks(stream, file, path, self._cipher(manifest), name.rpartition("/")[2])
-
-
-def _without_false_expiries(blocks: Iterator[tuple[list[Version], int]]) -> Iterator[tuple[list[Version], int]]:
-    """Drop the rows that a node of 0.6.0 exports in error after a version that was still an intent.
-
-    The ending of the value that it replaced follows it, as a tombstone that is not older. If a page ended between the
-    two, the next page repeats the version.
-    """
-    previous: Version = (b"", 0, None)
-    for versions, size in blocks:
-        kept: list[Version] = []
-        for version in versions:
-            key, commit_ts, value = version
-            is_false = value is None and key == previous[0] and commit_ts >= previous[1]
-            is_repeated = not kept and version == previous
-            if not (is_false or is_repeated):
-                kept.append(version)
-                previous = version
-        yield kept, size
 
 
 def _data_name(index: int) -> str:

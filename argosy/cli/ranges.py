@@ -14,7 +14,6 @@ from argosy.cli.support.memory_option import parse_bytes
 from argosy.cli.support.options import COUNT_TYPE, ID_TYPE, POSTGRES_DEFAULTS_HELP, TimeSpan, cluster_options
 from argosy.cli.support.selection import Selection, notation_for, selection_options
 from argosy.node.base.config import PD_GROUP_ID
-from argosy.node.base.errors import ClusterTooOld
 from argosy.node.base.terminal import escape_control_chars, format_size
 from argosy.ranges.base.descriptor import format_replicas
 from argosy.ranges.base.locality import Locality, locality_of, parse_locality
@@ -172,11 +171,7 @@ def split_command(session: AdminSession, keys: tuple[str, ...], selection: Selec
     """
     range_keys = selection.keys(session, keys)
     names = list(map(notation_for(session, range_keys).format, range_keys))
-    try:
-        session.request_all(split_requests(range_keys, names))
-    except ClusterTooOld:
-        session.request_all(map(AdminSplit, range_keys))
-        click.echo("warning: until the upgrade is finalized, small ranges merge after ten idle minutes", err=True)
+    session.request_all(split_requests(range_keys, names))
     if session.as_json:
         output.print_json({"done": escape_control_chars(f"split at {' '.join(keys or names)}"), "key_names": names})
     else:

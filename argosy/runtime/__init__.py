@@ -11,6 +11,7 @@
 - `closing`: the last work of a sync database before its driver stops.
 - `seeds`: the check that all of a client's addresses lead to one cluster.
 - `local_node`: startup and shutdown of a node in this process.
+- `legacy/`: the start on a directory of an old release.
 - `housekeeping`: the work of an embedded node when it opens and closes.
 - `read_only`: the refusal of writes to a read-only directory.
 - `wiring`: assembly of a node's store, state machines and background tasks.

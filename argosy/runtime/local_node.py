@@ -24,7 +24,7 @@ from argosy.node.drivers.event_loop import CLOSED_MESSAGE, EventLoop
 from argosy.node.protocol.events import Hello, PeerRole, StateFlushed
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.ports import HousekeepingPort, NodeIdentity
-from argosy.node.protocol.versions import CLUSTER_VERSIONS, COMPRESSION_VERSION, VersionGate
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
 from argosy.node.storage.compaction import BLOATED_LOG_BYTES, FinalUsage, shrink_at_close, try_compact_log
 from argosy.node.storage.disk.data_dir import (
     CLUSTER_ID_BYTES,
@@ -37,7 +37,7 @@ from argosy.node.storage.disk.data_dir import (
 from argosy.node.storage.integrity.repair import repair_or_upgrade
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.state.local_writers import InlineWriter, NoWriter
-from argosy.node.storage.state.store import StateStore, open_state_store
+from argosy.node.storage.state.store import open_state_store
 from argosy.node.storage.state.writer_client import WriterClient
 from argosy.node.transport.address import format_address, is_wildcard, parse_address, parse_address_list
 from argosy.node.transport.handshake import foreign_node_message
@@ -54,6 +54,7 @@ from argosy.ranges.routing.router import Router
 from argosy.runtime import remote
 from argosy.runtime.addresses import NodeAddresses, SavedAddresses
 from argosy.runtime.init_request import InitRequest, find_objection
+from argosy.runtime.legacy.full_stop import require_full_stop
 from argosy.runtime.remote import load_tls
 from argosy.txn.protocol.config import NO_COLLECTION, Retention
 
@@ -129,19 +130,6 @@ def _writer_class(options: NodeOptions, settings: NodeSettings) -> type[WriterCl
     if options.read_only:
         return NoWriter
     return InlineWriter if settings.is_embedded and options.listen is None else WriterClient
-
-
-def _version_gate(stored: StoredIdentity, directory: DataDir, state_store: StateStore) -> VersionGate:
-    """Return the node's gate, and let the state store compress as soon as the stored cluster version allows it."""
-
-    def save(version: int, promised: int) -> bool:
-        is_saved = directory.save_versions(version, promised)
-        if is_saved:
-            state_store.may_compress = version >= COMPRESSION_VERSION
-        return is_saved
-
-    state_store.may_compress = stored.cluster_version >= COMPRESSION_VERSION
-    return VersionGate(CLUSTER_VERSIONS, stored.cluster_version, stored.promised_version, save)
 
 
 def _knows_peers(stored: StoredIdentity) -> bool:
@@ -231,6 +219,7 @@ class LocalNode:
             state_store.advance_first_pass()
         directory.finish_upgrade()
         stored = self._load_identity(directory, options)
+        state_store.may_compress = True
         self.has_joined = self.is_new and bool(stored.join_token)
         if settings.is_embedded and options.listen is None and not options.read_only:
             self._shrink_log(directory)
@@ -264,7 +253,7 @@ class LocalNode:
         return housekeeping
 
     def _shrink_log(self, directory: DataDir) -> None:
-        """Rewrite a log that a bulk load or the short runs of an earlier release have left large."""
+        """Rewrite a log that a bulk load or many short runs have left large."""
         file = directory.log_path / "data.mdb"
         if file.exists() and file.stat().st_size > BLOATED_LOG_BYTES:
             try_compact_log(directory.log_path, self._state_store.replica_states())
@@ -332,7 +321,9 @@ class LocalNode:
             NO_COLLECTION if options.read_only else options.retention,
             cold_seconds=inf if options.read_only else MERGE_IDLE_SECONDS,  # A merge stalls reads until it is durable.
             busy_seconds=lambda: self.event_loop.busy_seconds,
-            versions=_version_gate(stored, directory, state_store),
+            versions=VersionGate(
+                CLUSTER_VERSIONS, stored.cluster_version, stored.promised_version, directory.save_versions
+            ),
         )
         if settings.memory_scale < 1:
             self._limit_input(settings.memory_scale)
@@ -391,6 +382,8 @@ class LocalNode:
             self._closers.append(directory.close)
         directory.check_no_lost_writes()
         require_cores(options)
+        if options.listen is not None and directory.identity is not None:
+            require_full_stop(directory.identity, options.tls_dir)
         return directory
 
     def _listen_local(self, directory: DataDir, options: NodeOptions) -> None:

@@ -48,6 +48,7 @@ INHERITED_MESSAGE = (
     "this transaction, snapshot, scan or connection belongs to the process from which this one was forked; start a "
     "new one after the fork"
 )
+PROBE_HELLO = Hello(PeerRole.CLIENT, b"", 0, 0, "", ())
 StrPath = str | PathLike[str]
 
 
@@ -300,12 +301,12 @@ def probe_node(address: str, tls_dir: StrPath | None, timeout: float) -> Hello |
 
 
 def probe_nodes(
-    addresses: Mapping[int, str], tls_dir: StrPath | None, cert_name: str, timeout: float
+    addresses: Mapping[int, str], tls_dir: StrPath | None, cert_name: str, timeout: float, hello: Hello = PROBE_HELLO
 ) -> list[tuple[Hello, bytes | None]]:
     """Dial the nodes in parallel, and return the handshake and certificate of each one that answers in time."""
     clock, resolver = Clock(), DnsResolver()
     contexts = load_tls(tls_dir, cert_name)
-    transport = Transport(lambda: Hello(PeerRole.CLIENT, b"", 0, 0, "", ()), contexts, resolver)
+    transport = Transport(lambda: hello, contexts, resolver)
     deadline, failed = clock.now() + timeout, 0
     peers: list[tuple[Hello, bytes | None]] = []
     try:

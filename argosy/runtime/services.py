@@ -58,9 +58,7 @@ class NodeServices:
         self._router = router = parts.router
         self._controller = OperatorController(router)
         self._ender = TxnEnder(store, router, parts.resolver, partial(unlock, router, prefixes=(), kept_modes=None))
-        self._coordinator = TxnCoordinator(
-            router, parts.resolver, store.settings.memory_scale, store.hooks.versions, self._ender
-        )
+        self._coordinator = TxnCoordinator(router, parts.resolver, store.settings.memory_scale, self._ender)
         self._rules = RulesFollower(router)
         self._issued = IssuedTimestamps(router, lambda: parts.outage.read_ts)
         self._led_catalog: ClusterCatalog | None = None

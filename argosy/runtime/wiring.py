@@ -18,9 +18,7 @@ from argosy.node.raft.messages import Configuration, Member
 from argosy.node.raftstore.local_reads import LOCAL_CONNECTION
 from argosy.node.raftstore.store import Store
 from argosy.node.replica.lifecycle import initial_replica_state
-from argosy.ranges.base.config import SIZES_VERSION
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE
-from argosy.ranges.base.legacy_limits import oversized_in_request
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.controller.heartbeat_sender import HeartbeatSender, LocalReplicas
 from argosy.ranges.placement.controller.outage import OutageService
@@ -148,7 +146,7 @@ def build_store(
     parts.tracker = SafePointTracker(router, parts.gc_worker, retention, wall_clock, identity.cluster)
     parts.outage = OutageService(lambda: store, router, lambda: retention.seconds)
     parts.collector = NodeCollector(lambda: store, rng, busy_seconds, retention)
-    make_range = _range_factory(parts, versions := versions or VersionGate(), settings.memory_scale)
+    make_range = _range_factory(parts, settings.memory_scale)
 
     def make_machine(group_id: int, state: bytes, view: StateStorePort) -> StateMachine:
         if group_id != PD_GROUP_ID:
@@ -156,7 +154,7 @@ def build_store(
         catalog = ClusterCatalog(view, state, partial(_run_as_leader, parts), identity.node, wall_clock)
         return _configure_catalog(catalog, lambda: store, router, retention, silent_seconds, cold_seconds, relay_limits)
 
-    hooks = _store_hooks(parts, make_machine, versions)
+    hooks = _store_hooks(parts, make_machine, versions or VersionGate())
     store: Store = store_class(identity, log_store, state_store, hooks, rng, settings, now)
     parts.store = store
     router.now = partial(getattr, store, "now")
@@ -179,9 +177,7 @@ def _lease_keeper(
     return LeaseKeeper(router, clocks, settings.clock_rate_error)
 
 
-def _range_factory(
-    parts: NodeParts, versions: VersionGate, scale: float
-) -> Callable[[int, StateStorePort, bytes], RangeStateMachine]:
+def _range_factory(parts: NodeParts, scale: float) -> Callable[[int, StateStorePort, bytes], RangeStateMachine]:
     """Return the function that creates a range from its group id, rows and state. All ranges share the rest."""
     router = parts.router
     return partial(
@@ -191,7 +187,6 @@ def _range_factory(
         leader_observer=parts.lease_keeper,
         large_txn_agent=parts.resolver.large,
         cluster=ClusterKnowledge(
-            versions,
             lambda: router.min_start_ts,
             parts.outage.owing_leaders,
             BlockCache(scale),
@@ -214,7 +209,6 @@ def _store_hooks(
     hooks.create_authority = lambda: parts.services.start_authority()
     hooks.versions = versions
     hooks.busy_seconds = parts.busy_seconds
-    versions.sizes_version, versions.oversized_part = SIZES_VERSION, oversized_in_request
     return hooks
 
 

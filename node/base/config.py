@@ -16,7 +16,6 @@ MESSAGE_BYTES_MAX: Final = 40 << 20  # The reply to a watch may have the largest
 LARGE_QUEUE_BYTES_MAX: Final = 64 << 20
 # The limit of one command. An entry too large for a message would block its group permanently.
 ENTRY_BYTES_MAX: Final = 24 << 20
-LEGACY_ENTRY_BYTES_MAX: Final = 7 << 20  # The limit while a follower may lack fragments.
 INBOX_REQUESTS_MAX: Final = 20_000  # Per node. Further requests get `Busy`.
 PARKED_REQUESTS_MAX: Final = 10_000  # Per group. Further requests get `Busy`.
 # The keys that long queries may scan in one step. The remaining queries wait for the next step. Answering a hundred

@@ -10,7 +10,6 @@ from argosy.node.protocol.messages import Busy
 from argosy.node.protocol.requests import ErrorPolicy, ServiceRequest
 from argosy.node.protocol.state_machine import Caller
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import PRIVILEGES_VERSION
 
 # The result of a check that newer grants could change.
 UNDECIDED: Final = Busy("this node is reading the newest grants")
@@ -45,8 +44,6 @@ class ActAs(ServiceRequest, Message, frozen=True, tag=Tag.ACT_AS):
 
 class ActInSql(ActAs, Message, frozen=True, tag=Tag.ACT_IN_SQL):
     """A request for a statement whose privileges a node's SQL gateway has checked (rule AC3)."""
-
-    since: ClassVar[int] = PRIVILEGES_VERSION
 
 
 class Authority(Protocol):

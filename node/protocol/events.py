@@ -51,7 +51,8 @@ class Hello:
 
     `routes` has the placement driver's members as the sender last knew them, as (node, address) pairs. `expected_node`
     is the node that the dialer wants to reach, or at most 0 for any node. `wire_versions` are those that the sender
-    supports, and `highest_version` is its highest cluster version, or 0 for releases up to 0.5.0.
+    supports, and `highest_version` is its highest cluster version, or 0 if it names none. `lowest_version` is not
+    sent. It is the cluster version that the other side must support.
     """
 
     role: int
@@ -64,6 +65,7 @@ class Hello:
     wire_versions: VersionRange = WIRE_VERSIONS
     highest_version: int = CLUSTER_VERSIONS.highest
     incarnations: Incarnations = ()  # those of `routes`
+    lowest_version: int = CLUSTER_VERSIONS.lowest
 
 
 # -- events ------------------------------------------------------------------------------------------------------

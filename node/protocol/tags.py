@@ -275,7 +275,6 @@ class Tag:
     FORGET_ENDINGS: Final = 926
     EXPORT_WITH_LEASES: Final = 927
     KEEPING_BATCH: Final = 928
-    SCAN_ATTACHMENTS: Final = 929
     NAME_INTENTS: Final = 932
     COPYING_COMMIT_REQUEST: Final = 933
     TRY_DELETE_ATTACHED: Final = 1_050
@@ -301,7 +300,6 @@ class Tag:
     CONTENDED_KEYS_RESPONSE: Final = 275
 
     # txn/requests/export.py
-    EXPORT_VERSIONS: Final = 300
     EXPORT_RESPONSE: Final = 301
 
     # ranges/placement/protocol/backup.py

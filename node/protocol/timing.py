@@ -1,16 +1,15 @@
 """The message in which a node reports the time of a traced request, and the causes into which it divides that.
 
 A traced request differs from a plain one only by TRACED in its request id. Every check and limit therefore treats both
-alike, and an earlier release just echoes the id. A node sends `Timing` under that id, ahead of the unchanged reply.
+alike. A node sends `Timing` under that id, ahead of the unchanged reply.
 """
 
 import re
 from collections.abc import Hashable
-from typing import ClassVar, Final
+from typing import Final
 
 from argosy.node.base.codec import Message, UInt
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import TRACES_VERSION
 
 TRACED: Final = 1 << 60
 REPORTED_REQUESTS_MAX: Final = 32
@@ -58,7 +57,6 @@ class TimedRequest(Message, frozen=True, tag=Tag.TIMED_REQUEST):
     failure: str = UNFINISHED
     causes: tuple[tuple[str, float], ...] = ()
     depth: UInt = 0
-    since: ClassVar[int] = TRACES_VERSION
 
 
 class Timing(Message, frozen=True, tag=Tag.TIMING):
@@ -68,7 +66,6 @@ class Timing(Message, frozen=True, tag=Tag.TIMING):
     shares: tuple[tuple[str, int, float], ...]
     requests: tuple[TimedRequest, ...]
     omitted: UInt
-    since: ClassVar[int] = TRACES_VERSION
 
 
 def wait_cause(token: Hashable) -> str:

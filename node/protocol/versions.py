@@ -15,53 +15,9 @@ from argosy.node.protocol.messages import Busy, Refused
 from argosy.node.protocol.tags import Tag
 
 FIRST_VERSION: Final = 1
-POSTGRES_VERSION: Final = 2  # the cluster version that has the types and the stored texts of PostgreSQL's dialect
-OPERATIONS_VERSION: Final = 7  # the one that has session lists and leader preferences
-APPLICATIONS_VERSION: Final = 8  # the one that has composite types, domains and notifications
-ROUTINES_VERSION: Final = 9  # the one that has schemas, temporary tables, functions and triggers
-NORMALIZED_KEYS_VERSION: Final = 10  # the one that has normalized keys for jsonb, and the collations of columns
-SUMMARIES_VERSION: Final = 10  # the one in which ranges store their summaries, and each node collects its garbage
-WARMING_VERSION: Final = 10  # the one whose heartbeats say that a node is still verifying its rows
-PRIVILEGES_VERSION: Final = 13  # the one that has SQL roles, owners and grants, and revoked certificates
-TEXT_SEARCH_VERSION: Final = 13  # the types, functions and GIN class of full-text search
-PLANS_VERSION: Final = 12  # the one that has the statistics of tables, and GIN indexes with entries
-SHARDED_KEYS_VERSION: Final = 13  # the one that has hash-sharded primary keys and indexes
-# The one that has exclusion constraints, row-level security, the NULLS order of indexes, regclass columns, tables
-# without columns, `json_populate_record`, and `version` in Argosy's dialect.
-TABLE_FEATURES_VERSION: Final = 13
-DEADLINES_VERSION: Final = 14  # the one that stores the deadlines of TTL leases
-TRIGRAMS_VERSION: Final = 14  # the one whose trigram indexes have entries
-PLANES_VERSION: Final = 14  # the one whose placement driver grows, and whose nodes answer while that is down
-SHARING_VERSION: Final = 14  # the one that has size limits, maximum timeouts and built-in roles
-CONDITIONS_VERSION: Final = 15  # the one whose heartbeats report disk space, sync times and round trips
-LEASE_NAMES_VERSION: Final = 15  # the one in which the version of a key names its TTL lease
-SWEEPS_VERSION: Final = 16  # the one whose ranges tell a sweep which of its keys are locked
-HOSTS_VERSION: Final = 15  # the one whose indexes record their Unicode and time zone data, and that has wide tables
-WINDOWS_VERSION: Final = 15  # the one whose leaders hand out the values of sequences
-DIVIDED_COMMANDS_VERSION: Final = 16  # the one whose nodes divide a command that would copy too many bytes
-CLAIMS_VERSION: Final = 16  # the one that has the claims of table locks, and the probes of SKIP LOCKED
-KEPT_SPLITS_VERSION: Final = 16  # the one in which a split waits for its load
-CARRIED_SPLITS_VERSION: Final = 17  # the one in which such a split follows its table into new storage
-LOST_RANGES_VERSION: Final = 16  # the one in which a lost range can be given up
-SYNC_TIMES_VERSION: Final = 16  # the one whose heartbeats report a sync time both with and without its bytes
-PROBES_VERSION: Final = 16  # the one whose ranges answer probes
-TRACES_VERSION: Final = 16  # the one whose nodes report the time of a traced request
-ISSUED_TIMESTAMPS_VERSION: Final = 16  # the one whose nodes confirm timestamps for each other
-SEQUENCE_DATA_VERSION: Final = 16  # the one that has `pg_get_sequence_data`
-NESTED_SUMS_VERSION: Final = 16  # the one whose SQL does not add signs to the depth of parentheses
-COMPRESSION_VERSION: Final = 16  # the one whose nodes compress large rows and snapshots
-LEASED_WRITES_VERSION: Final = 15  # the one in which a single command puts an etcd key with a lease
-RULES_VERSION: Final = 15  # the one that has placement rules
-DAY_FIRST_VERSION: Final = 15  # the one that has DateStyle DMY and `parse_ident`
-EXACT_DECIMALS_VERSION: Final = 16  # the one whose decimal arithmetic is not rounded to 38 digits
-EXACT_RECORDS_VERSION: Final = 16  # the one whose indexes record all rules of their time zones
-ROUNDED_ONCE_VERSION: Final = 17  # the one whose indexes and programs round an arithmetic expression only once
-STEADY_GROUPS_VERSION: Final = 17  # the one whose busy Raft groups have no timers
-ADDS_VERSION: Final = 17  # the one that has adds in transactions, and adds with bounds
-SAFE_DEFAULTS_VERSION: Final = 18  # the one that stores the retention period, and whose adds keep a TTL
+SAFE_DEFAULTS_VERSION: Final = 18  # the cluster version that stores the retention period, and whose adds keep a TTL
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
-FRAGMENTS_WIRE_VERSION: Final = 2  # the wire version that sends large messages in fragments
 
 
 class VersionRange(NamedTuple):
@@ -78,9 +34,10 @@ class VersionRange(NamedTuple):
         return FIRST_VERSION <= self.lowest <= self.highest <= VERSION_MAX
 
 
-# Each range must include the highest version of the previous release.
-WIRE_VERSIONS: Final = VersionRange(1, 2)
-CLUSTER_VERSIONS: Final = VersionRange(1, 18)
+# Each range starts at the highest version of the previous release. The lowest cluster version is the floor (rule UP8).
+WIRE_VERSIONS: Final = VersionRange(2, 2)
+CLUSTER_VERSIONS: Final = VersionRange(17, 18)
+FLOOR_RELEASE: Final = "0.8.0"  # the first release that supports the floor
 
 
 def incompatibility(supported: VersionRange, version: int, promised: int) -> str:
@@ -146,23 +103,19 @@ class VersionGate:
     1. `version` is a version that the cluster has reached. `promised` is at least as high, and the node never again
        runs a release that lacks it. Neither decreases.
     2. `save(version, promised)` returns whether it has made them durable. They change only after that.
-    3. Below `sizes_version`, a request is also refused if `oversized_part` names a part of it that is too large. The
-       layer that knows the limits sets both.
     """
 
     def __init__(
         self,
         supported: VersionRange = CLUSTER_VERSIONS,
-        version: int = FIRST_VERSION,
-        promised: int = FIRST_VERSION,
+        version: int = CLUSTER_VERSIONS.lowest,
+        promised: int = CLUSTER_VERSIONS.lowest,
         save: Callable[[int, int], bool] = lambda version, promised: True,
     ) -> None:
         self.supported = supported
         self.version = version
         self.promised = promised
         self._save = save
-        self.sizes_version = FIRST_VERSION
-        self.oversized_part: Callable[[Dispatchable], str] = lambda message: ""
         self.is_informed = False  # The placement driver has answered since the node started.
 
     def learn(self, version: int, target: int) -> bool:
@@ -181,15 +134,12 @@ class VersionGate:
 
         The sender is told to retry if the cluster may have reached the version without this node knowing it yet.
         """
-        needed, subject = message.since, ""
-        is_stored = message.kind not in ("query", "nearby")  # A query reaches no log, and just finds nothing.
-        if needed <= self.version < self.sizes_version and is_stored and (subject := self.oversized_part(message)):
-            needed = self.sizes_version
+        needed = message.since
         if needed <= self.version:
             return None
         if isinstance(message, UnservableRequest):
             return message.refusal
-        needs = f"{subject or type(message).__name__} needs cluster version {needed}"
+        needs = f"{type(message).__name__} needs cluster version {needed}"
         if needed <= self.promised or not self.is_informed:
             return Busy(f"{needs}, which the cluster has not confirmed yet; see `argosy upgrade status`")
         return Unsupported(f"{needs}, but the cluster version is {self.version}; {FINALIZE_ADVICE}")

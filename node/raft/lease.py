@@ -42,7 +42,6 @@ class SupportTable:
 
     __slots__ = (
         "active_groups",
-        "allows_steady",
         "expected_pause",
         "grace_until",
         "heartbeat_stretch",
@@ -60,7 +59,6 @@ class SupportTable:
         self.supporting: dict[int, int] = {}  # Maps a node to the epoch.
         self.version = 0  # Each grant increases this, which invalidates the cached leases.
         self.active_groups = 0  # The number of groups on this node that have timers.
-        self.allows_steady = False  # Whether the cluster version has steady groups (rule Z10).
         self.grace_until = NEVER  # The end of any support that an earlier incarnation granted (rule P6).
         self.heartbeat_stretch = 1  # The multiple of the heartbeat interval that leaders use (rule WV5).
         self.own_margin = 0.0  # The seconds by which this node's own pauses lengthen its timeouts.

@@ -9,7 +9,7 @@
 - `local_reads`: answers the node's own queries under a lease, without a message.
 - `page_waits`: sets requests and entries aside while their pages are fetched from the disk.
 - `outbox`: collects a step's outgoing messages into frames, and tracks the connections to other nodes.
-- `send_gate`: withholds the requests that a node of an earlier release may not know.
+- `send_gate`: withholds the requests that a node of the previous release may not know.
 - `proxy`: reaches a node through a third node.
 - `scrub`: verifies stored rows and compares replicas in the background.
 """

@@ -4,7 +4,6 @@ from typing import TYPE_CHECKING
 
 from argosy.node.protocol.access import Sender
 from argosy.node.protocol.events import Connected, Disconnected, Hello, PartialFrame, PeerRole, SendBacklog
-from argosy.node.protocol.versions import FRAGMENTS_WIRE_VERSION
 
 if TYPE_CHECKING:
     from argosy.node.raftstore.store import Store
@@ -13,8 +12,6 @@ if TYPE_CHECKING:
 def on_connected(store: "Store", event: Connected) -> None:
     """Register a new connection of a node or a client."""
     store.outbox.is_unused = False
-    if event.wire_version < FRAGMENTS_WIRE_VERSION:
-        store.outbox.unfragmented.add(event.conn_id)
     if event.hello.role == PeerRole.NODE:
         store.outbox.gate.on_connected(event)
         store.outbox.on_connected(event.hello.node, event.conn_id)

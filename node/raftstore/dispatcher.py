@@ -14,7 +14,6 @@ from argosy.node.base.config import (
     INBOX_REQUESTS_MAX,
     KEYS_SCANNED_PER_STEP,
     LARGE_COMMAND_BYTES,
-    LEGACY_ENTRY_BYTES_MAX,
     PD_GROUP_ID,
     REQUEST_TIMEOUT_SECONDS,
 )
@@ -241,14 +240,11 @@ class Dispatcher(DispatchQueues):
         message = request.message
         kind, versions = message.kind, self._store.hooks.versions
         try:
-            is_gated = message.since > versions.version or versions.version < versions.sizes_version
-            refusal = versions.refusal(message) if is_gated else None
+            refusal = versions.refusal(message) if message.since > versions.version else None
         except Exception as error:
             refusal = self._store.failure_reply(request, error)
         if refusal is not None:
             self._store.reply(request, refusal)
-        elif versions.version < versions.sizes_version and len(request.body) > LEGACY_ENTRY_BYTES_MAX:
-            self._store.reply(request, Busy())
         elif kind == "service":
             self._run_service(request)
         elif kind == "command" and (

@@ -9,7 +9,7 @@ from math import inf
 from typing import Any
 
 from argosy.node.base.codec import encode
-from argosy.node.base.config import DIAL_SLOW_SECONDS, FRAME_BYTES_MAX, MESSAGE_BYTES_MAX
+from argosy.node.base.config import DIAL_SLOW_SECONDS, MESSAGE_BYTES_MAX
 from argosy.node.protocol.events import HEARTBEAT, RAFT, REPLIES, REQUESTS, SUPPORT, Effects, FrameKind
 from argosy.node.protocol.messages import OVERLOADED, Refused
 from argosy.node.protocol.raft_codec import RaftRow
@@ -21,7 +21,6 @@ from argosy.node.transport.heartbeat import ALIVE, FailureDetector
 from argosy.node.transport.redial import RedialBackoff
 
 REPLY_BYTES_MAX = MESSAGE_BYTES_MAX - 64  # The message also has to hold the request id.
-UNFRAGMENTED_REPLY_BYTES_MAX = FRAME_BYTES_MAX - 64
 # A reply of this size gets a frame of its own, after the step's small replies, because the receiver can use nothing in
 # a frame until all of it has arrived.
 SEPARATE_FRAME_BYTES = 128 << 10
@@ -67,7 +66,6 @@ class Outbox(PeerConnections):
         self._heartbeats: dict[int, int] = {}  # The heartbeat payload to send, by connection.
         # The time at which the dial to a node that is not lost yet counts as slow.
         self._dial_slow_at: dict[int, float] = {}
-        self.unfragmented: set[int] = set()  # The connections whose wire version has no fragments.
         self.detector = FailureDetector()
         self.is_unused = False  # An embedded node has nothing to send until its first dial or connection.
         self.has_used_proxy = False
@@ -124,7 +122,6 @@ class Outbox(PeerConnections):
         else:
             node = self.node_by_connection.pop(conn_id, 0)
             self._replies.pop(conn_id, None)
-            self.unfragmented.discard(conn_id)
             self.gate.older.pop(conn_id, None)
             self.detector.clear(conn_id)
             if self.connection_by_node.get(node) == conn_id:
@@ -145,15 +142,13 @@ class Outbox(PeerConnections):
             self.dial(node, now)
 
     def send_reply(self, conn_id: int, request_id: int, body: bytes) -> None:
-        """Queue a reply to a client or a node. A reply that is too large for its receiver is replaced by `Refused`."""
+        """Queue a reply to a client or a node. A reply that is too large is replaced by `Refused`."""
         if len(body) >= SEPARATE_FRAME_BYTES:
-            is_old = conn_id in self.unfragmented
-            limit = UNFRAGMENTED_REPLY_BYTES_MAX if is_old else REPLY_BYTES_MAX
-            if len(body) <= limit:
+            if len(body) <= REPLY_BYTES_MAX:
                 self._large_replies.append((conn_id, REPLIES, ((request_id, body),)))
                 return
-            advice = "upgrade the client" if is_old else "request less data at a time"
-            body = encode(Refused(f"the reply has {len(body)} bytes, and the limit is {limit}; {advice}"))
+            size = f"the reply has {len(body)} bytes, and the limit is {REPLY_BYTES_MAX}"
+            body = encode(Refused(f"{size}; request less data at a time"))
         rows = self._replies.get(conn_id)
         if rows is None:
             self._replies[conn_id] = [(request_id, body)]

@@ -1,8 +1,4 @@
-"""The check that every outgoing request of a client or a node passes (rule UP7).
-
-A monitored node of release 0.5.0 or earlier stops when it gets a request that it does not know or that is invalid. A
-sender must therefore never find out by trying.
-"""
+"""The check that every outgoing request of a client or a node passes (rule UP7)."""
 
 from collections.abc import Callable
 from typing import NamedTuple
@@ -15,8 +11,6 @@ from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.versions import (
     CLUSTER_VERSIONS,
     FINALIZE_ADVICE,
-    FRAGMENTS_WIRE_VERSION,
-    POSTGRES_VERSION,
     UnservableRequest,
     Unsupported,
     VersionGate,
@@ -37,7 +31,7 @@ class SendGate:
     """The knowledge of which requests the node at the other end of each connection understands.
 
     A node knows the requests of the version in its handshake, and those of any version that its cluster has reached.
-    `older` holds that first version for each connection to an earlier release, or 0 if the node has announced none.
+    `older` holds that first version for each connection to the previous release.
     Only the requests on these connections need `filter`.
     """
 
@@ -47,9 +41,7 @@ class SendGate:
 
     def on_connected(self, event: Connected) -> None:
         """Note the release of a node."""
-        if event.wire_version < FRAGMENTS_WIRE_VERSION:  # Only release 0.2.0 has that wire version.
-            self.older[event.conn_id] = POSTGRES_VERSION
-        elif event.hello.highest_version < CLUSTER_VERSIONS.highest:
+        if event.hello.highest_version < CLUSTER_VERSIONS.highest:
             self.older[event.conn_id] = event.hello.highest_version
 
     def filter(self, conn_id: int, rows: list[RequestRow], withhold: Callable[[Withheld], None]) -> list[RequestRow]:
@@ -72,10 +64,7 @@ class SendGate:
         if isinstance(message, UnservableRequest):
             return Withheld(row, message, message.refusal)
         needed = message.known_since()
-        subject = type(message).__name__
-        if needed <= known_version < self.versions.sizes_version and (part := self.versions.oversized_part(message)):
-            needed = self.versions.sizes_version
-            subject = part
         if needed > known_version:
-            return Withheld(row, message, Unsupported(f"{subject} needs cluster version {needed}; {FINALIZE_ADVICE}"))
+            reason = f"{type(message).__name__} needs cluster version {needed}; {FINALIZE_ADVICE}"
+            return Withheld(row, message, Unsupported(reason))
         return self._check(row, message.body, known_version) if isinstance(message, ProxyRequest | ActAs) else None

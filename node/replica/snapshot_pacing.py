@@ -35,15 +35,14 @@ def decode_position(position: int) -> PiecePosition:
 
 
 class Bursts:
-    """The unsent part of a snapshot. Chunks stay whole unless `may_divide` is set.
+    """The unsent part of a snapshot.
 
     Each chunk is read just before it is sent, because together they may exceed the available memory.
     `usual_round_trip` predates the snapshot, whose own requests may all wait behind a snapshot in the other direction.
     """
 
-    def __init__(self, chunks: Sequence[bytes], may_divide: bool, usual_round_trip: float = inf) -> None:
+    def __init__(self, chunks: Sequence[bytes], usual_round_trip: float = inf) -> None:
         self._chunks = chunks
-        self._may_divide = may_divide
         self._number = 0
         self._offset = 0
         self._chunk = b""
@@ -63,7 +62,7 @@ class Bursts:
         while room > 0 and len(pieces) < SNAPSHOT_CHUNKS_IN_FLIGHT and not self.is_finished:
             if not self._offset:
                 self._chunk = self._chunks[self._number]
-            piece = self._chunk[self._offset : self._offset + room] if self._may_divide else self._chunk
+            piece = self._chunk[self._offset : self._offset + room]
             has_more = self._offset + len(piece) < len(self._chunk)
             pieces.append((PiecePosition(self._number, self._offset, has_more).encode(), piece))
             room -= len(piece)

@@ -24,7 +24,6 @@ from argosy.node.protocol.messages import GetProgress
 from argosy.node.protocol.ports import StateStorePort, StoreHooks
 from argosy.node.protocol.replica_state import decode_replica_state, encode_replica_state
 from argosy.node.protocol.state_machine import StateMachine
-from argosy.node.protocol.versions import CONDITIONS_VERSION
 from argosy.node.raft.messages import (
     Configuration,
     EntryId,
@@ -207,8 +206,7 @@ class SnapshotManager:
         The follower holds all chunks in memory until they are durable, so the snapshot counts against the limit until
         then.
         """
-        may_divide = self._hooks.versions.version >= CONDITIONS_VERSION
-        bursts = Bursts(export.chunks, may_divide, self._usual_round_trip(outgoing.node))
+        bursts = Bursts(export.chunks, self._usual_round_trip(outgoing.node))
         is_ok = True
         self.copying_to.append(outgoing.node)
         while is_ok and not bursts.is_finished:

@@ -32,7 +32,7 @@ class Connection:
     1. `established` means that the handshake is complete. `hello` is then the peer's Hello.
     2. `socket` is None before a dial has created it and after the connection is closed. No I/O happens then.
     3. Unencrypted frames wait in `outbox`. The unsent rest of an earlier write is in `backlog`, and is sent first.
-    4. `large` is None below wire version 2. Each write takes the whole outbox, and then one fragment from `large`.
+    4. `large` is None during the handshake. Each write takes the whole outbox, and then one fragment from `large`.
     """
 
     __slots__ = (

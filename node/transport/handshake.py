@@ -7,7 +7,7 @@ wire versions, and both use the highest that they share. Fields that a later rel
 from dataclasses import replace
 
 from argosy.node.protocol.events import FrameKind, Hello, PeerRole
-from argosy.node.protocol.versions import FRAGMENTS_WIRE_VERSION, VersionRange
+from argosy.node.protocol.versions import FLOOR_RELEASE, VersionRange
 
 HELLO_BYTES_MAX = 64 << 10  # The limit of a frame during the handshake.
 SIMULTANEOUS_DIAL_SECONDS = 2.0  # Two connections established within this time count as simultaneous dials.
@@ -80,6 +80,8 @@ def check_handshake(local: Hello, remote: Hello, outbound: bool, expected_node: 
 
     On an outbound connection the peer must be `expected_node`, unless that is 0 or less.
     """
+    if remote.highest_version < local.lowest_version:
+        return _too_old_message(remote)
     if not negotiate(local, remote):
         dialer, listener = (local, remote) if outbound else (remote, local)
         return (
@@ -88,6 +90,13 @@ def check_handshake(local: Hello, remote: Hello, outbound: bool, expected_node: 
             "older one, because only neighboring releases work together"
         )
     return _check_outbound(local, remote, expected_node) if outbound else _check_inbound(local, remote)
+
+
+def _too_old_message(remote: Hello) -> str:
+    too_old = f"runs another version of Argosy, from before release {FLOOR_RELEASE}"
+    if remote.role == PeerRole.CLIENT:
+        return f"the client {too_old}; upgrade the client"
+    return f"node {remote.node} {too_old}; stop all nodes, and start them with the same release"
 
 
 def is_misdirected(local: Hello, remote: Hello) -> bool:
@@ -108,7 +117,7 @@ def allowed_kinds(local: Hello, remote: Hello) -> frozenset[int]:
         kinds = FROM_CLIENT_KINDS
     else:
         kinds = TO_CLIENT_KINDS if local.role == PeerRole.CLIENT else NODE_KINDS
-    return kinds | {FrameKind.FRAGMENT} if negotiate(local, remote) >= FRAGMENTS_WIRE_VERSION else kinds
+    return kinds | {FrameKind.FRAGMENT}
 
 
 def _check_inbound(local: Hello, remote: Hello) -> str | None:

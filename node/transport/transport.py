@@ -422,8 +422,7 @@ class Transport:
             self._clients.add(conn.conn_id)
             conn.decoder.defer_batches = True
         conn.decoder.finish_handshake(allowed_kinds(local, remote))
-        if FrameKind.FRAGMENT in conn.decoder.kinds:
-            conn.large = LargeMessageQueue()
+        conn.large = LargeMessageQueue()
         user = conn.client_user() if remote.role == PeerRole.CLIENT else ""
         key_id = conn.tls.peer_key_id() if user and conn.tls is not None else ""
         peer = describe_peer(conn.socket) if remote.role == PeerRole.CLIENT and conn.socket is not None else ""

@@ -3,7 +3,6 @@
 - `config`: size limits and timeouts.
 - `descriptor`: range and replica descriptors.
 - `keys`: key spaces, the order-preserving key encoding, and row suffixes.
-- `legacy_limits`: the lower size limits that hold until cluster version 6.
 - `locality`: the region, zone, rack and host of a node or client.
 - `messages`: the routing errors of a range, and the wire form of an intent.
 - `sql_layout`: the ids and the parts of the catalog with which SQL's keys start.

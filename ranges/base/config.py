@@ -4,12 +4,10 @@ from typing import Final
 
 from argosy.node.base.config import ENTRY_BYTES_MAX
 
-SIZES_VERSION: Final = 6  # the cluster version that has long keys, large values and large transactions
 KEY_BYTES_MAX: Final = 4_096  # a user key, without its key space byte
-LEGACY_KEY_BYTES_MAX: Final = 400  # the limit below SIZES_VERSION, in which a zero byte counts twice
+LEGACY_KEY_BYTES_MAX: Final = 400  # SQL stores a longer index key in another form. A zero byte counts twice.
 TXN_ID_BYTES: Final = 16
 VALUE_BYTES_MAX: Final = 16 << 20
-LEGACY_VALUE_BYTES_MAX: Final = 1 << 20  # the limit below SIZES_VERSION
 
 SCAN_ROWS_MAX: Final = 4_096  # rows in one reply
 SCAN_BYTES_MAX: Final = 1 << 20  # keys and values in one reply; a larger row is returned alone

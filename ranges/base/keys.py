@@ -10,7 +10,7 @@ from struct import Struct
 from typing import Final
 
 from argosy.node.base.terminal import escape_control_chars
-from argosy.ranges.base.config import KEY_BYTES_MAX, LEGACY_KEY_BYTES_MAX
+from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.sql_layout import (
     CATALOG_END,
     CATALOG_TABLE_ID,
@@ -108,15 +108,10 @@ def is_valid_key(key: bytes) -> bool:
     return 0 < len(key) <= KEY_BYTES_MAX + 1
 
 
-def is_legacy_key(key: bytes) -> bool:
-    """Return whether a range key is within the limit that holds below cluster version 6."""
-    return len(key) + key.count(0) <= LEGACY_KEY_BYTES_MAX + 1
-
-
 def key_weight(key: bytes) -> int:
     """Return for how many keys a key or a prefix counts in a limit on their number, which then bounds bytes and work.
 
-    Every legacy key has the weight 1, so replicas of earlier releases divide a command's work at the same keys.
+    The weights decide where a log entry stops its work, so they must not change.
     """
     return 1 + 4 * (len(key) // HEAVY_KEY_BYTES)
 

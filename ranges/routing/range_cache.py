@@ -32,7 +32,7 @@ class RangeCache:
     - `starts` is ascending, and `starts[i]` is the start of `descriptors[i]`.
     - `_groups_by_leader` is the inverse of `leaders`, which only the methods of this class may change.
     - `_incarnations` has the start of each node at which it had its address, if that is known. It is not for a stored
-      address, or one from a release up to 0.5.0. The address of an earlier start never replaces that of a later one.
+      address. The address of an earlier start never replaces that of a later one.
     """
 
     __slots__ = (
@@ -172,7 +172,7 @@ class RangeCache:
     def learn_addresses(self, addresses: Iterable[tuple[int, str]], incarnations: Incarnations = ()) -> None:
         """Add the addresses that any node has passed on, unless they may be older than the cached ones.
 
-        An earlier release sends no incarnations. Its addresses replace only those that have none either.
+        Addresses without incarnations replace only those that have none either.
         """
         incarnation_by_node = dict(incarnations)
         for node, address in addresses:

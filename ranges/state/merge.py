@@ -16,7 +16,6 @@ from argosy.node.base.codec import Message
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, StopGroup, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import LOST_RANGES_VERSION, SUMMARIES_VERSION
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.state.requests import AllowedWhileFrozen, RangeCommand, RangeQuery, RangeWide
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -47,7 +46,6 @@ class CheckHistory(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.CHECK_HI
     """A query for whether a range has its history from `safe_point` on. The reply is `Done` or `Refused`."""
 
     safe_point: int
-    since: ClassVar[int] = LOST_RANGES_VERSION
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer:
         """Compare the range's own safe point."""
@@ -93,7 +91,7 @@ class PrepareMerge(_MergeCommand, AllowedWhileFrozen, Message, frozen=True, tag=
                 return ApplyResult(Refused(f"range {machine.group_id} cannot be merged: {_HAS_ENDINGS}"))
             wake_tokens = machine.prepare_merge(self.merge_id, self.merge_target)
         response = PrepareMergeResponse(
-            machine.descriptor, machine.min_start_ts, machine.safe_point, machine.size, machine.stored_summary()
+            machine.descriptor, machine.min_start_ts, machine.safe_point, machine.size, machine.mvcc.statistics.pack()
         )
         return ApplyResult(response, wake_tokens)
 
@@ -120,10 +118,6 @@ class CommitMerge(_MergeCommand, Message, frozen=True, tag=Tag.COMMIT_MERGE):
     size: int
     configuration_version: int
     summary: bytes = b""
-
-    def known_since(self) -> int:
-        """Return the version that has the fields which are set."""
-        return SUMMARIES_VERSION if self.summary else self.since
 
     def check(self) -> None:
         """Raise ValueError if the summary is malformed."""

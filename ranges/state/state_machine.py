@@ -27,7 +27,6 @@ from argosy.node.protocol.state_machine import (
     StateView,
     Wait,
 )
-from argosy.node.protocol.versions import SUMMARIES_VERSION, VersionGate
 from argosy.node.raft.messages import Configuration
 from argosy.ranges.base.config import (
     COMMAND_BYTES_PER_WORK,
@@ -121,14 +120,6 @@ class LeaderObserver:
     def on_clock_reading(self, clock_id: int, milliseconds: int) -> None:
         """Note that a leader's clock showed this time before it proposed the entry that any replica is applying."""
 
-    def fetch_leases(self, keys: Sequence[bytes], read_ts: int) -> Coro[list[tuple[int, int]]]:
-        """Return the version at `read_ts` and the named lease of each of the ascending keys, in whichever range."""
-        raise NotImplementedError
-
-    def serve_earlier_client(self, request: Request, message: object) -> Coro[None]:
-        """Leave in `request.progress` the reply to a message that needs other ranges, because it knows no names."""
-        raise NotImplementedError
-
     def now(self) -> float:
         """Return the time on the node's clock. Applied rows and replies must not depend on it."""
         return inf
@@ -138,21 +129,20 @@ NO_OBSERVER: Final = LeaderObserver()
 
 
 class ClusterKnowledge(NamedTuple):
-    """A node's copy of the cluster version, and of the `min_start_ts` that arrives with timestamps.
+    """A node's copy of the `min_start_ts` that arrives with timestamps.
 
     `owing_leaders` has the node's leaders that owe entries for gets, by group id. Its heartbeats pay them (rule R8).
     `block_cache` bounds the memory of the blocks of all its ranges. `sequence_windows` returns the values that the
     node has reserved (`txn/sequences/windows.py`).
     """
 
-    versions: VersionGate
     min_start_ts: Callable[[], int]
     owing_leaders: dict[int, RangeLeaderState]
     block_cache: BlockCache
     sequence_windows: Callable[[], object] = object
 
 
-NO_KNOWLEDGE: Final = ClusterKnowledge(VersionGate(), int, {}, BlockCache())
+NO_KNOWLEDGE: Final = ClusterKnowledge(int, {}, BlockCache())
 
 
 class RangeStateMachine:
@@ -300,17 +290,7 @@ class RangeStateMachine:
             len(self.start),
             len(self.end),
         )
-        return numbers + self.start + self.end + self.stored_summary() + self.mvcc.packed_endings
-
-    def stored_summary(self) -> bytes:
-        """Return the encoded summary, or no bytes while a node may run a release that does not maintain it."""
-        is_maintained = self._cluster.versions.version >= SUMMARIES_VERSION or self.mvcc.ended is not None
-        return self.mvcc.statistics.pack() if is_maintained else b""
-
-    @property
-    def cluster_version(self) -> int:
-        """A version that the cluster has reached. It differs between replicas, so only admission may depend on it."""
-        return self._cluster.versions.version
+        return numbers + self.start + self.end + self.mvcc.statistics.pack() + self.mvcc.packed_endings
 
     @property
     def blocks(self) -> RangeBlocks:
@@ -667,7 +647,7 @@ class RangeStateMachine:
             self.min_start_ts,
             self.safe_point,
             right.size,
-            summary=right.pack() if self.stored_summary() else b"",
+            summary=right.pack() if self.mvcc.statistics.pack() else b"",
             endings=self.mvcc.packed_endings,
         )
         sibling = self.descriptor.replace(group_id=group_id, start=split_key)

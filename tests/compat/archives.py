@@ -59,15 +59,19 @@ def record(version: int, scenario: str) -> Path:
     with tempfile.TemporaryDirectory() as scratch:
         folder = Path(scratch, "data")
         (_write_embedded if kind == "embedded" else _write_cluster)(folder, ending == "killed")
-        path = archive_path(version, scenario)
-        path.parent.mkdir(exist_ok=True)
-        with tarfile.open(path, "w:xz") as archive:
-            for file in sorted(each for each in folder.rglob("*") if each.is_file() and each.suffix != ".log"):
-                assert scratch.encode() not in file.read_bytes(), f"{file} contains a local path"
-                member = tarfile.TarInfo(file.relative_to(folder).as_posix())  # has no owner and no time
-                member.size = file.stat().st_size
-                with file.open("rb") as content:
-                    archive.addfile(member, content)
+        return pack(folder, archive_path(version, scenario))
+
+
+def pack(folder: Path, path: Path) -> Path:
+    """Write the files of `folder` to the archive at `path`, and return that."""
+    path.parent.mkdir(exist_ok=True)
+    with tarfile.open(path, "w:xz") as archive:
+        for file in sorted(each for each in folder.rglob("*") if each.is_file() and each.suffix != ".log"):
+            assert bytes(folder.parent) not in file.read_bytes(), f"{file} contains a local path"
+            member = tarfile.TarInfo(file.relative_to(folder).as_posix())  # has no owner and no time
+            member.size = file.stat().st_size
+            with file.open("rb") as content:
+                archive.addfile(member, content)
     return path
 
 

@@ -1,7 +1,6 @@
 """The additional data in archives of format 13 and later: the statistics of a table, and a GIN index with entries."""
 
 import argosy
-from argosy.node.protocol.versions import EXACT_RECORDS_VERSION
 from argosy.sql.integrity.check import SqlCheck
 from tests.compat.dataset8 import connect
 
@@ -28,10 +27,9 @@ def verify(db: argosy.Database) -> None:
         assert pg("SELECT reltuples FROM pg_class WHERE relname = 'tickets'") == [(40,)]
         common = pg("SELECT tablename, most_common_vals::text FROM pg_stats WHERE n_distinct = 1 ORDER BY 1")
         assert common == [("by_state", "{DONE}"), ("tickets", "{done}")]
-        can_check = db.cluster_version() >= EXACT_RECORDS_VERSION
         pg("ANALYZE tickets")
         unusable = pg("SELECT indexrelid::regclass::text FROM pg_index WHERE indcheckxmin")
-        assert unusable == [] or (unusable == [("by_state",)] and not can_check)
+        assert unusable == []
         assert pg("SELECT id FROM tickets WHERE tags @> '{tag7}'") == [(7,)]
         assert pg("""SELECT id FROM tickets WHERE extra @> '{"n": 8}'""") == [(8,)]
         check = SqlCheck(pg.engine.workspace)  # A query may prefer to scan so small a table.

@@ -2,8 +2,8 @@
 
 import argosy
 from argosy.backup.export import call_pd
+from argosy.ranges.placement.protocol import messages
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
-from argosy.ranges.placement.protocol.messages import SetRetention
 
 FIRST_FORMAT = 22
 RETENTION_SECONDS = 7_200.0
@@ -11,7 +11,7 @@ TEN_YEARS = 3_650 * 86_400
 
 
 def write(db: argosy.Database) -> None:
-    db.runner.run(call_pd(db._core, SetRetention(RETENTION_SECONDS)))
+    db.runner.run(call_pd(db._core, messages.SetRetention(RETENTION_SECONDS)))
     db.put("added", "1", ttl=TEN_YEARS)
     with db.transaction() as tx:
         tx.add("added")

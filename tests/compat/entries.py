@@ -17,10 +17,9 @@ import pytest
 from msgspec.structs import astuple
 
 from argosy.node.base.codec import Message, decode_trusted
-from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
 from argosy.node.raft.membership import decode_configuration, encode_configuration
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
-from argosy.ranges.state.state_machine import _ENTRY_HEADER, NO_KNOWLEDGE, RangeStateMachine
+from argosy.ranges.state.state_machine import _ENTRY_HEADER, RangeStateMachine
 from tests.compat import message_formats  # noqa: F401  # It imports every class that a log can hold.
 from tests.ranges.support.fakes import FakeView, no_resolver, no_timestamp
 
@@ -46,8 +45,7 @@ class Entry(NamedTuple):
             view.put(*row)
         before = dict(view.values)
         if self.group_id:
-            cluster = NO_KNOWLEDGE._replace(versions=VersionGate(version=CLUSTER_VERSIONS.highest))
-            machine = RangeStateMachine(self.group_id, view, self.state, no_resolver, no_timestamp, cluster=cluster)
+            machine = RangeStateMachine(self.group_id, view, self.state, no_resolver, no_timestamp)
         else:
             machine = ClusterCatalog(view)
         machine.configuration = decode_configuration(self.configuration)

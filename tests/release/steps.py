@@ -3,7 +3,7 @@
 import shlex
 from typing import NamedTuple
 
-LAST_RELEASE = "00c2b952"
+LAST_RELEASE = "09d2149e"
 DIFFERENTIAL = "python -m tests.postgres_differential"
 COMPILED_BENCH = "python -m argosy.bench"
 PLAIN_BENCH = f"ARGOSY_BENCH_PLAIN=1 {COMPILED_BENCH}"

@@ -8,7 +8,7 @@ from collections.abc import Collection, Sequence
 from functools import partial
 from itertools import groupby
 
-from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE, SQL_SPACE, USER_SPACE, is_legacy_key
+from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE, SQL_SPACE, USER_SPACE, is_valid_key
 from argosy.ranges.base.sql_layout import CATALOG_TABLE_ID, encode_ids, id_end
 from argosy.ranges.placement.protocol.admin import RangeStatus
 
@@ -35,7 +35,7 @@ def ranges_wanted(key_count: int) -> int:
 def missing_splits(section: bytes, keys: Collection[bytes], starts: Collection[bytes]) -> list[bytes]:
     """Return the splits that a section with these keys still needs, if ranges begin at `starts`."""
     bounds = {section, *(each for each in starts if each.startswith(section))}
-    candidates = sorted(filter(is_legacy_key, keys))  # These are valid at every cluster version.
+    candidates = sorted(filter(is_valid_key, keys))
     while len(bounds) < ranges_wanted(len(candidates)):
         parts = [list(part) for _, part in groupby(candidates, partial(bisect_right, sorted(bounds)))]
         largest = max(parts, key=len)

@@ -10,24 +10,11 @@ import trio
 import argosy
 import argosy.testing
 from argosy.node.protocol.messages import TransferLeader
-from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionRange
-from argosy.node.raftstore import send_gate
 from argosy.node.raftstore.dispatcher import Dispatcher
 from argosy.node.replica.leader_drain import drain_leaders_for_shutdown
-from argosy.txn.contention import discovery
 from argosy.txn.contention.lock_messages import ListLocks, LockKeys, TakeOverLocks
 
 pytestmark = pytest.mark.usefixtures("calm_network")
-
-
-@pytest.fixture(params=["current", "earlier"])
-def release(request, monkeypatch):
-    """With "earlier", each node takes the others for those of release 0.7.0, which announce nothing."""
-    if request.param == "earlier":
-        monkeypatch.setattr(send_gate, "CLUSTER_VERSIONS", VersionRange(1, CLUSTER_VERSIONS.highest + 1))
-        monkeypatch.setattr(discovery, "ANNOUNCING_VERSION", CLUSTER_VERSIONS.highest + 1)
-        monkeypatch.setattr(discovery, "announce_locks", lambda store, node: (yield from ()))
-    return request.param
 
 
 async def leader_of(cluster, key):
@@ -72,7 +59,7 @@ async def overwrite(db, key, written):
 
 @pytest.mark.parametrize(("keys", "is_locked_first"), [("az", True), ("a", False)])
 @pytest.mark.parametrize("seed", [1, 2, *[pytest.param(each, marks=pytest.mark.long) for each in range(3, 40)]])
-def test_orderly_moves_and_stops_lose_no_lock(release, seed, keys, is_locked_first):
+def test_orderly_moves_and_stops_lose_no_lock(seed, keys, is_locked_first):
     rng, written = Random(seed), set()
 
     async def main(cluster):
@@ -109,7 +96,7 @@ def test_orderly_moves_and_stops_lose_no_lock(release, seed, keys, is_locked_fir
     argosy.testing.run(main, seed=seed)
 
 
-def test_a_cluster_without_locks_takes_none_over(release, monkeypatch):
+def test_a_cluster_without_locks_takes_none_over(monkeypatch):
     requests, dispatch = Counter(), Dispatcher.dispatch
 
     def counting(dispatcher, request):
@@ -124,4 +111,4 @@ def test_a_cluster_without_locks_takes_none_over(release, monkeypatch):
 
     monkeypatch.setattr(Dispatcher, "dispatch", counting)
     argosy.testing.run(main, seed=1)
-    assert requests and not requests[TakeOverLocks] and bool(requests[ListLocks]) == (release == "earlier")
+    assert requests and not requests[TakeOverLocks] and not requests[ListLocks]

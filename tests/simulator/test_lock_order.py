@@ -18,7 +18,7 @@ from argosy.testing.runner import simulation
 from argosy.testing.sim.network import LinkModel
 from argosy.testing.workloads.sql.connections import query
 from argosy.txn.client.interception import intercept
-from argosy.txn.client.locks import held, locker, prefixes, requests
+from argosy.txn.client.locks import held, locker
 from argosy.txn.contention import handover
 from argosy.txn.contention.lock_messages import LOCK_SECONDS, LockKeys
 from argosy.txn.protocol.errors import Aborted
@@ -206,11 +206,8 @@ def test_locks_take_few_rounds_on_many_ranges():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("is_upgraded", [True, False], ids=["with claims", "before cluster version 16"])
 @pytest.mark.parametrize("seed", range(6))
-def test_single_statements_never_fail_each_other_while_leaders_move(seed, is_upgraded, monkeypatch):
-    for module in () if is_upgraded else (prefixes, requests):
-        monkeypatch.setattr(module, "CLAIMS_VERSION", 1_000)
+def test_single_statements_never_fail_each_other_while_leaders_move(seed):
     table = ShardedTable(seed)
     rng = Random(seed)
     increments = []

@@ -22,10 +22,6 @@ EXEMPT = {
     "recover collect": "The manual requires the release of the surviving nodes.",
     "recover plan": "The manual requires the release of the surviving nodes.",
 }
-MAX_AGE_VERSION = 14
-RULES_VERSION = 15
-LOST_RANGES_VERSION = 16
-KEPT_SPLITS_VERSION = 16
 SCRIPTS: dict[Callable, set[str]] = {}
 
 
@@ -141,36 +137,30 @@ def placement(shell: Shell) -> None:
     shell.run("move", created["range"], 2)
     shell.run("merge", "zebra")
     assert "zebra" not in shell.run("ranges", "--garbage")
-    if highest_version(shell.release) >= KEPT_SPLITS_VERSION:
-        warning = "until the upgrade is finalized" if shell.cluster_version < KEPT_SPLITS_VERSION else ""
-        shell.run("sql", "-c", "CREATE TABLE herd (k INTEGER PRIMARY KEY, n INTEGER); CREATE INDEX herd_n ON herd (n)")
-        for option in ("--table=herd", "--index=herd_n", "--mapping=herd", "--etcd-prefix=/herd/"):
-            (name,) = json.loads(shell.run("split", option, 7, "--json", shows=warning))["key_names"]
-            shell.run("ranges", option, "--json", shows=name)
-            shell.run("merge", name)
-        shell.run("sql", "-c", "DROP TABLE herd")
+    shell.run("sql", "-c", "CREATE TABLE herd (k INTEGER PRIMARY KEY, n INTEGER); CREATE INDEX herd_n ON herd (n)")
+    for option in ("--table=herd", "--index=herd_n", "--mapping=herd", "--etcd-prefix=/herd/"):
+        (name,) = json.loads(shell.run("split", option, 7, "--json"))["key_names"]
+        shell.run("ranges", option, "--json", shows=name)
+        shell.run("merge", name)
+    shell.run("sql", "-c", "DROP TABLE herd")
     shell.run("drain", 2, "--yes")
     shell.run("undrain", 2, shows="node 2 is up")
 
 
 @covers("placement set", "placement list", "placement remove")
 def placement_rules(shell: Shell) -> None:
-    if "placement set" in shell.known:
-        refusal = "upgrade" if shell.cluster_version < RULES_VERSION else ""
-        shell.run("placement set", "--prefix=yak/", "--replicas=3", "--yes", "--no-wait", refusal=refusal)
-        shell.run("placement list", shows="prefix yak/", refusal=refusal)
-        shell.run("placement remove", "--prefix=yak/", "--yes", refusal=refusal)
+    shell.run("placement set", "--prefix=yak/", "--replicas=3", "--yes", "--no-wait")
+    shell.run("placement list", shows="prefix yak/")
+    shell.run("placement remove", "--prefix=yak/", "--yes")
 
 
 @covers("recover give-up")
 def lost_ranges(shell: Shell) -> None:
-    if "recover give-up" in shell.known:
-        refusal = "needs cluster version" if shell.cluster_version < LOST_RANGES_VERSION else "is running"
-        shell.run("recover give-up", "--lost=2", "--yes", refusal=refusal)
+    shell.run("recover give-up", "--lost=2", "--yes", refusal="is running")
 
 
 @covers("cert ca", "cert node", "cert client", "cert show", "auth revoke-cert")
-@covers("auth user add", "auth user list", "auth user password", "auth user remove", "auth grant", "auth revoke")
+@covers("auth user add", "auth user password", "auth user remove", "auth grant", "auth revoke")
 @covers("auth status", "auth disable", "auth enable", "auth max-age")
 def access(shell: Shell) -> None:
     checklist = shell.cluster.checklist
@@ -181,7 +171,7 @@ def access(shell: Shell) -> None:
     shell.run("auth user add", "guest")
     shell.run("auth grant", "guest", "read", "--prefix=token")
     shell.run("auth user password", "guest", "--password-stdin", stdin=checklist.password)
-    shell.run("auth user list", shows="guest")
+    shell.run("auth status", shows="guest")
     shell.run("get", "token", "--tls-dir=guest-tls")
     shell.run("put", "token", 0, "--tls-dir=guest-tls", refusal="permission denied")
     shell.run("auth revoke", "guest", "read", "--prefix=token")
@@ -189,8 +179,7 @@ def access(shell: Shell) -> None:
     shell.run("auth user remove", "guest")
     shell.run("auth disable")
     shell.run("auth enable")
-    if "auth max-age" in shell.known:
-        shell.run("auth max-age", 20, refusal="upgrade" if shell.cluster_version < MAX_AGE_VERSION else "")
+    shell.run("auth max-age", 20)
     assert "guest" not in shell.run("auth status", "--json", shows='"enabled": true')
 
 

@@ -97,7 +97,7 @@ class Record(NamedTuple):
     reads, or those that the foreign keys and defaults of a table refer to. A database or schema can have `defaults`.
     `type_ids` holds the users' types that occur in the columns of a table, also inside other types.
 
-    `uses` also holds the `past_storage`, because release 0.4.0 cannot decode a further field and skips unknown names.
+    `uses` also holds the `past_storage`.
     """
 
     id: int

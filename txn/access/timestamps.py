@@ -5,16 +5,14 @@ users in the future too, where no snapshot sees them. A node therefore checks th
 """
 
 from collections.abc import Callable
-from typing import ClassVar, Final
+from typing import Final
 
 from argosy.node.base.codec import Message
-from argosy.node.base.coroutine import Coro, Gather
+from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import ISSUED_TIMESTAMPS_VERSION
 from argosy.ranges.base.timestamp import LOGICAL_MAX
-from argosy.ranges.placement.protocol.outage import GetKnownTimestamp, KnownTimestamp
 from argosy.ranges.routing.router import Router
 from argosy.txn.watch.messages import PollWatches
 
@@ -26,14 +24,11 @@ WRAPPED_FIELDS: Final = frozenset(("query", "commit", "dependencies"))
 class GetIssuedTimestamp(ServiceRequest, Message, frozen=True, tag=Tag.GET_ISSUED_TIMESTAMP):
     """A node's query for the newest timestamp that another node has seen. The reply is `IssuedTimestamp`."""
 
-    since: ClassVar[int] = ISSUED_TIMESTAMPS_VERSION
-
 
 class IssuedTimestamp(Message, frozen=True, tag=Tag.ISSUED_TIMESTAMP):
     """A timestamp that is lower than every one that the oracle issues later."""
 
     timestamp: int
-    since: ClassVar[int] = ISSUED_TIMESTAMPS_VERSION
 
 
 def highest_timestamp(request: object) -> int:
@@ -73,8 +68,7 @@ class IssuedTimestamps:
         """
         fresh_ts = yield from self._router.get_timestamps(1, timeout)
         if fresh_ts is None:
-            queries = GetIssuedTimestamp(), GetKnownTimestamp()  # Only the second works below cluster version 16.
-            yield Gather(tuple(self._router.ask_nodes(query, self._adopt, timeout) for query in queries))
+            yield from self._router.ask_nodes(GetIssuedTimestamp(), self._adopt, timeout)
             return False
         assert self.covers(fresh_ts), "the router must observe the timestamps that it fetches"
         return True
@@ -90,6 +84,4 @@ class IssuedTimestamps:
     def _adopt(self, reply: object) -> bool:
         if isinstance(reply, IssuedTimestamp):
             self._peer_ts = max(self._peer_ts, reply.timestamp)
-        elif isinstance(reply, KnownTimestamp):
-            self._peer_ts = max(self._peer_ts, reply.read_ts)
         return False  # Any other node may know a newer one.

@@ -8,7 +8,6 @@ from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Gather, Send, Sleep
 from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.messages import Done
-from argosy.node.protocol.versions import FINALIZE_ADVICE, OPERATIONS_VERSION, Unsupported
 from argosy.ranges.routing.router import Router
 from argosy.txn.activity.messages import (
     GatewayMetrics,
@@ -31,7 +30,7 @@ from argosy.txn.activity.messages import (
 )
 from argosy.txn.activity.relay import ANSWER_SECONDS
 from argosy.txn.contention.lock_messages import ListLockWaits, LockWaitList
-from argosy.txn.protocol.errors import ClusterTooOld, Unavailable
+from argosy.txn.protocol.errors import Unavailable
 
 REPLY_SECONDS: Final = ANSWER_SECONDS + 1.0
 RETRY_SECONDS: Final = 0.1
@@ -55,16 +54,13 @@ def describe_silence(nodes: Sequence[int]) -> str:
 
 
 def find_gateways(router: Router) -> Coro["Gateways"]:
-    """Ask the connected node for all nodes. Raises ClusterTooOld, PermissionDenied or Unavailable."""
+    """Ask the connected node for all nodes. Raises PermissionDenied or Unavailable."""
     deadline = None
     while deadline is None or router.now() < deadline:
         reply = yield Send(LOCAL_NODE, PD_GROUP_ID, 0, ListMembers(), ANSWER_SECONDS)
         if type(reply) is MemberList:
             router.range_cache.update_addresses(reply.addresses)
             return Gateways(router, tuple([node for node, _ in reply.addresses]), reply.user, reply.is_monitor)
-        if type(reply) is Unsupported:
-            needs = f"the sessions and statistics of the cluster need cluster version {OPERATIONS_VERSION}"
-            raise ClusterTooOld(f"{needs}; {FINALIZE_ADVICE}")
         if type(reply) is Denied:
             raise reply.error()
         deadline = deadline or router.now() + REPLY_SECONDS

@@ -9,7 +9,6 @@ from argosy.node.base.codec import Message
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import OPERATIONS_VERSION
 from argosy.txn.protocol.validation import require
 
 GatewayName = Literal["pg", "etcd"]
@@ -33,7 +32,6 @@ class ListMembers(ServiceRequest, Message, frozen=True, tag=Tag.LIST_MEMBERS):
     """A query for the nodes that the receiving node knows. It needs no quorum. The reply is MemberList."""
 
     permission: ClassVar[Permission] = "user"
-    since: ClassVar[int] = OPERATIONS_VERSION
 
 
 class MemberList(Message, frozen=True, tag=Tag.MEMBER_LIST):
@@ -42,7 +40,6 @@ class MemberList(Message, frozen=True, tag=Tag.MEMBER_LIST):
     addresses: tuple[tuple[int, str], ...]
     user: int = 0
     is_monitor: bool = False  # whether that user may list the sessions and statements of all others
-    since: ClassVar[int] = OPERATIONS_VERSION
 
 
 class GatewayRequest(ServiceRequest):
@@ -71,7 +68,6 @@ class ListSessions(GatewayRequest, Message, frozen=True, tag=Tag.LIST_SESSIONS):
     user: int
     normalized: bool
     permission: ClassVar[Permission] = "own"
-    since: ClassVar[int] = OPERATIONS_VERSION
 
 
 class SessionInfo(Message, frozen=True, tag=Tag.SESSION_INFO):
@@ -97,14 +93,12 @@ class SessionInfo(Message, frozen=True, tag=Tag.SESSION_INFO):
     blockers: tuple[int, ...]
     query_id: int
     query: str
-    since: ClassVar[int] = OPERATIONS_VERSION
 
 
 class SessionList(Message, frozen=True, tag=Tag.SESSION_LIST):
     """The sessions of one gateway."""
 
     sessions: tuple[SessionInfo, ...]
-    since: ClassVar[int] = OPERATIONS_VERSION
 
 
 class SignalSession(GatewayRequest, Message, frozen=True, tag=Tag.SIGNAL_SESSION):
@@ -113,7 +107,6 @@ class SignalSession(GatewayRequest, Message, frozen=True, tag=Tag.SIGNAL_SESSION
     process_id: int
     terminate: bool
     permission: ClassVar[Permission] = "admin"
-    since: ClassVar[int] = OPERATIONS_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -129,7 +122,6 @@ class SignalOwnSession(SignalSession, Message, frozen=True, tag=Tag.SIGNAL_OWN_S
     user: int
     secret: bytes
     permission: ClassVar[Permission] = "own"
-    since: ClassVar[int] = OPERATIONS_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -144,7 +136,6 @@ class SessionSignalled(Message, frozen=True, tag=Tag.SESSION_SIGNALLED):
     """The outcome of a signal. A session that was `signalled` may have had no statement to cancel."""
 
     outcome: SignalOutcome
-    since: ClassVar[int] = OPERATIONS_VERSION
 
     def __str__(self) -> str:
         return self.outcome
@@ -161,7 +152,6 @@ class ListStatements(GatewayRequest, Message, frozen=True, tag=Tag.LIST_STATEMEN
 
     user: int
     permission: ClassVar[Permission] = "own"
-    since: ClassVar[int] = OPERATIONS_VERSION
 
 
 class StatementInfo(Message, frozen=True, tag=Tag.STATEMENT_INFO):
@@ -186,7 +176,6 @@ class StatementInfo(Message, frozen=True, tag=Tag.STATEMENT_INFO):
     longest: float
     counted_since: float
     extremes_since: float
-    since: ClassVar[int] = OPERATIONS_VERSION
 
 
 class StatementList(Message, frozen=True, tag=Tag.STATEMENT_LIST):
@@ -195,7 +184,6 @@ class StatementList(Message, frozen=True, tag=Tag.STATEMENT_LIST):
     statements: tuple[StatementInfo, ...]
     evictions: int
     reset_at: float
-    since: ClassVar[int] = OPERATIONS_VERSION
 
 
 class ResetStatements(GatewayRequest, Message, frozen=True, tag=Tag.RESET_STATEMENTS):
@@ -206,7 +194,6 @@ class ResetStatements(GatewayRequest, Message, frozen=True, tag=Tag.RESET_STATEM
     query_id: int | None
     only_extremes: bool
     permission: ClassVar[Permission] = "admin"
-    since: ClassVar[int] = OPERATIONS_VERSION
 
     def __str__(self) -> str:
         return "reset the statistics of statements"
@@ -220,7 +207,6 @@ class GetGatewayMetrics(GatewayRequest, Message, frozen=True, tag=Tag.GET_GATEWA
 
     protocol: GatewayName
     permission: ClassVar[Permission] = "inspect"
-    since: ClassVar[int] = OPERATIONS_VERSION
 
     @property
     def gateway(self) -> GatewayName:
@@ -238,7 +224,6 @@ class GatewayMetrics(Message, frozen=True, tag=Tag.GATEWAY_METRICS):
     samples: tuple[Sample, ...]
     histograms: tuple[HistogramSample, ...]
     os_pid: int = 0
-    since: ClassVar[int] = OPERATIONS_VERSION
 
 
 # -- Between a gateway and its node ----------------------------------------------------------------------------------
@@ -252,7 +237,6 @@ class PollQuestion(ServiceRequest, Message, frozen=True, tag=Tag.POLL_QUESTION):
     """A gateway's request for its next question. The reply is QuestionAsked, or Done after POLL_SECONDS."""
 
     protocol: GatewayName
-    since: ClassVar[int] = OPERATIONS_VERSION
 
 
 class QuestionAsked(Message, frozen=True, tag=Tag.QUESTION_ASKED):
@@ -260,7 +244,6 @@ class QuestionAsked(Message, frozen=True, tag=Tag.QUESTION_ASKED):
 
     number: int
     question: Question
-    since: ClassVar[int] = OPERATIONS_VERSION
 
 
 class AnswerQuestion(ServiceRequest, Message, frozen=True, tag=Tag.ANSWER_QUESTION):
@@ -269,4 +252,3 @@ class AnswerQuestion(ServiceRequest, Message, frozen=True, tag=Tag.ANSWER_QUESTI
     protocol: GatewayName
     number: int
     answer: Answer
-    since: ClassVar[int] = OPERATIONS_VERSION

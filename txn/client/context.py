@@ -7,6 +7,7 @@ from typing import IO, TYPE_CHECKING, NamedTuple
 from argosy.node.base.clock import wall_time
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.scratch import open_temporary_file
+from argosy.node.protocol.versions import CLUSTER_VERSIONS
 from argosy.txn.protocol.config import TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX
 
 if TYPE_CHECKING:
@@ -43,7 +44,7 @@ class ConnectionContext:
     - `watches` is likewise its `WatchHub` (`txn/watch/hub.py`).
     - `recipes` is likewise its `RecipeClient` (`txn/recipes/client.py`).
     - `is_simulated` means that the simulator runs the connection, so that nothing may use the real time.
-    - `cluster_version` is what the placement driver has reported at `version_known_at`, or 0.
+    - `cluster_version` is what the placement driver has reported at `version_known_at`, or else the floor.
     """
 
     def __init__(self, clock: Callable[[], float]) -> None:
@@ -56,7 +57,7 @@ class ConnectionContext:
         self.watches: object = None
         self.recipes: object = None
         self.is_simulated = False
-        self.cluster_version, self.version_known_at = 0, -inf
+        self.cluster_version, self.version_known_at = CLUSTER_VERSIONS.lowest, -inf
         self.version_missed_at = -inf  # when an optional request for it last went unanswered
 
     def close(self) -> Coro[None]:

@@ -12,14 +12,11 @@ from typing import Any, cast
 from mypy_extensions import mypyc_attr
 
 from argosy.node.base.coroutine import Coro, Gather, Send
-from argosy.node.base.errors import ClusterTooOld
-from argosy.node.protocol.versions import ADDS_VERSION, Unsupported
 from argosy.ranges.base.config import READ_KEYS_MAX
 from argosy.ranges.base.keys import USER_SPACE, total_weight
 from argosy.ranges.routing.router import LOOKUP_PREFETCH_RANGES, MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
 from argosy.txn.client.attempt.snapshot import SendQuery
 from argosy.txn.client.attempt.state import TxnState
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.commit.autocommit import AutocommitWriter, check_version
 from argosy.txn.client.commit.committer import TxnCommitter, TxnIdGenerator
 from argosy.txn.client.commit.outcome import find_outcome, resolve_unknown
@@ -33,7 +30,7 @@ from argosy.txn.client.retries.hints import ContentionHints
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction, Row
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
-from argosy.txn.protocol.counters import Addition, check_addition
+from argosy.txn.protocol.counters import check_addition
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, QUORUM_HINT, Aborted, BadInput, OutcomeUnknown, Unavailable
 from argosy.txn.protocol.replies import BelowSafePoint, Committed, ReadResponse, VersionedResponse
 from argosy.txn.requests.get import GetRequest
@@ -44,7 +41,6 @@ BULK_BATCH_BYTES = 256 << 10  # keys and values per message of a bulk load
 BULK_BATCH_ROWS = 2_000  # rows per message of a bulk load
 EXPIRING_BATCH_ROWS = 200  # the same for rows with a TTL, which must be committed within the shortest one
 BULK_CONCURRENCY = 8
-GETS_REFUSED_SECONDS = 10.0  # how long reads take timestamps after a node of an earlier release has refused a get
 
 WriteRows = Callable[[dict[bytes, bytes], KvTransaction], Coro[None]]
 
@@ -78,7 +74,6 @@ class KvDatabase:
         self._snapshot_times = SnapshotTimestamps(router)
         self.limits = DEFAULT_LIMITS
         self._nearest = nearest
-        self._gets_refused_until = 0.0
         self._call: SendQuery = self._fresh_selector.call if nearest else router.call
 
     def group_ids_for_span(self, start: bytes, end: bytes) -> Coro[list[int]]:
@@ -123,8 +118,7 @@ class KvDatabase:
                 if reply.read_ts:
                     router.observe_timestamp(reply.read_ts)
                 return reply.values[0]
-            if type(reply) is not Unsupported:
-                router.record_failure(descriptor, node, reply)
+            router.record_failure(descriptor, node, reply)
         response = yield from self._get_with_retry(message)
         if type(response) is ReadResponse:
             return response.values[0]
@@ -132,12 +126,10 @@ class KvDatabase:
 
     def _sends_gets(self) -> bool:
         """Return whether autocommit reads go without a timestamp (rule R7)."""
-        if self._gets_refused_until and self.router.now() < self._gets_refused_until:
-            return False
         return self.keyspace.prefix == USER_SPACE and not self._nearest
 
     def _get_with_retry(self, message: GetRequest | ReadRequest) -> Coro[ReadResponse | VersionedResponse | None]:
-        """Read sorted keys with retries. Returns None if they span ranges, or a node does not know the request."""
+        """Read sorted keys with retries. Returns None if they span ranges."""
         router, keys = self.router, message.keys
         deadline = router.now() + self.timeout
         while True:
@@ -146,12 +138,8 @@ class KvDatabase:
                 known = yield from router.locate(keys[0], deadline - router.now())
             if known is not None and keys[-1] >= known.end:
                 return None
-            try:
-                remaining = deadline - router.now()
-                result = yield from self._call(keys[0], message, remaining, follow_range_change=len(keys) == 1)
-            except ClusterTooOld:
-                self._gets_refused_until = router.now() + GETS_REFUSED_SECONDS
-                return None
+            remaining = deadline - router.now()
+            result = yield from self._call(keys[0], message, remaining, follow_range_change=len(keys) == 1)
             reply = result.reply
             if isinstance(reply, ReadResponse | VersionedResponse):
                 router.observe_timestamp(reply.read_ts)
@@ -233,8 +221,6 @@ class KvDatabase:
     def add(self, key: bytes, amount: object = 1, minimum: object = None, maximum: object = None) -> Coro[int]:
         """Add to a counter and return its new value. Raises NotACounter or OutOfBounds, and otherwise like `run`."""
         range_key, addition = self.keyspace.range_key(key), check_addition(amount, minimum, maximum)
-        if addition.bounds and not (yield from has_cluster_version(self, ADDS_VERSION)):
-            return (yield from self.run(partial(_read_and_add, key, addition)))
         return (yield from self._writer.add(range_key, addition, self.timeout))
 
     def write_conditionally(self, make_command: Callable[[bytes, int], Any]) -> Coro[Any]:
@@ -389,12 +375,6 @@ class KvDatabase:
         groups = yield from self.router.batch_by_range(keys, bytes, len, BULK_BATCH_BYTES)
         for group in groups:
             yield from self.run(partial(write, {key[1:]: rows[key[1:]] for key in group}))
-
-
-def _read_and_add(key: bytes, addition: Addition, transaction: KvTransaction) -> Coro[int]:
-    total = addition.require_sum(key, (yield from transaction.get(key)))
-    transaction.put(key, total)
-    return int(total)
 
 
 def _put_all(rows: dict[bytes, bytes], transaction: KvTransaction) -> Coro[None]:

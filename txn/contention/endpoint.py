@@ -8,7 +8,6 @@ from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.store import Store
 from argosy.ranges.state.state_machine import LeaderObserver, RangeStateMachine
 from argosy.txn.contention import service
-from argosy.txn.contention.discovery import silent_peers
 from argosy.txn.contention.lock_messages import (
     ClaimPrefix,
     ListLocks,
@@ -40,13 +39,13 @@ class LockEndpoint(LeaderObserver):
 
     def on_lead(self, machine: RangeStateMachine) -> None:
         """Let the service take over the locks of a range."""
-        if self.service is not None or silent_peers(self._store()):
-            self._started().on_lead(machine)
+        if self.service is not None:
+            self.service.on_lead(machine)
 
     def on_node_connected(self, node: int) -> None:
-        """Let the service exchange with a node whether the cluster uses locks."""
-        if self.service is not None or silent_peers(self._store()):
-            self._started().on_node_connected(node)
+        """Let the service tell a node if the cluster uses locks."""
+        if self.service is not None:
+            self.service.on_node_connected(node)
 
     def has_stray_locks(self) -> bool:
         """Return whether the node has locks that another leader has yet to take over."""

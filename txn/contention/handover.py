@@ -38,9 +38,9 @@ class Collection(NamedTuple):
     awaited_until: float
 
 
-def hand_over(table: LockTable, message: TakeOverLocks, now: float, may_pack: bool = True) -> LocksHandedOver:
+def hand_over(table: LockTable, message: TakeOverLocks, now: float) -> LocksHandedOver:
     """Remove and return locks in a span. A lock on a prefix also stays if it is held for another range here."""
-    if table.packers and (reply := _hand_over_packed(table, message, now, may_pack)):
+    if table.packers and (reply := _hand_over_packed(table, message, now)):
         return reply
     locks: list[HeldLock] = []
     removed = 0
@@ -78,20 +78,17 @@ def _held_lock(owner: Owner, key: bytes, modes: Modes, now: float) -> HeldLock:
     return HeldLock(owner.id, owner.priority, owner.write_delay == FIRM, key, modes, milliseconds_left)
 
 
-def _hand_over_packed(table: LockTable, message: TakeOverLocks, now: float, may_pack: bool) -> LocksHandedOver | None:
-    """Remove and return some packed keys in a span, if there are any. A node of release 0.4.0 needs them one by one."""
-    limit = PACKED_KEYS_MAX if may_pack else CHECK_KEYS_MAX
+def _hand_over_packed(table: LockTable, message: TakeOverLocks, now: float) -> LocksHandedOver | None:
+    """Remove and return some packed keys in a span, if there are any."""
     for owner in table.packers:
         for modes, packed in owner.packed.items():
-            keys = list(islice(packed.within(message.start, message.end), limit))
+            keys = list(islice(packed.within(message.start, message.end), PACKED_KEYS_MAX))
             if not keys:
                 continue
-            del keys[count_fitting(keys, limit) :]
+            del keys[count_fitting(keys, PACKED_KEYS_MAX) :]
             table.forget_packed(owner, keys, modes)
             lock = _held_lock(owner, keys[0], modes, now)
-            if may_pack:
-                return LocksHandedOver((), True, ((lock, tuple(keys)),))
-            return LocksHandedOver(tuple([lock.replace(key=key) for key in keys]), True)
+            return LocksHandedOver((), True, ((lock, tuple(keys)),))
     return None
 
 

@@ -8,11 +8,10 @@ from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.base.spans import after_prefix
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import CLAIMS_VERSION, OPERATIONS_VERSION
 from argosy.ranges.base.keys import is_valid_bound
 from argosy.txn.contention.messages import POLL_SECONDS
 from argosy.txn.contention.modes import KEY_MODES, PREFIX_MODES, Modes
-from argosy.txn.protocol.config import CHECK_KEYS_MAX, LOCKS_VERSION, PINS_VERSION
+from argosy.txn.protocol.config import CHECK_KEYS_MAX
 from argosy.txn.protocol.validation import are_valid_keys, are_valid_spans, is_valid_txn_id, require
 
 LOCK_SECONDS: Final = 5.0  # A node drops the locks of an owner that has not renewed them for this long.
@@ -63,7 +62,6 @@ class LockKeys(ServiceRequest, Message, frozen=True, tag=Tag.LOCK_KEYS):
     since_ts: int  # The reply tells whether the keys have changed since this timestamp. With 0, they are not read.
     returns_value: ClassVar[bool] = False
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = LOCKS_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -95,24 +93,18 @@ class LockAndRead(LockKeys, Message, frozen=True, tag=Tag.LOCK_AND_READ):
     """
 
     returns_value: ClassVar[bool] = True
-    since: ClassVar[int] = PINS_VERSION
 
 
 class ClaimPrefix(LockKeys, Message, frozen=True, tag=Tag.CLAIM_PREFIX):
     """A request for a lock on a prefix that does not wait for the holders of keys under it (rule N18)."""
 
-    since: ClassVar[int] = CLAIMS_VERSION
-
 
 class ProbeLocks(LockKeys, Message, frozen=True, tag=Tag.PROBE_LOCKS):
     """A query that takes no lock. In its reply, the keys that are not free have the state SKIPPED (rule N17)."""
 
-    since: ClassVar[int] = CLAIMS_VERSION
-
 
 SKIPPED: Final = 4  # as a state in `KeysLocked`, beside those of `KeysChecked`
-# A bit in such a state: the key was free, but the node has no room for its lock (rule N15). A client of release 0.4.0
-# ignores it, and so acts as if it had lost the lock.
+# A bit in such a state: the key was free, but the node has no room for its lock (rule N15).
 NO_ROOM: Final = 8
 
 
@@ -122,14 +114,12 @@ class KeysLocked(Message, frozen=True, tag=Tag.KEYS_LOCKED):
     read_ts: int
     states: bytes
     waited: bool
-    since: ClassVar[int] = LOCKS_VERSION
 
 
 class LockedAndRead(KeysLocked, Message, frozen=True, tag=Tag.LOCKED_AND_READ):
     """The reply to `LockAndRead`, with the key's value at `read_ts`."""
 
     value: bytes | None
-    since: ClassVar[int] = PINS_VERSION
 
 
 class LockBlocked(Message, frozen=True, tag=Tag.LOCK_BLOCKED):
@@ -137,7 +127,6 @@ class LockBlocked(Message, frozen=True, tag=Tag.LOCK_BLOCKED):
 
     key: bytes
     blockers: tuple[bytes, ...]
-    since: ClassVar[int] = LOCKS_VERSION
 
 
 class UnlockKeys(ServiceRequest, Message, frozen=True, tag=Tag.UNLOCK_KEYS):
@@ -151,7 +140,6 @@ class UnlockKeys(ServiceRequest, Message, frozen=True, tag=Tag.UNLOCK_KEYS):
     keys: tuple[bytes, ...]
     kept_modes: Modes
     permission: ClassVar[Permission] = "user"
-    since: ClassVar[int] = LOCKS_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -165,7 +153,6 @@ class RenewLocks(ServiceRequest, Message, frozen=True, tag=Tag.RENEW_LOCKS):
     owner_id: bytes
     at: bytes
     permission: ClassVar[Permission] = "user"
-    since: ClassVar[int] = LOCKS_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -176,7 +163,6 @@ class LocksRenewed(Message, frozen=True, tag=Tag.LOCKS_RENEWED):
     """The number of keys and prefixes that the owner has locked in the range."""
 
     count: int
-    since: ClassVar[int] = LOCKS_VERSION
 
 
 class HeldLock(Message, frozen=True, tag=Tag.HELD_LOCK):
@@ -188,7 +174,6 @@ class HeldLock(Message, frozen=True, tag=Tag.HELD_LOCK):
     key: bytes
     modes: Modes
     milliseconds_left: int = 0  # A node that lacks cluster version 16 sends none, which stands for LOCK_SECONDS.
-    since: ClassVar[int] = LOCKS_VERSION
 
 
 class TakeOverLocks(ServiceRequest, Message, frozen=True, tag=Tag.TAKE_OVER_LOCKS):
@@ -200,7 +185,6 @@ class TakeOverLocks(ServiceRequest, Message, frozen=True, tag=Tag.TAKE_OVER_LOCK
     group_id: int
     start: bytes
     end: bytes
-    since: ClassVar[int] = LOCKS_VERSION
 
     def overlaps(self, start: bytes, end: bytes) -> bool:
         """Return whether the request asks for some keys of a span."""
@@ -213,7 +197,6 @@ class LocksHandedOver(Message, frozen=True, tag=Tag.LOCKS_HANDED_OVER):
     locks: tuple[HeldLock, ...]
     has_more: bool
     packed: tuple[tuple[HeldLock, tuple[bytes, ...]], ...] = ()  # each lock stands for those of the keys beside it
-    since: ClassVar[int] = LOCKS_VERSION
 
 
 class ListLocks(ServiceRequest, Message, frozen=True, tag=Tag.LIST_LOCKS):
@@ -222,7 +205,6 @@ class ListLocks(ServiceRequest, Message, frozen=True, tag=Tag.LIST_LOCKS):
     start: bytes
     end: bytes
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = LOCKS_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -240,28 +222,24 @@ class ListedLock(Message, frozen=True, tag=Tag.LISTED_LOCK):
     key: bytes
     modes: Modes
     is_granted: bool
-    since: ClassVar[int] = LOCKS_VERSION
 
 
 class LocksListed(Message, frozen=True, tag=Tag.LOCKS_LISTED):
     """At most LISTED_LOCKS_MAX locks. Those of contended keys come first."""
 
     locks: tuple[ListedLock, ...]
-    since: ClassVar[int] = LOCKS_VERSION
 
 
 class ListLockWaits(ServiceRequest, Message, frozen=True, tag=Tag.LIST_LOCK_WAITS):
     """A query for the PostgreSQL sessions that wait for a lock on the receiving node. The reply is LockWaitList."""
 
     permission: ClassVar[Permission] = "user"
-    since: ClassVar[int] = OPERATIONS_VERSION
 
 
 class LockWaitList(Message, frozen=True, tag=Tag.LOCK_WAIT_LIST):
     """The process id of each waiter, the `lock_kind` of its lock, and the process ids of its blockers."""
 
     waits: tuple[tuple[int, str, tuple[int, ...]], ...]
-    since: ClassVar[int] = OPERATIONS_VERSION
 
 
 class ReportWait(ServiceRequest, Message, frozen=True, tag=Tag.REPORT_WAIT):
@@ -274,7 +252,6 @@ class ReportWait(ServiceRequest, Message, frozen=True, tag=Tag.REPORT_WAIT):
     wait_id: int
     blockers: tuple[bytes, ...]
     permission: ClassVar[Permission] = "user"
-    since: ClassVar[int] = LOCKS_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -286,4 +263,3 @@ class Deadlocked(Message, frozen=True, tag=Tag.DEADLOCKED):
     """The parties of a cycle, starting with the sender. Each waits for the next, and the last one for the sender."""
 
     cycle: tuple[bytes, ...]
-    since: ClassVar[int] = LOCKS_VERSION

@@ -6,7 +6,6 @@ from argosy.node.base.codec import Message
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import HOSTS_VERSION
 from argosy.ranges.base.keys import is_valid_key
 from argosy.txn.protocol.replies import ReadResponse
 from argosy.txn.protocol.validation import is_valid_txn_id, require
@@ -86,7 +85,6 @@ class GetRival(ServiceRequest, Message, frozen=True, tag=Tag.GET_RIVAL):
     key: bytes
     start_ts: int
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = HOSTS_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -101,7 +99,6 @@ class RivalResponse(Message, frozen=True, tag=Tag.RIVAL_RESPONSE):
     """A phrase that names the client, or an empty string if the leader does not know it."""
 
     client: str
-    since: ClassVar[int] = HOSTS_VERSION
 
 
 class GetContendedKeys(ServiceRequest, Message, frozen=True, tag=Tag.GET_CONTENDED_KEYS):

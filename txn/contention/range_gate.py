@@ -45,12 +45,6 @@ class RangeGate(WriteGate):
         self._held_back_until = self._now() + BRIEF_DELAY_SECONDS
         return self.taken_over
 
-    def cancel_take_over(self) -> None:
-        """Let the writes pass, because the cluster has no locks. The range's first lock will start a take-over."""
-        assert self.taken_over is not None and not self.taken_over.is_set, "a take-over must be under way"
-        self.taken_over.set()
-        self.taken_over = None
-
     def delay(
         self, writes: Sequence[KeyWrite], priority: int, arrived_at: float, patience: float
     ) -> Wait | Answer | None:

@@ -11,7 +11,6 @@ from argosy.node.base.coroutine import LOCAL_NODE, Coro, Gather, Send, Signal, S
 from argosy.node.base.spans import SpanSet
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound, Refused
 from argosy.node.protocol.state_machine import Request
-from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.node.raftstore.store import Store
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, encode_key
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
@@ -106,16 +105,11 @@ class LockService:
         if self._has_seen_locks:
             gate = RangeGate(self.table, machine, self._now)
             machine.start_leader_task(self._take_over(machine, gate.start_take_over()))
-        elif peers := discovery.silent_peers(self._store):
-            gate = RangeGate(self.table, machine, self._now)
-            machine.start_leader_task(self._take_over_if_used(gate, gate.start_take_over(), peers))
 
     def on_node_connected(self, node: int) -> None:
-        """Tell a node that the cluster uses locks, or ask one that would not tell."""
+        """Tell a node that the cluster uses locks."""
         if self._has_seen_locks:
             self._store.start_task(discovery.announce_locks(self._store, node))
-        elif node in discovery.silent_peers(self._store):
-            self._store.start_task(self._look_for_locks((node,)))
 
     def has_stray_locks(self) -> bool:
         """Return whether this node has locks outside the ranges that it leads, or is still collecting some."""
@@ -298,17 +292,6 @@ class LockService:
             self.table.remove(owner, now)
         return Done()
 
-    def _look_for_locks(self, peers: Sequence[int]) -> Coro[None]:
-        if (yield from discovery.has_any_lock(peers)):
-            self._has_seen_locks = True
-
-    def _take_over_if_used(self, gate: RangeGate, done: Signal, peers: Sequence[int]) -> Coro[None]:
-        yield from self._look_for_locks(peers)
-        if self._has_seen_locks:
-            yield from self._take_over(gate.machine, done)
-        else:
-            gate.cancel_take_over()
-
     def _take_over(self, machine: RangeStateMachine, done: Signal) -> Coro[None]:
         store = self._store
         connected = store.outbox.connection_by_node  # A node with a suspect connection may only be busy.
@@ -341,8 +324,7 @@ class LockService:
         for waiter, gate in self.waiting.items():  # These waiters must not get the locks that leave.
             if not gate.is_current or message.overlaps(gate.machine.start, gate.machine.end):
                 self.table.withdraw(waiter)
-        may_pack = store.hooks.versions.version >= PLANES_VERSION
-        return handover.hand_over(self.table, message, store.now, may_pack)
+        return handover.hand_over(self.table, message, store.now)
 
     def _leads(self, group_id: int) -> bool:
         replica = self._store.replicas.by_group.get(group_id)

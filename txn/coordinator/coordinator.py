@@ -24,7 +24,6 @@ from argosy.node.protocol.denials import Denied, internal_error_reply
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Done, NotLeader
 from argosy.node.protocol.state_machine import Request
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION, VersionGate
 from argosy.ranges.base.keys import ATTACHMENT_PREFIX, key_weight
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.routing.fanout import Resume, batch_timeout, for_keys, for_spans
@@ -49,7 +48,6 @@ from argosy.txn.protocol.commit_request import (
     ExactCommitRequest,
     GetConflictKey,
 )
-from argosy.txn.protocol.config import SHARDED_COMMIT_VERSION
 from argosy.txn.protocol.lease_names import leases_named_by
 from argosy.txn.protocol.replies import (
     AddRefused,
@@ -95,11 +93,9 @@ class TxnCoordinator:
         router: Router,
         resolver: IntentResolver,
         memory_scale: float = 1.0,
-        versions: VersionGate | None = None,
         ender: "TxnEnder | None" = None,
     ) -> None:
         self._ender = ender  # Only a node has one.
-        self._versions = versions or VersionGate()
         self._router = router
         self._resolver = resolver
         self.avoided_until = float("-inf")  # as in `StoreContext`
@@ -171,7 +167,7 @@ class TxnCoordinator:
 
     def commit(self, txn: CommitState) -> Coro[Any]:
         """Run a two-phase commit and return the reply for the client."""
-        if txn.keys[-1] > ATTACHMENT_PREFIX and self._versions.version >= LEASE_NAMES_VERSION:
+        if txn.keys[-1] > ATTACHMENT_PREFIX:
             txn.lease_by_key = leases_named_by(txn.writes)
         if txn.is_small:
             yield Spawn(self._prewrite_small(txn), is_awaited=True)
@@ -383,8 +379,7 @@ class TxnCoordinator:
     def _end(self, txn: CommitState, commit_ts: int, has_record: bool) -> Coro[Committed]:
         """Release what a committed transaction holds. Only the locks of a larger one delay the reply (rule X7)."""
         release = partial(self._release, txn, commit_ts, has_record)
-        can_announce = txn.failure is None and self._versions.version >= SHARDED_COMMIT_VERSION
-        if self._ender is not None and can_announce and txn.is_small:
+        if self._ender is not None and txn.failure is None and txn.is_small:
             self._ender.announce(txn, commit_ts, fallback=release)
         else:
             yield from release()

@@ -1,7 +1,7 @@
 """The end of a small committed transaction, with one message for each node (rules X7 and X8)."""
 
 from collections.abc import Callable, Sequence
-from typing import ClassVar, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from argosy.node.base.codec import Message, encode
 from argosy.node.base.coroutine import Coro, Send, Spawn, Wait
@@ -19,7 +19,6 @@ from argosy.ranges.state.decided_intents import DecidedIntents, Decision
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.coordinator.commit_state import CommitState
 from argosy.txn.coordinator.intent_resolver import FinalizedTxn, IntentResolver
-from argosy.txn.protocol.config import SHARDED_COMMIT_VERSION
 from argosy.txn.protocol.validation import are_valid_keys, require
 from argosy.txn.requests.resolve import WAITING_KEYS_MAX, ResolveIntents
 
@@ -44,7 +43,6 @@ class EndTxn(ServiceRequest, Message, frozen=True, tag=Tag.END_TXN):
     """The commits that a coordinator has decided together. Replies: Done, or Refused if it must turn to each range."""
 
     endings: tuple[Ending, ...]
-    since: ClassVar[int] = SHARDED_COMMIT_VERSION
 
     def check(self) -> None:
         """Validate the fields."""

@@ -7,7 +7,6 @@ from argosy.node.base.codec import Message
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import LEASED_WRITES_VERSION
 from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE, encode_key
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
@@ -32,7 +31,6 @@ class LeasedEtcdWrite(EtcdWrite, Message, frozen=True, tag=Tag.LEASED_ETCD_WRITE
     native_id: int
     empty_span: tuple[bytes, bytes] | None
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = LEASED_WRITES_VERSION
 
     @property
     def attachment(self) -> bytes:

@@ -5,21 +5,15 @@ from typing import Final
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SYSTEM_SPACE
-from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus
 from argosy.txn.client.database import KvDatabase
 
 URLS_START: Final = b"etcd/url/"
 URLS_END: Final = b"etcd/url0"
-URLS_SINCE: Final = 2  # the cluster version that introduces these keys
 
 
-def publish_url(database: KvDatabase, node: int, incarnation: int, url: str) -> Coro[bool]:
-    """Store a node's URL. Returns False if the cluster's version is unknown or too low, and raises like a put."""
-    status = yield from database.router.call_pd(GetClusterStatus(), database.timeout)
-    if not isinstance(status, ClusterStatusResponse) or status.upgrade.version < URLS_SINCE:
-        return False
+def publish_url(database: KvDatabase, node: int, incarnation: int, url: str) -> Coro[None]:
+    """Store a node's URL. Raises like a put."""
     yield from database.with_keyspace(SYSTEM_SPACE).put(URLS_START + b"%d" % node, encode_plain((incarnation, url)))
-    return True
 
 
 def read_urls(database: KvDatabase) -> Coro[dict[int, tuple[int, str]]]:

@@ -5,10 +5,8 @@ from functools import partial
 from typing import Final, cast
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import LEASED_WRITES_VERSION
 from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE
 from argosy.txn.client.attempt.state import TxnState
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.retries.pauses import pause_writers
 from argosy.txn.client.transaction import KvTransaction
@@ -150,8 +148,6 @@ class EtcdStore:
         key, native_id = ETCD_SPACE + put.key, self.leases.native_id(put.lease)
         known = self.database.router.range_cache.find(key)
         if known is not None and known.start > COORDINATION_SPACE + attachment_key(native_id, key):
-            return None
-        if not (yield from has_cluster_version(self.database, LEASED_WRITES_VERSION)):
             return None
         reply = yield from self._send(
             lambda txn_id, ts: LeasedEtcdWrite(txn_id, ts, key, put.value, conditions, put.lease, native_id, empty_span)

@@ -4,8 +4,6 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather
-from argosy.ranges.base.config import SIZES_VERSION
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.reads.read_ahead import scan_of
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.etcd.counts import RemainingCounts
@@ -100,8 +98,7 @@ class Cursor:
             return [] if kv is None else [kv]
         transaction, writes = self._view.transaction, self._view.writes
         first, last = transaction.range_bound(self._start), transaction.database.keyspace.range_bound(self._end)
-        only_heads = not self.with_values and (yield from has_cluster_version(transaction.database, SIZES_VERSION))
-        wrap = _scan_heads if only_heads else VersionedRead
+        wrap = VersionedRead if self.with_values else _scan_heads
         reply = yield from transaction.state.scan(
             first, last, limit, reverse=False, wrap=wrap, pages_max=PAGES_AHEAD_MAX
         )

@@ -8,10 +8,8 @@ from typing import Final
 
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.state_machine import CUT_BYTES, DeferredReply
-from argosy.node.protocol.versions import DIVIDED_COMMANDS_VERSION
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.state.mvcc import MvccStorage
-from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.version_rows import VERSION_LEASE
 from argosy.txn.protocol.replies import ConditionFailed
 
@@ -32,9 +30,9 @@ def rewritten_bytes(mvcc: MvccStorage, rows: Iterable[tuple[bytes, bytes]]) -> i
     return size
 
 
-def must_divide(machine: RangeStateMachine, key_count: int, size: int) -> bool:
+def must_divide(key_count: int, size: int) -> bool:
     """Return whether to answer TOO_MANY_BYTES to a command that copies `size` bytes."""
-    return size > APPLIED_BYTES_MAX and key_count > 1 and machine.cluster_version >= DIVIDED_COMMANDS_VERSION
+    return size > APPLIED_BYTES_MAX and key_count > 1
 
 
 def condition_failed(

@@ -8,7 +8,6 @@ from typing import Final
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Signal, Sleep, Wait
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Busy, Done
-from argosy.node.protocol.versions import SUMMARIES_VERSION
 from argosy.node.raftstore.store import Store
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -101,12 +100,12 @@ class NodeCollector:
         return max([now - each.due_since for each in self._backlog.values() if each.due_since is not None], default=0.0)
 
     def run(self) -> Coro[None]:
-        """Collect for as long as the node runs. Below SUMMARIES_VERSION, the placement driver's leader does that."""
+        """Collect for as long as the node runs."""
         is_first_round = True
         while True:
             yield from Wait(self._has_risen, CHECK_SECONDS)
             self._has_risen.clear()
-            if self.is_held or self._store().hooks.versions.version < SUMMARIES_VERSION:
+            if self.is_held:
                 continue
             self.history.check(self._store())
             due = self._due_ranges()

@@ -4,8 +4,8 @@ DROP commits a marker that names a key prefix. Once the GC safe point has reache
 and deletes the marker (rules DR1 to DR3 in docs/internals/schema-changes.md). A marker whose keys have an owner
 is withdrawn instead (rule DR6).
 
-The session itself deletes a dropped part of the catalog, and below cluster version 10 all rows. Each delete writes a
-tombstone, so on a full disk it stops when the reserve is used up. This module then continues after each collection.
+The session itself deletes a dropped part of the catalog. Each delete writes a tombstone, so on a full disk it
+stops when the reserve is used up. This module then continues after each collection.
 
 It also drops the storage that a SQL transaction was loading when its process died. Such storage has a lease
 (sql_lite_frontend/storage/unpublished/leases.py), which is revoked once the safe point has passed it. An active
@@ -26,10 +26,9 @@ from argosy.ranges.base.sql_layout import (
     part_key,
 )
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.config import CLEAR_SPAN_VERSION, GC_BATCH_ROWS
+from argosy.txn.protocol.config import GC_BATCH_ROWS
 from argosy.txn.protocol.drop_markers import DROP_MARKER_PREFIX, PREFIX_END, counter_key, is_storage, prefix_span
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 from argosy.txn.protocol.replies import GcResponse
@@ -100,14 +99,13 @@ class DroppedTableCleaner:
             self._refuse(f"all dropped rows, because it cannot read the SQL catalog's row {owners.unreadable!r}")
             return others
         while rows := (yield from database.begin().scan_versioned(start, end, MARKERS_PER_PAGE)):
-            can_clear = yield from has_cluster_version(database, CLEAR_SPAN_VERSION)
             expired = []
             for marker in map(DropMarker._make, rows):
                 if marker.timestamp >= catalog.start_ts:
                     continue  # The owners may be from before this drop. The next call checks it.
                 if owner := owners.owner_of(marker.prefix):
                     yield from self._withdraw(marker, owner)
-                elif not (can_clear and is_storage(marker.prefix)):
+                elif not is_storage(marker.prefix):
                     others.add(marker)
                 elif marker.timestamp <= safe_point:
                     expired.append(marker)
@@ -181,7 +179,7 @@ def _delete_markers(markers: list[DropMarker], transaction: KvTransaction) -> Co
 def _revoke_leases(safe_point: int, transaction: KvTransaction) -> Coro[None]:
     """Replace the leases that were taken below `safe_point` with drop markers.
 
-    A lease's age is that of its row, because a client of release 0.4.0 may store the timestamp 0 in it.
+    A lease's age is that of its row, because stored data may have the timestamp 0 in it.
     """
     leases = yield from transaction.scan_versioned(LEASE_PREFIX, LEASE_PREFIX + PREFIX_END)
     for key, value, taken_ts in leases:

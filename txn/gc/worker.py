@@ -1,7 +1,7 @@
 """One garbage collection pass over all ranges (rule F5).
 
 One worker runs on the placement driver's leader, and advances the cluster's safe point. The nodes then remove the
-garbage (`collector.py`). For a compaction, and while the cluster version has no summaries, the worker removes it.
+garbage (`collector.py`). For a compaction, the worker removes it.
 Two workers at once would be harmless, because `min_start_ts` and the safe point never decrease.
 """
 
@@ -10,7 +10,6 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from argosy.node.base.coroutine import Coro, Gather, Sleep
-from argosy.node.base.errors import ClusterTooOld
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Done, Refused
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY
@@ -74,10 +73,7 @@ class GcWorker:
 
         The pass starts at `resume_from`, and reports its position to `on_progress` between pages.
         """
-        try:
-            has_begun = yield from self._store_bounds(RaiseGcBounds(safe_point, 0))
-        except ClusterTooOld:
-            return (yield from self.collect(safe_point, resume_from, on_progress))
+        has_begun = yield from self._store_bounds(RaiseGcBounds(safe_point, 0))
         steps = self._raise_write_floor, self._resolve_intents
         if not has_begun or not (yield from self._run_steps(steps, safe_point, resume_from, on_progress)):
             return self._count_pass(is_complete=False)

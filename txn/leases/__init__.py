@@ -16,5 +16,5 @@ relying on them as every read does. `docs/internals/ttl-leases.md` states the ru
 - `renewal`: `KvLease`, and the keep-alives in the background.
 - `attachments`: the writes of keys with a lease or a TTL.
 - `keeping`: the writes that keep those of a key, and its remaining time.
-- `legacy/`: the search and the conversion for the keys of earlier releases.
+- `legacy/`: the search and the conversion for the keys of old releases.
 """

@@ -13,7 +13,7 @@ from argosy.txn.client.commit.autocommit import check_version
 from argosy.txn.client.context import CommitHook
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.leases.cleanup import may_see_names, read_leases
+from argosy.txn.leases.cleanup import read_leases
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.legacy.search import find_lease, has_conversion_ended
 from argosy.txn.leases.records import (
@@ -130,7 +130,7 @@ class _Attachments(CommitHook):
         """
         writes = transaction.state.writes
         keys = sorted(writes.adds_among(writes.adds))
-        if (yield from may_see_names(transaction)) and (yield from has_conversion_ended(transaction.database)):
+        if (yield from has_conversion_ended(transaction.database)):
             lease_ids = [lease_id for _, lease_id in (yield from read_leases(transaction, keys))]
         else:
             lease_ids = []

@@ -9,11 +9,9 @@ from functools import partial
 from math import inf
 from typing import Final
 
-from argosy.node.base.coroutine import Coro, Gather
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION
+from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import COORDINATION_SPACE, count_fitting
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.leases.naming.sweep import UNPACED_KEYS_MAX, Sweep
@@ -36,7 +34,6 @@ from argosy.txn.requests.versioned import ReadLeases
 
 ATOMIC_CLEANUP_KEYS_MAX: Final = 10_000
 PAGE_ROWS: Final = 1_000
-CONCURRENT_READS: Final = 32
 CLEANUPS_MAX: Final = 2_048  # at a time, in one lane
 SWEEPS_MAX: Final = 512  # the same for window leases, whose cleanups send more requests
 LARGE_DELETIONS_MAX: Final = 16
@@ -75,13 +72,6 @@ def _lease_query(keys: tuple[bytes, ...], read_ts: int) -> ReadLeases:
     return ReadLeases(ReadRequest(keys, read_ts))
 
 
-def may_see_names(transaction: KvTransaction) -> Coro[bool]:
-    """Return whether the cluster names leases. If not, no version in the transaction's snapshot has a name."""
-    if transaction.database.context.cluster_version < LEASE_NAMES_VERSION:
-        yield from transaction.ensure_start_ts()
-    return (yield from has_cluster_version(transaction.database, LEASE_NAMES_VERSION, 0.0))
-
-
 def attached_keys(transaction: KvTransaction, lease_id: int | None = None) -> Coro[list[bytes]]:
     """Return the range keys that are attached to a lease, or to any lease, in key order."""
     start, end = (ATTACHMENTS_START, ATTACHMENTS_END) if lease_id is None else attachment_span(lease_id)
@@ -115,7 +105,7 @@ def clean_up(database: KvDatabase, lease_id: int, lane: Lane | None = None) -> C
     """Delete an expired lease with its attached keys. A lease that is live or already gone is left alone."""
     pacer = lane.bulk if lane else Pacer(PAGES_MAX, PAGES_MAX)
     deletion = _delete_lease(database, lease_id)
-    if is_window(lease_id) and (yield from has_cluster_version(database, LEASE_NAMES_VERSION)):
+    if is_window(lease_id):
         yield from Sweep(database, lease_id, pacer, lane.sweep_timeout if lane else database.timeout).run()
     elif (yield from prune(database, lease_id)) > UNPACED_KEYS_MAX:
         deletion = pacer.run(deletion)
@@ -130,16 +120,15 @@ def _delete_lease(database: KvDatabase, lease_id: int) -> Coro[None]:
 def delete_with_only_key(transaction: KvTransaction, lease_id: int, key: bytes) -> Coro[None]:
     """Delete a key, and in the same commit its lease unless that has any other key (rule E15)."""
     rows: list[tuple[bytes, bytes]] = []
-    if (yield from has_cluster_version(transaction.database, LEASE_NAMES_VERSION)):
-        with suppress(PermissionDenied):  # The transaction is another user's. The lease then expires by itself.
-            rows = yield from transaction.scan(*attachment_span(lease_id), limit=2)
+    with suppress(PermissionDenied):  # The transaction is another user's. The lease then expires by itself.
+        rows = yield from transaction.scan(*attachment_span(lease_id), limit=2)
     transaction.delete(key)
     if [attached for _, attached in rows] == [transaction.range_key(key)]:
         transaction.write_many(dict.fromkeys([rows[0][0], cleanup_marker_key(lease_id), record_key(lease_id)]))
 
 
 def _delete_unchanged(rows: Sequence[AttachmentRow], transaction: KvTransaction) -> Coro[None]:
-    versions = yield from read_versions(transaction, [COORDINATION_SPACE + row[0] for row in rows])
+    versions = yield from read_leases(transaction, [COORDINATION_SPACE + row[0] for row in rows])
     for row, (version, _) in zip(rows, versions, strict=True):
         if version == row[2]:
             transaction.delete(row[0])
@@ -168,21 +157,9 @@ def _delete_attached(lease_id: int, transaction: KvTransaction) -> Coro[bool]:
 def _are_attached(transaction: KvTransaction, rows: Sequence[AttachmentRow]) -> Coro[list[bool]]:
     """Return for each attachment row whether its key has the row's version or names its lease (rules E5 and E10)."""
     keys = sorted({row[1] for row in rows if is_attachable(row[1])})
-    found = dict(zip(keys, (yield from read_versions(transaction, keys)), strict=True))
+    found = dict(zip(keys, (yield from read_leases(transaction, keys)), strict=True))
     attached = []
     for row_key, range_key, row_version in rows:
         version, lease_id = found.get(range_key, (0, 0))
         attached.append(version == row_version or 0 < lease_id == attachment_lease_id(row_key))
     return attached
-
-
-def read_versions(transaction: KvTransaction, range_keys: Sequence[bytes]) -> Coro[list[tuple[int, int]]]:
-    """Return the result of `read_leases` at any cluster version."""
-    if range_keys and (yield from may_see_names(transaction)):
-        return (yield from read_leases(transaction, range_keys))
-    found: list[tuple[int, int]] = []
-    for offset in range(0, len(range_keys), CONCURRENT_READS):
-        part = range_keys[offset : offset + CONCURRENT_READS]
-        results = yield from Gather(tuple([transaction.in_keyspace(key[:1]).get_versioned(key[1:]) for key in part]))
-        found += [(version, 0) for _, version in results]
-    return found

@@ -11,11 +11,9 @@ from argosy.node.base.coroutine import Coro, Signal, Spawn, Wait
 from argosy.node.protocol.denials import LeaseIdDenied
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Done, Refused
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.keys import COORDINATION_SPACE
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.routing.router import SendResult
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.commit.committer import TxnIdGenerator
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.errors import read_error
@@ -67,7 +65,6 @@ WINDOW_SECONDS_MAX: Final = 64.0
 WINDOWS_MAX: Final = 4_096  # windows whose lease is remembered
 # The keys after which a window gets a further lease. An open ends each lease, and a cleanup scans all rows of one.
 WINDOW_KEYS_MAX: Final = 50_000
-LEGACY_WINDOW_KEYS_MAX: Final = 1_000  # below LEASE_NAMES_VERSION, where one transaction deletes them
 
 
 @dataclass(frozen=True, slots=True)
@@ -206,16 +203,15 @@ class LeaseClient:
         Nothing renews that lease. Keys with about the same deadline share it, which saves a grant and a cleanup each.
         They must also have about the same TTL, because a restore or a new leader starts that of the lease again.
         """
-        has_names = yield from has_cluster_version(self._database, LEASE_NAMES_VERSION)
         now = self._router.now()
         ttl_step = 2.0 ** floor(log2(max(ttl * WINDOW_FRACTION, WINDOW_SECONDS_MIN)))
         width = min(ttl_step, WINDOW_SECONDS_MAX)
         end = ceil((now + ttl) / width) * width
         window = end, ttl - ttl % ttl_step
         lease_id, used = self._windows.get(window, (0, 0))
-        if not lease_id or used + key_count > (WINDOW_KEYS_MAX if is_window(lease_id) else LEGACY_WINDOW_KEYS_MAX):
+        if not lease_id or used + key_count > WINDOW_KEYS_MAX:
             seconds = min(max(end - now, ttl), float(TTL_SECONDS_MAX))
-            lease = yield from (self._grant_window(seconds) if has_names else self.grant(seconds, keep_alive=False))
+            lease = yield from self._grant_window(seconds)
             lease_id, used = lease.id, 0
         self._windows[window] = lease_id, used + key_count
         if len(self._windows) > WINDOWS_MAX:
@@ -267,7 +263,7 @@ class LeaseClient:
 
     def remaining(self, lease_id: int) -> Coro[float]:
         """Return the seconds until the deadline of a key's lease, or 0 if it has ended."""
-        if is_window(lease_id) and self._database.context.cluster_version >= LEASE_NAMES_VERSION:
+        if is_window(lease_id):
             query = InspectWindows((lease_id,), False)
             result = yield from self._router.call(record_range_key(lease_id), query, self._database.timeout)
             if type(result.reply) is not LeaseStatus:

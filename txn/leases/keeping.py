@@ -6,8 +6,6 @@ from math import inf
 from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.commit.autocommit import check_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.keyspace import check_value
@@ -94,8 +92,6 @@ def set_lifetime_last(
 
     The transaction must not use the key otherwise, or write a lower one.
     """
-    if not (yield from has_cluster_version(transaction.database, LEASE_NAMES_VERSION)):
-        return (yield from set_lifetime(transaction, key, lifetime))
     state = transaction.state
     range_key = transaction.range_key(key)
     reply = yield from state.query(range_key, partial(_head_query, range_key, carried_bytes_max))
@@ -118,9 +114,7 @@ class _Written(NamedTuple):
 
 
 def _send(database: KvDatabase, command: KeepingPut | KeepingAdd) -> Coro[object]:
-    """Give the command its id, and return its final reply. Returns None if the cluster is too old for it."""
-    if not (yield from has_cluster_version(database, command.since)):
-        return None
+    """Give the command its id, and return its final reply."""
     is_converted = lease_client(database).is_converted
     return (
         yield from database.write_conditionally(
@@ -142,8 +136,7 @@ def _replace(
     """
     key = command.key[1:]
     version, lease_id = yield from named_lease(transaction, key)
-    range_can_keep = version and lease_id is not None and (not lease_id or is_window(lease_id))
-    if range_can_keep and (yield from has_cluster_version(transaction.database, command.since)):
+    if version and lease_id is not None and (not lease_id or is_window(lease_id)):
         return None
     current = (yield from transaction.get(key)) if version else None
     if if_version not in (None, version):

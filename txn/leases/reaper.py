@@ -7,17 +7,13 @@ from math import inf
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
-from argosy.node.protocol.state_machine import Request
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.keys import COORDINATION_SPACE, DEADLINE_SUFFIX, decode_key, encode_key
-from argosy.ranges.base.messages import RangeNotReady
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.endings import ENDED_LEASES_MAX
 from argosy.ranges.state.state_machine import NO_OBSERVER, LeaderObserver, RangeStateMachine
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.checkpoints import WALL_SECONDS_MIN, LeaseClocks, unpack_checkpoint
-from argosy.txn.leases.cleanup import Lane, clean_up, read_versions
-from argosy.txn.leases.legacy import earlier_clients
+from argosy.txn.leases.cleanup import Lane, clean_up
 from argosy.txn.leases.legacy.conversion import Converter
 from argosy.txn.leases.naming.ending import end_leases, is_worth_an_ending
 from argosy.txn.leases.naming.sweep import KeysLeft
@@ -31,7 +27,7 @@ from argosy.txn.leases.records import (
     record_range_key,
 )
 from argosy.txn.leases.requests import ExpireLeases, StoreDeadlines, send_to
-from argosy.txn.leases.table import CHECKPOINT_SECONDS, LeaseCounters, LeaseEntry, LeaseTable, stored_record
+from argosy.txn.leases.table import LeaseCounters, LeaseEntry, LeaseTable, stored_record
 from argosy.txn.leases.window_ids import DATED_IDS, DISTANT_SECONDS, has_date
 from argosy.txn.protocol.config import TTL_SECONDS_MIN
 from argosy.txn.protocol.errors import OPERATION_ERRORS
@@ -86,8 +82,7 @@ class LeaseKeeper(LeaderObserver):
         ended: dict[LeaseTable, list[int]] = {}
         for table in self._tables:
             ended[table] = yield from _store_checkpoints(table)
-        in_use = [table for table in ended if table.entries or table.has_deferred]
-        if any(table.machine.cluster_version >= LEASE_NAMES_VERSION for table in in_use):
+        if any(table.entries or table.has_deferred for table in ended):
             with suppress(*OPERATION_ERRORS):  # The ordinary cleanup takes over.
                 yield from self._end_many(ended, led_ranges)
         self.is_held = False
@@ -109,29 +104,14 @@ class LeaseKeeper(LeaderObserver):
                 return
         yield from end_leases(self.database, list(led_ranges()), lease_ids)
 
-    def start_conversion(self, machine: RangeStateMachine) -> Coro[None]:
-        """Start the conversion in the background, if the cluster version allows it and it has not ended (rule E13)."""
+    def start_conversion(self) -> Coro[None]:
+        """Start the conversion in the background, unless it has ended (rule E13)."""
         if not self.is_held:
-            yield from self._converter.start(machine.cluster_version)
+            yield from self._converter.start()
 
     def on_clock_reading(self, clock_id: int, milliseconds: int) -> None:
         """Remember the reading, by which this node can tell the age of that clock's checkpoints (rule E9)."""
         self._clocks.observe(clock_id, milliseconds)
-
-    def fetch_leases(self, keys: Sequence[bytes], read_ts: int) -> Coro[list[tuple[int, int]]]:
-        """Read the keys through the node's own client. Raises Aborted or Unavailable."""
-        snapshot = self.database.read_at(read_ts)
-        try:
-            return (yield from read_versions(snapshot, keys))
-        finally:
-            snapshot.rollback()
-
-    def serve_earlier_client(self, request: Request, message: object) -> Coro[None]:
-        """Do the work through the node's own client."""
-        try:
-            request.progress = yield from earlier_clients.serve(self.database, message)
-        except OPERATION_ERRORS:
-            request.progress = RangeNotReady()
 
     def now(self) -> float:
         """Return the time on the node's clock."""
@@ -176,7 +156,7 @@ def _store_checkpoints(table: LeaseTable) -> Coro[list[int]]:
         elif entry.stored_until == inf or entry.checkpoint_at <= now:
             unstored.append(lease_id)
     # The last ids go first, because a new checkpoint hides the later dates from the open after a crash.
-    while unstored and table.machine.cluster_version >= StoreDeadlines.since:
+    while unstored:
         yield send_to(table.machine, StoreDeadlines(tuple(unstored[-LEASES_PER_MESSAGE_MAX:])))
         del unstored[-LEASES_PER_MESSAGE_MAX:]
     return ended
@@ -252,7 +232,7 @@ class Reaper:
     def run(self) -> Coro[None]:
         """Handle each lease when it is due."""
         table = self._table
-        yield from self._keeper.start_conversion(table.machine)
+        yield from self._keeper.start_conversion()
         while table.is_current and table.entries:
             due = table.pop_due(LEASES_PER_MESSAGE_MAX)
             versions = yield from self._triage(due)
@@ -262,7 +242,7 @@ class Reaper:
                 yield Sleep(0.0)
             else:  # A lease that is granted meanwhile cannot be due before the shortest TTL has passed.
                 yield Sleep(min(max(table.next_due_at - table.now(), REAP_INTERVAL_SECONDS), TTL_SECONDS_MIN))
-                yield from self._keeper.start_conversion(table.machine)
+                yield from self._keeper.start_conversion()
         table.has_reaper = False
         table.clear()
 
@@ -304,11 +284,8 @@ class Reaper:
                 yield Spawn(self._expire({lease_id: versions[lease_id]}))
         if together:
             yield from self._expire(together)
-        if others and table.machine.cluster_version >= StoreDeadlines.since:
+        if others:
             yield send_to(table.machine, StoreDeadlines(others))
-        else:
-            for entry in filter(None, map(table.entries.get, others)):
-                entry.checkpoint_at = now + CHECKPOINT_SECONDS
 
     def _expire(self, versions: dict[int, int]) -> Coro[None]:
         yield send_to(self._table.machine, ExpireLeases(tuple(versions), tuple(versions.values()), False))

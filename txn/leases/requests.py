@@ -11,7 +11,6 @@ from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import DEADLINES_VERSION, LEASE_NAMES_VERSION
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.routing.router import write_timeout
 from argosy.ranges.state.requests import RangeCommand, RangeQuery
@@ -131,7 +130,7 @@ class GrantLease(RangeCommand, Message, frozen=True, tag=Tag.GRANT_LEASE):
         if not isinstance(outcome, Proposal):
             return outcome
         is_worth_storing = self.ttl_ms >= LONG_TTL_SECONDS * 1000 or len(machine.configuration.voters) == 1
-        if not is_worth_storing or machine.cluster_version < DEADLINES_VERSION:
+        if not is_worth_storing:
             return Proposal(outcome.header)
         reading = table.clocks.read()
         checkpoint = *reading, reading.ms_until(now + self.ttl_ms / 1000)
@@ -218,7 +217,6 @@ class InspectWindows(KeepLeasesAlive, Message, frozen=True, tag=Tag.INSPECT_WIND
     """A query for the deadlines of window leases. Any user that reads a key may know its remaining time."""
 
     permission: ClassVar[Permission] = "user"
-    since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -316,7 +314,6 @@ class StoreDeadlines(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.STOR
     """
 
     lease_ids: tuple[int, ...]
-    since: ClassVar[int] = DEADLINES_VERSION
     allowed_when_disk_full: ClassVar[bool] = True  # Each lease has at most one small row.
     needs_low_water_mark: ClassVar[bool] = False  # It chooses no timestamp, so it works without the placement driver.
 
@@ -348,11 +345,10 @@ class StoreDeadlines(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.STOR
 
 
 class CheckpointLeases(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.CHECKPOINT_LEASES):
-    """The checkpoints of releases up to 0.4.0, which stayed in memory. Ignoring them only makes an expiry late."""
+    """A command in old logs, whose checkpoints stayed in memory. Ignoring them only makes an expiry late."""
 
     lease_ids: tuple[int, ...]
     term: int
-    since: ClassVar[int] = 3
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Answer:
         """Do nothing."""
@@ -367,7 +363,6 @@ class ResumeLeases(_AtLeases, RangeCommand, Message, frozen=True, tag=Tag.RESUME
     """A command that erases the checkpoints of leases, so that they can be renewed (rule E8). The reply is Done."""
 
     lease_ids: tuple[int, ...]
-    since: ClassVar[int] = 3
     allowed_when_disk_full: ClassVar[bool] = True  # It adds no row.
     needs_low_water_mark: ClassVar[bool] = False  # It chooses no timestamp, so it works without the placement driver.
 

@@ -5,7 +5,6 @@ from typing import ClassVar
 from argosy.node.base.codec import Message, UInt
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import CARRIED_SPLITS_VERSION, KEPT_SPLITS_VERSION, RULES_VERSION
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.placement.protocol.requests import PdService
 from argosy.ranges.placement.protocol.rules import PlacementRule
@@ -17,12 +16,11 @@ class GetStoragePlacement(PdService, Message, frozen=True, tag=Tag.GET_STORAGE_P
     database_id: UInt
     table_id: UInt
     prefix: bytes
-    since: ClassVar[int] = RULES_VERSION
     permission: ClassVar[Permission] = "user"
 
 
 class StoragePlacement(Message, frozen=True, tag=Tag.STORAGE_PLACEMENT):
-    """The position of the storage. Nodes of release 0.6.0 send only the first field.
+    """The position of the storage.
 
     Storage that both `is_outside` and `is_stranded` moves once a full or long-silent node has recovered.
     """
@@ -30,7 +28,6 @@ class StoragePlacement(Message, frozen=True, tag=Tag.STORAGE_PLACEMENT):
     is_outside: bool  # whether its range lacks the labels that the table's rule requires, and is going to move
     is_pinned: bool = False  # whether the rule requires labels
     is_stranded: bool = False  # whether its range lacks them, and cannot move now
-    since: ClassVar[int] = RULES_VERSION
 
 
 class ExportRules(PdService, Message, frozen=True, tag=Tag.EXPORT_RULES):
@@ -42,7 +39,6 @@ class ExportRules(PdService, Message, frozen=True, tag=Tag.EXPORT_RULES):
 
     subject: bytes = b""
     is_fresh: bool = False
-    since: ClassVar[int] = RULES_VERSION
     permission: ClassVar[Permission] = "inspect"
 
 
@@ -51,14 +47,12 @@ class ExportedRules(Message, frozen=True, tag=Tag.EXPORTED_RULES):
 
     rules: tuple[PlacementRule, ...]
     unreadable: tuple[bytes, ...] = ()
-    since: ClassVar[int] = RULES_VERSION
 
 
 class KeepSplit(PdService, Message, frozen=True, tag=Tag.KEEP_SPLIT):
     """A request to prepare the range that starts at `key` for a load. The reply is `Done` or `Refused`."""
 
     key: bytes
-    since: ClassVar[int] = KEPT_SPLITS_VERSION
     permission: ClassVar[Permission] = "admin"
 
 
@@ -69,7 +63,6 @@ class GetKeptSplits(PdService, Message, frozen=True, tag=Tag.GET_KEPT_SPLITS):
     """
 
     prefix: bytes
-    since: ClassVar[int] = CARRIED_SPLITS_VERSION
     permission: ClassVar[Permission] = "user"
 
 
@@ -77,7 +70,6 @@ class KeptSplits(Message, frozen=True, tag=Tag.KEPT_SPLITS):
     """Keys of the SQL key space, in ascending order."""
 
     keys: tuple[bytes, ...]
-    since: ClassVar[int] = CARRIED_SPLITS_VERSION
 
 
 class SplitUnpublished(PdService, Message, frozen=True, tag=Tag.SPLIT_UNPUBLISHED):
@@ -87,7 +79,6 @@ class SplitUnpublished(PdService, Message, frozen=True, tag=Tag.SPLIT_UNPUBLISHE
     """
 
     key: bytes
-    since: ClassVar[int] = CARRIED_SPLITS_VERSION
     permission: ClassVar[Permission] = "keys"
 
     def key_access(self) -> KeyAccess:

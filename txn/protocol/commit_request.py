@@ -9,7 +9,6 @@ from argosy.node.base.codec import Message
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.requests import ErrorPolicy, ServiceRequest
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.txn.protocol.config import COMMIT_SECONDS_MAX, TRANSACTION_BYTES_MAX
@@ -89,14 +88,11 @@ class CommitRequest(CarriesAdds, ServiceRequest, Message, frozen=True, tag=Tag.C
 class ExactCommitRequest(CommitRequest, Message, frozen=True, tag=Tag.EXACT_COMMIT_REQUEST):
     """A request for a two-phase commit on an oracle timestamp that no other transaction has (rule G1)."""
 
-    plain_since: ClassVar[int] = 2
-
 
 class CopyingCommitRequest(CommitRequest, Message, frozen=True, tag=Tag.COPYING_COMMIT_REQUEST):
     """A commit whose first write takes the value that its key has at `start_ts` (rule E16)."""
 
     copied_bytes: int = 0  # the size of that value
-    plain_since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""

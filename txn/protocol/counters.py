@@ -2,10 +2,10 @@
 
 import re
 from operator import index
-from typing import ClassVar, Final, NamedTuple, SupportsIndex
+from typing import Final, NamedTuple, SupportsIndex
 
 from argosy.node.base.codec import AppendedFields
-from argosy.node.protocol.versions import ADDS_VERSION, FIRST_VERSION, SAFE_DEFAULTS_VERSION
+from argosy.node.protocol.versions import FIRST_VERSION, SAFE_DEFAULTS_VERSION
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.txn.protocol.errors import BadInput, BadType, NotACounter, OutOfBounds
 from argosy.txn.protocol.validation import are_valid_keys, require
@@ -122,14 +122,11 @@ class CarriesAdds(AppendedFields, frozen=True, kw_only=True):
 
     adds: KeyAdds = ()
     keeps_leases: bool = False
-    plain_since: ClassVar[int] = FIRST_VERSION  # `since` without the fields
 
     @property
     def since(self) -> int:  # type: ignore[override]
         """The cluster version that understands the request."""
-        if self.keeps_leases:
-            return SAFE_DEFAULTS_VERSION
-        return ADDS_VERSION if self.adds else self.plain_since
+        return SAFE_DEFAULTS_VERSION if self.keeps_leases else FIRST_VERSION
 
     def check_adds(self) -> None:
         """Validate the fields."""
@@ -146,9 +143,3 @@ class CarriesBounds(AppendedFields, frozen=True, kw_only=True):
     """The field of an autocommit add that has the minimum and the maximum of its sum, or neither."""
 
     bounds: tuple[int, ...] = ()
-    plain_since: ClassVar[int] = FIRST_VERSION  # `since` without the field
-
-    @property
-    def since(self) -> int:  # type: ignore[override]
-        """The cluster version that understands the request."""
-        return ADDS_VERSION if self.bounds else self.plain_since

@@ -12,7 +12,6 @@ from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
 from argosy.txn.protocol.validation import are_non_negative, require
 
-HOLDS_VERSION: Final = 10  # the cluster version that has these requests
 HOLDS_MAX: Final = 1_024
 HOLDS_PER_USER_MAX: Final = 128  # for a user who is not an admin
 HOLDER_BYTES_MAX: Final = 200
@@ -22,7 +21,6 @@ class GetHoldTerms(ServiceRequest, Message, frozen=True, tag=Tag.GET_HOLD_TERMS)
     """A query for the settings by which a client times its holds. The reply is HoldTerms."""
 
     permission: ClassVar[Permission] = "user"
-    since: ClassVar[int] = HOLDS_VERSION
 
 
 class HoldTerms(Message, frozen=True, tag=Tag.HOLD_TERMS):
@@ -31,7 +29,6 @@ class HoldTerms(Message, frozen=True, tag=Tag.HOLD_TERMS):
     renew_seconds: float
     max_seconds: float
     user: int = 0
-    since: ClassVar[int] = HOLDS_VERSION
 
 
 class RenewHold(ServiceRequest, Message, frozen=True, tag=Tag.RENEW_HOLD):
@@ -43,7 +40,6 @@ class RenewHold(ServiceRequest, Message, frozen=True, tag=Tag.RENEW_HOLD):
     age_seconds: float
     holder: str
     permission: ClassVar[Permission] = "own"
-    since: ClassVar[int] = HOLDS_VERSION
 
     def check(self) -> None:
         """Raise ValueError if a field is out of range."""
@@ -58,14 +54,12 @@ class ReleaseHold(ServiceRequest, Message, frozen=True, tag=Tag.RELEASE_HOLD):
     user: int
     hold_id: int
     permission: ClassVar[Permission] = "own"
-    since: ClassVar[int] = HOLDS_VERSION
 
 
 class ListHolds(ServiceRequest, Message, frozen=True, tag=Tag.LIST_HOLDS):
     """A query for the holds of active work and of backups. Replies: HoldList, or Refused if they cannot be read."""
 
     permission: ClassVar[Permission] = "inspect"
-    since: ClassVar[int] = HOLDS_VERSION
 
 
 class ListedHold(Message, frozen=True, tag=Tag.LISTED_HOLD):
@@ -74,11 +68,9 @@ class ListedHold(Message, frozen=True, tag=Tag.LISTED_HOLD):
     holder: str
     timestamp: int
     age_seconds: float | None
-    since: ClassVar[int] = HOLDS_VERSION
 
 
 class HoldList(Message, frozen=True, tag=Tag.HOLD_LIST):
     """The holds, with the lowest timestamp first."""
 
     holds: tuple[ListedHold, ...]
-    since: ClassVar[int] = HOLDS_VERSION

@@ -9,10 +9,8 @@ from typing import ClassVar, Final
 
 from argosy.node.base.codec import Message
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import ADDS_VERSION, LEASE_NAMES_VERSION, PLANS_VERSION, SUMMARIES_VERSION
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.messages import Intent
-from argosy.txn.protocol.config import LOCKS_VERSION
 
 
 class Committed(Message, frozen=True, tag=Tag.COMMITTED):
@@ -79,13 +77,9 @@ class ConditionFailed(Message, frozen=True, tag=Tag.CONDITION_FAILED):
 class AddRefused(Message, frozen=True, tag=Tag.ADD_REFUSED):
     """A key has refused a transaction's add, so this attempt wrote nothing. Another may still succeed (rule K7)."""
 
-    since: ClassVar[int] = ADDS_VERSION
-
 
 class NeedsTransaction(Message, frozen=True, tag=Tag.NEEDS_TRANSACTION):
     """A write that keeps a TTL wrote nothing, because it may have to write an attachment row too (rule E11)."""
-
-    since: ClassVar[int] = LEASE_NAMES_VERSION
 
 
 class KeyLeases(Message, frozen=True, tag=Tag.KEY_LEASES):
@@ -93,7 +87,6 @@ class KeyLeases(Message, frozen=True, tag=Tag.KEY_LEASES):
 
     read_ts: int
     found: tuple[tuple[int, int], ...]
-    since: ClassVar[int] = LEASE_NAMES_VERSION
 
 
 class Added(Message, frozen=True, tag=Tag.ADDED):
@@ -133,7 +126,6 @@ class SurveyBegun(Message, frozen=True, tag=Tag.SURVEY_BEGUN):
     """The leader's bound on the timestamps of the versions that existed when a survey began."""
 
     newest_write: int
-    since: ClassVar[int] = SUMMARIES_VERSION
 
 
 class GcResponse(Message, frozen=True, tag=Tag.GC_RESPONSE):
@@ -172,7 +164,6 @@ class SpansResponse(Message, frozen=True, tag=Tag.SPANS_RESPONSE):
     read_ts: int
     pages: tuple[ScanResponse, ...]
     holds_rows: ClassVar[bool] = True
-    since: ClassVar[int] = PLANS_VERSION
 
 
 class VersionedResponse(Message, frozen=True, tag=Tag.VERSIONED_RESPONSE):
@@ -259,11 +250,10 @@ class KeysChecked(Message, frozen=True, tag=Tag.KEYS_CHECKED):
 
     read_ts: int
     states: bytes
-    since: ClassVar[int] = LOCKS_VERSION
 
 
 def locked_by_lock(key: bytes) -> Locked:
-    """Return the refusal of a write by a lock (rule N3). It names no transaction, and older clients just try again."""
+    """Return the refusal of a write by a lock (rule N3). It names no transaction."""
     return Locked(Intent(key, bytes(TXN_ID_BYTES), 0, 0, 0, key, (), False))
 
 

@@ -35,7 +35,7 @@ class Sharing(NamedTuple):
 
     @staticmethod
     def decode(value: bytes) -> "Sharing":
-        """Decode a value. That of an older release is empty, and stands for an exclusive lock."""
+        """Decode a value. An empty one stands for an exclusive lock."""
         return Sharing(value[:1] == b"\x01", value[1:])
 
     def is_excluded_by(self, value: bytes) -> bool:

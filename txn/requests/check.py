@@ -11,7 +11,7 @@ from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN
-from argosy.txn.protocol.config import CHECK_KEYS_MAX, LOCKS_VERSION
+from argosy.txn.protocol.config import CHECK_KEYS_MAX
 from argosy.txn.protocol.replies import CHANGED, PRESENT, BelowSafePoint, KeysChecked
 from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, require
 from argosy.txn.requests.shapes import PointRead
@@ -36,7 +36,6 @@ class CheckKeys(PointRead, Message, frozen=True, tag=Tag.CHECK_KEYS):
     since_ts: tuple[int, ...]
     read_ts: int
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = LOCKS_VERSION
 
     def check(self) -> None:
         """Validate the fields."""

@@ -11,7 +11,7 @@ from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.keys import decode_key, encode_key
 from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.txn.protocol.config import CLEAR_SPAN_VERSION, GC_BATCH_ROWS
+from argosy.txn.protocol.config import GC_BATCH_ROWS
 from argosy.txn.protocol.replies import GcResponse
 from argosy.txn.protocol.validation import are_valid_spans, require
 from argosy.txn.requests.gc import GcCommand
@@ -30,7 +30,6 @@ class ClearSpan(AtSpanStart, GcCommand, Message, frozen=True, tag=Tag.CLEAR_SPAN
     dropped_ts: UInt
     limit: int
     safe_point: UInt = 0
-    since: ClassVar[int] = CLEAR_SPAN_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -69,7 +68,6 @@ class PushWriters(ReadsSpan, RangeQuery, Message, frozen=True, tag=Tag.PUSH_WRIT
 
     start: bytes
     end: bytes
-    since: ClassVar[int] = CLEAR_SPAN_VERSION
     needs_timestamp: ClassVar[bool] = True
     permission: ClassVar[Permission] = "keys"  # A scan of the span would have the same effect on writers.
 

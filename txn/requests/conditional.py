@@ -8,7 +8,6 @@ from argosy.node.base.footprint import Footprint
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.base.keys import encode_key, is_valid_key
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
@@ -140,8 +139,8 @@ class KeepingCommand(ConditionalCommand):
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Admit the write, unless it is clear already that it would waste a log entry.
 
-        Unlike other autocommit writes, it waits for a protected turn (rule Q4). It would otherwise starve `expire`, and
-        the same call of a client up to release 0.5.0, which are transactions.
+        Unlike other autocommit writes, it waits for a protected turn (rule Q4). It would otherwise starve `expire`,
+        which is a transaction.
         """
         if self._kept_lease(machine) is None and machine.mvcc.get_intent(self.key) is None:
             return Answer(NeedsTransaction())
@@ -181,7 +180,6 @@ class KeepingPut(KeepingCommand, ConditionalPut, Message, frozen=True, tag=Tag.K
     may_create: bool
     is_converted: bool
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def write(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, writers: Writers, refusal: Message | None
@@ -201,7 +199,6 @@ class KeepingAdd(KeepingCommand, Add, Message, frozen=True, tag=Tag.KEEPING_ADD)
     may_create: bool
     is_converted: bool
     permission: ClassVar[Permission] = "keys"
-    plain_since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def write(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, writers: Writers, refusal: Message | None
@@ -262,7 +259,6 @@ class KeepingBatch(ConditionalBatch, Message, frozen=True, tag=Tag.KEEPING_BATCH
     """A `ConditionalBatch` in which some commands keep a TTL."""
 
     commands: tuple[ConditionalPut | Add | KeepingPut | KeepingAdd, ...]
-    since: ClassVar[int] = LEASE_NAMES_VERSION
 
 
 def batch_conditionals(admitted: Sequence[tuple[Proposal, Request]]) -> tuple[bytes, ConditionalBatch]:

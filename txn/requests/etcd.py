@@ -8,7 +8,7 @@ from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.ranges.base.config import LEGACY_VALUE_BYTES_MAX, SIZES_VERSION, VALUE_BYTES_MAX
+from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.base.keys import ETCD_SPACE
 from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
@@ -39,11 +39,6 @@ class EtcdWrite(ConditionalCommand, Message, frozen=True, tag=Tag.ETCD_WRITE):
     value: bytes | None
     conditions: tuple[tuple[int, int, int, bytes], ...]
     permission: ClassVar[Permission] = "keys"
-
-    @property
-    def since(self) -> int:  # type: ignore[override]
-        """The cluster version that it needs. The earlier limit of a value included the envelope."""
-        return SIZES_VERSION if len(self.value or b"") > LEGACY_VALUE_BYTES_MAX - ENVELOPE_BYTES else 2
 
     def check(self) -> None:
         """Validate the fields."""
@@ -82,7 +77,6 @@ class EtcdWriteBatch(ConditionalBatch, Message, frozen=True, tag=Tag.ETCD_WRITE_
     """The log entry for several etcd writes of one step. It is never sent as a request."""
 
     commands: tuple[EtcdWrite, ...]  # type: ignore[assignment]
-    since: ClassVar[int] = 2
 
 
 def batch_etcd_writes(admitted: Sequence[tuple[Proposal, Request]]) -> tuple[bytes, EtcdWriteBatch]:
@@ -100,7 +94,6 @@ class PauseWrites(AtSpanStart, RangeQuery, Message, frozen=True, tag=Tag.PAUSE_W
     priority: int
     seconds: float
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = 2
 
     def check(self) -> None:
         """Validate the fields."""

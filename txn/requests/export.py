@@ -5,18 +5,14 @@ from typing import ClassVar
 from argosy.node.base.codec import Message, UInt
 from argosy.node.base.footprint import NO_FOOTPRINT, Footprint, ScanWindow
 from argosy.node.base.permissions import Permission
-from argosy.node.base.spans import after_prefix
-from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION
-from argosy.ranges.base.keys import ATTACHMENT_PREFIX, encode_key
 from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.evaluation.export import ExportPage
 from argosy.txn.protocol.replies import BelowSafePoint
 from argosy.txn.protocol.validation import are_valid_spans, require
-from argosy.txn.requests.shapes import AtSpanStart, serve_earlier_client
+from argosy.txn.requests.shapes import AtSpanStart
 
 
 class ExportResponse(Message, frozen=True, tag=Tag.EXPORT_RESPONSE):
@@ -34,7 +30,7 @@ class ExportResponse(Message, frozen=True, tag=Tag.EXPORT_RESPONSE):
     holds_rows: ClassVar[bool] = True
 
 
-class ExportVersions(AtSpanStart, RangeQuery, Message, frozen=True, tag=Tag.EXPORT_VERSIONS):
+class ExportWithLeases(AtSpanStart, RangeQuery, Message, frozen=True, tag=Tag.EXPORT_WITH_LEASES):
     """A query for all versions of [start, end) in (after, read_ts], or for the values at `read_ts` if `after` is 0.
 
     A nonzero `start_ts` skips the newer versions of the key `start`, because one key's history may need several pages.
@@ -64,17 +60,6 @@ class ExportVersions(AtSpanStart, RangeQuery, Message, frozen=True, tag=Tag.EXPO
         return Footprint(windows=(ScanWindow(self.start, self.end),))
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
-        """Read one page. The attachment rows get pages of their own, with a row for each kept version (rule E11)."""
-        first = max(self.start, ATTACHMENT_PREFIX)
-        last = min(self.end, machine.end, after_prefix(ATTACHMENT_PREFIX))
-        has_rows = first < last and any(machine.mvcc.scan_keys(encode_key(first), encode_key(last)))
-        if not has_rows or type(request.progress) is Done:
-            return self.read_stored(machine, request)
-        if self.start < first:
-            return self.replace(end=first).read_stored(machine, request)
-        return serve_earlier_client(machine, request, self.replace(end=last))
-
-    def read_stored(self, machine: RangeStateMachine, request: Request) -> Answer | Wait:
         """Read one page on the leader, applying rules R1 to R4 to the covered part as a scan does."""
         if (self.after or self.read_ts) < machine.read_floor:
             return Answer(BelowSafePoint(machine.read_floor))
@@ -90,14 +75,3 @@ class ExportVersions(AtSpanStart, RangeQuery, Message, frozen=True, tag=Tag.EXPO
         return Answer(
             ExportResponse(tuple(page.versions), page.size, page.resume_key, page.resume_ts, tuple(page.kept))
         )
-
-
-class ExportWithLeases(ExportVersions, Message, frozen=True, tag=Tag.EXPORT_WITH_LEASES):
-    """An export by a client that reads `ExportResponse.kept`."""
-
-    permission: ClassVar[Permission] = "inspect"
-    since: ClassVar[int] = LEASE_NAMES_VERSION
-
-    def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
-        """Read one page in one step."""
-        return self.read_stored(machine, request)

@@ -24,7 +24,6 @@ from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.requests import FollowerReadRequest
 from argosy.node.protocol.state_machine import Answer, GrantReadIndex, Request, StateMachine, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.ranges.base.keys import count_fitting
 from argosy.ranges.base.messages import RangeNotReady
 from argosy.ranges.state.requests import RangeQuery
@@ -36,7 +35,7 @@ from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.shapes import WrappingQuery
 from argosy.txn.requests.spans import ScanSpans
-from argosy.txn.requests.versioned import VersionedRead, window_rows, with_versions
+from argosy.txn.requests.versioned import VersionedRead, with_versions
 
 # A read of more keys asks for the enclosing span instead, which takes fewer bytes and one timestamp cache entry.
 POINT_KEYS_MAX = 16
@@ -128,7 +127,6 @@ class FollowerScanSpans(FollowerQuery, Message, frozen=True, tag=Tag.FOLLOWER_SC
     """A scan of many spans that any replica may serve."""
 
     query: ScanSpans  # type: ignore[assignment]
-    since: ClassVar[int] = PLANS_VERSION
 
 
 class FollowerVersionedRead(FollowerQuery, Message, frozen=True, tag=Tag.FOLLOWER_VERSIONED_READ):
@@ -139,9 +137,8 @@ class FollowerVersionedRead(FollowerQuery, Message, frozen=True, tag=Tag.FOLLOWE
         return VersionedRead(self.query).read(machine, request, now)
 
     def try_answer(self, machine: StateMachine, request: Request, granted: "FollowerReadIndex | None") -> Any:
-        """Serve the query like `FollowerQuery`, and add the versions. Only a leader looks up kept keys (rule E11)."""
-        reply = with_versions(machine, self.query, super().try_answer(machine, request, granted))
-        return RangeNotReady() if window_rows(self.query, reply) else reply
+        """Serve the query like `FollowerQuery`, and add the versions."""
+        return with_versions(machine, self.query, super().try_answer(machine, request, granted))
 
 
 class FollowerReadIndex(RangeQuery, Message, frozen=True, tag=Tag.FOLLOWER_READ_INDEX):

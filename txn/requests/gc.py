@@ -1,14 +1,12 @@
 """The per-range requests of garbage collection (rule F5), which the worker and the collectors of `txn/gc/` send."""
 
 from collections.abc import Sequence
-from typing import ClassVar
 
 from argosy.node.base.codec import Message, UInt
 from argosy.node.base.footprint import Footprint, ScanWindow
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION, SUMMARIES_VERSION
 from argosy.ranges.base.keys import decode_key, encode_key, encode_keys, is_valid_bound, key_weight
 from argosy.ranges.state.requests import RangeCommand, RangeQuery, RangeWide
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -53,7 +51,6 @@ class RaiseWriteFloor(RangeWide, RangeQuery, Message, frozen=True, tag=Tag.RAISE
     """
 
     timestamp: UInt
-    since: ClassVar[int] = SUMMARIES_VERSION
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer:
         """Stop admitting the writes of transactions that began at or below the timestamp."""
@@ -164,7 +161,6 @@ class BeginSurvey(GcCommand, Message, frozen=True, tag=Tag.BEGIN_SURVEY):
 
     survey_id: UInt
     safe_point: UInt
-    since: ClassVar[int] = SUMMARIES_VERSION
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
@@ -180,7 +176,6 @@ class RemoveGarbage(GcCommand, Message, frozen=True, tag=Tag.REMOVE_GARBAGE):
 
     keys: tuple[bytes, ...]
     limit: int
-    since: ClassVar[int] = SUMMARIES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -213,7 +208,6 @@ class EndSurvey(GcCommand, Message, frozen=True, tag=Tag.END_SURVEY):
 
     survey_id: UInt
     summary: bytes
-    since: ClassVar[int] = SUMMARIES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -231,7 +225,6 @@ class ForgetEndings(GcCommand, Message, frozen=True, tag=Tag.FORGET_ENDINGS):
     """A command that drops the endings whose keys a whole survey at `safe_point` has removed. The reply is Done."""
 
     safe_point: UInt
-    since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]

@@ -6,7 +6,6 @@ from argosy.node.base.codec import Message
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import FIRST_VERSION, PLANES_VERSION
 from argosy.ranges.base.config import KEY_BYTES_MAX, READ_KEYS_MAX
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -27,12 +26,6 @@ class GetRequest(PointRead, Message, frozen=True, tag=Tag.GET_REQUEST):
     needs_timestamp: ClassVar[bool] = False
     returns_rows: ClassVar[bool] = True
     permission: ClassVar[Permission] = "keys"
-    # It reaches no log, and leaders of every release follow rule L2. A gate would refuse gets while a version rises.
-    since: ClassVar[int] = FIRST_VERSION
-
-    def known_since(self) -> int:
-        """Return the version of the first release that has this request."""
-        return PLANES_VERSION
 
     def check(self) -> None:
         """Validate the fields. The writers of other key spaces are not prepared to wait for an owed entry."""

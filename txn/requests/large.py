@@ -7,11 +7,10 @@ from typing import ClassVar, Final
 from argosy.node.base.codec import Message, UInt
 from argosy.node.base.footprint import Footprint, ScanWindow
 from argosy.node.base.permissions import KeyAccess, Permission
-from argosy.node.protocol.messages import Done
+from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait, whole_size
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION
-from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX, SIZES_VERSION
+from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_KEYS_VISITED_MAX
 from argosy.ranges.base.keys import (
     ATTACHMENT_PREFIX,
     ETCD_SPACE,
@@ -44,7 +43,7 @@ from argosy.txn.protocol.replies import (
 from argosy.txn.protocol.validation import are_valid_spans, is_valid_txn_id, require
 from argosy.txn.requests.read import Refresh
 from argosy.txn.requests.resolve import ResolutionCommand
-from argosy.txn.requests.shapes import AtSpanStart, serve_earlier_client
+from argosy.txn.requests.shapes import AtSpanStart
 from argosy.txn.requests.write import NamesLeases, Prewrite, to_prewrite_response
 
 Span = tuple[bytes, bytes]
@@ -123,7 +122,6 @@ class BeginLargeTxn(AtPrimary, RangeCommand, Message, frozen=True, tag=Tag.BEGIN
     permission: ClassVar[Permission] = "keys"
     row_count: ClassVar[int] = 1
     only_deletes: ClassVar[bool] = True  # A full disk must accept a large DELETE. It refuses the prewrites of others.
-    since: ClassVar[int] = SIZES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -150,10 +148,9 @@ class LargePrewrite(Prewrite, Message, frozen=True, tag=Tag.LARGE_PREWRITE):
     """A prewrite that a client sends itself, and whose intents readers can pass (rule B2)."""
 
     permission: ClassVar[Permission] = "keys"
-    plain_since: ClassVar[int] = SIZES_VERSION
 
     def check(self) -> None:
-        """Validate the fields. No resolver, of any release, may take the transaction for an implicit commit."""
+        """Validate the fields. No resolver may take the transaction for an implicit commit."""
         self.check_writes()
         valid = not self.write_keys and not self.reads_in_write_set and self.min_commit_ts > self.start_ts
         require(valid, "a prewrite of a large transaction must lie above its start_ts, and list no write set")
@@ -167,8 +164,8 @@ class LargePrewrite(Prewrite, Message, frozen=True, tag=Tag.LARGE_PREWRITE):
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Admit it like any prewrite, but with a log entry of its own."""
-        if self.writes[-1][0] > ATTACHMENT_PREFIX and self.lacks_names(machine):
-            return serve_earlier_client(machine, request, self)
+        if self.writes[-1][0] > ATTACHMENT_PREFIX and self.lacks_names():
+            return Answer(Refused("the prewrite of a key with a lease must name that lease"))
         return intents.admit_prewrite(machine, request, now, self, None)
 
     def apply(
@@ -184,14 +181,13 @@ class LargeNamingPrewrite(NamesLeases, LargePrewrite, Message, frozen=True, tag=
 
     lease_ids: tuple[int, ...]
     permission: ClassVar[Permission] = "keys"
-    plain_since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
         LargePrewrite.check(self)
         self.check_names()
 
-    def lacks_names(self, machine: RangeStateMachine) -> bool:
+    def lacks_names(self) -> bool:
         """Return False, because it has them."""
         return False
 
@@ -215,7 +211,6 @@ class HeartbeatTxn(AtPrimary, RangeQuery, Message, frozen=True, tag=Tag.HEARTBEA
     start_ts: UInt
     seal_seconds: float
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = SIZES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -236,8 +231,6 @@ class HeartbeatTxn(AtPrimary, RangeQuery, Message, frozen=True, tag=Tag.HEARTBEA
 
 class LargeRefresh(Refresh, Message, frozen=True, tag=Tag.LARGE_REFRESH):
     """A refresh that skips what an earlier one of its transaction has checked, unless that was written (rule B5)."""
-
-    since: ClassVar[int] = SIZES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -265,7 +258,6 @@ class CommitLargeTxn(AtPrimary, ResolutionCommand, Message, frozen=True, tag=Tag
     start_ts: UInt
     commit_ts: UInt
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = SIZES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -312,7 +304,6 @@ class LargeTxnStatus(Message, frozen=True, tag=Tag.LARGE_TXN_STATUS):
     pushed_ts: int = 0
     idle_seconds: float = 0.0
     spans: tuple[Span, ...] = ()
-    since: ClassVar[int] = SIZES_VERSION
 
 
 class PushTxn(AtPrimary, RangeQuery, Message, frozen=True, tag=Tag.PUSH_TXN):
@@ -325,7 +316,6 @@ class PushTxn(AtPrimary, RangeQuery, Message, frozen=True, tag=Tag.PUSH_TXN):
     txn_id: bytes
     start_ts: UInt
     needs_timestamp: ClassVar[bool] = True
-    since: ClassVar[int] = SIZES_VERSION
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Read the outcome like a key (rules R1 and R2)."""
@@ -356,7 +346,6 @@ class AwaitLargeTxn(AtPrimary, RangeQuery, Message, frozen=True, tag=Tag.AWAIT_L
     start_ts: UInt
     wait_seconds: float
     wants_spans: bool
-    since: ClassVar[int] = SIZES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -381,7 +370,6 @@ class IntentKeys(Message, frozen=True, tag=Tag.INTENT_KEYS):
 
     keys: tuple[bytes, ...]
     resume_key: bytes
-    since: ClassVar[int] = SIZES_VERSION
 
 
 class FindIntents(AtSpanStart, RangeQuery, Message, frozen=True, tag=Tag.FIND_INTENTS):
@@ -394,7 +382,6 @@ class FindIntents(AtSpanStart, RangeQuery, Message, frozen=True, tag=Tag.FIND_IN
     start: bytes
     end: bytes
     is_long: ClassVar[bool] = True
-    since: ClassVar[int] = SIZES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -428,7 +415,6 @@ class EndLargeTxn(AtPrimary, ResolutionCommand, Message, frozen=True, tag=Tag.EN
     primary: bytes
     txn_id: bytes
     start_ts: UInt
-    since: ClassVar[int] = SIZES_VERSION
 
     def execute(self, machine: RangeStateMachine) -> ApplyResult:
         """Remove the record if it exists."""

@@ -19,7 +19,6 @@ from argosy.txn.evaluation import intents
 from argosy.txn.evaluation.admission import ONE_PHASE_COMMIT, PREWRITE, Admitted, admit_transaction, wait_or_die
 from argosy.txn.evaluation.sorted_writes import keys_of
 from argosy.txn.protocol.commit_request import CommitRequest
-from argosy.txn.protocol.config import LOCKED_COMMIT_VERSION, SHARDED_COMMIT_VERSION
 from argosy.txn.protocol.lease_names import leases_named_by
 from argosy.txn.protocol.replies import Committed, KeysChecked, OnePhaseRejected
 from argosy.txn.protocol.validation import are_valid_keys, is_valid_txn_id, require
@@ -47,7 +46,7 @@ class LockedCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.LOC
     @property
     def since(self) -> int:  # type: ignore[override]
         """The cluster version that understands the request."""
-        return max(LOCKED_COMMIT_VERSION, self.commit.since)
+        return self.commit.since
 
     def check(self) -> None:
         """Validate the fields."""
@@ -139,7 +138,6 @@ class LockedCommitRequest(CommitRequest, Message, frozen=True, tag=Tag.LOCKED_CO
     since_ts: tuple[int, ...] = ()
     owner_id: bytes = b""
     max_commit_ts: int = 0
-    plain_since: ClassVar[int] = SHARDED_COMMIT_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -160,7 +158,6 @@ class CheckForCommit(CheckKeys, Message, frozen=True, tag=Tag.CHECK_FOR_COMMIT):
 
     owner_id: bytes
     permission: ClassVar[Permission] = "node"
-    since: ClassVar[int] = SHARDED_COMMIT_VERSION
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Note that the owner is committing (rule X7), and read the keys."""
@@ -180,7 +177,6 @@ class CheckedPrewrite(Prewrite, Message, frozen=True, tag=Tag.CHECKED_PREWRITE):
     since_ts: tuple[int, ...]
     owner_id: bytes
     max_commit_ts: int
-    plain_since: ClassVar[int] = SHARDED_COMMIT_VERSION
 
     def check(self) -> None:
         """Validate the fields."""

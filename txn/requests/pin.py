@@ -11,7 +11,6 @@ from argosy.ranges.base.keys import encode_key, is_pinnable, is_valid_key
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.evaluation.read import evaluate_read
-from argosy.txn.protocol.config import PINS_VERSION
 from argosy.txn.protocol.replies import BelowSafePoint, ReadResponse
 from argosy.txn.protocol.validation import require
 from argosy.txn.requests.shapes import AtKey, SnapshotQuery
@@ -24,7 +23,6 @@ class Pin(Message, frozen=True, tag=Tag.PIN):
     value: bytes | None
     since_ts: int
     until_ts: int
-    since: ClassVar[int] = PINS_VERSION
 
 
 class PinKey(AtKey, SnapshotQuery, Message, frozen=True, tag=Tag.PIN_KEY):
@@ -36,7 +34,6 @@ class PinKey(AtKey, SnapshotQuery, Message, frozen=True, tag=Tag.PIN_KEY):
     key: bytes
     read_ts: int
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = PINS_VERSION
 
     def check(self) -> None:
         """Validate the fields."""

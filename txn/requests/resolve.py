@@ -12,7 +12,6 @@ from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.keys import INTENT_SUFFIX, encode_key, is_valid_key
 from argosy.ranges.state.requests import RangeCommand
@@ -199,12 +198,12 @@ class ResolveIntents(ResolutionCommand, Message, frozen=True, tag=Tag.RESOLVE_IN
         size = count * machine.mvcc.largest_intent
         if size > (SHARED_VALUE_BYTES_MAX if count <= WAITING_KEYS_MAX else APPLIED_BYTES_MAX):
             size = rewritten_bytes(machine.mvcc, [(key, INTENT_SUFFIX) for key in self.keys])
-            if must_divide(machine, count, size):
+            if must_divide(count, size):
                 return Answer(TOO_MANY_BYTES)
         outcome = ResolutionCommand.admit(self, machine, request, now)
         if type(outcome) is Proposal and count <= WAITING_KEYS_MAX:
             outcome.can_wait = machine.mvcc.observer is None
-            if size <= SHARED_VALUE_BYTES_MAX and machine.cluster_version >= PLANES_VERSION:
+            if size <= SHARED_VALUE_BYTES_MAX:
                 outcome.combine = batch_intents
         return outcome
 

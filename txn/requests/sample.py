@@ -14,7 +14,6 @@ from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.base.spans import Span
 from argosy.node.protocol.state_machine import BLOCK_ROWS, Answer, Request
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_ROWS_MAX
 from argosy.ranges.base.keys import ESCAPED_ZERO, KEY_TERMINATOR, decode_key, encode_key
 from argosy.ranges.state.requests import RangeQuery
@@ -43,7 +42,6 @@ class ChosenBlocks(Message, frozen=True, tag=Tag.CHOSEN_BLOCKS):
     blocks: tuple[Span, ...]
     total: int
     covered_end: bytes
-    since: ClassVar[int] = PLANS_VERSION
 
 
 class ChooseBlocks(ReadsSpan, RangeQuery, Message, frozen=True, tag=Tag.CHOOSE_BLOCKS):
@@ -59,7 +57,6 @@ class ChooseBlocks(ReadsSpan, RangeQuery, Message, frozen=True, tag=Tag.CHOOSE_B
     is_long: ClassVar[bool] = True
     returns_rows: ClassVar[bool] = True
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = PLANS_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -104,7 +101,6 @@ class BlockContents(Message, frozen=True, tag=Tag.BLOCK_CONTENTS):
 
     contents: tuple[BlockContent, ...]
     resume_key: bytes | None
-    since: ClassVar[int] = PLANS_VERSION
 
 
 class ReadBlocks(RangeQuery, Message, frozen=True, tag=Tag.READ_BLOCKS):
@@ -123,7 +119,6 @@ class ReadBlocks(RangeQuery, Message, frozen=True, tag=Tag.READ_BLOCKS):
     is_long: ClassVar[bool] = True
     returns_rows: ClassVar[bool] = True
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = PLANS_VERSION
 
     def check(self) -> None:
         """Validate the fields."""

@@ -8,10 +8,8 @@ from collections.abc import Sequence
 
 from argosy.node.base.footprint import Footprint
 from argosy.node.base.permissions import KeyAccess
-from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.ranges.state.requests import RangeCommand, RangeQuery
 from argosy.ranges.state.split_finder import KeyedRequest
-from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 
 SHORT_READ_KEYS_MAX = 64  # A read of up to this many keys is answered regardless of the step's scan budget.
@@ -131,11 +129,3 @@ class WrappingQuery(RangeQuery):
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether the wrapped query belongs to the range [start, end)."""
         return self.query.within(start, end)
-
-
-def serve_earlier_client(machine: RangeStateMachine, request: Request, message: object) -> Answer | Wait:
-    """Wait for the reply that txn/leases/legacy/earlier_clients.py finds for `message`, and then answer with it."""
-    if request.progress is not None:
-        return Answer(request.progress)
-    token = "earlier client", request.conn_id, request.request_id
-    return Wait(token, machine.leader_observer.serve_earlier_client(request, message))

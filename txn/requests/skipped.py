@@ -10,7 +10,6 @@ from argosy.node.base.footprint import Footprint, ScanWindow
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.state_machine import Answer, Request
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.ranges.base.keys import VERSION_KIND, decode_key, encode_key
 from argosy.ranges.state.requests import RangeQuery
@@ -29,7 +28,6 @@ class SkippedCounts(Message, frozen=True, tag=Tag.SKIPPED_COUNTS):
     old_versions: int
     deleted_keys: int
     covered_end: bytes
-    since: ClassVar[int] = PLANS_VERSION
 
 
 class CountSkipped(ReadsSpan, RangeQuery, Message, frozen=True, tag=Tag.COUNT_SKIPPED):
@@ -42,7 +40,6 @@ class CountSkipped(ReadsSpan, RangeQuery, Message, frozen=True, tag=Tag.COUNT_SK
     end: bytes
     is_long: ClassVar[bool] = True
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = PLANS_VERSION
 
     def check(self) -> None:
         """Validate the fields."""

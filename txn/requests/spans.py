@@ -9,7 +9,6 @@ from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.base.spans import Span
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_ROWS_MAX
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -35,7 +34,6 @@ class ScanSpans(SnapshotQuery, KeyedRequest, Message, frozen=True, tag=Tag.SCAN_
     is_long: ClassVar[bool] = True
     returns_rows: ClassVar[bool] = True
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = PLANS_VERSION
 
     def check(self) -> None:
         """Validate the fields."""

@@ -1,24 +1,19 @@
 """Point reads and scans that also return the version of each key (rule K1), and scans without whole values."""
 
 from bisect import bisect_left
-from typing import Any, ClassVar, NamedTuple
+from typing import Any, ClassVar
 
 from argosy.node.base.codec import Message
-from argosy.node.base.coroutine import Coro
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION, PROBES_VERSION
-from argosy.ranges.base.config import SCAN_BYTES_MAX, SIZES_VERSION, SKIMMED_BYTES_PER_KEY
-from argosy.ranges.base.keys import ATTACHMENT_PREFIX, encode_key
-from argosy.ranges.base.messages import RangeNotReady
+from argosy.ranges.base.config import SCAN_BYTES_MAX, SKIMMED_BYTES_PER_KEY
+from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.config import HEAD_BYTES_MAX, SKIMMED_BYTES_MAX
-from argosy.txn.protocol.errors import OPERATION_ERRORS
-from argosy.txn.protocol.lease_names import window_of_row
 from argosy.txn.protocol.replies import KeyLeases, ReadResponse, ScanResponse, VersionedResponse
 from argosy.txn.protocol.validation import are_valid_keys, require
 from argosy.txn.requests.read import ReadRequest, ScanRequest
@@ -30,9 +25,6 @@ PROBE_VALUE_BYTES = 4_096  # A value that was cut is longer than this.
 
 class VersionedRead(WrappingQuery, KeyedRequest, Message, frozen=True, tag=Tag.VERSIONED_READ):
     """A point read or scan whose reply includes versions. The wrapped query applies rules R1 to R4.
-
-    The attachment row of a kept key is reported with that key's version, because releases up to 0.5.0 take a key for
-    attached only if the two are equal (rule E11).
 
     Replies: VersionedResponse or BelowSafePoint.
     """
@@ -50,34 +42,12 @@ class VersionedRead(WrappingQuery, KeyedRequest, Message, frozen=True, tag=Tag.V
         return self.query.key_bounds()
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
-        """Evaluate the wrapped query on the leader, and wait for the versions of any keys that may be kept."""
-        if isinstance(request.progress, Answer):
-            return request.progress
-        outcome = self.read_stored(machine, request, now)
-        if isinstance(outcome, Answer) and (rows := window_rows(self.query, outcome.reply)):
-            token = "kept", request.conn_id, request.request_id
-            return Wait(token, _report_kept_versions(machine, request, outcome.reply, rows))
-        return outcome
-
-    def read_stored(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Evaluate the wrapped query, and look up the stored versions in the same step."""
         query = self.query
         if type(query) is ScanRequest:
             return _scan_with_versions(machine, request, query, min(query.bytes_max, SCAN_BYTES_MAX))
         outcome = query.read(machine, request, now)
         return Answer(with_versions(machine, query, outcome.reply)) if isinstance(outcome, Answer) else outcome
-
-
-class ScanAttachments(VersionedRead, Message, frozen=True, tag=Tag.SCAN_ATTACHMENTS):
-    """A scan that reports attachment rows with their stored versions, by which a sweep deletes them (rule E12)."""
-
-    query: ScanRequest
-    permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = LEASE_NAMES_VERSION
-
-    def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
-        """Evaluate the scan in one step."""
-        return self.read_stored(machine, request, now)
 
 
 class ScanHeads(VersionedRead, Message, frozen=True, tag=Tag.SCAN_HEADS):
@@ -88,7 +58,6 @@ class ScanHeads(VersionedRead, Message, frozen=True, tag=Tag.SCAN_HEADS):
 
     query: ScanRequest
     head_bytes: int
-    since: ClassVar[int] = SIZES_VERSION
 
     def check(self) -> None:
         """Validate the fields and the wrapped scan."""
@@ -116,9 +85,8 @@ class ProbeScan(VersionedRead, Message, frozen=True, tag=Tag.PROBE_SCAN):
 
     query: ScanRequest
     is_versioned: bool
-    since: ClassVar[int] = PROBES_VERSION
 
-    def read_stored(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
+    def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Evaluate the scan, and read only the start of a large value."""
         versions: list[int] | None = [] if self.is_versioned else None
         outcome = self.query.evaluate(machine, request, PROBE_BYTES_MAX, versions, cut=True)
@@ -142,7 +110,6 @@ class ReadLeases(WrappingQuery, Message, frozen=True, tag=Tag.READ_LEASES):
 
     query: ReadRequest
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def check(self) -> None:
         """Validate the wrapped query."""
@@ -162,47 +129,6 @@ class ReadLeases(WrappingQuery, Message, frozen=True, tag=Tag.READ_LEASES):
         read_ts = outcome.reply.read_ts
         found = [machine.mvcc.visible_lease(encode_key(key), read_ts) for key in keys[: len(outcome.reply.values)]]
         return Answer(KeyLeases(read_ts, tuple(found)))
-
-
-class WindowRow(NamedTuple):
-    """An attachment row of a window lease: its position in a reply, and the key that it holds."""
-
-    position: int
-    key: bytes
-    lease_id: int
-
-
-def window_rows(query: ReadRequest | ScanRequest, reply: object) -> list[WindowRow]:
-    """Return the attachment rows in the reply to a versioned read whose keys may be kept."""
-    first = query.start if isinstance(query, ScanRequest) else query.keys[0]
-    if type(reply) is not VersionedResponse or not first.startswith(ATTACHMENT_PREFIX):
-        return []
-    page = reply.response  # Released clients read one row at a time.
-    rows = page.rows if isinstance(page, ScanResponse) else [(first, page.values[0] or b"")]
-    found = []
-    for position, (row_key, key) in enumerate(rows):
-        if lease_id := window_of_row(row_key, key):
-            found.append(WindowRow(position, key, lease_id))
-    return found
-
-
-def _report_kept_versions(
-    machine: RangeStateMachine, request: Request, reply: VersionedResponse, rows: list[WindowRow]
-) -> Coro[None]:
-    """Leave the answer in `request.progress`. Each row gets its key's version, if that names the row's lease."""
-    keys = sorted({row.key for row in rows})
-    try:
-        found = yield from machine.leader_observer.fetch_leases(keys, reply.response.read_ts)
-    except OPERATION_ERRORS:
-        request.progress = Answer(RangeNotReady())
-        return
-    found_by_key = dict(zip(keys, found, strict=True))
-    versions = list(reply.versions)
-    for row in rows:
-        version, lease_id = found_by_key[row.key]
-        if lease_id == row.lease_id:
-            versions[row.position] = version
-    request.progress = Answer(reply.replace(versions=tuple(versions)))
 
 
 def _scan_with_versions(

@@ -16,7 +16,6 @@ from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION, PLANES_VERSION
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.keys import (
     ATTACHMENT_PREFIX,
@@ -131,7 +130,7 @@ class OnePhaseCommit(CarriesAdds, TxnWrite, RangeCommand, KeyedRequest, Message,
         """Register the in-flight writes, and return the proposal. Its header may have each write's lease (E10)."""
         machine.active_leader_state.register_writes(keys_of(self.writes), commit_ts)
         may_name = self.writes[0][0] < LEASE_ROWS_END and self.writes[-1][0] > ATTACHMENT_PREFIX
-        if may_name and machine.cluster_version >= LEASE_NAMES_VERSION and (leases := leases_named_by(self.writes)):
+        if may_name and (leases := leases_named_by(self.writes)):
             return machine.propose(request, commit_ts, [leases.get(key, 0) for key, _ in self.writes])
         return machine.propose(request, commit_ts)
 
@@ -232,7 +231,6 @@ class ExactCommit(OnePhaseCommit, Message, frozen=True, tag=Tag.EXACT_COMMIT):
     """
 
     needs_timestamp: ClassVar[bool] = True
-    plain_since: ClassVar[int] = 2
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Admit the commit at the first of its two timestamps that no key pushes."""
@@ -346,8 +344,8 @@ class Prewrite(CarriesAdds, IntentWrite, RangeCommand, KeyedRequest, Message, fr
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Check the GC bound, apply wait-die to existing intents, and choose each key's commit timestamp."""
-        if self.writes[-1][0] > ATTACHMENT_PREFIX and self.lacks_names(machine):
-            return Answer(StartTsTooOld(0))  # The coordinator has yet to learn the cluster version.
+        if self.writes[-1][0] > ATTACHMENT_PREFIX and self.lacks_names():
+            return Answer(StartTsTooOld(0))  # A coordinator of 0.8.0 may have yet to learn the cluster version.
         return intents.admit_prewrite(machine, request, now, self, batch_intents)
 
     def plain(self) -> "Prewrite":
@@ -356,9 +354,9 @@ class Prewrite(CarriesAdds, IntentWrite, RangeCommand, KeyedRequest, Message, fr
         fields = *header, self.writes, self.primary, self.write_keys, self.reads_in_write_set
         return Prewrite(*fields, adds=self.adds, keeps_leases=self.keeps_leases)
 
-    def lacks_names(self, machine: RangeStateMachine) -> bool:
+    def lacks_names(self) -> bool:
         """Return whether only a `NamingPrewrite` may carry these writes (rule E10)."""
-        return machine.cluster_version >= LEASE_NAMES_VERSION and bool(leases_named_by(self.writes))
+        return bool(leases_named_by(self.writes))
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]
@@ -396,7 +394,6 @@ class NamingPrewrite(NamesLeases, Prewrite, Message, frozen=True, tag=Tag.NAMING
     """A prewrite whose intents name leases."""
 
     lease_ids: tuple[int, ...]
-    plain_since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -470,7 +467,6 @@ class IntentBatch(PrewriteBatch, Message, frozen=True, tag=Tag.INTENT_BATCH):
     """
 
     resolutions: tuple[ResolutionFields, ...]
-    since: ClassVar[int] = PLANES_VERSION
 
     def footprint(self) -> Footprint:
         """Return the written and the resolved keys."""

@@ -6,7 +6,6 @@ from argosy.node.base.codec import Message
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import WINDOWS_VERSION
 from argosy.ranges.base.keys import SQL_SPACE, encode_key, is_valid_key
 from argosy.ranges.base.sql_layout import CatalogPart, part_key
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
@@ -33,7 +32,6 @@ class DrawnValues(Message, frozen=True, tag=Tag.DRAWN_VALUES):
     version: int
     position: bytes
     count: int
-    since: ClassVar[int] = WINDOWS_VERSION
 
 
 class LateDraw(Message, frozen=True, tag=Tag.LATE_DRAW):
@@ -41,14 +39,12 @@ class LateDraw(Message, frozen=True, tag=Tag.LATE_DRAW):
 
     read_ts: int
     version: int
-    since: ClassVar[int] = WINDOWS_VERSION
 
 
 class CounterValue(Message, frozen=True, tag=Tag.COUNTER_VALUE):
     """The encoded position of a counter without the unused values of its window, or None for a missing key."""
 
     position: bytes | None
-    since: ClassVar[int] = WINDOWS_VERSION
 
 
 class Windows(Protocol):
@@ -78,7 +74,6 @@ class DrawValues(AtKey, RangeQuery, Message, frozen=True, tag=Tag.DRAW_VALUES):
     max_ts: int
     needs_timestamp: ClassVar[bool] = True
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = WINDOWS_VERSION
 
     def check(self) -> None:
         """Validate the fields."""
@@ -118,7 +113,6 @@ class ReadCounter(AtKey, SnapshotQuery, Message, frozen=True, tag=Tag.READ_COUNT
     key: bytes
     read_ts: int
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = WINDOWS_VERSION
 
     def check(self) -> None:
         """Validate the fields."""

@@ -5,7 +5,6 @@ from typing import Final
 
 from argosy.node.admission.disk import DiskAdmission
 from argosy.node.base.coroutine import Coro, Sleep
-from argosy.node.protocol.versions import SHARING_VERSION
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.protocol.messages import FullDatabase
@@ -26,8 +25,7 @@ def monitor_sizes(router: Router, catalog: ClusterCatalog, term: int) -> Coro[No
     while catalog.is_leader_in(term) and (leader := catalog.leader_state) is not None:
         read_ts = leader.window.read_ts
         # A backup may hold more than its limits allow, and must be restored all the same.
-        is_enforced = catalog.versions.version >= SHARING_VERSION and not catalog.is_restoring
-        if is_enforced and (read_ts != confirmed_ts or leader.full_databases):
+        if not catalog.is_restoring and (read_ts != confirmed_ts or leader.full_databases):
             snapshot = database.read_at(read_ts)
             with suppress(ArgosyError):
                 leader.full_databases = yield from find_full_databases(snapshot, leader.full_databases or ())

@@ -37,7 +37,7 @@ CAUSES: Final = {
     "disk": Cause("D", "waiting for the disk on {}"),
     "consensus": Cause("C", "consensus, waiting for the followers of {}"),
     "wait": Cause("W", "waiting for an event or a timer"),
-    "request": Cause("=", "requests to {}, with no details below cluster version 16"),
+    "request": Cause("=", "requests to {}, without details"),
     "client": Cause(" ", "work in the client"),
     "program": Cause(" ", "the program, between its calls"),
 }

@@ -6,12 +6,8 @@ from typing import Any, Final
 
 from argosy.node.base.codec import UINT_MAX
 from argosy.node.base.coroutine import Coro, Signal, Wait
-from argosy.node.base.permissions import KeyAccess
 from argosy.node.protocol.denials import Denied
-from argosy.ranges.base.config import SIZES_VERSION
 from argosy.ranges.base.descriptor import RangeDescriptor
-from argosy.ranges.base.legacy_limits import oversized_part, too_old
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.retries.loop import backoff_seconds
 from argosy.txn.client.timestamps import fresh_timestamp
@@ -71,14 +67,10 @@ class KvWatch(Watcher):
     # -- Interface for the consumer ----------------------------------------------------------------------------------
 
     def open(self) -> Coro[None]:
-        """Start the watch. Raises BadInput if `after` is in the future, ClusterTooOld or Unavailable.
+        """Start the watch. Raises BadInput if `after` is in the future or Unavailable.
 
         This does not wait if the connection has already seen a timestamp as high as `after`.
         """
-        # A node of an earlier release would close the connection, on which all other watches wait.
-        part = oversized_part(KeyAccess(spans=((self._start, self._end),)))
-        if part and not (yield from has_cluster_version(self._database, SIZES_VERSION, recheck_seconds=0.0)):
-            raise too_old(part).error()
         if self.after is None:
             after = yield from fresh_timestamp(self._router, self._timeout)
             self._start_at(after)

@@ -24,7 +24,7 @@ from argosy.node.base.pinned_path import DataPath, PinnedPath, for_child
 from argosy.node.storage.disk.data_dir import StoredIdentity, created_directory, store_directories, stored_identity
 from argosy.node.transport.address import format_address, parse_address
 from argosy.node.transport.sockets import open_listening_socket
-from argosy.ranges.placement.protocol.config import DEFAULT_HOST_LABEL, DEFAULT_HOST_VERSION, FIRST_STORE_LABEL
+from argosy.ranges.placement.protocol.config import DEFAULT_HOST_LABEL, FIRST_STORE_LABEL
 
 STORE_MODULE: Final = "argosy.cli.store"
 PORT_MAX: Final = 65_535
@@ -58,8 +58,8 @@ def run_stores(options: Mapping[str, Any], listeners: Listeners, log: Log) -> No
 def _with_default_host(labels: Sequence[str], root: DataPath) -> list[str]:
     """Return the labels to start with. A restart without any must not replace those that the cluster has stored."""
     host = os.uname().nodename
-    if not labels and (identity := _member_identity(root)):
-        return [f"{DEFAULT_HOST_LABEL}={host}"] if identity.cluster_version >= DEFAULT_HOST_VERSION else []
+    if not labels and _member_identity(root):
+        return [f"{DEFAULT_HOST_LABEL}={host}"]
     return list(labels) if any(label.startswith("host=") for label in labels) else [*labels, f"host={host}"]
 
 

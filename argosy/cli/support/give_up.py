@@ -11,9 +11,7 @@ from argosy.cli.support.confirmation import EXIT_NOT_CONFIRMED, NOT_CONFIRMED, c
 from argosy.cli.support.loss_advice import LossAdvice
 from argosy.cli.support.options import ID_TYPE, cluster_options
 from argosy.cli.support.target import Target
-from argosy.node.base.errors import ClusterTooOld
 from argosy.node.base.spans import SpanSet
-from argosy.node.protocol.versions import LOST_RANGES_VERSION
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.placement.protocol.admin import ListNodes
 from argosy.ranges.placement.protocol.lost_ranges import AdminGiveUp, GetLossPlan, LossPlan
@@ -23,11 +21,6 @@ from argosy.txn.placement.messages import ExportRules
 from argosy.txn.protocol.errors import Unavailable
 from argosy.txn.sql_catalog.owners import Owners, read_owners
 
-TOO_OLD = (
-    f"giving up a range needs cluster version {LOST_RANGES_VERSION}, and a lost node keeps the version from rising; "
-    "restore a backup into a new cluster. If only tables are lost, drop them, and "
-    "`argosy backup DEST --full` saves the rest, with --passphrase-file FILE if it is to be encrypted"
-)
 WARNING = """\
 This data and its history are lost for good. Transactions that also wrote elsewhere may be left in part.
 The lost nodes are removed permanently. Continue only if they are stopped, and never start them again."""
@@ -48,10 +41,7 @@ def give_up_command(session: AdminSession, lost: str, plan: bool, yes: bool) -> 
     except ValueError:
         raise click.BadParameter("give node ids, separated by commas, as in 4,5,6", param_hint="--lost") from None
     nodes = tuple([ID_TYPE.convert(each, None, None) for each in numbers])
-    try:
-        loss: LossPlan = session.request(GetLossPlan(nodes))
-    except ClusterTooOld:
-        raise click.ClickException(TOO_OLD) from None
+    loss: LossPlan = session.request(GetLossPlan(nodes))
     recoverable = [each.group_id for each in loss.recoverable]
     survivor = (
         f"a replica of {output.format_ids('range', recoverable)} survives without a majority; see `argosy recover`"

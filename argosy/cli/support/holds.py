@@ -9,14 +9,14 @@ from argosy.cli.support.admin_client import AdminSession
 from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse
 from argosy.txn.protocol.errors import Unavailable
-from argosy.txn.protocol.holds import HOLDS_VERSION, HoldList, ListHolds
+from argosy.txn.protocol.holds import HoldList, ListHolds
 
 HOLDS_SHOWN_MAX = 5
 
 
 def fetch_holds(session: AdminSession, status: ClusterStatusResponse) -> HoldList | None:
     """Return the holds, or None if they are unknown. They are in a range, whose outage must not hide the status."""
-    if status.upgrade.version < HOLDS_VERSION or status.unavailable:
+    if status.unavailable:
         return None
     try:
         reply: HoldList = session.request(ListHolds())

@@ -16,12 +16,9 @@ from argosy.gateway.base.config import BackupSchedule
 from argosy.gateway.base.log import Log
 from argosy.node.base.errors import ArgosyError
 from argosy.node.base.terminal import escape_control_chars
-from argosy.node.protocol.versions import PRIVILEGES_VERSION
-from argosy.txn.client.cluster_version import fetch_cluster_version
 from argosy.txn.gc.holds import HOLD_SECONDS_MAX
 from argosy.txn.recipes.names import BACKUP_LOCK
 
-LEGACY_LOCK: Final = "argosy/backup"  # Nodes of earlier releases take this lock, which any writer can hold.
 RETRY_SECONDS: Final = 15.0  # after the first failure; it doubles up to the interval
 HISTORY_MARGIN_SECONDS: Final = 3_600
 CLOCK_SKEW_SECONDS: Final = 300.0  # The clocks of the nodes may differ by this much without an error.
@@ -41,8 +38,7 @@ class Scheduler:
         try:
             self._read_chain(db)  # The newest backup may be recent, or of another cluster.
             if self._seconds_left() <= 0:
-                version = db.runner.run(fetch_cluster_version(db._core))
-                with db.lock(BACKUP_LOCK if version >= PRIVILEGES_VERSION else LEGACY_LOCK):
+                with db.lock(BACKUP_LOCK):
                     chain = self._read_chain(db)
                     if self._seconds_left() <= 0:
                         self._back_up(db, chain)

@@ -64,8 +64,8 @@ class Cluster:
         gateway, config = self._gateway, self._gateway.config
         while True:
             with suppress(ArgosyError):
-                if await gateway.run(publish_url(gateway.database, config.node, config.incarnation, config.etcd_url)):
-                    return
+                await gateway.run(publish_url(gateway.database, config.node, config.incarnation, config.etcd_url))
+                return
             await trio.sleep(POLL_SECONDS)
 
     async def monitor_leader(self) -> None:

@@ -51,7 +51,7 @@ from argosy.txn.activity.messages import (
     SignalSession,
 )
 from argosy.txn.leases.client import SHARED_TTL_SECONDS
-from argosy.txn.protocol.errors import ArgosyError, ClusterTooOld, Unavailable
+from argosy.txn.protocol.errors import ArgosyError, Unavailable
 
 STARTING_MAX: Final = 1_000  # With this many connections not logged in, a new one displaces the oldest.
 STARTUP_SECONDS: Final = 20.0
@@ -192,7 +192,7 @@ class _Server:
         if self.cancel(key) or await self.siblings.forward_cancel(key) or len(key) != KEY_BYTES:
             return
         gateway = self._shared.gateway
-        with suppress(ClusterTooOld, Unavailable):
+        with suppress(Unavailable):
             async with self._remote_cancels:
                 gateways = await gateway.run(find_gateways(gateway.database.router))
                 await gateway.run(gateways.signal(int.from_bytes(key[:PID_BYTES]), False, key[PID_BYTES:]))

@@ -52,7 +52,7 @@ class Activity(NamedTuple):
 
 
 def read_activity(router: Router, normalized: bool) -> Coro[Activity]:
-    """Ask all gateways. Only an admin gets their totals. Raises ClusterTooOld, PermissionDenied or Unavailable."""
+    """Ask all gateways. Only an admin gets their totals. Raises PermissionDenied or Unavailable."""
     gateways = yield from find_gateways(router)
     totals = [_read_totals(gateways, each) for each in (() if gateways.user else PROTOCOLS)]
     listings = yield from Gather((gateways.sessions(normalized), gateways.statements(), *totals))

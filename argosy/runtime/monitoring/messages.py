@@ -6,7 +6,6 @@ from argosy.node.base.codec import Message
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import SUMMARIES_VERSION
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, NodeStatus
 from argosy.ranges.state.statistics import RangeSummary
 
@@ -65,7 +64,6 @@ class CheckNodeHealth(ServiceRequest, Message, frozen=True, tag=Tag.CHECK_NODE_H
 class GetRangeSummaries(ServiceRequest, Message, frozen=True, tag=Tag.GET_RANGE_SUMMARIES):
     """A query for the summaries of the ranges that the receiving node leads. The reply is RangeSummaries."""
 
-    since: ClassVar[int] = SUMMARIES_VERSION
     permission: ClassVar[Permission] = "inspect"
 
 
@@ -73,4 +71,3 @@ class RangeSummaries(Message, frozen=True, tag=Tag.RANGE_SUMMARIES):
     """Pairs of a group id and its summary."""
 
     summaries: tuple[tuple[int, RangeSummary], ...]
-    since: ClassVar[int] = SUMMARIES_VERSION

@@ -28,7 +28,6 @@ from argosy.node.protocol.events import RAFT, SUPPORT, Frame
 from argosy.node.protocol.messages import Done, NotLeader
 from argosy.node.protocol.raft_codec import decode_raft_messages
 from argosy.node.protocol.state_machine import Request
-from argosy.node.protocol.versions import STEADY_GROUPS_VERSION
 from argosy.node.raft.lease import is_fortifying
 from argosy.node.raft.membership import node_of
 from argosy.node.raft.messages import VoteRequest
@@ -54,7 +53,7 @@ from argosy.txn.requests.locked_commit import CheckedPrewrite
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import CheckTxnStatus, ReadRequest, ScanRequest
 from argosy.txn.requests.spans import ScanSpans
-from argosy.txn.requests.versioned import ProbeScan, ScanAttachments, ScanHeads, VersionedRead
+from argosy.txn.requests.versioned import ProbeScan, ScanHeads, VersionedRead
 from argosy.txn.requests.write import ExactCommit, OnePhaseCommit, Prewrite
 
 
@@ -72,7 +71,6 @@ class PreconditionChecker:
             CountRequest: self._check_read,
             ComputeRequest: self._check_read,
             VersionedRead: self._check_read,
-            ScanAttachments: self._check_read,
             ScanHeads: self._check_read,
             ProbeScan: self._check_read,
             CommitMerge: self._check_commit_merge,
@@ -127,8 +125,6 @@ class PreconditionChecker:
             is_busy_leader = raft.steady and not raft.quiesced and raft.leader_state is not None
             if is_busy_leader and not process.store.steady.is_due_for_pass(replica):
                 raise Violation(f"{process} leads group {replica.group_id} with neither a timer nor a pass")
-            if is_busy_leader and process.store.hooks.versions.version < STEADY_GROUPS_VERSION:
-                raise Violation(f"{process} has ended the timers of group {replica.group_id} before the upgrade")
             if raft.fortified_leader is not None and raft.fortified_leader.term < raft.term:
                 _check_term_increase(process, replica)
             if replica.restoring:

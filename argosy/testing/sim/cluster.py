@@ -9,7 +9,7 @@ from argosy.node.base.errors import DiskError
 from argosy.node.base.terminal import format_groups
 from argosy.node.protocol.events import Effects, Hello
 from argosy.node.protocol.replica_state import decode_replica_state, encode_quarantine
-from argosy.node.protocol.versions import CLUSTER_VERSIONS, FIRST_VERSION
+from argosy.node.protocol.versions import CLUSTER_VERSIONS
 from argosy.node.raft.membership import all_members
 from argosy.node.storage.disk.space import DiskSpaceMonitor
 from argosy.node.storage.integrity.repair import classify_damage
@@ -73,7 +73,7 @@ class SimNode(SimProcess):
         self.saved_peers: NodeAddresses = ()
         self.join_nodes: Sequence[SimNode] = ()  # Its --join names the first of these that is not dead.
         self.supported_versions = cluster.supported_versions  # those of the release with which it next starts
-        self.saved_versions = FIRST_VERSION, FIRST_VERSION  # the cluster version, and the promised one
+        self.saved_versions = CLUSTER_VERSIONS.lowest, CLUSTER_VERSIONS.lowest  # the version, and the promised one
         self._support_version = -1  # version of the support table at the last check
         self._leader_states: dict[int, Any] = {}  # group -> the leader state last reported to the checker
         self.log_store: CheckedLogStore

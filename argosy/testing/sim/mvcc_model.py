@@ -69,7 +69,7 @@ from argosy.txn.requests.locked_commit import LockedCommit, LockedCommitRequest
 from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.spans import ScanSpans
-from argosy.txn.requests.versioned import ProbeScan, ScanHeads, window_rows
+from argosy.txn.requests.versioned import ProbeScan, ScanHeads
 from argosy.txn.requests.write import OnePhaseCommit, Prewrite
 
 RequestResponse = tuple[Any, Any]  # a request and its response
@@ -108,7 +108,7 @@ class MvccModel:
         self._commits: list[RequestResponse] = []
         self._locked_commits: list[tuple[LockedCommit, int]] = []  # with their timestamps
         # The key, the key whose version it may be reported with (rule E11), read_ts, and the reported version.
-        self._versioned_reads: list[tuple[bytes, bytes, int, int]] = []
+        self._versioned_reads: list[tuple[bytes, int, int]] = []
         self._refusals: list[RequestResponse] = []
         self._large_refreshes: list[LargeRefresh] = []  # those that found no change
         self.large_commit_count = 0
@@ -218,10 +218,8 @@ class MvccModel:
         inner = response.response
         self._reads.append((message, response) if type(message) is ScanHeads else (query, inner))
         keys = query.keys if type(query) is ReadRequest else [key for key, _ in inner.rows]
-        held_keys = {row.position: row.key for row in window_rows(query, response)}
         self._versioned_reads += [
-            (key, held_keys.get(position, key), inner.read_ts, version)
-            for position, (key, version) in enumerate(zip(keys, response.versions, strict=False))
+            (key, inner.read_ts, version) for key, version in zip(keys, response.versions, strict=False)
         ]
 
     def _on_condition_failed(self, request: Request, response: Any) -> None:
@@ -353,10 +351,10 @@ class MvccModel:
 
     def _check_versions(self, history: "_VersionHistory") -> None:
         """Check the versions that reads returned, and what each conditional put and add must have found."""
-        for key, held_key, read_ts, version in self._versioned_reads:
+        for key, read_ts, version in self._versioned_reads:
             if not version and history.may_be_cleared(key, read_ts):
                 continue
-            allowed = [history.version_before(each, ts) for each in {key, held_key} for ts in (read_ts, read_ts + 1)]
+            allowed = [history.version_before(key, ts) for ts in (read_ts, read_ts + 1)]
             if version not in allowed:
                 raise Violation(f"a read of {key!r} at {read_ts} returned the wrong version, {version}")
         for message, response in self._refusals:

@@ -27,7 +27,7 @@ from argosy.node.base.files import (
 )
 from argosy.node.base.fork import fork_registry
 from argosy.node.base.pinned_path import DataPath, PinnedPath, as_path, deleted_message, is_replaced, pinned
-from argosy.node.protocol.versions import CLUSTER_VERSIONS, FIRST_VERSION, PLANES_VERSION, incompatibility
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, FIRST_VERSION, incompatibility
 from argosy.node.storage.disk.ballast import Ballast
 from argosy.node.storage.disk.space import DISK_FULL_ERRNOS, low_space_reason
 
@@ -35,10 +35,8 @@ FORMAT_VERSION = 22
 FORMAT_VERSION_MIN = 5  # Format 5 has no digests in its state store. node/storage/integrity/repair.py adds them.
 # The format of each supported cluster version whose format is not FORMAT_VERSION. A directory keeps it until its node
 # promises a later version, so that the previous release can still open it (rule UP5).
-EARLIER_FORMATS = {
-    1: 7, 2: 8, 3: 8, 4: 8, 5: 8, 6: 9, 7: 9, 8: 10, 9: 11, 10: 12, 11: 12, 12: 13, 13: 14, 14: 17, 15: 18, 16: 20,
-    17: 21,
-}  # fmt: skip
+EARLIER_FORMATS = {17: 21}
+PEERS_FORMAT = 17  # the first format whose identity lists the peers
 IDENTITY_BYTES_MAX = 1 << 20
 CLUSTER_ID_BYTES = 16
 CORES_MAX = 256
@@ -133,10 +131,14 @@ class DataDir:
         self.identity = identity
 
     def finish_upgrade(self) -> None:
-        """Record the format of the promised cluster version, so that older releases refuse the directory."""
-        if self.identity is not None and self.format_version < _format_of(self.identity.promised_version):
-            self.format_version = _format_of(self.identity.promised_version)
-            self.write_identity(self.identity)
+        """Raise the versions to the floor, and record the format of the promised one (rules UP5 and UP8)."""
+        if (stored := self.identity) is None:
+            return
+        version = max(stored.cluster_version, CLUSTER_VERSIONS.lowest)
+        raised = replace(stored, cluster_version=version, promised_version=max(stored.promised_version, version))
+        if raised != stored or self.format_version < _format_of(raised.promised_version):
+            self.format_version = max(self.format_version, _format_of(raised.promised_version))
+            self.write_identity(raised)
 
     def save_versions(self, version: int, promised: int) -> bool:
         """Store the cluster version and the promised one. Returns False if the disk does not take them."""
@@ -456,16 +458,17 @@ def _format_of(cluster_version: int) -> int:
 
 def _check_release(path: DataPath, identity: StoredIdentity) -> None:
     """Raise `DirectoryError` if this release must not run the node (rule UP3)."""
-    reason = incompatibility(CLUSTER_VERSIONS, identity.cluster_version, identity.promised_version)
+    reason = incompatibility(CLUSTER_VERSIONS, CLUSTER_VERSIONS.lowest, identity.promised_version)
     if identity.cluster and reason:
         raise DirectoryError(f"cannot open {path}: {reason}")
 
 
 def _encode_identity(identity: StoredIdentity, version: int = FORMAT_VERSION) -> bytes:
+    """Encode an identity. Until `finish_upgrade`, it keeps the fields that the release which wrote it knows."""
     fields = astuple(identity)
     if identity.promised_version == FIRST_VERSION:
         fields = fields[:-3]
-    elif version < _format_of(PLANES_VERSION):
+    elif version < PEERS_FORMAT:
         fields = fields[:-1]
     body = encode_plain((version, *fields))
     return _MAGIC + crc32(body).to_bytes(4, "big") + body

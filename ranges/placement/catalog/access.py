@@ -45,10 +45,10 @@ class AccessCatalog:
 
 
 def _with_extensions(new: AccessRules, old: AccessRules) -> AccessRules:
-    """Restore the fields that a client of an earlier release has left out."""
+    """Restore the fields that an old log entry leaves out."""
     roles = {(user.name, user.number): user.sql for user in old.users}
     users = [user.replace(sql=roles.get((user.name, user.number))) for user in new.users]
-    if not any(user.is_admin and user.can_login for user in users):  # That client cannot see NOLOGIN.
+    if not any(user.is_admin and user.can_login for user in users):  # Its client could not see NOLOGIN.
         users = [
             each.replace(sql=each.sql.replace(can_login=True)) if each.is_admin and each.sql else each for each in users
         ]

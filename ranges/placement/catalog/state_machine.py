@@ -14,7 +14,7 @@ from argosy.node.base.codec import decode_trusted
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Sleep
 from argosy.node.base.footprint import NO_FOOTPRINT, Footprint
-from argosy.node.protocol.messages import Done, DropReplica, Incarnations, Refused
+from argosy.node.protocol.messages import Busy, Done, DropReplica, Incarnations, Refused
 from argosy.node.protocol.state_machine import (
     Answer,
     ApplyResult,
@@ -25,7 +25,6 @@ from argosy.node.protocol.state_machine import (
     StateView,
     Wait,
 )
-from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.node.raft.membership import EMPTY_CONFIGURATION, all_members
 from argosy.node.raft.messages import Configuration
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
@@ -58,9 +57,7 @@ from argosy.ranges.placement.protocol.conditions import SetSnapshotRate
 from argosy.ranges.placement.protocol.config import (
     BLOCKED_SHOWN_MAX,
     EXTEND_TIMEOUT_SECONDS,
-    LOCALITIES_DIGEST_VERSION,
     POLL_SECONDS,
-    RELAYS_VERSION,
     SICK_SECONDS,
     TIMESTAMPS_PER_REQUEST_MAX,
     WINDOW_TIMESTAMPS_MAX,
@@ -95,7 +92,7 @@ from argosy.ranges.placement.protocol.messages import (
 )
 from argosy.ranges.placement.protocol.requests import RuleCommand
 from argosy.ranges.placement.protocol.rules import PlacementRule
-from argosy.ranges.placement.protocol.timeline import TIMELINE_VERSION, GetPastTimestamp, PastTimestamp, StoreIdlePeriod
+from argosy.ranges.placement.protocol.timeline import GetPastTimestamp, PastTimestamp, StoreIdlePeriod
 from argosy.ranges.placement.protocol.upgrade import FinalizeUpgrade, GetClusterVersion, HoldUpgrade, PutNodeVersions
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.health import (
@@ -229,6 +226,8 @@ class ClusterCatalog:
             return Answer(Refused(reason)) if reason else Proposal(b"")
         if type(request.message) is SetRetention and request.message.seconds == self.stored_retention:
             return Answer(Done())  # A program passes the same option in each run.
+        if type(request.message) is JoinCluster and self.versions.delays_join(request.message.supported):
+            return Answer(Busy("the cluster is adopting the version of its nodes"))
         if type(request.message) not in _COMMANDS or type(request.message) is UnsafeRecoverCluster:
             return Answer(Refused(f"the placement driver does not accept the command {type(request.message).__name__}"))
         return Proposal(b"")
@@ -310,8 +309,7 @@ class ClusterCatalog:
             for node, row in self.nodes.items()
         }
         self.cluster_view.update_nodes(nodes, self.now)
-        # A leader of an earlier release would remove every voter that a range does not have too.
-        self.cluster_view.fixed_pd_voters = self._fixed_pd_voters if self.versions.version >= PLANES_VERSION else 1
+        self.cluster_view.fixed_pd_voters = self._fixed_pd_voters
         self.cluster_view.quarantined = self._quarantined_members(self.leader_state)
         self.cluster_view.inconsistent = {
             group_id for groups in self.leader_state.inconsistent.values() for group_id in groups
@@ -388,8 +386,7 @@ class ClusterCatalog:
     def update_relays(self) -> None:
         """Choose the timestamp relays from the cluster view. Each node learns its own from its next heartbeat."""
         assert self.leader_state is not None, "only the leader assigns relays"
-        if self.versions.version >= RELAYS_VERSION:
-            self.leader_state.timestamp_relays = assign_relays(self.cluster_view, self._node, self.relay_limits)
+        self.leader_state.timestamp_relays = assign_relays(self.cluster_view, self._node, self.relay_limits)
 
     def _quarantined_members(self, leader_state: CatalogLeaderState) -> dict[int, set[int]]:
         """Map each group to the nodes on which one of its current members is damaged."""
@@ -620,10 +617,10 @@ class ClusterCatalog:
         The store checks the lease in the same step, so a deposed leader allocates nothing (rule O2).
         """
         assert self.leader_state is not None, "only the leader serves queries"
-        if self.now >= self.leader_state.next_period_at and self.versions.version >= TIMELINE_VERSION:
+        if self.now >= self.leader_state.next_period_at:
             self.leader_state.next_period_at = self.now + STORE_INTERVAL_SECONDS
             present = self._present_period(self.leader_state)
-            self.leader_state.unsent_period = self.timeline.stored_form(present, self.now, self.versions.version)
+            self.leader_state.unsent_period = self.timeline.stored_form(present, self.now)
         first = self.leader_state.allocate_timestamps(message.count, self.now)
         return Wait(WINDOW_TOKEN) if first is None else Answer(TimestampsResponse(first, self.gc_bounds.min_start_ts))
 
@@ -636,7 +633,7 @@ class ClusterCatalog:
         leader_state = self.leader_state
         if leader_state is None:
             return None
-        if now >= leader_state.next_period_at and self.versions.version >= TIMELINE_VERSION:
+        if now >= leader_state.next_period_at:
             return None
         leader_state.local_demand += count
         return leader_state.allocate_timestamps(count, now, reserve=leader_state.window.low_count)
@@ -690,8 +687,7 @@ class ClusterCatalog:
         topology = self.cluster_view.topology
         if not topology.localities or message.localities_digest == topology.localities_digest:
             return Answer(routes)
-        digest = topology.localities_digest if self.versions.version >= LOCALITIES_DIGEST_VERSION else b""
-        return Answer(routes.replace(localities=topology.localities, localities_digest=digest))
+        return Answer(routes.replace(localities=topology.localities, localities_digest=topology.localities_digest))
 
     def _list_nodes(self, _: ListNodes) -> Answer:
         return Answer(list_nodes(self.refresh_view(), self.nodes))
@@ -706,7 +702,7 @@ class ClusterCatalog:
         replaced = tuple([(group_id, node) for group_id, node, _ in self.leader_state.replaced])
         broken = self.leader_state.connectivity.broken_links(self.now)
         status = cluster_status(self.refresh_view(), self.merges.pending.values(), self.retention_seconds(), broken)
-        marker, status = self._storage.restore_marker(), status.replace(upgrade=self.versions.status())
+        marker, status = self._storage.restore_marker(), status.replace(upgrade=self.versions.served_status())
         reports = [each for each in self.leader_state.gateway_problems.items() if each[0] not in status.suspect_nodes]
         problems = tuple([(node, problem) for node, report in sorted(reports) for problem in report])
         status = status.replace(
@@ -757,7 +753,7 @@ class ClusterCatalog:
     def _store_clock_step(self, leader_state: CatalogLeaderState) -> None:
         """End the idle period if the clock has stepped, so that the step outlasts this term (rule O8)."""
         self.timeline.clock.latest(self.now)
-        if self.timeline.clock.has_unstored_step and self.versions.version >= TIMELINE_VERSION:
+        if self.timeline.clock.has_unstored_step:
             leader_state.next_period_at = self.now
             self._get_timestamps(GetTimestamps(1))
 
@@ -875,6 +871,6 @@ _QUERIES: dict[type, Callable[[ClusterCatalog, Any], Answer | Wait]] = {
     ListNodes: ClusterCatalog._list_nodes,
     ListRanges: ClusterCatalog._list_ranges,
     GetClusterStatus: ClusterCatalog._cluster_status,
-    GetClusterVersion: lambda catalog, _: Answer(catalog.versions.status().replace(nodes=())),
+    GetClusterVersion: lambda catalog, _: Answer(catalog.versions.served_status().replace(nodes=())),
     GetDrainProgress: ClusterCatalog._get_drain_progress,
 }

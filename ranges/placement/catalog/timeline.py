@@ -12,7 +12,6 @@ from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import ApplyResult
-from argosy.node.protocol.versions import SHARING_VERSION
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
 from argosy.ranges.placement.catalog.timestamp_oracle import SAMPLE_INTERVAL_SECONDS
@@ -22,6 +21,7 @@ from argosy.ranges.placement.protocol.timeline import PastTimestamp, StoreIdlePe
 
 STORE_INTERVAL_SECONDS: Final = 5.0
 PERIODS_MAX: Final = 2_048
+KEEPS_STEPS_SINCE: Final = 14  # Entries that were logged at a lower cluster version must be applied as they were then.
 AMBIGUOUS_TIME_MESSAGE: Final = (
     "the cluster's clock was set back by an unknown amount, so it may have shown this time twice; "
     "give an age such as '10 minutes ago', or a timestamp"
@@ -61,7 +61,7 @@ class Timeline:
         while len(periods) > 1 and periods[0].read_ts < safe_point:
             self._storage.delete_idle_period(periods.pop(0))
         if len(periods) > PERIODS_MAX:
-            self._thin(keeps_steps=cluster_version >= SHARING_VERSION)
+            self._thin(keeps_steps=cluster_version >= KEEPS_STEPS_SINCE)
         return ApplyResult(Done())
 
     def _thin(self, keeps_steps: bool) -> None:
@@ -95,14 +95,12 @@ class Timeline:
                 return before.read_ts
         return None
 
-    def stored_form(self, present: PastTimestamp, now: float, cluster_version: int) -> StoreIdlePeriod:
+    def stored_form(self, present: PastTimestamp, now: float) -> StoreIdlePeriod:
         """Return the command that stores the result of `present`, and with it the steps of the clock so far."""
         latest = self.clock.latest(now)
         self.clock.has_unstored_step = False
         end_ms = max(0, int(latest * 1000) + 1)
         start_ms = max(0, end_ms - int(present.start_age * 1000))
-        if cluster_version < SHARING_VERSION:
-            return StoreIdlePeriod(present.read_ts, start_ms, end_ms)
         behind_ms = max(0, int((latest - self.clock.read()) * 1000))
         is_unknown = self._periods[-1:] == [self._before_unknown_step]
         return StoreIdlePeriod(present.read_ts, start_ms, end_ms, self.clock.stepped_ms, behind_ms, is_unknown)

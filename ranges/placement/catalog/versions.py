@@ -9,7 +9,7 @@ from collections.abc import Mapping
 
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Wait
-from argosy.node.protocol.versions import VersionRange, incompatibility
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionRange, incompatibility
 from argosy.ranges.placement.catalog.heartbeats import propose_update
 from argosy.ranges.placement.metadata.format import CatalogStorage, NodeRecord
 from argosy.ranges.placement.protocol.upgrade import (
@@ -38,6 +38,15 @@ class VersionCatalog:
         members = [node for node, record in sorted(self._nodes.items()) if record.state != "removed"]
         nodes = tuple([(node, self._reported.get(node, FIRST_NODE_VERSIONS)) for node in members])
         return UpgradeStatus(self.version, self.target, self.held, nodes)
+
+    def delays_join(self, supported: VersionRange) -> bool:
+        """Return whether a new node must wait until the catalog has adopted the floor from a heartbeat (rule UP8)."""
+        return self.version < CLUSTER_VERSIONS.lowest <= supported.lowest
+
+    def served_status(self) -> UpgradeStatus:
+        """Return the status for clients, who must never see a version below the floor. `apply` must not use it."""
+        floor = CLUSTER_VERSIONS.lowest
+        return self.status().replace(version=max(self.version, floor), target=max(self.target, floor))
 
     def check_heartbeat(self, node: int, versions: NodeVersions) -> Answer | Wait | None:
         """Return None if a heartbeat's versions are acceptable and stored. Otherwise refuse or store them."""
@@ -98,8 +107,8 @@ class VersionCatalog:
         target = self.target if self.held else max(self.target, supported)
         self._put(max(self.version, promised), target, self.held)
 
-    # Rows are written only when they change. A replica that replays the log of an earlier release thus stores the same
-    # rows as one that applied it before its upgrade.
+    # Rows are written only when they change. A replica that replays the log of the previous release thus stores the
+    # same rows as one that applied it before its upgrade.
 
     def _put(self, version: int, target: int, held: bool) -> None:
         if (version, target, held) != (self.version, self.target, self.held):

@@ -13,7 +13,6 @@ from typing import Any, cast
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.containment import contain
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
-from argosy.node.base.errors import ClusterTooOld
 from argosy.node.protocol.messages import (
     ChangeMembers,
     Done,
@@ -450,10 +449,7 @@ class OperatorController:
         allocated = yield from context.call_pd(AllocateGroup())
         if type(allocated) is not AllocateGroupResponse:
             return False
-        try:
-            reply = yield from context.call_leader(group_id, Split(key, allocated.group_id))
-        except ClusterTooOld:  # The sampled key of a read may be too long for the cluster version.
-            return False
+        reply = yield from context.call_leader(group_id, Split(key, allocated.group_id))
         if type(reply) is not SplitResponse:
             return False  # if the split was applied anyway, the left side's leader reports both sides
         sides = (reply.left, reply.right)

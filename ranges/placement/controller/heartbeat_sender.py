@@ -14,10 +14,9 @@ from typing import Any, NamedTuple
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.containment import contain
 from argosy.node.base.coroutine import Coro, Sleep
-from argosy.node.base.errors import ClusterTooOld
 from argosy.node.protocol.messages import Incarnations
 from argosy.node.protocol.ports import NodeIdentity
-from argosy.node.protocol.versions import CONDITIONS_VERSION, WARMING_VERSION, VersionGate
+from argosy.node.protocol.versions import VersionGate
 from argosy.node.raftstore.store import Store
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import count_fitting
@@ -277,7 +276,6 @@ class HeartbeatSender:
         self._pd_term = 0
         self._address_version = self._sequence = 0
         self._full_sync = True
-        self._sends_gateway_problems = False  # The latest reply was from a leader that accepts them.
         self._reported: dict[int, _Reported] = {}
         self._follower_reports: dict[int, _Reported] = {}  # by replica id; shared between groups to save memory
         self._dirty: set[int] = set()
@@ -306,11 +304,7 @@ class HeartbeatSender:
                 list(map(_longest_bound, islice(changes.values(), RANGES_PER_HEARTBEAT_MAX))), RANGES_PER_HEARTBEAT_MAX
             )
             batch, sent_at = dict(islice(changes.items(), count)), self._replicas.now()
-            try:
-                reply = yield from self._call_pd(self._build_heartbeat(batch), NODE_HEARTBEAT_TIMEOUT_SECONDS)
-            except ClusterTooOld:  # A node of the previous release does not know `gateway_problems`.
-                reply = None
-            self._sends_gateway_problems = type(reply) is NodeHeartbeatResponse and reply.accepts_gateway_problems
+            reply = yield from self._call_pd(self._build_heartbeat(batch), NODE_HEARTBEAT_TIMEOUT_SECONDS)
             if type(reply) is NodeRemoved:
                 self._replicas.stop_removed()
             if type(reply) is NodeSuperseded:
@@ -405,9 +399,9 @@ class HeartbeatSender:
             self._meter.busy_percent,
             self._meter.minor_work,
             NodeVersions(gate.supported.lowest, gate.supported.highest, gate.version, gate.promised),
-            self._replicas.gateway_problems() if self._sends_gateway_problems else (),
-            is_warming=gate.version >= WARMING_VERSION and self._replicas.is_warming(),
-            vitals=self._replicas.vitals() if gate.version >= CONDITIONS_VERSION else None,
+            self._replicas.gateway_problems(),
+            is_warming=self._replicas.is_warming(),
+            vitals=self._replicas.vitals(),
         )
 
     def _handle_response(self, reply: NodeHeartbeatResponse, batch: dict[int, LocalReplica | None]) -> bool:

@@ -12,7 +12,6 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro, Send, Sleep
 from argosy.node.protocol.messages import Done, DurableStateResponse, GetDurableState, Refused
-from argosy.node.protocol.versions import LOST_RANGES_VERSION
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.placement.controller.leader_context import LeaderContext
@@ -74,7 +73,7 @@ def merge_obstacle(context: LeaderContext, group_id: int, left: int) -> Coro[str
 
 def _check_history(context: LeaderContext, descriptor: RangeDescriptor) -> Coro[object]:
     """Return `Refused` if the range replaces a lost one, and its safe point is above the cluster's (rule LR5)."""
-    if descriptor.range_version < RANGE_VERSION_GAP or context.catalog.versions.version < LOST_RANGES_VERSION:
+    if descriptor.range_version < RANGE_VERSION_GAP:
         return Done()
     return (yield from _call_leader(context, descriptor.group_id, CheckHistory(context.catalog.gc_bounds.safe_point)))
 

@@ -53,8 +53,7 @@ class OutageService:
         if type(reply) is NodeHeartbeatResponse:
             self.read_ts = reply.read_ts
             self._covers_until = sent_at
-            if reply.read_ts:  # An earlier release sends none.
-                pay_owing_leaders(self.owing_leaders, reply.read_ts, sent_at)
+            pay_owing_leaders(self.owing_leaders, reply.read_ts, sent_at)
         elif reply is None:
             yield Spawn(self._fetch_addresses())
         return reply

@@ -1,7 +1,6 @@
 """The measurements of disk space and delays that a node sends with its heartbeats."""
 
 from argosy.node.liveness.delays import SYNC_WINDOW, DelayMeter
-from argosy.node.protocol.versions import SYNC_TIMES_VERSION
 from argosy.node.raftstore.store import Store
 from argosy.node.storage.disk.space import UNLIMITED_BYTES, disk_monitor_of
 from argosy.ranges.placement.protocol.conditions import NodeVitals
@@ -27,10 +26,11 @@ class VitalsMeter:
             self._measured_syncs.add(sync.measured)
         support = store.liveness.support
         vitals = NodeVitals(
-            sync=self._syncs.summary(), lag=support.lag.summary(), round_trips=support.round_trips(ROUND_TRIPS_MAX)
+            sync=self._syncs.summary(),
+            lag=support.lag.summary(),
+            round_trips=support.round_trips(ROUND_TRIPS_MAX),
+            measured_sync=self._measured_syncs.summary().recent,
         )
-        if store.hooks.versions.version >= SYNC_TIMES_VERSION:
-            vitals = vitals.replace(measured_sync=self._measured_syncs.summary().recent)
         disk = disk_monitor_of(store.state)
         is_full = bool(store.replicas.write_stall_reason())
         if disk is None or disk.capacity == UNLIMITED_BYTES:

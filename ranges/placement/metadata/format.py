@@ -336,7 +336,7 @@ def _encode_settings(settings: ClusterSettings) -> bytes:
 
 
 def _encode_access_rules(rules: AccessRules) -> bytes:
-    """Encode the rules. Empty later fields are left out, so a replica of an earlier release stores the same."""
+    """Encode the rules. Empty later fields are left out, so that every release stores the same for an entry."""
     if rules.checked_at:
         return encode(rules)
     fields = rules.version, rules.enabled, rules.users, rules.last_number, rules.revoked_keys, rules.is_extended

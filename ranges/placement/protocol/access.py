@@ -6,7 +6,7 @@ from typing import ClassVar, Final, Literal
 from argosy.node.base.codec import Message, UInt, encode
 from argosy.node.base.permissions import USER_NAME_RULE, Permission, is_user_name
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import FIRST_VERSION, PLANES_VERSION, PRIVILEGES_VERSION, SAFE_DEFAULTS_VERSION
+from argosy.node.protocol.versions import FIRST_VERSION, SAFE_DEFAULTS_VERSION
 from argosy.ranges.base.keys import format_key
 from argosy.ranges.placement.protocol.requests import PdCommand, PdQuery, require
 
@@ -62,7 +62,6 @@ class SqlRole(Message, frozen=True, tag=Tag.SQL_ROLE):
     connection_limit: int = -1
     member_of: tuple[UInt, ...] = ()
     settings: tuple[tuple[str, str], ...] = ()
-    since: ClassVar[int] = PRIVILEGES_VERSION
 
 
 class User(Message, frozen=True, tag=Tag.USER):
@@ -109,7 +108,7 @@ class AccessRules(Message, frozen=True, tag=Tag.ACCESS_RULES):
     """All users in name order, and whether nodes enforce their roles.
 
     `version` counts the changes. `last_number` is the number of the newest user, who may have been removed since.
-    `is_extended` stays set once the rules have had a `SqlRole` or a revoked key, which earlier releases leave out.
+    `is_extended` stays set once the rules have had a `SqlRole` or a revoked key, which old log entries leave out.
     `max_age` is the operator's choice of `valid_seconds`. A change without one keeps the stored choice.
     `checked_at` is "gateways" if the operator has accepted nodes without TLS. An empty one keeps the stored choice too.
     """
@@ -184,11 +183,7 @@ class SetAccessRules(PdCommand, Message, frozen=True, tag=Tag.SET_ACCESS_RULES):
     @property
     def since(self) -> int:  # type: ignore[override]
         """The cluster version that can store the rules."""
-        if self.rules.checked_at:
-            return SAFE_DEFAULTS_VERSION
-        if self.rules.max_age:
-            return PLANES_VERSION
-        return PRIVILEGES_VERSION if self.rules.is_extended else FIRST_VERSION
+        return SAFE_DEFAULTS_VERSION if self.rules.checked_at else FIRST_VERSION
 
     def check(self) -> None:
         """Validate the rules."""

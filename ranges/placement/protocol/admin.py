@@ -161,11 +161,11 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     - `restore_marker`: identifies a restore that has begun and not finished, or is empty.
     - `upgrade`: the cluster version, and the versions of the nodes. Mixed versions do not make the cluster unhealthy.
     - `gateway_problems`: (node, description) of the gateway processes that do not serve, or keep stopping.
-    - `survives`: the widest failure domain of which any one can fail, or "node" or "nothing". Earlier releases omit it.
+    - `survives`: the widest failure domain of which any one can fail, or "node" or "nothing".
     - `survival_limit`: what it would take to survive a wider failure.
     - `unpreferred_leaders`: the number of groups that are led outside the first of `leader_preferences`.
     - `safe_point`: the timestamp up to which garbage may be collected.
-    - `pd_members`, `pd_leader`: the nodes of the placement driver's voters and leader. Earlier releases omit them.
+    - `pd_members`, `pd_leader`: the nodes of the placement driver's voters and leader.
     - `pd_fault_tolerance`: how many more of those members can fail.
     - `fixed_pd_voters`: the number that `SetPdVoters` has stored.
     - `sick_nodes`: (node, description with the evidence) of the nodes that are much slower than their peers.

@@ -47,7 +47,7 @@ class TimelineResponse(Message, frozen=True, tag=Tag.TIMELINE_RESPONSE):
     """Periods in which the oracle allocated nothing, oldest first.
 
     Each has the ages of its start and end in seconds, and the timestamp just below the next allocation. The ages
-    count from `wall_time` on the leader's clock, which earlier releases do not send. Times of day do not identify
+    count from `wall_time` on the leader's clock. Times of day do not identify
     the timestamps above `ambiguous_after` (rule O8).
     """
 

@@ -7,7 +7,6 @@ from argosy.node.base.permissions import Permission
 from argosy.node.liveness.delays import MICROSECONDS, Delay
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import CONDITIONS_VERSION
 from argosy.ranges.placement.protocol.config import SNAPSHOT_RATE_MAX, SNAPSHOT_RATE_MIN
 from argosy.ranges.placement.protocol.requests import PdCommand, require
 
@@ -21,7 +20,7 @@ class NodeVitals(Message, frozen=True, tag=Tag.NODE_VITALS):
     - `reusable`, `free`: its own free pages, and the blocks above the reserve that it shares with all users of
       `file_system`. Their sum can exceed `room`.
     - `sync`: the time that a write to its log takes, less what its size explains (rule SN1).
-    - `measured_sync`: the recent microseconds of such a write in full, or 0 before SYNC_TIMES_VERSION.
+    - `measured_sync`: the recent microseconds of such a write in full.
     - `lag`: the lateness of its timers, by which a busy event loop also lengthens the other delays.
     - `round_trips`: the time that each partner takes to grant support.
     """
@@ -36,7 +35,6 @@ class NodeVitals(Message, frozen=True, tag=Tag.NODE_VITALS):
     lag: Delay = Delay()
     round_trips: tuple[tuple[int, Delay], ...] = ()
     measured_sync: UInt = 0
-    since: ClassVar[int] = CONDITIONS_VERSION
 
     @property
     def sync_seconds(self) -> float:
@@ -59,7 +57,6 @@ class SetSnapshotRate(PdCommand, Message, frozen=True, tag=Tag.SET_SNAPSHOT_RATE
 
     rate: int
     permission: ClassVar[Permission] = "admin"
-    since: ClassVar[int] = CONDITIONS_VERSION
 
     def check(self) -> None:
         """Raise ValueError if the rate is out of range."""
@@ -73,7 +70,6 @@ class GetHistory(ServiceRequest, Message, frozen=True, tag=Tag.GET_HISTORY):
     """A query for the changes that a node has made to ranges while it led the placement driver."""
 
     permission: ClassVar[Permission] = "inspect"
-    since: ClassVar[int] = CONDITIONS_VERSION
 
 
 class RangeChange(NamedTuple):
@@ -91,4 +87,3 @@ class HistoryResponse(Message, frozen=True, tag=Tag.HISTORY_RESPONSE):
 
     changes: tuple[RangeChange, ...]
     obstacles: tuple[str, ...]
-    since: ClassVar[int] = CONDITIONS_VERSION

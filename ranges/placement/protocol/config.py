@@ -16,7 +16,6 @@ JOIN_TOKEN_BYTES = 16
 FIRST_STORE_LABEL = "first-store"
 # A store that restarts without labels sends this one. It keeps its labels, and gains a `host` if it has none.
 DEFAULT_HOST_LABEL = "default-host"
-DEFAULT_HOST_VERSION = 16  # the cluster version from which the placement driver knows that label
 
 # Timestamp oracle
 WINDOW_TIMESTAMPS = 1 << 20  # There is room for 2**28 windows of this size, and a leader change wastes at most two.
@@ -24,7 +23,6 @@ WINDOW_TIMESTAMPS_MAX = 1 << 24  # the largest extension by one command
 EXTEND_TIMEOUT_SECONDS = 2.0  # before the leader proposes the extension again
 
 # Timestamp relays
-RELAYS_VERSION = 13  # the cluster version that has them
 RELAY_WEIGHT = 4  # A relay asks the oracle about as often as this many other nodes.
 RELAY_HOLD_SECONDS = 0.002  # the longest time for which an unanswered batch delays the next one
 RELAY_TIMEOUT_SECONDS = 0.25  # A node waits this long for its relay,
@@ -32,8 +30,6 @@ RELAY_BYPASS_SECONDS = 2.0  # and asks the oracle directly for this long after a
 RELAYED_TIMESTAMPS_MAX = 1_024  # A larger request goes directly to the oracle.
 RELAY_PENDING_TIMESTAMPS_MAX = TIMESTAMPS_PER_REQUEST_MAX // 2  # The other half is left for the relay's own requests.
 
-# Routes
-LOCALITIES_DIGEST_VERSION = 13  # the cluster version from which responses omit the localities that the caller has
 
 # Heartbeats
 NODE_HEARTBEAT_SECONDS = 0.5

@@ -6,7 +6,6 @@ from argosy.node.base.codec import Message, UInt
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.requests import ErrorPolicy, ServiceRequest
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import LOST_RANGES_VERSION
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.placement.protocol.requests import PdCommand, PdService
 
@@ -19,7 +18,6 @@ class GetLossPlan(PdService, Message, frozen=True, tag=Tag.GET_LOSS_PLAN):
     nodes: tuple[UInt, ...]
     permission: ClassVar[Permission] = "admin"
     on_error: ClassVar[ErrorPolicy] = "refuse"
-    since: ClassVar[int] = LOST_RANGES_VERSION
 
 
 class LossPlan(Message, frozen=True, tag=Tag.LOSS_PLAN):
@@ -27,7 +25,6 @@ class LossPlan(Message, frozen=True, tag=Tag.LOSS_PLAN):
 
     lost: tuple[RangeDescriptor, ...]
     recoverable: tuple[RangeDescriptor, ...]
-    since: ClassVar[int] = LOST_RANGES_VERSION
 
 
 class AdminGiveUp(PdService, Message, frozen=True, tag=Tag.ADMIN_GIVE_UP):
@@ -36,7 +33,6 @@ class AdminGiveUp(PdService, Message, frozen=True, tag=Tag.ADMIN_GIVE_UP):
     nodes: tuple[UInt, ...]
     confirmed: tuple[RangeDescriptor, ...]
     permission: ClassVar[Permission] = "admin"
-    since: ClassVar[int] = LOST_RANGES_VERSION
 
 
 class FindReplicas(ServiceRequest, Message, frozen=True, tag=Tag.FIND_REPLICAS):
@@ -44,7 +40,6 @@ class FindReplicas(ServiceRequest, Message, frozen=True, tag=Tag.FIND_REPLICAS):
 
     candidates: tuple[RangeDescriptor, ...]
     on_error: ClassVar[ErrorPolicy] = "refuse"
-    since: ClassVar[int] = LOST_RANGES_VERSION
 
 
 class ReplaceRange(PdCommand, Message, frozen=True, tag=Tag.REPLACE_RANGE):
@@ -54,7 +49,6 @@ class ReplaceRange(PdCommand, Message, frozen=True, tag=Tag.REPLACE_RANGE):
     lost: RangeDescriptor
     target: UInt
     range_version: UInt
-    since: ClassVar[int] = LOST_RANGES_VERSION
 
 
 class CreateRange(ServiceRequest, Message, frozen=True, tag=Tag.CREATE_RANGE):
@@ -62,4 +56,3 @@ class CreateRange(ServiceRequest, Message, frozen=True, tag=Tag.CREATE_RANGE):
 
     descriptor: RangeDescriptor
     on_error: ClassVar[ErrorPolicy] = "ambiguous"
-    since: ClassVar[int] = LOST_RANGES_VERSION

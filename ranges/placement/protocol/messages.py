@@ -8,15 +8,8 @@ from argosy.node.protocol.messages import DropReplica, Incarnations
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import (
-    CONDITIONS_VERSION,
     FIRST_VERSION,
-    OPERATIONS_VERSION,
-    PLANES_VERSION,
-    RULES_VERSION,
     SAFE_DEFAULTS_VERSION,
-    SUMMARIES_VERSION,
-    SYNC_TIMES_VERSION,
-    WARMING_VERSION,
     VersionRange,
 )
 from argosy.ranges.base.descriptor import RangeDescriptor
@@ -25,11 +18,9 @@ from argosy.ranges.placement.protocol.conditions import NodeVitals, Sickness
 from argosy.ranges.placement.protocol.config import (
     JOIN_TOKEN_BYTES,
     LEADER_PREFERENCES_MAX,
-    LOCALITIES_DIGEST_VERSION,
     RANGES_PER_LOOKUP_MAX,
     REASON_CHARACTERS_MAX,
     RELAYED_TIMESTAMPS_MAX,
-    RELAYS_VERSION,
     TIMESTAMPS_PER_REQUEST_MAX,
 )
 from argosy.ranges.placement.protocol.requests import (
@@ -67,14 +58,12 @@ class ReportDemand(PdQuery, Message, frozen=True, tag=Tag.REPORT_DEMAND):
     region: str
     requests: UInt
     permission: ClassVar[Permission] = "user"
-    since: ClassVar[int] = RULES_VERSION
 
 
 class RelayTimestamps(ServiceRequest, Message, frozen=True, tag=Tag.RELAY_TIMESTAMPS):
     """A node's request to its relay for `count` new timestamps. The reply is `TimestampsResponse` or `Busy`."""
 
     count: int
-    since: ClassVar[int] = RELAYS_VERSION
 
     def check(self) -> None:
         """Raise ValueError if the count is out of range."""
@@ -101,10 +90,6 @@ class GetRoutes(PdQuery, Message, frozen=True, tag=Tag.GET_ROUTES):
     count: int
     localities_digest: bytes = b""
     permission: ClassVar[Permission] = "user"
-
-    def known_since(self) -> int:
-        """Return the version that has the fields which are set."""
-        return LOCALITIES_DIGEST_VERSION if self.localities_digest else self.since
 
     def check(self) -> None:
         """Raise ValueError if the count is out of range."""
@@ -195,9 +180,9 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
     - `busy_percent`, `minor_work`: how busy its event loop is, and the work of the ranges that it leads and that are
       not warm.
     - `versions`: the cluster versions that it supports and has promised.
-    - `gateway_problems`: a sentence for each failing gateway process. It is set only for a leader that accepts it.
-    - `is_warming`: it is still verifying its rows after a start. This is set only from WARMING_VERSION on.
-    - `vitals`: its disk space and delays, from CONDITIONS_VERSION on.
+    - `gateway_problems`: a sentence for each failing gateway process.
+    - `is_warming`: it is still verifying its rows after a start.
+    - `vitals`: its disk space and delays.
     """
 
     node: int
@@ -222,16 +207,6 @@ class NodeHeartbeat(PdQuery, Message, frozen=True, tag=Tag.NODE_HEARTBEAT):
     gateway_problems: tuple[str, ...] = ()
     is_warming: bool = False
     vitals: NodeVitals | None = None
-
-    def known_since(self) -> int:
-        """Return the version that has the fields which are set."""
-        if isinstance(self.vitals, NodeVitals) and self.vitals.measured_sync:
-            return SYNC_TIMES_VERSION
-        if self.vitals is not None:
-            return CONDITIONS_VERSION
-        if self.is_warming:
-            return WARMING_VERSION
-        return OPERATIONS_VERSION if self.gateway_problems else self.since
 
     def check(self) -> None:
         """Raise ValueError if a field exceeds its limit."""
@@ -275,8 +250,8 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONS
     `addresses` is the whole list if the node's copy is outdated, and otherwise empty. `pd_nodes` lists the placement
     driver's nodes. `drops` lists the node's replicas that the catalog confirms as removed. `suspect_nodes` lists the
     silent nodes with the duration of their silence. `target_version` is the version to which `cluster_version` is
-    rising, or else the same. A leader that does not set `accepts_gateway_problems` is of an earlier release, and
-    refuses a heartbeat that has any. The node may collect garbage up to `safe_point` (rule F5). It fetches its
+    rising, or else the same. `accepts_gateway_problems` is always set, because release 0.8.0 reads it.
+    The node may collect garbage up to `safe_point` (rule F5). It fetches its
     timestamps through the node `timestamp_relay`, unless that is 0 (rule O4). `read_ts` covers every write that was
     acknowledged before the heartbeat was sent (rule PD2).
     """
@@ -321,7 +296,6 @@ class RaiseGcBounds(PdCommand, Message, frozen=True, tag=Tag.RAISE_GC_BOUNDS):
 
     min_start_ts: UInt
     safe_point: UInt
-    since: ClassVar[int] = SUMMARIES_VERSION
 
     def check(self) -> None:
         """Raise ValueError if the bounds are out of order."""
@@ -434,14 +408,10 @@ class SetSettings(PdCommand, Message, frozen=True, tag=Tag.SET_SETTINGS):
 
 
 class SetLeaderPreferences(PdCommand, Message, frozen=True, tag=Tag.SET_LEADER_PREFERENCES):
-    """A command that replaces the localities in which leaders are kept, the most preferred first.
-
-    They are not part of `ClusterSettings`, which a client of an earlier release would write back without them.
-    """
+    """A command that replaces the localities in which leaders are kept, the most preferred first."""
 
     preferences: tuple[Locality, ...]
     permission: ClassVar[Permission] = "admin"
-    since: ClassVar[int] = OPERATIONS_VERSION
 
     def check(self) -> None:
         """Raise ValueError if there are too many preferences, or one is empty or too long."""
@@ -457,7 +427,6 @@ class SetPdVoters(PdCommand, Message, frozen=True, tag=Tag.SET_PD_VOTERS):
 
     count: int
     permission: ClassVar[Permission] = "admin"
-    since: ClassVar[int] = PLANES_VERSION
 
     def check(self) -> None:
         """Raise ValueError if the number is invalid."""

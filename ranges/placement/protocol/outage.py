@@ -6,7 +6,6 @@ from argosy.node.base.codec import Message
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.ranges.placement.protocol.access import AccessRules
 
 
@@ -18,14 +17,12 @@ class GetNodeRoutes(ServiceRequest, Message, frozen=True, tag=Tag.GET_NODE_ROUTE
 
     key: bytes
     permission: ClassVar[Permission] = "user"
-    since: ClassVar[int] = PLANES_VERSION
 
 
 class GetKnownTimestamp(ServiceRequest, Message, frozen=True, tag=Tag.GET_KNOWN_TIMESTAMP):
     """A query for the newest read timestamp that the node has. The reply is `KnownTimestamp` or `Refused`."""
 
     permission: ClassVar[Permission] = "user"
-    since: ClassVar[int] = PLANES_VERSION
 
 
 class KnownTimestamp(Message, frozen=True, tag=Tag.KNOWN_TIMESTAMP):
@@ -34,14 +31,12 @@ class KnownTimestamp(Message, frozen=True, tag=Tag.KNOWN_TIMESTAMP):
     read_ts: int
     age: float
     max_staleness: float
-    since: ClassVar[int] = PLANES_VERSION
 
 
 class GetKnownRules(ServiceRequest, Message, frozen=True, tag=Tag.GET_KNOWN_RULES):
     """A query for the node's copy of the access rules. The reply is `KnownRules` or `Refused`."""
 
     permission: ClassVar[Permission] = "inspect"
-    since: ClassVar[int] = PLANES_VERSION
 
 
 class KnownRules(Message, frozen=True, tag=Tag.KNOWN_RULES):
@@ -49,14 +44,12 @@ class KnownRules(Message, frozen=True, tag=Tag.KNOWN_RULES):
 
     rules: AccessRules
     remaining_seconds: float
-    since: ClassVar[int] = PLANES_VERSION
 
 
 class GetNodeReport(ServiceRequest, Message, frozen=True, tag=Tag.GET_NODE_REPORT):
     """A query for the node's view of the cluster. The reply is `NodeReport`."""
 
     permission: ClassVar[Permission] = "inspect"
-    since: ClassVar[int] = PLANES_VERSION
 
 
 class NodeReport(Message, frozen=True, tag=Tag.NODE_REPORT):
@@ -72,4 +65,3 @@ class NodeReport(Message, frozen=True, tag=Tag.NODE_REPORT):
     ranges: tuple[int, ...]
     served_ranges: tuple[int, ...]
     write_stall_reason: str
-    since: ClassVar[int] = PLANES_VERSION

@@ -6,7 +6,6 @@ from typing import ClassVar
 from argosy.node.base.codec import Message, UInt
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import RULES_VERSION
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, is_valid_key
 from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.config import RULE_NAME_MAX, RULE_SPAN_BYTES_MAX, RULE_SPANS_MAX
@@ -36,7 +35,6 @@ class PlacementRule(Message, frozen=True, tag=Tag.PLACEMENT_RULE):
     replicas: UInt = 0
     required: Labels = ()
     leader_preferences: tuple[Locality, ...] = ()
-    since: ClassVar[int] = RULES_VERSION
 
     def check(self) -> None:
         """Raise ValueError if a field is invalid or exceeds its limit."""
@@ -69,7 +67,6 @@ class SetPlacementRule(RuleCommand, Message, frozen=True, tag=Tag.SET_PLACEMENT_
     rule: PlacementRule
     is_forced: bool = False
     permission: ClassVar[Permission] = "admin"
-    since: ClassVar[int] = RULES_VERSION
 
     def __str__(self) -> str:
         rule = self.rule
@@ -90,7 +87,6 @@ class SetRuleSpans(RuleCommand, Message, frozen=True, tag=Tag.SET_RULE_SPANS):
     subject: bytes
     name: str
     spans: Spans
-    since: ClassVar[int] = RULES_VERSION
 
     def check(self) -> None:
         """Raise ValueError if a field is invalid."""
@@ -103,7 +99,6 @@ class RemovePlacementRule(RuleCommand, Message, frozen=True, tag=Tag.REMOVE_PLAC
     subject: bytes
     name: str
     permission: ClassVar[Permission] = "admin"
-    since: ClassVar[int] = RULES_VERSION
 
     def __str__(self) -> str:
         return f"remove the placement rule of {self.name} ({self.subject!r})"
@@ -119,7 +114,6 @@ class GetPlacementPlan(PdService, Message, frozen=True, tag=Tag.GET_PLACEMENT_PL
     rule: PlacementRule
     is_removal: bool = False
     permission: ClassVar[Permission] = "inspect"
-    since: ClassVar[int] = RULES_VERSION
 
     def check(self) -> None:
         """Raise ValueError if the rule is invalid."""
@@ -131,7 +125,6 @@ class ListPlacementRules(PdService, Message, frozen=True, tag=Tag.LIST_PLACEMENT
 
     subject: bytes = b""
     permission: ClassVar[Permission] = "inspect"
-    since: ClassVar[int] = RULES_VERSION
 
 
 class RuleReport(Message, frozen=True, tag=Tag.RULE_REPORT):
@@ -151,7 +144,6 @@ class RuleReport(Message, frozen=True, tag=Tag.RULE_REPORT):
     survival_limit: str = ""
     problem: str = ""
     warning: str = ""
-    since: ClassVar[int] = RULES_VERSION
 
     @property
     def is_met(self) -> bool:
@@ -164,4 +156,3 @@ class PlacementRulesResponse(Message, frozen=True, tag=Tag.PLACEMENT_RULES_RESPO
 
     reports: tuple[RuleReport, ...]
     default: PlacementRule
-    since: ClassVar[int] = RULES_VERSION

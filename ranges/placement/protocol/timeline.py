@@ -1,15 +1,12 @@
 """The messages that map a past time to a timestamp (rules O5 to O8)."""
 
 from math import inf
-from typing import ClassVar, Final
+from typing import ClassVar
 
 from argosy.node.base.codec import Message, UInt
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import SHARING_VERSION
 from argosy.ranges.placement.protocol.requests import PdCommand, PdQuery, require
-
-TIMELINE_VERSION: Final = 13  # the cluster version that has these messages
 
 
 class StoreIdlePeriod(PdCommand, Message, frozen=True, tag=Tag.STORE_IDLE_PERIOD):
@@ -32,11 +29,6 @@ class StoreIdlePeriod(PdCommand, Message, frozen=True, tag=Tag.STORE_IDLE_PERIOD
         """The time that the leader's clock showed when the period ended, in seconds."""
         return (self.end_ms - self.behind_ms) / 1000
 
-    @property
-    def since(self) -> int:  # type: ignore[override]
-        """The cluster version that understands the command."""
-        return SHARING_VERSION if self.stepped_ms or self.behind_ms or self.follows_unknown_step else TIMELINE_VERSION
-
     def check(self) -> None:
         """Raise ValueError if the times are out of order."""
         require(self.start_ms <= self.end_ms, "a period must not end before its start")
@@ -46,7 +38,7 @@ class GetPastTimestamp(PdQuery, Message, frozen=True, tag=Tag.GET_PAST_TIMESTAMP
     """A query for the newest idle period that began at least `seconds` ago. The reply is PastTimestamp.
 
     With `time_of_day`, the query is for that reading of the cluster's clock instead, and the ages of the reply count
-    from it (rule O7). Only a leader that `accepts_time_of_day` understands it, and may refuse it (rule O8).
+    from it (rule O7). The leader may refuse it (rule O8).
     With `below_ts`, it is for the newest period below that timestamp.
     """
 
@@ -54,15 +46,6 @@ class GetPastTimestamp(PdQuery, Message, frozen=True, tag=Tag.GET_PAST_TIMESTAMP
     time_of_day: float | None = None
     below_ts: UInt = 0
     permission: ClassVar[Permission] = "user"
-
-    @property
-    def since(self) -> int:  # type: ignore[override]
-        """The cluster version that understands the query."""
-        return SHARING_VERSION if self.below_ts else TIMELINE_VERSION
-
-    def known_since(self) -> int:
-        """Return the version that has the fields which are set."""
-        return self.since if self.time_of_day is None else SHARING_VERSION
 
     def check(self) -> None:
         """Raise ValueError if the age is out of range."""
@@ -75,5 +58,4 @@ class PastTimestamp(Message, frozen=True, tag=Tag.PAST_TIMESTAMP):
     start_age: float
     end_age: float
     read_ts: int
-    accepts_time_of_day: bool = False
-    since: ClassVar[int] = TIMELINE_VERSION
+    accepts_time_of_day: bool = False  # It is always set, because release 0.8.0 reads it.

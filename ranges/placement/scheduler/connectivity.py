@@ -41,7 +41,7 @@ class Connectivity:
         """Return the pairs of running nodes that cannot connect, the smaller id first.
 
         The peer must have been reporting for as long as it was missed. That excludes a peer that has just stopped,
-        restarted or resumed from a pause. A node of 0.5.0 or earlier can list itself.
+        restarted or resumed from a pause.
         """
         running = {
             node: last for node, last in self._heartbeats.items() if now - last.received_at <= BROKEN_LINK_SECONDS

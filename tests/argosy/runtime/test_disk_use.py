@@ -19,7 +19,6 @@ import pytest
 
 import argosy
 from argosy.node.base.files import create_file
-from argosy.node.protocol.versions import COMPRESSION_VERSION
 from argosy.node.storage import compaction
 from argosy.node.storage.compaction import directory_bytes
 from argosy.node.storage.integrity import repair
@@ -237,15 +236,11 @@ def test_a_file_that_another_process_reads_is_left_alone(bloated):
         assert inodes(bloated) == before
 
 
-@pytest.mark.parametrize("has_risen", [False, True])
-def test_nothing_is_compressed_before_the_cluster_version_rises(tmp_path, monkeypatch, has_risen):
+def test_an_old_directory_gets_compressed_rows(tmp_path):
     archives.extract(18, "embedded-stopped", tmp_path)
-    if not has_risen:
-        older = local_node.CLUSTER_VERSIONS._replace(highest=COMPRESSION_VERSION - 1)
-        monkeypatch.setattr(local_node, "CLUSTER_VERSIONS", older)
     with argosy.open(tmp_path) as db:
         db["key"] = b"needle" * 200
-    assert (b"needle" * 200 in (tmp_path / FILES[0]).read_bytes()) != has_risen
+    assert b"needle" * 200 not in (tmp_path / FILES[0]).read_bytes()
 
 
 @pytest.mark.parametrize(("others", "overwrites", "warnings"), [(5, 80, 1), (40, 80, 0), (0, 20, 0)])

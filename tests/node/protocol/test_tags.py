@@ -1,18 +1,17 @@
 """Tests that the tag table and the message classes agree."""
 
-import json
 import re
-from pathlib import Path
 
 import msgspec
 
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import CLUSTER_VERSIONS
 from tests.compat.message_formats import message_classes
+from tests.compat.test_known_requests import RELEASED
 
 TABLE = {name: number for name, number in vars(Tag).items() if name.isupper()}
-# The number of fields of each tag that needs no declaration, because it predates cluster versions. Never add to it.
-UNDECLARED = dict(json.loads((Path(__file__).parent / "undeclared_tags.json").read_text()))
+# The number of fields of each tag at the floor. These need no declaration.
+UNDECLARED = {int(tag): count for tag, count in RELEASED[str(CLUSTER_VERSIONS.lowest)].items()}
 
 
 def test_tags_are_unique():
@@ -30,7 +29,7 @@ def test_each_message_class_uses_tag_of_same_name():
 def test_new_message_declares_its_cluster_version():
     """Declare `since: ClassVar[int] = N` in the class itself. docs/internals/contributing.md says how to choose N."""
     new = [cls for cls in message_classes() if cls.__struct_config__.tag not in UNDECLARED]
-    assert [cls.__name__ for cls in new if not {"since", "plain_since"} & vars(cls).keys()] == []
+    assert [cls.__name__ for cls in new if "since" not in vars(cls)] == []
     assert [cls.__name__ for cls in new if type(cls.since) is int and cls.since > CLUSTER_VERSIONS.highest] == []
 
 

@@ -11,17 +11,18 @@ from argosy.node.protocol.access import ActAs
 from argosy.node.protocol.events import Frame, FrameKind
 from argosy.node.protocol.messages import Busy, GetDurableState, TransferLeader
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import Unsupported, VersionGate, VersionRange, incompatibility
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, Unsupported, VersionGate, VersionRange, incompatibility
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
 from tests.compat.message_formats import message_classes
 from tests.node.raftstore.store_support import CONN_ID, GROUP, Node, sent_replies
 
+FLOOR, NEXT = CLUSTER_VERSIONS.lowest, CLUSTER_VERSIONS.lowest + 1
 UNKNOWN_TAG = encode((59_999, b"key"))
 
 
 class Later(Message, frozen=True, tag=9_442):
-    since: ClassVar[int] = 2
+    since: ClassVar[int] = NEXT
 
 
 def nested(*later):
@@ -82,13 +83,13 @@ def test_unknown_request_is_refused_and_its_neighbor_is_served(body):
 
 def test_gate_opens_only_after_the_version_is_durable():
     disk_works = False
-    gate = VersionGate(VersionRange(1, 2), save=lambda version, promised: disk_works)
+    gate = VersionGate(save=lambda version, promised: disk_works)
     assert type(gate.refusal(Later())) is Busy
-    assert not gate.learn(1, 2) and gate.promised == 1
+    assert not gate.learn(FLOOR, NEXT) and gate.promised == FLOOR
     assert type(gate.refusal(Later())) is Unsupported
     disk_works = True
-    assert gate.learn(1, 2) and type(gate.refusal(Later())) is Busy
-    assert gate.learn(2, 2) and not gate.learn(1, 1)
+    assert gate.learn(FLOOR, NEXT) and type(gate.refusal(Later())) is Busy
+    assert gate.learn(NEXT, NEXT) and not gate.learn(FLOOR, FLOOR)
     assert gate.refusal(Later()) is None
 
 

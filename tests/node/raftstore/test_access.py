@@ -44,7 +44,6 @@ CLIENT_REQUESTS = {
         "PushWriters",
         "ScanHeads",
         "ProbeScan",
-        "ScanAttachments",
         "FollowerQuery",
         "FollowerCount",
         "Put",
@@ -94,7 +93,7 @@ CLIENT_REQUESTS = {
     *("BeginLargeTxn", "LargePrewrite", "HeartbeatTxn", "LargeRefresh", "CommitLargeTxn"),
     *("GetAccessRules", "SetAccessRules"),
     *("GetClusterVersion", "HoldUpgrade", "FinalizeUpgrade"),
-    *("ExportVersions", "GetTimeline", "SetRestoreMarker"),
+    *("GetTimeline", "SetRestoreMarker"),
 }
 NODE_REQUESTS = {
     "GetIssuedTimestamp",

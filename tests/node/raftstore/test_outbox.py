@@ -3,12 +3,10 @@
 from itertools import pairwise
 from random import Random
 
-import pytest
-
 from argosy.node.base.codec import UINT_MAX, decode
-from argosy.node.base.config import DIAL_SLOW_SECONDS, FRAME_BYTES_MAX, MESSAGE_BYTES_MAX
+from argosy.node.base.config import DIAL_SLOW_SECONDS, MESSAGE_BYTES_MAX
 from argosy.node.protocol.events import Effects, FrameKind
-from argosy.node.raftstore.outbox import REPLY_BYTES_MAX, UNFRAGMENTED_REPLY_BYTES_MAX, Outbox
+from argosy.node.raftstore.outbox import REPLY_BYTES_MAX, Outbox
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.node.transport.frame import encode_payload
 from argosy.node.transport.redial import REDIAL_SECONDS
@@ -38,20 +36,12 @@ def test_one_frame_per_kind_and_connection():
     assert drain(outbox).sends == []
 
 
-@pytest.mark.parametrize(
-    ("unfragmented", "limit", "frame_limit", "advice"),
-    [
-        ((), REPLY_BYTES_MAX, MESSAGE_BYTES_MAX, "request less data at a time"),
-        ((7,), UNFRAGMENTED_REPLY_BYTES_MAX, FRAME_BYTES_MAX, "upgrade the client"),
-    ],
-)
-def test_oversized_reply_refuses_only_its_own_request(unfragmented, limit, frame_limit, advice):
-    outbox = new_outbox()
-    outbox.unfragmented.update(unfragmented)
+def test_oversized_reply_refuses_only_its_own_request():
+    outbox, limit, advice = new_outbox(), REPLY_BYTES_MAX, "request less data at a time"
     for request_id, size in enumerate((1, limit, limit + 1)):
         outbox.send_reply(7, UINT_MAX - request_id, b"x" * size)
     sends = drain(outbox).sends
-    assert all(len(encode_payload(kind, rows)) < frame_limit for _, kind, rows in sends)
+    assert all(len(encode_payload(kind, rows)) < MESSAGE_BYTES_MAX for _, kind, rows in sends)
     replies = sorted((row for _, _, rows in sends for row in rows), reverse=True)
     assert [request_id for request_id, _ in replies] == [UINT_MAX, UINT_MAX - 1, UINT_MAX - 2]
     assert [len(body) for _, body in replies[:2]] == [1, limit]

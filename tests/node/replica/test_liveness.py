@@ -12,7 +12,6 @@ from argosy.node.base.codec import encode
 from argosy.node.base.config import NodeSettings
 from argosy.node.liveness.support import QuiescedResponse, SupportGrant, SupportRequest
 from argosy.node.protocol.ports import NodeIdentity
-from argosy.node.protocol.versions import CLUSTER_VERSIONS
 from argosy.node.raft.lease import FortifiedLeader
 from argosy.node.raft.messages import Configuration, Member, Role, SupportGranted, SupportWithdrawn, Tick, Unquiesce
 from argosy.node.replica.liveness import NOTIFICATIONS_PER_STEP_MAX, ReplicaLiveness
@@ -108,7 +107,7 @@ class FakeLivenessStore:
         self.now = now
         self.notified, self.scheduled = [], []
         self.liveness.handle_messages(2, list(messages))
-        self.liveness.tick(CLUSTER_VERSIONS.highest)
+        self.liveness.tick()
         return [each.inputs[-1] for each in self.notified]
 
     def support_request(self, now: float) -> SupportRequest:

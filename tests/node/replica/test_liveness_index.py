@@ -11,7 +11,6 @@ from argosy.node.protocol.events import Frame, FrameKind
 from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.raft_codec import encode_raft_row
 from argosy.node.protocol.state_machine import StartGroup
-from argosy.node.protocol.versions import CLUSTER_VERSIONS
 from argosy.node.raft.config import RaftSettings
 from argosy.node.raft.core import Raft
 from argosy.node.raft.lease import FortifiedLeader
@@ -117,11 +116,11 @@ class LivenessHarness:
         """Advance the clock in steps that are too short to count as a pause."""
         for _ in range(round(seconds * 10)):
             self.now = round(self.now + 0.1, 6)
-            self.liveness.tick(CLUSTER_VERSIONS.highest)
+            self.liveness.tick()
 
     def receive(self, node: int, *messages: Any) -> None:
         self.liveness.handle_messages(node, list(messages))
-        self.liveness.tick(CLUSTER_VERSIONS.highest)
+        self.liveness.tick()
 
     def clear_records(self) -> None:
         """Clear the recorded inputs, messages and scheduled groups."""
@@ -190,7 +189,7 @@ def test_support_is_requested_only_from_nodes_sharing_a_group():
     harness.add(1, (11, 12))
     replica = harness.add(2, (11, 13), (14,))
     assert harness.liveness.wake_at == harness.now
-    harness.liveness.tick(CLUSTER_VERSIONS.highest)
+    harness.liveness.tick()
     assert harness.requested_nodes == {12, 13, 14}
     harness.reconfigure(replica, 2, 9, members((11, 15)))
     harness.clear_records()
@@ -294,7 +293,7 @@ def test_grant_reaches_only_groups_sharing_the_node():
     harness.add_follower(2, 13, 12)
     harness.add_leader(3, 13)
     harness.set_quiesced(quiesced_leader)
-    harness.liveness.tick(CLUSTER_VERSIONS.highest)
+    harness.liveness.tick()
     harness.clear_records()
     harness.receive(12, SupportGrant(INCARNATION, harness.now, SUPPORT_EPOCH))
     until = harness.liveness.table.supported_by[12][1]
@@ -308,7 +307,7 @@ def test_withdrawal_reaches_only_groups_sharing_the_node():
     quiesced_follower = harness.add_follower(1, 12)
     harness.add_follower(2, 13, 12)
     harness.add_follower(3, 13)
-    harness.liveness.tick(CLUSTER_VERSIONS.highest)
+    harness.liveness.tick()
     harness.receive(12, harness.support_request())
     assert SupportGrant(1, 3.0, SUPPORT_EPOCH) in [message for _, message in harness.sent]
     harness.set_quiesced(quiesced_follower)
@@ -326,7 +325,7 @@ def test_z6_expired_grant_schedules_only_affected_quiesced_leaders():
     harness = LivenessHarness()
     quiesced, active, elsewhere = harness.add_leader(1, 12), harness.add_leader(2, 12), harness.add_leader(3, 13)
     follower = harness.add_follower(4, 12)
-    harness.liveness.tick(CLUSTER_VERSIONS.highest)
+    harness.liveness.tick()
     harness.receive(12, SupportGrant(INCARNATION, harness.now, SUPPORT_EPOCH))
     harness.set_quiesced(quiesced, elsewhere, follower)
     harness.clear_records()
@@ -342,7 +341,7 @@ def test_z3_only_follower_missing_from_leader_list_unquiesces():
     harness = LivenessHarness()
     replicas = [harness.add_follower(group_id, 12) for group_id in (1, 2, 3)] + [harness.add_follower(4, 13)]
     harness.set_quiesced(replicas[0], replicas[1], replicas[3])
-    harness.liveness.tick(CLUSTER_VERSIONS.highest)
+    harness.liveness.tick()
     harness.clear_records()
     harness.receive(12, harness.support_request(quiesced_checksum=hash_group(1, 1)))
     (query_id,) = [each.query_id for _, each in harness.sent if type(each) is GetQuiesced]
@@ -362,7 +361,7 @@ def test_get_quiesced_lists_groups_shared_with_the_sender():
 def test_event_for_dropped_replica_schedules_nothing():
     harness = LivenessHarness()
     harness.set_quiesced(harness.add_follower(1, 12), harness.add_leader(2, 12))
-    harness.liveness.tick(CLUSTER_VERSIONS.highest)
+    harness.liveness.tick()
     harness.receive(12, harness.support_request(), SupportGrant(INCARNATION, harness.now, SUPPORT_EPOCH))
     harness.by_group.clear()
     harness.scheduled.clear()
@@ -375,7 +374,7 @@ def test_event_for_dropped_replica_schedules_nothing():
 def test_grant_is_sent_in_same_step_without_due_tick():
     harness = LivenessHarness()
     harness.add(1, (11, 12))
-    harness.liveness.tick(CLUSTER_VERSIONS.highest)
+    harness.liveness.tick()
     harness.clear_records()
     assert harness.liveness.wake_at > harness.now
     harness.receive(12, harness.support_request())

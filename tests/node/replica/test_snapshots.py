@@ -59,7 +59,7 @@ def test_snapshot_chunks_are_read_as_they_are_sent() -> None:
 @pytest.mark.parametrize("lost", [None, *range(6)])
 def test_snapshot_is_complete_only_with_all_of_its_pieces(lost) -> None:
     chunks = [Random(size).randbytes(size) for size in (150_000, 150_001)]
-    bursts, pieces, node = Bursts(chunks, may_divide=True), [], Node()
+    bursts, pieces, node = Bursts(chunks), [], Node()
     while not bursts.is_finished:
         pieces += bursts.take(rate=0)
     assert len(pieces) == 6
@@ -69,14 +69,6 @@ def test_snapshot_is_complete_only_with_all_of_its_pieces(lost) -> None:
             node.store.snapshots.handle_chunk((GROUP, 2, target, position, piece, 9))
     complete = [each.chunks for each in node.store.snapshots._incoming.values() if each.replica_state]
     assert complete == ([chunks] if lost is None else [])
-
-
-def test_earlier_release_gets_whole_chunks() -> None:
-    bursts = Bursts([bytes(1 << 20)] * 2, may_divide=False)
-    assert [(position, len(piece)) for _ in range(2) for position, piece in bursts.take(0)] == [
-        (0, 1 << 20),
-        (1, 1 << 20),
-    ]
 
 
 def test_snapshot_ends_when_its_follower_leaves_the_group() -> None:

@@ -1,17 +1,14 @@
 """Large messages travel in fragments. Other traffic overtakes them, except that of their own Raft group."""
 
-from dataclasses import replace
-
 import pytest
 
 from argosy.node.base.config import FRAME_BYTES_MAX
 from argosy.node.base.errors import Malformed
-from argosy.node.protocol.events import RAFT, REPLIES, REQUESTS, SUPPORT, Disconnected, Frame, FrameKind, PartialFrame
-from argosy.node.protocol.versions import VersionRange
+from argosy.node.protocol.events import RAFT, REPLIES, REQUESTS, SUPPORT, Frame, FrameKind, PartialFrame
 from argosy.node.transport import frame, large_messages
 from argosy.node.transport.frame import FrameDecoder, encode_fragment, encode_payload
 from argosy.node.transport.large_messages import SNAPSHOT, LargeMessageQueue
-from tests.node.support.loopback import client_hello, node_hello, raft_row
+from tests.node.support.loopback import raft_row
 
 LARGE = bytes(range(256)) * (FRAME_BYTES_MAX // 256 + 1)
 
@@ -63,19 +60,6 @@ def test_small_reply_overtakes_one_that_has_begun(network):
     assert node.transport.send(node_conn, REPLIES, ((3, b"small"),))
     network.run_until(lambda: len(client.events_of(Frame)) == 3)
     assert client.payloads(REPLIES) == [((3, b"small"),), ((1, LARGE),), ((2, LARGE[1:]),)]
-
-
-def test_peer_of_wire_version_1_gets_no_fragments(network):
-    node = network.add_endpoint(node_hello(1))
-    client = network.add_endpoint(replace(client_hello(), wire_versions=VersionRange(1, 1)))
-    client.transport.dial(1, node.listen(), network.now)
-    network.run_until(lambda: node.connections() and client.connections())
-    (conn_id,), rows = node.connections(), ((1, LARGE[: FRAME_BYTES_MAX // 2]),)
-    assert node.transport.send(conn_id, REPLIES, rows)
-    network.run_until(lambda: client.events_of(Frame))
-    assert client.payloads(REPLIES) == [rows]
-    assert not node.transport.send(conn_id, REPLIES, ((2, LARGE),))
-    network.run_until(lambda: client.events_of(Disconnected))
 
 
 @pytest.mark.parametrize(

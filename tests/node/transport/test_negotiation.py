@@ -6,7 +6,7 @@ import pytest
 
 from argosy.node.base.errors import VersionMismatch
 from argosy.node.protocol.events import Connected, Disconnected, FrameKind
-from argosy.node.protocol.versions import VersionRange
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionRange
 from argosy.node.transport.frame import HEADER, FrameDecoder
 from argosy.node.transport.handshake import decode_hello, encode_hello
 from tests.node.support.loopback import client_hello, node_hello
@@ -31,6 +31,21 @@ def test_without_a_shared_version_both_sides_learn_both_ranges(network):
     for side in dial(network, (1, 1), (2, 3)):
         assert not side.events_of(Connected)
         assert "supports wire version 1, and the connecting client supports 2 to 3" in side.transport.last_error
+
+
+@pytest.mark.parametrize("highest", [0, CLUSTER_VERSIONS.lowest - 1, CLUSTER_VERSIONS.lowest])
+@pytest.mark.parametrize(("old", "advice"), [(0, "stop all nodes"), (1, "upgrade the client")])
+def test_peer_below_the_floor_is_refused(network, highest, old, advice):
+    hellos = [node_hello(1), client_hello()]
+    hellos[old] = replace(hellos[old], highest_version=highest, lowest_version=0)
+    node, client = map(network.add_endpoint, hellos)
+    client.transport.dial(1, node.listen(), network.now)
+    network.run_until(lambda: client.events_of(Connected) or client.events_of(Disconnected))
+    if highest == CLUSTER_VERSIONS.lowest:
+        assert client.events_of(Connected)
+    else:
+        assert not client.events_of(Connected)
+        assert f"from before release 0.8.0; {advice}" in client.transport.last_error
 
 
 def test_hello_may_have_later_fields():

@@ -146,7 +146,7 @@ SHORTCUTS = (
         "replicated-commits",
         together(
             never(f"{INTENTS}:apply_prewrite", "writes[0][0] == primary"),
-            never("txn.requests.resolve:ResolveIntents.admit", "machine.cluster_version >= PLANES_VERSION"),
+            never("txn.requests.resolve:ResolveIntents.admit", "size <= SHARED_VALUE_BYTES_MAX"),
             never("node.raftstore.inbox:_handle_acknowledgements", "replica.raft.term == term"),
         ),
     ),

@@ -17,7 +17,6 @@ from argosy.gateway.backups.scheduler import Scheduler
 from argosy.gateway.base.config import BackupSchedule
 from argosy.node.base.clock import wall_time
 from argosy.node.base.spans import after_prefix
-from argosy.node.protocol.versions import LOST_RANGES_VERSION, VersionRange
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE, USER_SPACE
 from argosy.ranges.placement.protocol.rules import SetPlacementRule
 from argosy.sql.storage.catalog import all_tables
@@ -221,16 +220,6 @@ def test_backups_name_missing_data_and_skip_it_once_dropped(site, tmp_path):
         site.db.backup(tmp_path)
     site.db.backup(tmp_path, full=True)
     site.db.backup(tmp_path)
-
-
-def test_an_older_cluster_is_told_to_save_the_rest(monkeypatch, request, tmp_path):
-    for module in ("argosy.runtime.wiring", "argosy.testing.sim.cluster", "argosy.testing.runner.simulation"):
-        monkeypatch.setattr(f"{module}.CLUSTER_VERSIONS", VersionRange(1, LOST_RANGES_VERSION - 1))
-    site = request.getfixturevalue("site")
-    site.stop_node()
-    assert "drop them" in cli(GIVE_UP, 1)
-    site.sql("DROP TABLE cache")
-    site.db.backup(tmp_path, full=True)
 
 
 def test_other_tasks_pass_an_unavailable_range(site):

@@ -12,7 +12,6 @@ from argosy.node.base.coroutine import Send
 from argosy.node.liveness.support import SupportGrant
 from argosy.node.protocol.messages import ChangeMembers
 from argosy.node.protocol.raft_codec import decode_raft_row
-from argosy.node.protocol.versions import VERSION_MAX
 from argosy.node.raft.core import Raft
 from argosy.node.raft.messages import (
     STEADY,
@@ -25,7 +24,7 @@ from argosy.node.raft.messages import (
     SteppedDown,
 )
 from argosy.node.replica import steady
-from argosy.testing.runner.simulation import SimClient, Simulation
+from argosy.testing.runner.simulation import SimClient
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
 from tests.simulator.cluster_harness import RANGE_ID, ClusterHarness
 from tests.simulator.replication.waves_support import Load
@@ -260,17 +259,6 @@ SCENARIOS = {
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_scenario(name):
     SCENARIOS[name](1)
-
-
-@pytest.mark.extended
-def test_groups_keep_their_timers_until_the_upgrade(monkeypatch):
-    def check(_node, replicas):
-        assert not any(each.raft.steady for each in replicas)
-
-    monkeypatch.setattr("argosy.node.replica.liveness.STEADY_GROUPS_VERSION", VERSION_MAX)
-    simulation = Simulation(0, "bank", 10.0)
-    simulation.cluster.step_observers.append(check)
-    simulation.run()
 
 
 def test_only_passes_need_a_ready(monkeypatch):

@@ -7,7 +7,6 @@ import pytest
 
 from argosy.node.base.codec import decode
 from argosy.node.protocol.events import REQUESTS
-from argosy.node.protocol.versions import VERSION_MAX
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.rules import SetPlacementRule
@@ -84,10 +83,7 @@ def test_nearest_reads_stay_in_the_zone_of_the_client_and_return_to_it():
     assert zones_asked(zoned, client) == {"c": 5}
 
 
-@pytest.mark.parametrize("is_finalized", [True, False])
-def test_route_responses_carry_localities_only_after_a_change(monkeypatch, is_finalized):
-    if not is_finalized:
-        monkeypatch.setattr("argosy.ranges.placement.catalog.state_machine.LOCALITIES_DIGEST_VERSION", VERSION_MAX)
+def test_route_responses_carry_localities_only_after_a_change():
     layout = ZoneLayout(parse_sites("east/a east/b west/c"), ())
     zoned = ZonedCluster(1, layout, ranges=1)
     client = add_client(zoned, layout.site(1), 1)
@@ -99,10 +95,10 @@ def test_route_responses_carry_localities_only_after_a_change(monkeypatch, is_fi
         run(client, client.client.router.refresh_pd_nodes())
         return len(cache.localities)
 
-    assert [received(), received()] == [3, 0 if is_finalized else 3]
+    assert [received(), received()] == [3, 0]
     zoned.cluster.request_new_node()
     zoned.world.run(5.0)
-    assert [received(), received()] == [4, 0 if is_finalized else 4]
+    assert [received(), received()] == [4, 0]
 
 
 def operations(router):

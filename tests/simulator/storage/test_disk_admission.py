@@ -5,7 +5,6 @@ from functools import partial
 import pytest
 
 from argosy.node.base.config import FREE_BYTES_MIN
-from argosy.node.protocol.versions import VERSION_MAX
 from argosy.node.raft.messages import Compact
 from argosy.node.replica.lifecycle import ReplicaManager
 from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE
@@ -132,10 +131,7 @@ def test_completely_full_disks_are_reported_too(harness: ClusterHarness):
     assert "almost full" in refusal(harness, harness.admin_client.database.put(b"new", b"x"))
 
 
-@pytest.mark.parametrize("clears", [False, True])
-def test_unfinished_drop_is_completed_on_full_disks(harness: ClusterHarness, monkeypatch, clears):
-    if not clears:
-        monkeypatch.setattr("argosy.txn.gc.dropped_tables.CLEAR_SPAN_VERSION", VERSION_MAX)
+def test_unfinished_drop_is_completed_on_full_disks(harness: ClusterHarness):
     database = harness.admin_client.database.with_keyspace(SQL_SPACE)
     dropped, kept = table_prefix(16), table_prefix(17) + b"row"
     harness.execute(write(harness, [kept, *[dropped + b"%04d" % number for number in range(600)]], b"row", database))
@@ -150,7 +146,7 @@ def test_unfinished_drop_is_completed_on_full_disks(harness: ClusterHarness, mon
     cleaner = DroppedTableCleaner(database)
     harness.execute(cleaner.resume())
     assert len(harness.execute(database.scan())) == 602, "the first pass leaves the cleanup to the dropping session"
-    harness.execute(cleaner.resume(harness.execute(run_full_gc(database.router)) if clears else 0))
+    harness.execute(cleaner.resume(harness.execute(run_full_gc(database.router))))
     assert harness.execute(database.scan()) == [(kept, b"row")]
     assert DROP_MARKER_PREFIX == DROPPED_PREFIX
 

@@ -1,14 +1,12 @@
 """Long histories of large values under the simulator, which checks the bytes that each step reads."""
 
 from itertools import islice
-from types import SimpleNamespace
 
 import pytest
 
 import argosy
 import argosy.testing
 from argosy.node.base.coroutine import Gather
-from argosy.node.protocol.versions import DIVIDED_COMMANDS_VERSION
 from argosy.node.replica import reply_budget
 from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE
 from argosy.ranges.state import mvcc
@@ -118,11 +116,9 @@ def test_refused_writes_read_a_large_value_under_the_reply_budget(cluster, monke
     assert db.runner.run(iter(Gather(tuple(refused() for _ in range(COUNT))))) == (value(0),) * COUNT
 
 
-@pytest.mark.parametrize("version", [DIVIDED_COMMANDS_VERSION - 1, DIVIDED_COMMANDS_VERSION])
-def test_only_a_sender_that_divides_a_resolution_is_asked_to(version):
-    machine = SimpleNamespace(cluster_version=version)
-    assert must_divide(machine, 2, 1 << 30) == (version == DIVIDED_COMMANDS_VERSION)
-    assert not must_divide(machine, 1, 1 << 30)
+def test_only_a_resolution_of_several_keys_is_divided():
+    assert must_divide(2, 1 << 30)
+    assert not must_divide(1, 1 << 30)
 
 
 def test_a_conditional_write_is_not_logged_while_its_refusal_could_not_be_sent(cluster):

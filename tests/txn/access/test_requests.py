@@ -98,7 +98,6 @@ def reads_of(key):
         make("ReadLeases", read),
         make("ScanHeads", scan, 0),
         make("ProbeScan", scan, False),
-        make("ScanAttachments", scan),
         make("PeekAttachments", scan),
         *[make(name, each, False) for name in ("FollowerQuery", "FollowerVersionedRead") for each in (read, scan)],
         make("Refresh", ID, 1, 1, 2, (key,), ()),

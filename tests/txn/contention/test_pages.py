@@ -68,17 +68,16 @@ def test_pages_block_what_single_locks_would():
     assert not paged.weight and not paged.packers
 
 
-@pytest.mark.parametrize("may_pack", [True, False], ids=["this release", "release 0.4.0"])
-def test_a_new_leader_gets_the_pages_of_its_span(may_pack):
+def test_a_new_leader_gets_the_pages_of_its_span():
     old, new, replies = LockTable(), LockTable(), []
     old.grant_packed(old.owner(b"a", 1), KEYS, KEY_SHARE)
     old.grant_packed(old.owner(b"a", 1), KEYS[::2], MODES[-1])
     old.grant(old.owner(b"b", 2), KEYS[11], KEY_SHARE)
     before = holdings(old)
     while not replies or replies[-1].has_more:
-        replies.append(handover.hand_over(old, TakeOverLocks(1, KEYS[10], KEYS[40]), 0.0, may_pack))
+        replies.append(handover.hand_over(old, TakeOverLocks(1, KEYS[10], KEYS[40]), 0.0))
     handover.install(new, TakeOverLocks(1, KEYS[10], KEYS[40]), replies, 0.0)
-    assert any(each.packed for each in replies) == may_pack
+    assert any(each.packed for each in replies)
     assert holdings(new) == {lock: modes for lock, modes in before.items() if lock[0] in KEYS[10:40]}
     assert holdings(old).items() == before.items() - holdings(new).items()
 

@@ -27,10 +27,16 @@ def rounds(monkeypatch):
     return found
 
 
+def tell_no_leader(monkeypatch):
+    """Make the coordinators end each transaction as they end a large one."""
+    create = coordinator.TxnCoordinator.__init__
+    monkeypatch.setattr(coordinator.TxnCoordinator, "__init__", lambda *arguments: create(*arguments[:4]))
+
+
 @pytest.fixture(params=["told", "not told"])
 def leaders(request, monkeypatch):
     if request.param == "not told":
-        monkeypatch.setattr(coordinator, "SHARDED_COMMIT_VERSION", 1_000)
+        tell_no_leader(monkeypatch)
 
 
 async def write(cluster, *keys):
@@ -57,7 +63,7 @@ def test_resolution_rides_with_the_next_entry(rounds, leaders):
 
 
 def test_request_that_meets_the_intent_ends_the_wait(rounds, monkeypatch):
-    monkeypatch.setattr(coordinator, "SHARDED_COMMIT_VERSION", 1_000)
+    tell_no_leader(monkeypatch)
 
     async def main(cluster):
         await two_ranges(cluster)

@@ -3,7 +3,6 @@
 import pytest
 
 from argosy.node.base.codec import encode
-from argosy.ranges.base.config import SIZES_VERSION
 from argosy.ranges.base.keys import ETCD_SPACE
 from argosy.txn.etcd import errors
 from argosy.txn.etcd import model as m
@@ -56,11 +55,9 @@ def test_later_page_counts_only_the_keys_since_an_earlier_one(run, store, revisi
     assert run(store.range(m.RangeRequest(b"b\0", b"z", 1))).count == 4
 
 
-@pytest.mark.parametrize("version", [SIZES_VERSION - 1, SIZES_VERSION])
-def test_preview_has_the_sizes_of_the_remaining_pages(run, store, revision, version):
+def test_preview_has_the_sizes_of_the_remaining_pages(run, store, revision):
     run(store.database.put(b"g", b"no envelope"))
-    context, sent = store.database.context, []
-    context.cluster_version, context.version_known_at = version, context.clock()
+    sent = []
     reader = PagedRange(store, m.RangeRequest(b"a", b"z", 7))
     assert [kv.key for kv in run(reader.next_page())] == [b"a", b"b"]
     run(store.put(m.PutRequest(b"d", b"later")))
@@ -71,7 +68,7 @@ def test_preview_has_the_sizes_of_the_remaining_pages(run, store, revision, vers
         kvs += run(reader.next_page())
     assert [kv.value for kv in kvs] == [VALUE, VALUE, VALUE, b"no envelope", VALUE]
     assert sizes == [(kv.key, b"", len(kv.value)) for kv in kvs]
-    assert ("ScanHeads" in sent) == (version == SIZES_VERSION)
+    assert "ScanHeads" in sent
     summary = run(preview.summary())
     assert (summary.count, summary.more) == (8, True)
 

@@ -12,37 +12,32 @@ from argosy.api.coordination.leases import remove_ttl
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.coroutine import Gather, Sleep
 from argosy.node.base.errors import Malformed
-from argosy.node.protocol.versions import CLUSTER_VERSIONS, LEASE_NAMES_VERSION, VersionRange
 from argosy.ranges.base.config import KEY_BYTES_MAX
-from argosy.ranges.base.keys import ATTACHMENT_PREFIX, COORDINATION_SPACE, ETCD_SPACE, MAX_KEY, USER_SPACE, VERSION_KIND
+from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE, USER_SPACE, VERSION_KIND
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.state.version_rows import PLAIN
-from argosy.runtime import wiring
-from argosy.testing.runner import simulation
-from argosy.testing.sim import cluster as sim_cluster
-from argosy.txn.client.commit import large
 from argosy.txn.client.commit.run import CommitLoop
 from argosy.txn.client.context import MemoryLimits
-from argosy.txn.coordinator import chunk_buffer
+from argosy.txn.coordinator import chunk_buffer, coordinator
 from argosy.txn.coordinator.coordinator import TxnCoordinator
-from argosy.txn.evaluation import export
 from argosy.txn.leases import keeping
 from argosy.txn.leases.checkpoints import stored_checkpoint
 from argosy.txn.leases.cleanup import read_leases
-from argosy.txn.leases.legacy import conversion, earlier_clients, search
+from argosy.txn.leases.client import LeaseClient
+from argosy.txn.leases.legacy import conversion, search
 from argosy.txn.leases.legacy.commands import NameAttached
 from argosy.txn.leases.naming.batches import DeleteAttached
 from argosy.txn.leases.naming.ending import AddEnding
 from argosy.txn.leases.records import RECORDS_END, attachment_key, attachment_span
 from argosy.txn.leases.requests import InspectWindows
 from argosy.txn.protocol.commit_request import CopyingCommitRequest
-from argosy.txn.protocol.lease_names import as_window, window_of_row
+from argosy.txn.protocol.lease_names import as_window
 from argosy.txn.protocol.replies import StartTsTooOld, TxnAborted
+from argosy.txn.requests import write
 from argosy.txn.requests.conditional import KeepingPut
-from argosy.txn.requests.export import ExportVersions
-from argosy.txn.requests.large import LargeNamingPrewrite
+from argosy.txn.requests.large import LargeNamingPrewrite, LargePrewrite
 from argosy.txn.requests.read import ReadRequest, ScanRequest
-from argosy.txn.requests.versioned import ReadLeases, ScanAttachments, VersionedRead
+from argosy.txn.requests.versioned import ReadLeases, VersionedRead
 from argosy.txn.requests.write import Prewrite
 from tests.txn.leases.support import administer, internal_rows, range_replicas
 
@@ -75,13 +70,11 @@ def requests_and_entries(cluster, act):
 
 @pytest.mark.sampled(every=3)
 @pytest.mark.extended
-@pytest.mark.parametrize("commit", ["one phase", "two phases", "large", "large, earlier", "large, earlier, split"])
+@pytest.mark.parametrize("commit", ["one phase", "two phases", "large", "large, split"])
 @pytest.mark.parametrize("count", [3, 40])
 def test_every_kind_of_commit_names_the_leases(cluster, db, monkeypatch, commit, count):
     if commit == "two phases" or "split" in commit:
         administer(cluster, AdminSplit(COORDINATION_SPACE))
-    if "earlier" in commit:
-        monkeypatch.setattr(large, "leases_named_by", lambda writes: {})
     if "large" in commit:
         db._core.limits = MemoryLimits(keys=2)
     choices = [db.lease(600).id, None, db.lease(600).id]
@@ -203,7 +196,7 @@ def test_a_window_is_deleted_in_batches_across_ranges(cluster, db):
 
 
 @pytest.mark.parametrize("is_split", [False, True])
-def test_earlier_releases_find_a_kept_ttl_by_comparing_versions(cluster, db, is_split):
+def test_the_search_finds_a_kept_ttl(cluster, db, is_split):
     if is_split:
         administer(cluster, AdminSplit(COORDINATION_SPACE))
     with db.transaction() as tx:
@@ -218,62 +211,7 @@ def test_earlier_releases_find_a_kept_ttl_by_comparing_versions(cluster, db, is_
     db.add("kept", keep_ttl=True)
     start, end = [COORDINATION_SPACE + bound for bound in attachment_span(lease_id)]
     scan = ScanRequest(start, end, version, 0, 0, False)
-    assert sorted(call(db, start, VersionedRead(scan)).versions) == [*[tx.timestamp] * 3, version]
-    assert call(db, start, ScanAttachments(scan)).versions == (tx.timestamp,) * 4
-
-
-def export_as_earlier_release(db, after, read_ts):
-    request = ExportVersions(USER_SPACE, MAX_KEY, after, read_ts, 0)
-    while request.start < MAX_KEY:
-        page = call(db, request.start, request)
-        yield from page.versions
-        request = request.replace(start=page.resume_key, start_ts=page.resume_ts)
-
-
-@pytest.mark.sampled(every=3)
-@pytest.mark.extended
-@pytest.mark.parametrize("small", [None, "SCAN_ROWS_MAX", "CONCURRENT_HISTORIES", "SCAN_BYTES_MAX"])
-def test_the_backup_of_an_earlier_release_has_a_row_for_each_expiring_version(cluster, db, monkeypatch, small):
-    if small:
-        administer(cluster, AdminSplit(COORDINATION_SPACE))
-        monkeypatch.setattr(export if small == "SCAN_ROWS_MAX" else earlier_clients, small, 2)
-        monkeypatch.setattr(earlier_clients, "HISTORY_SECONDS", 0.0)
-    rng = Random(1)
-    lease_by_version = {}
-    after = 0
-    for _ in "full", "incremental", "incremental":
-        for key in rng.choices([b"a", b"b", b"c", b"d", b"e"], k=40):
-            options = rng.choice([{}, {"ttl": 600}, {"ttl": 6000}, *[{"keep_ttl": True, "ttl": 600}] * 6])
-            read_ts = db.put(key, "", **options)
-            lease_by_version[USER_SPACE + key, read_ts] = named_lease(db, key)
-        versions = list(export_as_earlier_release(db, after, read_ts))
-        positions = [(key, -ts) for key, ts, _ in versions]
-        assert positions == sorted(set(positions))
-        rows = {(key, ts): window_of_row(row, key) for row, ts, key in versions if row.startswith(ATTACHMENT_PREFIX)}
-        found = {(key, ts): rows.get((key, ts), 0) for key, ts, _ in versions if key.startswith(USER_SPACE)}
-        assert len(found) == (40 if after else 5)
-        assert found.items() <= lease_by_version.items()
-        after = read_ts
-
-
-@pytest.mark.parametrize(("keys", "adds", "page_rows"), [(40, 1, 100), (40, 2, 100), (4, 50, 5)])
-def test_the_backup_of_an_earlier_release_reads_few_versions_twice(db, monkeypatch, keys, adds, page_rows):
-    after = db.put("mark", "")
-    for number in range(keys * adds):
-        db.add(f"{number % keys}", ttl=600)
-    counts = []
-    read = export.ExportPage.read
-
-    def count_versions(page, *bounds):
-        read(page, *bounds)
-        counts.append(len(page.versions))
-
-    monkeypatch.setattr(export.ExportPage, "read", count_versions)
-    monkeypatch.setattr(export, "SCAN_ROWS_MAX", page_rows)
-    monkeypatch.setattr(earlier_clients, "CONCURRENT_HISTORIES", 4)
-    versions = list(export_as_earlier_release(db, after, db.put("mark", "")))
-    assert sum(key.startswith(ATTACHMENT_PREFIX) for key, _, _ in versions) == keys * adds
-    assert sum(counts) <= 1.4 * len(versions)
+    assert call(db, start, VersionedRead(scan)).versions == (tx.timestamp,) * 4
 
 
 def test_a_range_admits_no_attachment_row_without_a_name(db):
@@ -281,6 +219,8 @@ def test_a_range_admits_no_attachment_row_without_a_name(db):
     ts = db.runner.run(db.router.get_timestamps())
     prewrite = Prewrite(bytes(16), ts, ts, ts, ((key, b"\x10a", False),), key, (key,), False)
     assert type(call(db, key, prewrite)) is StartTsTooOld
+    large_prewrite = LargePrewrite(bytes(16), ts, ts, ts + 1, prewrite.writes, key, (), False)
+    assert "must name that lease" in call(db, key, large_prewrite).reason
 
 
 @pytest.mark.parametrize("is_split", [False, True])
@@ -319,12 +259,23 @@ def stored_kinds(cluster):
     return {row[0] for _, suffix, row in machine.mvcc.view.scan(*machine.span()) if suffix[0] == VERSION_KIND}
 
 
-@pytest.mark.long
+def write_without_names(patch):
+    """Store keys as releases up to 0.5.0 did: with ordinary leases, and in versions that name none."""
+
+    def never_convert(database):
+        yield from ()
+        return False
+
+    for module in write, coordinator:
+        patch.setattr(module, "leases_named_by", lambda writes: {})
+    patch.setattr(LeaseClient, "_grant_window", lambda client, seconds: client.grant(seconds, keep_alive=False))
+    patch.setattr(conversion, "convert_page", never_convert)
+
+
 def test_an_upgraded_cluster_converts_its_keys(calm_network, monkeypatch):
-    for module in simulation, sim_cluster, wiring:
-        monkeypatch.setattr(module, "CLUSTER_VERSIONS", VersionRange(1, LEASE_NAMES_VERSION - 1))
     monkeypatch.setattr(conversion, "BATCH_KEYS", 2)
-    with argosy.testing.cluster(nodes=3, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=3, seed=1) as cluster, monkeypatch.context() as old_writer:
+        write_without_names(old_writer)
         db = cluster.database
         administer(cluster, AdminSplit(USER_SPACE + b"c"))
         for key in "abcde":
@@ -334,9 +285,9 @@ def test_an_upgraded_cluster_converts_its_keys(calm_network, monkeypatch):
         assert (db.add("a", ttl=5), db.ttl("a"), db.ttl("d")) == (2, pytest.approx(100, abs=6), inf)
         assert stored_kinds(cluster) == {PLAIN}
         versions = list(map(db.get_versioned, "abcde"))
+        old_writer.undo()
         for node in cluster.nodes:
             cluster.crash(node)
-            cluster._get_node(node).supported_versions = CLUSTER_VERSIONS
             cluster.restart(node)
             cluster.run_for(5)
         cluster.run_for(15)

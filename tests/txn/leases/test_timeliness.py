@@ -11,7 +11,7 @@ from argosy.ranges.base.keys import COORDINATION_SPACE, USER_SPACE
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases import cleanup, reaper
 from argosy.txn.leases.attachments import commit_expiring
-from argosy.txn.leases.naming import pages, sweep
+from argosy.txn.leases.naming import sweep
 from argosy.txn.leases.naming.batches import BatchSender
 from argosy.txn.leases.pacer import Pacer
 from argosy.txn.leases.records import LeaseRecord, attachment_span, record_range_key
@@ -63,19 +63,6 @@ def test_a_sweep_overlaps_its_ranges_and_pages(cluster, db, monkeypatch):
     db.run(lambda tx: [tx.put(f"{number % 10}/{number}", "", ttl=2) for number in range(400)])
     cluster.run_for(4.2)
     assert db.count() == 0
-
-
-def test_a_sweep_passes_over_a_lock_below_its_cluster_version(cluster, db, monkeypatch):
-    for module in pages, sweep:
-        monkeypatch.setattr(module, "SWEEPS_VERSION", inf)
-    db.batch([(key, "") for key in "abc"], ttl=2)
-    with db.transaction() as tx:
-        tx.get("b", for_update=True)
-        cluster.run_for(4)
-        assert list(db.scan()) == [(b"b", b"")]
-        tx.put("b", "rewritten")
-    cluster.run_for(3)
-    assert (list(db.scan()), internal_rows(db)) == ([(b"b", b"rewritten")], [])
 
 
 @pytest.mark.parametrize("place", ["key", "row", "record"])

@@ -8,7 +8,6 @@ import pytest
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.messages import Done
-from argosy.node.protocol.versions import PLANES_VERSION, VersionGate
 from argosy.node.replica.proposal_batch import build_entries
 from argosy.ranges.base.messages import EpochNotMatch, Intent
 from argosy.ranges.state.mvcc import MvccStorage
@@ -90,20 +89,19 @@ def test_invalid_batch_encoding_is_malformed(fields: Any) -> None:
         decode(encode((class_tag(PrewriteBatch), *fields)))
 
 
-def leader_with_intent(cluster_version):
+def leader_with_intent():
     machine = make_leader()
-    machine._cluster = machine._cluster._replace(versions=VersionGate(version=cluster_version), owing_leaders={})
+    machine._cluster = machine._cluster._replace(owing_leaders={})
     apply_admitted(machine, admitted(machine, prewrite(TXN_1, KEY)))
     return machine
 
 
-@pytest.mark.parametrize(("cluster_version", "entry_count"), [(PLANES_VERSION - 1, 3), (PLANES_VERSION, 1)])
-def test_resolutions_share_the_entry_of_a_prewrite_once_all_nodes_can_apply_it(cluster_version, entry_count):
-    machine = leader_with_intent(cluster_version)
+def test_resolutions_share_the_entry_of_a_prewrite():
+    machine = leader_with_intent()
     too_old = ResolveIntents((KEY,), TXN_1, (0,), 5)
     proposals = admitted(machine, too_old, prewrite(TXN_2, OTHER_KEY), ResolveIntents((KEY,), TXN_1, (NOW_TS,), NOW_TS))
     machine.raise_safe_point(5)
-    assert len(build_entries(proposals)) == entry_count
+    assert len(build_entries(proposals)) == 1
     expected = [replies.StartTsTooOld(0), replies.PrewriteResponse((NOW_TS,)), Done()]
     assert [each.reply for each in apply_admitted(machine, proposals)] == expected
     assert machine.mvcc.find_commit_ts(KEY, TXN_1, 0) == NOW_TS
@@ -111,7 +109,7 @@ def test_resolutions_share_the_entry_of_a_prewrite_once_all_nodes_can_apply_it(c
 
 
 def test_shared_resolution_wakes_the_waiters_of_its_intent():
-    machine = leader_with_intent(PLANES_VERSION)
+    machine = leader_with_intent()
     wait = machine.wait_for_intent(machine.mvcc.get_intent(KEY))
     resolution = ResolveIntents((KEY,), TXN_1, (NOW_TS,), NOW_TS)
     ((body, _),) = build_entries(admitted(machine, resolution, resolution))

@@ -13,13 +13,9 @@ from argosy.node.protocol.events import REPLIES, REQUESTS
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.recorder import Recorder, by_cause
 from argosy.node.protocol.timing import FAILURES, REPORTED_REQUESTS_MAX, TRACED, WAIT_CAUSES, Timing
-from argosy.node.protocol.versions import TRACES_VERSION, VersionRange
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.messages import GetTimestamps
-from argosy.runtime import wiring
-from argosy.testing.runner import simulation
-from argosy.testing.sim import cluster as sim_cluster
 from argosy.txn.access.acting import act_as
 from argosy.txn.tracing.waterfall import CAUSES
 from tests.txn.access.support import RULES, change
@@ -207,18 +203,6 @@ def test_access_control_applies(cluster):
         with pytest.raises(argosy.PermissionDenied):
             db.runner.run(act_as("app_writer", db._core.get(b"z")))
     assert trace.requests[-1].failure == "refused" and "disk" in trace.causes
-
-
-def test_an_older_cluster_shows_the_side_of_the_client(monkeypatch):
-    for module in (simulation, sim_cluster, wiring):
-        monkeypatch.setattr(module, "CLUSTER_VERSIONS", VersionRange(1, TRACES_VERSION - 1))
-    with argosy.testing.cluster(nodes=1, seed=1) as cluster:
-        db = cluster.database
-        db.put("a", "1")
-        assert db.cluster_version() < TRACES_VERSION
-        trace = traced(db, db.put, "a", "2")
-    assert path(trace) == [(0, "put", "data", 1, 1)]
-    assert "no details below cluster version 16" in trace.summary
 
 
 async def test_simulation_under_trio():

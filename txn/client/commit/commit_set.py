@@ -28,7 +28,6 @@ class LockTerms:
     owner_id: bytes
     dependencies: CheckKeys
     max_commit_ts: int
-    may_span_ranges: bool  # whether the cluster version has rule C9
     check_ts: int  # a timestamp of the transaction that can replace the fresh one of rule C9
 
 

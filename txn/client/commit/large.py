@@ -11,11 +11,8 @@ from typing import TYPE_CHECKING, Final
 from argosy.node.base.codec import Message
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.node.protocol.messages import Done
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION
-from argosy.ranges.base.config import SIZES_VERSION
 from argosy.ranges.base.keys import ATTACHMENT_PREFIX, ETCD_SPACE, MAX_KEY, MIN_KEY
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
-from argosy.txn.client.cluster_version import fetch_cluster_version, has_cluster_version
 from argosy.txn.client.commit.commit_set import CommitSet
 from argosy.txn.client.commit.submission import Failed, Submission, failed_by
 from argosy.txn.client.errors import abort_error, blocked_error, write_error
@@ -51,7 +48,6 @@ from argosy.txn.requests.large import BeginLargeTxn, CommitLargeTxn, HeartbeatTx
 from argosy.txn.requests.resolve import PutTxnRecord
 
 if TYPE_CHECKING:
-    from argosy.txn.client.database import KvDatabase
     from argosy.txn.client.transaction import KvTransaction
 
 FIRST_SEAL_SECONDS: Final = 0.5
@@ -61,18 +57,6 @@ _ORDINARY_LIMITS: Final = (
     f"at most {TRANSACTION_KEYS_MAX} keys, {WRITE_SET_KEY_BYTES_MAX >> 20} MiB of keys, and "
     f"{TRANSACTION_BYTES_MAX >> 20} MiB of keys and values"
 )
-
-
-def require_large_transactions(database: "KvDatabase") -> Coro[None]:
-    """Raise BadInput unless the cluster's version has large transactions. Raises Unavailable."""
-    context = database.context
-    if context.cluster_version < SIZES_VERSION:
-        context.cluster_version = yield from fetch_cluster_version(database)
-    if context.cluster_version < SIZES_VERSION:
-        raise BadInput(
-            f"transaction too large: below cluster version {SIZES_VERSION} it can write {_ORDINARY_LIMITS}; finalize "
-            "the upgrade, or split the work into several transactions"
-        )
 
 
 class LargeCommit:
@@ -104,7 +88,6 @@ class LargeCommit:
         self._set_cancellable(True)
         if self._writes.first_key(ETCD_SPACE, MAX_KEY) is not None:
             raise BadInput(f"transaction too large: one that changes etcd's keys can write {_ORDINARY_LIMITS}")
-        yield from require_large_transactions(self._database)
         spans = yield from self._write_spans()
         self._database.context.keep_running()
         yield Spawn(self._keep_alive())
@@ -141,7 +124,7 @@ class LargeCommit:
     def _prewrite_all(self) -> Coro[int]:
         """Write all intents, and return the highest of their timestamps."""
         lowest_ts = min_commit_ts = yield from fresh_timestamp(self._router, self._timeout)
-        lease_by_key = yield from self._named_leases()
+        lease_by_key = self._named_leases()
         for items in self._batches():
             txn = self._state(items, frozenset(), ())
             txn.min_commit_ts = min_commit_ts
@@ -152,14 +135,12 @@ class LargeCommit:
             lowest_ts = max(lowest_ts, *txn.key_commit_ts.values())
         return lowest_ts
 
-    def _named_leases(self) -> Coro[dict[bytes, int]]:
+    def _named_leases(self) -> dict[bytes, int]:
         """Return the leases that the intents name, by key (rule E10)."""
         lease_by_key: dict[bytes, int] = {}
         for page in self._writes.pages(ATTACHMENT_PREFIX, LEASE_ROWS_END):
             lease_by_key.update(leases_named_by(page.changes.items()))
-        if lease_by_key and (yield from has_cluster_version(self._database, LEASE_NAMES_VERSION, 0.0)):
-            return lease_by_key
-        return {}
+        return lease_by_key
 
     def _batches(self) -> Iterator[PrewriteItems]:
         """Yield the writes in key order, each with whether the transaction has read its key."""

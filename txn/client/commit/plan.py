@@ -128,7 +128,7 @@ def choose_protocol(commit_set: CommitSet, is_in_one_range: bool) -> CommitProto
     if commit_set.lock_terms is None:
         return CommitProtocol.TWO_PHASE
     fits_one_request = commit_set.size <= CHUNK_BYTES_MAX and not leases_named_by(commit_set.writes)
-    return CommitProtocol.CHECKED if commit_set.lock_terms.may_span_ranges and fits_one_request else None
+    return CommitProtocol.CHECKED if fits_one_request else None
 
 
 def _is_small(commit_set: CommitSet) -> bool:

@@ -16,9 +16,7 @@ from argosy.txn.client.spill.reads import cover_unwritten, find_listed, unlisted
 from argosy.txn.client.spill.spans import condense_keys
 from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.protocol.config import (
-    LOCKED_COMMIT_VERSION,
     READ_SET_KEY_BYTES_MAX,
-    SHARDED_COMMIT_VERSION,
     TRANSACTION_KEYS_MAX,
     WRITE_SET_KEY_BYTES_MAX,
 )
@@ -38,7 +36,7 @@ def prepare(
     """
     state = transaction.state
     if validation is Validation.BY_LEADERS:
-        return (yield from _prepare_for_leaders(transaction))
+        return _prepare_for_leaders(transaction)
     if validation is Validation.NEW_SNAPSHOT:
         yield from _check_dependencies(transaction)
     if state.locks is not None:
@@ -100,18 +98,15 @@ def _assemble(transaction: "KvTransaction", is_fresh: bool, find_conflict: bool)
     return commit_set
 
 
-def _prepare_for_leaders(transaction: "KvTransaction") -> Coro[CommitSet | None]:
+def _prepare_for_leaders(transaction: "KvTransaction") -> CommitSet | None:
     """Return a commit whose dependencies the leaders check (rules N13 and C9).
 
-    Returns None in an older cluster, for etcd's keys, without writes, and if a mark needs a value that is not known.
+    Returns None for etcd's keys, without writes, and if a mark needs a value that is not known.
     """
     state, database = transaction.state, transaction.database
     locks = state.locks
     assert locks is not None, "the leaders check only a transaction with locks"
     dependencies, valid_until = dependencies_of(state, locks), max_commit_ts(state)
-    if not (yield from has_cluster_version(database, LOCKED_COMMIT_VERSION)):
-        return None
-    may_span_ranges = yield from has_cluster_version(database, SHARDED_COMMIT_VERSION)
     writes = with_marks(state, locks)
     if not writes:
         return None
@@ -123,7 +118,7 @@ def _prepare_for_leaders(transaction: "KvTransaction") -> Coro[CommitSet | None]
         spans=(),
         writes=tuple(sorted(writes.items())),
         waits_for_locks=True,
-        lock_terms=LockTerms(locks.owner_id, dependencies, valid_until, may_span_ranges, check_ts),
+        lock_terms=LockTerms(locks.owner_id, dependencies, valid_until, check_ts),
     )
     if commit_set.is_exact:
         return None

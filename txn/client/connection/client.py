@@ -12,9 +12,8 @@ import argosy.node.protocol.disk_messages  # noqa: F401  (any command can get th
 from argosy.node.base.codec import encode
 from argosy.node.base.config import DIAL_SLOW_SECONDS, LARGE_MESSAGE_BYTES, PD_GROUP_ID
 from argosy.node.base.coroutine import LARGE_TRANSFER_BYTES, LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send
-from argosy.node.base.errors import Malformed, PermissionDenied, RequestRejected
+from argosy.node.base.errors import Malformed
 from argosy.node.base.pauses import PauseMeter
-from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.events import (
     HEARTBEAT,
     REPLIES,
@@ -31,30 +30,27 @@ from argosy.node.protocol.events import (
 )
 from argosy.node.protocol.messages import OVERLOADED, Busy, NotLeader
 from argosy.node.protocol.timing import TRACED, Timing
-from argosy.node.protocol.versions import PLANES_VERSION, VersionGate
+from argosy.node.protocol.versions import VersionGate
 from argosy.node.raftstore.inbox import decode_replies
 from argosy.node.raftstore.proxy import RequestRow, wrap_for_proxy
 from argosy.node.raftstore.send_gate import SendGate, Withheld
 from argosy.node.transport.frame import decode_payload
 from argosy.node.transport.heartbeat import HEARTBEAT_INTERVAL_SECONDS, RECEIVING, FailureDetector
 from argosy.node.transport.redial import REDIAL_SECONDS, RedialBackoff
-from argosy.ranges.base.config import SIZES_VERSION
-from argosy.ranges.base.legacy_limits import oversized_in_request
 from argosy.ranges.base.locality import NO_LOCALITY
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.protocol.config import TIMESTAMPS_PER_REQUEST_MAX
 from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, ReportDemand, TimestampsResponse
 from argosy.ranges.placement.protocol.outage import GetNodeRoutes
-from argosy.ranges.placement.protocol.upgrade import GetClusterVersion, UpgradeStatus
+from argosy.ranges.placement.protocol.upgrade import GetClusterVersion
 from argosy.ranges.routing.range_cache import RangeCache
-from argosy.ranges.routing.router import PD_REFRESH_TIMEOUT_SECONDS, PD_SILENT_REASON, Router
+from argosy.ranges.routing.router import PD_REFRESH_TIMEOUT_SECONDS, Router
 from argosy.txn.client.connection.flow_control import SendWindows
 
 RELAY_REDIAL_SECONDS = 0.02  # A dial to a relay stays on this machine, and fails at once.
 DIAL_TIMEOUT_SECONDS = 5.0  # A dial that takes longer is repeated.
 SEED_TIMEOUT_SECONDS = 1.0  # If a seed has not answered after this long, the next seed is dialed too.
 PD_REFRESH_SECONDS = 10.0  # how often an active client refreshes the placement driver's addresses
-VERSION_TIMEOUT_SECONDS = 2.0  # the longest wait of a request for the cluster version
 WAITING_REQUESTS_MAX = 10_000  # per node that is being dialed
 SEED_NODE = 0  # the node id for a dial to a seed address, which accepts any node
 # The number of unanswered timestamp batches to remember. Beyond it, the oldest batch is forgotten.
@@ -109,10 +105,7 @@ class Client:
         self._seed_dials = 0  # the number of dials to seeds in progress
         self._connection_by_node: dict[int, int] = {}
         self._node_by_connection: dict[int, int] = {}
-        versions = VersionGate()
-        versions.sizes_version = SIZES_VERSION
-        versions.oversized_part = oversized_in_request
-        self._gate = SendGate(versions)
+        self._gate = SendGate(VersionGate())
         self._outgoing: dict[int, list[RequestRow]] = {}
         self._awaiting_connection: dict[int, list[RequestRow]] = {}
         self._next_dial_at: dict[int, float] = {}
@@ -249,52 +242,19 @@ class Client:
         region = self.locality.region or localities.get(self._first_node, NO_LOCALITY).region
         report = ReportDemand(region, self._unreported_requests)
         self._unreported_requests = 0
-        if not self._gate.older and len({each.region for each in localities.values()}) > 1:
+        if len({each.region for each in localities.values()}) > 1:
             node = self.range_cache.leaders.get(PD_GROUP_ID, LOCAL_NODE)
             yield Send(node, PD_GROUP_ID, 0, report, PD_REFRESH_TIMEOUT_SECONDS)
 
     def _withhold_unknown(self) -> bool:
-        """Take the requests that their nodes may not know out of `_outgoing`. Returns whether there were any."""
+        """Refuse the requests in `_outgoing` that their nodes may not know. Returns whether there were any."""
+        withheld: list[Withheld] = []
         for conn_id in sorted(self._gate.older.keys() & self._outgoing.keys()):
-            withheld: list[Withheld] = []
             if allowed := self._gate.filter(conn_id, self._outgoing.pop(conn_id), withheld.append):
                 self._outgoing[conn_id] = allowed
-            if withheld:
-                self.start_task(self._send_or_refuse(conn_id, [each.row for each in withheld]))
-        return bool(self._starting)
-
-    def _send_or_refuse(self, conn_id: int, rows: list[RequestRow]) -> Coro[None]:
-        """Decide on withheld requests, by the current cluster version if their node has not announced its own."""
-        coroutines = self.coroutines
-        for row in rows:
-            coroutines.start_timeout(row[0], coroutines.now + VERSION_TIMEOUT_SECONDS)
-        failure = None if self._gate.older[conn_id] else (yield from self._learn_cluster_version())
-        for row in rows:
-            coroutines.start_timeout(row[0], coroutines.now)
-        if conn_id not in self._gate.older:
-            self._unsent += rows
-            return
-        withheld: list[Withheld] = []
-        for row in self._gate.filter(conn_id, rows, withheld.append):
-            if coroutines.is_abandoned(row[0]):
-                self._unsent.append(row)
-            else:
-                self._outgoing.setdefault(conn_id, []).append(row)
         for each in withheld:
-            self._on_reply(each.row[0], failure or each.refusal)
-
-    def _learn_cluster_version(self) -> Coro[Busy | Denied | None]:
-        """Ask for the cluster version. If that fails, return the reply for the requests that depend on it."""
-        try:
-            reply = yield from self.router.call_pd(GetClusterVersion(), VERSION_TIMEOUT_SECONDS)
-        except PermissionDenied as denial:
-            return Denied(denial.user, str(denial))
-        except RequestRejected:
-            reply = None
-        if not isinstance(reply, UpgradeStatus):
-            return Busy(PD_SILENT_REASON)
-        self._gate.versions.version = max(self._gate.versions.version, reply.version)
-        return None
+            self._on_reply(each.row[0], each.refusal)
+        return bool(withheld)
 
     def _send_outgoing(self, now: float, effects: Effects) -> None:
         for conn_id, rows in self._outgoing.items():
@@ -396,8 +356,6 @@ class Client:
         self._dial_slow_at.pop(hello.node, None)
         self._node_by_connection[conn_id] = hello.node
         self._gate.on_connected(event)
-        if not hello.highest_version and self._gate.versions.version < PLANES_VERSION:
-            self.start_task(self._learn_cluster_version())  # It cannot be learned during an outage, which needs it.
         self._seed_dials, self._first_node = 0, self._first_node or hello.node
         if self._via_relay:
             self._relay_node = hello.node

@@ -5,9 +5,7 @@ from math import ceil
 from typing import TYPE_CHECKING, Final
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.base.errors import ClusterTooOld, PermissionDenied
-from argosy.node.protocol.versions import PLANES_VERSION
-from argosy.txn.client.cluster_version import has_cluster_version
+from argosy.node.base.errors import PermissionDenied
 from argosy.txn.client.locks.held import locks_of
 from argosy.txn.contention.modes import (
     EXCLUSIVE_MODES,
@@ -31,17 +29,15 @@ def raise_barrier(transaction: "KvTransaction", prefix: bytes) -> Coro[None]:
     state = transaction.state
     held = locks_of(transaction)
     can_repeat = state.is_read_committed or state.is_committing  # An open writer then costs only another run.
-    has_barriers = yield from has_cluster_version(transaction.database, PLANES_VERSION)
-    with suppress(ClusterTooOld, PermissionDenied):
-        if has_barriers:  # As an open writer, the request passes other barriers.
-            yield from held.acquire_prefix(prefix, PREFIX_BARRIER, inside=EXCLUSIVE_MODES if can_repeat else NO_MODES)
+    with suppress(PermissionDenied):
+        # As an open writer, the request passes other barriers.
+        yield from held.acquire_prefix(prefix, PREFIX_BARRIER, inside=EXCLUSIVE_MODES if can_repeat else NO_MODES)
         position = held.position
         mode = PREFIX_SHARE if state.is_committing else PREFIX_SHARE_ROW_EXCLUSIVE
-        for _ in range(1 if can_repeat and has_barriers else ceil(state.timeout / BRIEF_WAIT_SECONDS)):
+        for _ in range(1 if can_repeat else ceil(state.timeout / BRIEF_WAIT_SECONDS)):
             if (yield from held.try_acquire_prefix(prefix, mode, BRIEF_WAIT_SECONDS)) is not None:
                 break
-        if has_barriers:  # Otherwise that lock stands in for the barrier.
-            held.restore(position)
+        held.restore(position)
         yield from held.reduce([prefix])
     held.want_barrier(prefix)
 

@@ -11,12 +11,10 @@ from typing import TYPE_CHECKING, Final
 
 from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.base.spans import Span
-from argosy.node.protocol.versions import PLANES_VERSION
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_MAX
 from argosy.ranges.routing.router import MOVED
 from argosy.txn.client.attempt.state import ENDED, TxnState
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.locks import requests
 from argosy.txn.client.locks.key_log import KeyLog
 from argosy.txn.client.locks.locker import Locker
@@ -45,7 +43,7 @@ from argosy.txn.contention.modes import (
     Modes,
     conflicts,
 )
-from argosy.txn.protocol.config import CHECK_KEYS_MAX, TRANSACTION_KEYS_MAX
+from argosy.txn.protocol.config import CHECK_KEYS_MAX
 from argosy.txn.protocol.errors import LockTimeout, Unavailable
 from argosy.txn.protocol.replies import CHANGED, PRESENT
 from argosy.txn.requests.check import MUST_EXIST
@@ -363,12 +361,9 @@ class HeldLocks:
             result.is_stale |= reply.waited
 
     def _send_in_bulk(self, message: LockKeys, demand: Demand) -> Coro[KeysLocked | None]:
-        """Send like `_send`. A node of release 0.4.0 has no pages and never gives way, so it gets only so many keys."""
+        """Send like `_send`, and remember the span of the keys."""
         span = min(message.keys), max(message.keys) + b"\x00"
         self.logged_spans = coalesce_spans([*self.logged_spans, span], LOGGED_SPANS_MAX)
-        is_large = self.position >= TRANSACTION_KEYS_MAX
-        if is_large and not (yield from has_cluster_version(self._locker.database, PLANES_VERSION)):
-            return (yield from requests.check_without_locks(self._router, message, self._state.timeout))
         return (yield from self._send(message, demand))
 
     def _want_in_bulk(self, log: KeyLog, since_ts: dict[bytes, int], demand: Demand) -> None:

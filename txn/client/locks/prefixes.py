@@ -4,11 +4,9 @@ from typing import TYPE_CHECKING
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.spans import after_prefix
-from argosy.node.protocol.versions import CLAIMS_VERSION
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.routing.fanout import for_spans
 from argosy.ranges.routing.router import MOVED, SendResult
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.errors import read_error
 from argosy.txn.client.locks.requests import find_range, poll_range
 from argosy.txn.contention.lock_messages import ClaimPrefix, KeysLocked, LockBlocked, LockKeys
@@ -23,8 +21,7 @@ def poll_prefix(database: "KvDatabase", message: LockKeys) -> Coro[KeysLocked | 
     deadline = database.context.clock() + message.wait_seconds
     first = yield from find_range(database.router, prefix, database.timeout)
     is_one_range = after_prefix(prefix) <= first.end
-    may_claim = not is_one_range and (yield from has_cluster_version(database, CLAIMS_VERSION))
-    claim = ClaimPrefix(**message.as_dict()) if may_claim else message
+    claim = message if is_one_range else ClaimPrefix(**message.as_dict())
     reply = yield from poll_range(database, claim)
     if is_one_range or not isinstance(reply, KeysLocked):
         return reply or LockBlocked(prefix, ())

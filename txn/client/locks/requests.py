@@ -9,20 +9,17 @@ from typing import TYPE_CHECKING, Final
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import RequestRejected
 from argosy.node.base.spans import Span, SpanSet, after_prefix
-from argosy.node.protocol.versions import CLAIMS_VERSION
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import count_fitting, key_weight
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.routing.fanout import for_keys, for_spans
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
 from argosy.txn.client.attempt.state import TxnState
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.errors import read_error
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.locks.records import Answer, Lock
 from argosy.txn.contention.lock_messages import (
     LOCK_SECONDS,
-    NO_ROOM,
     KeysLocked,
     LockBlocked,
     LockKeys,
@@ -141,22 +138,8 @@ def free_keys(database: "KvDatabase", message: LockKeys) -> Coro[list[bytes]]:
         taken.update(Answer(query, reply).skipped_keys())
         return None
 
-    if (yield from has_cluster_version(database, CLAIMS_VERSION)):
-        yield from in_batches(database.router, message.keys, probe)
+    yield from in_batches(database.router, message.keys, probe)
     return [key for key in message.keys if key not in taken]
-
-
-def check_without_locks(router: Router, message: LockKeys, timeout: float) -> Coro[KeysLocked | None]:
-    """Return the reply of a node without room, but do not wait for holders. Returns None if the range has changed."""
-    keys = message.keys[: message.limit or None]
-    query = CheckKeys(keys, (message.since_ts,) * len(keys), 0)
-    result = yield from router.call(message.at, query, timeout, follow_range_change=False)
-    if result.reply is MOVED:
-        return None
-    if type(result.reply) is not KeysChecked:
-        raise _failure(result)
-    router.observe_timestamp(result.reply.read_ts)
-    return KeysLocked(result.reply.read_ts, bytes([each | NO_ROOM for each in result.reply.states]), waited=False)
 
 
 def check_keys(router: Router, since_ts: Mapping[bytes, int], state: TxnState) -> Coro[dict[bytes, int]]:

@@ -3,17 +3,13 @@
 A time of day is looked up by the client's clock, as an age, and by the cluster's. The older result counts (rule O7).
 """
 
-from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from typing import Final, NamedTuple
 
 from argosy.node.base.clock import Duration
 from argosy.node.base.coroutine import Coro
-from argosy.node.base.errors import ClusterTooOld
 from argosy.node.protocol.messages import Refused
-from argosy.node.protocol.versions import SHARING_VERSION
 from argosy.ranges.placement.protocol.timeline import GetPastTimestamp, PastTimestamp
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, BadInput, HistoryCollected, Unavailable
@@ -30,17 +26,16 @@ class Snapshot(NamedTuple):
 
 
 def open_snapshot(database: KvDatabase, at: PointInTime | None, staleness: Duration = 0.0) -> Coro[Snapshot]:
-    """Begin a snapshot like `KvDatabase.snapshot`. A time can also raise HistoryCollected or ClusterTooOld."""
+    """Begin a snapshot like `KvDatabase.snapshot`. A time can also raise HistoryCollected."""
     if staleness or not isinstance(at, datetime | timedelta):
         return Snapshot((yield from database.snapshot(at, staleness)), time=None)
     wall_time = database.context.wall_clock()
     age = age_of(at, wall_time)
     period = yield from _find_period(database, age)
     found = [_moment_in(period, wall_time, age)]
-    if isinstance(at, datetime) and period.accepts_time_of_day:
-        with suppress(ClusterTooOld):  # The leader's answer says nothing about the release of the next one.
-            period = yield from _ask(database, GetPastTimestamp(0.0, time_of_day=wall_time - age), database.timeout)
-            found.append(_moment_in(period, wall_time - age, 0.0))
+    if isinstance(at, datetime):
+        period = yield from _ask(database, GetPastTimestamp(0.0, time_of_day=wall_time - age), database.timeout)
+        found.append(_moment_in(period, wall_time - age, 0.0))
     oldest_ts = min(read_ts for read_ts, _ in found)
     used = max(time for read_ts, time in found if read_ts == oldest_ts)
     return Snapshot((yield from database.snapshot(oldest_ts)), used)
@@ -66,8 +61,6 @@ def _ask(database: KvDatabase, request: GetPastTimestamp, timeout: float) -> Cor
 
 def time_of(database: KvDatabase, timestamp: int) -> Coro[datetime | None]:
     """Return a time shortly before a timestamp was issued, or None if the cluster knows none."""
-    if not (yield from has_cluster_version(database, SHARING_VERSION)):
-        return None
     period = yield from _ask(database, GetPastTimestamp(0.0, below_ts=timestamp), database.timeout)
     if period.read_ts >= timestamp:
         return None

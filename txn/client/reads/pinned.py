@@ -6,13 +6,10 @@ from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import PIN_TIMESTAMPS
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.txn.client.attempt.state import TxnState
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.errors import read_error
-from argosy.txn.protocol.config import PINS_VERSION
 from argosy.txn.protocol.replies import BelowSafePoint
 from argosy.txn.requests.pin import Pin, PinKey
-from argosy.txn.requests.read import ReadRequest
 
 RENEWAL_MARGIN: Final = PIN_TIMESTAMPS // 4 * TIMESTAMP_STEP  # for the timestamps that other clients have taken
 
@@ -40,10 +37,8 @@ class PinnedKey:
             yield from state.ensure_start_ts()
         if self._pin.since_ts <= state.start_ts <= self._pin.until_ts and state.start_ts:
             value = self._pin.value
-        elif (yield from has_cluster_version(self._database, PINS_VERSION)):
-            value = yield from self._renew(state)
         else:
-            value = (yield from state.query(self.key, lambda read_ts: ReadRequest((self.key,), read_ts))).values[0]
+            value = yield from self._renew(state)
         state.reads.add_key(self.key)
         return value
 

@@ -14,7 +14,6 @@ from typing import Final, NamedTuple
 from argosy.node.base.codec import Message
 from argosy.node.base.coroutine import Coro, Send, Signal, Sleep, Spawn, Wait
 from argosy.node.protocol.messages import NotLeader
-from argosy.node.protocol.versions import Unsupported
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_ROWS_MAX
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.messages import EpochNotMatch
@@ -88,7 +87,6 @@ class ReadAhead:
         self._position: bytes | None = None
         self._taken = self._allowance = self._sparse_run = 0
         self._probe_rows = 0  # the limit of a probe, or 0 while the requests are ordinary ones
-        self._has_probes = True  # False if the cluster version is too low
         self._page_bytes = SCAN_BYTES_MAX  # the largest page so far
 
     def take(self, position: bytes, limit: int | None) -> Coro[PageReply | None]:
@@ -113,7 +111,7 @@ class ReadAhead:
             return
         self._taken += 1
         self._sparse_run = self._sparse_run + 1 if self._is_sparse(reply) else 0
-        if self._sparse_run > 1 and self._has_probes:
+        if self._sparse_run > 1:
             self._probe_rows = min(rows_left or PROBE_ROWS_MAX, PROBE_ROWS_MAX)
             allowance = WIDENING * (self._sparse_run - 1)
         else:
@@ -176,8 +174,6 @@ class ReadAhead:
             page.may_be_sparse = self._is_sparse(reply)
             page.size = _size(reply)
             self._page_bytes = max(self._page_bytes, page.size)
-        elif isinstance(reply, Unsupported):
-            self._has_probes = False
         self._end_wait(page)
         yield from self._request_pages()
 

@@ -5,12 +5,10 @@ from functools import partial
 
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.node.base.spans import Span
-from argosy.node.protocol.versions import PLANS_VERSION
 from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.ranges.base.keys import key_weight
 from argosy.ranges.routing.fanout import for_keys
 from argosy.ranges.routing.range_cache import key_before
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.transaction import KvTransaction, ScanPage
 from argosy.txn.requests.spans import REQUEST_SPANS_MAX, ScanSpans
 
@@ -19,7 +17,7 @@ def scan_pages(
     transaction: KvTransaction, spans: Sequence[Span], limit: int | None, reverse: bool, tracked: bool = True
 ) -> Coro[Sequence[ScanPage]]:
     """Return the result of `KvTransaction.scan_page` for each span. The spans may overlap, and be in any order."""
-    if len(spans) < 2 or not (yield from has_cluster_version(transaction.database, PLANS_VERSION)):
+    if len(spans) < 2:
         return (yield from scan_separately(transaction, spans, limit, reverse, tracked))
     state = transaction.state
     state.require_open()

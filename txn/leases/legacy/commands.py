@@ -1,7 +1,6 @@
 """The commands that add the names of leases to stored versions and intents (rules E10 and E13)."""
 
 from collections.abc import Sequence
-from typing import ClassVar
 
 from argosy.node.base.codec import Message
 from argosy.node.protocol.messages import Done, Refused
@@ -12,9 +11,7 @@ from argosy.node.protocol.state_machine import (
     Request,
 )
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.keys import (
-    INTENT_SUFFIX,
     encode_key,
     version_suffix,
 )
@@ -30,7 +27,7 @@ def _propose_rewrite(
     machine: RangeStateMachine, request: Request, rows: list[tuple[bytes, bytes]]
 ) -> Proposal | Answer:
     """Propose a command that copies the rows with these keys and suffixes, or answer TOO_MANY_BYTES."""
-    if must_divide(machine, len(rows), rewritten_bytes(machine.mvcc, rows)):
+    if must_divide(len(rows), rewritten_bytes(machine.mvcc, rows)):
         return Answer(TOO_MANY_BYTES)
     return machine.propose(request)
 
@@ -42,7 +39,6 @@ class NameAttached(AttachedCommand, Message, frozen=True, tag=Tag.NAME_ATTACHED)
     """
 
     attachments: tuple[Attachment, ...]
-    since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer:
         """Propose the command. It changes no value and no version, so it needs no timestamp."""
@@ -63,21 +59,14 @@ class NameAttached(AttachedCommand, Message, frozen=True, tag=Tag.NAME_ATTACHED)
 
 
 class NameIntents(AttachedCommand, Message, frozen=True, tag=Tag.NAME_INTENTS):
-    """A command that adds the leases to the intents of a transaction (rule E10). It ignores the versions.
-
-    Replies: Done, or Refused if an intent is missing.
-    """
+    """A command in old logs, which adds the leases to the intents of a transaction. It ignores the versions."""
 
     txn_id: bytes
     attachments: tuple[Attachment, ...]
-    since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer:
-        """Propose the command if all intents exist. Only an abort can remove one before the reply."""
-        intents = map(machine.mvcc.get_intent, self.keys)
-        if all(each is not None and each.txn_id == self.txn_id for each in intents):
-            return _propose_rewrite(machine, request, [(key, INTENT_SUFFIX) for key in self.keys])
-        return Answer(Refused("the transaction has not prewritten all of these keys"))
+        """Refuse the command, which nothing sends."""
+        return Answer(Refused("this command exists only in old logs"))
 
     def apply(
         self, machine: RangeStateMachine, commit_ts: int, request_ts: int, key_commit_ts: Sequence[int]

@@ -11,7 +11,6 @@ from argosy.node.base.permissions import Permission
 from argosy.node.protocol.messages import Done, GroupNotFound, NotLeader
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.keys import ATTACHMENT_PREFIX, INTENT_SUFFIX, decode_key, encode_key, key_weight
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus
@@ -29,6 +28,7 @@ from argosy.txn.protocol.errors import OPERATION_ERRORS, Unavailable
 from argosy.txn.protocol.validation import require
 from argosy.txn.requests.shapes import AtSpanStart
 
+LEASE_NAMES_VERSION: Final = 15  # A node that has stored this cluster version writes no row without a name.
 CONVERTED_PAGES_AT_OPEN: Final = 4
 CONVERSION_PAUSE_SECONDS: Final = 0.02  # between two pages
 CONVERSION_RETRY_SECONDS: Final = 5.0
@@ -38,14 +38,12 @@ class ConversionPosition(Message, frozen=True, tag=Tag.CONVERSION_POSITION):
     """The range key below which all attachment rows and their keys are named. It is empty before the first page."""
 
     position: bytes
-    since: ClassVar[int] = LEASE_NAMES_VERSION
 
 
 class ReadConversion(RangeQuery, Message, frozen=True, tag=Tag.READ_CONVERSION):
     """A query for the ConversionPosition, which also starts a conversion that is due."""
 
     permission: ClassVar[Permission] = "user"
-    since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def within(self, start: bytes, end: bytes) -> bool:
         """Return whether the position is stored in [start, end)."""
@@ -65,7 +63,6 @@ class AdvanceConversion(RangeCommand, Message, frozen=True, tag=Tag.ADVANCE_CONV
 
     position: bytes
     row_count: ClassVar[int] = 1
-    since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def check(self) -> None:
         """Validate the position."""
@@ -92,7 +89,6 @@ class UnnamedRows(Message, frozen=True, tag=Tag.UNNAMED_ROWS):
 
     rows: tuple[tuple[bytes, bytes, int], ...]
     resume_key: bytes
-    since: ClassVar[int] = LEASE_NAMES_VERSION
 
 
 class FindUnnamed(AtSpanStart, RangeQuery, Message, frozen=True, tag=Tag.FIND_UNNAMED):
@@ -101,7 +97,6 @@ class FindUnnamed(AtSpanStart, RangeQuery, Message, frozen=True, tag=Tag.FIND_UN
     start: bytes
     needs_timestamp: ClassVar[bool] = True
     is_long: ClassVar[bool] = True
-    since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def check(self) -> None:
         """Validate the key."""
@@ -147,9 +142,9 @@ class Converter:
             self._is_complete = self._is_complete or (yield from convert_page(self._database()))
         return self._is_complete
 
-    def start(self, cluster_version: int) -> Coro[None]:
-        """Convert the rest in the background, if the cluster version allows it."""
-        if not self._is_started and cluster_version >= LEASE_NAMES_VERSION:
+    def start(self) -> Coro[None]:
+        """Convert the rest in the background."""
+        if not self._is_started:
             self._is_started = True
             yield Spawn(self._run())
 

@@ -11,7 +11,7 @@ from argosy.ranges.base.keys import COORDINATION_SPACE
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.leases.cleanup import may_see_names, read_leases
+from argosy.txn.leases.cleanup import read_leases
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.legacy.conversion import conversion_position
 from argosy.txn.leases.records import (
@@ -41,8 +41,6 @@ def has_conversion_ended(database: KvDatabase) -> Coro[bool]:
 
 def named_lease(transaction: KvTransaction, key: bytes) -> Coro[tuple[int, int | None]]:
     """Return the stored version of a key, and its lease: 0 if it has none, or None if only a search can tell."""
-    if not (yield from may_see_names(transaction)):
-        return (yield from transaction.get_versioned(key))[1], None
     is_converted = yield from has_conversion_ended(transaction.database)
     ((version, lease_id),) = yield from read_leases(transaction, [transaction.range_key(key)])
     return version, lease_id if lease_id or is_converted else None
@@ -94,7 +92,7 @@ def _await_conversion(transaction: KvTransaction) -> Coro[bool]:
     """Return whether the conversion ends in time. Only that shows a limited user that a key is permanent."""
     database = transaction.database
     deadline = database.router.now() + database.timeout
-    while (yield from may_see_names(transaction)) and database.router.now() < deadline:
+    while database.router.now() < deadline:
         if (yield from has_conversion_ended(database)):
             return True
         yield Sleep(POLL_SECONDS)

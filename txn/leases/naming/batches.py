@@ -21,7 +21,6 @@ from argosy.node.protocol.state_machine import (
     Wait,
 )
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION, SWEEPS_VERSION
 from argosy.ranges.base.keys import (
     ETCD_SPACE,
     INTENT_SUFFIX,
@@ -127,7 +126,6 @@ class DeleteAttached(AttachedCommand, Message, frozen=True, tag=Tag.DELETE_ATTAC
     needs_timestamp: ClassVar[bool] = True
     only_deletes: ClassVar[bool] = True
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def check(self) -> None:
         """Validate the fields. A key of etcd needs a commit timestamp of its own (rule G1)."""
@@ -169,13 +167,10 @@ class LockedKeys(Message, frozen=True, tag=Tag.LOCKED_KEYS):
     """The keys of a batch that have a lock or an intent. Nothing was deleted."""
 
     keys: tuple[bytes, ...]
-    since: ClassVar[int] = SWEEPS_VERSION
 
 
 class TryDeleteAttached(DeleteAttached, Message, frozen=True, tag=Tag.TRY_DELETE_ATTACHED):
     """A DeleteAttached that is answered with LockedKeys instead of waiting for them."""
-
-    since: ClassVar[int] = SWEEPS_VERSION
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
         """Report all locked keys at once, except the detached ones, whose writers could starve the batch."""

@@ -10,7 +10,6 @@ from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import ApplyResult, Proposal, Request
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import LEASE_NAMES_VERSION
 from argosy.ranges.base.keys import ATTACHMENT_PREFIX, COORDINATION_SPACE, MAX_KEY, MIN_KEY, SQL_SPACE, encode_key
 from argosy.ranges.state.endings import ENDED_LEASES_MAX, Ending
 from argosy.ranges.state.requests import RangeCommand, RangeWide
@@ -44,7 +43,6 @@ class AddEnding(RangeWide, RangeCommand, Message, frozen=True, tag=Tag.ADD_ENDIN
     covers_attachments: bool
     lease_ids: tuple[int, ...]
     allowed_when_disk_full: ClassVar[bool] = True  # It leads to free space.
-    since: ClassVar[int] = LEASE_NAMES_VERSION
 
     def check(self) -> None:
         """Validate the leases."""

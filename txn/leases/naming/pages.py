@@ -8,11 +8,9 @@ from argosy.node.base.coroutine import Coro, Spawn
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.state_machine import Answer, Request
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import SWEEPS_VERSION
 from argosy.ranges.base.config import SCAN_BYTES_MAX
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.errors import read_error
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.evaluation.read import scan_span
@@ -22,7 +20,6 @@ from argosy.txn.protocol.errors import OPERATION_ERRORS
 from argosy.txn.protocol.validation import require
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.shapes import WrappingQuery
-from argosy.txn.requests.versioned import ScanAttachments
 
 
 class AttachmentPage(Message, frozen=True, tag=Tag.ATTACHMENT_PAGE):
@@ -31,7 +28,6 @@ class AttachmentPage(Message, frozen=True, tag=Tag.ATTACHMENT_PAGE):
     rows: tuple[AttachmentRow, ...]
     resume_key: bytes
     undecided: tuple[bytes, ...]
-    since: ClassVar[int] = SWEEPS_VERSION
 
 
 class PeekAttachments(WrappingQuery, Message, frozen=True, tag=Tag.PEEK_ATTACHMENTS):
@@ -40,7 +36,6 @@ class PeekAttachments(WrappingQuery, Message, frozen=True, tag=Tag.PEEK_ATTACHME
     query: ScanRequest
     returns_rows: ClassVar[bool] = True
     permission: ClassVar[Permission] = "keys"
-    since: ClassVar[int] = SWEEPS_VERSION
 
     def check(self) -> None:
         """Validate the scan."""
@@ -72,10 +67,6 @@ def read_page(snapshot: KvTransaction, start: bytes, end: bytes, limit: int) -> 
     """Read a page, and have the intents in it resolved for the next sweep. Raises Aborted or Unavailable."""
     database = snapshot.database
     scan = ScanRequest(start, end, snapshot.start_ts, limit, 0, False)
-    if not (yield from has_cluster_version(database, SWEEPS_VERSION)):
-        reply = yield from snapshot.state.query(start, lambda _: ScanAttachments(scan))
-        rows = [(*row, version) for row, version in zip(reply.response.rows, reply.versions, strict=True)]
-        return AttachmentPage(tuple(rows), min(reply.response.resume_key or end, end), ())
     result = yield from database.router.call(start, PeekAttachments(scan), database.timeout)
     if type(result.reply) is not AttachmentPage:
         raise read_error(result)

@@ -5,9 +5,7 @@ from itertools import pairwise
 from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather
-from argosy.node.protocol.versions import SWEEPS_VERSION
 from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.naming.batches import BATCH_KEYS, BatchSender, DeleteAttached, TryDeleteAttached
 from argosy.txn.leases.naming.pages import read_page
@@ -77,9 +75,8 @@ class Sweep:
     def _delete(self, rows: list[AttachmentRow]) -> Coro[None]:
         """Delete keys, and then their rows. A key that is passed over keeps its row for the next sweep."""
         router = self.database.router
-        kind = TryDeleteAttached if (yield from has_cluster_version(self.database, SWEEPS_VERSION)) else DeleteAttached
         keys = {key: (key, version, self.lease_id) for _, key, version in rows}
-        keys_left = yield from BatchSender(router, self.timeout).send(kind, keys.values())
+        keys_left = yield from BatchSender(router, self.timeout).send(TryDeleteAttached, keys.values())
         finished = [(row_key, version, 0) for row_key, key, version in rows if key not in keys_left]
         rows_left = yield from BatchSender(router, self.timeout).send(DeleteAttached, finished)
         for descriptor in map(router.range_cache.find, keys_left | rows_left):

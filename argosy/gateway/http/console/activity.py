@@ -7,7 +7,7 @@ from argosy.gateway.base.shared import SharedQuery
 from argosy.gateway.http.console.feed import Document
 from argosy.node.base.clock import wall_time
 from argosy.runtime.monitoring.activity import read_activity
-from argosy.txn.protocol.errors import ClusterTooOld, Unavailable
+from argosy.txn.protocol.errors import Unavailable
 
 FRESH_SECONDS: Final = 1.5
 SESSIONS_MAX: Final = 200
@@ -20,7 +20,7 @@ def activity_query(gateway: Gateway) -> SharedQuery[Document]:
     async def read() -> Document:
         try:
             activity = await gateway.run(read_activity(gateway.database.router, normalized=True))
-        except (ClusterTooOld, Unavailable) as error:
+        except Unavailable as error:
             return Document({"error": str(error)})
         document = activity.to_json(SESSIONS_MAX, STATEMENTS_MAX)
         return Document({"time": wall_time(), "node": gateway.config.node, **document})

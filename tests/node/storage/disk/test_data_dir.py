@@ -13,6 +13,7 @@ from argosy.node.base.errors import DirectoryError
 from argosy.node.storage.disk import data_dir as data_dir
 from argosy.node.storage.disk import space
 from argosy.node.storage.disk.data_dir import StoredIdentity, open_data_dir, open_stopped_data_dir
+from tests.compat import archives
 from tests.node.support.failing_fsync import run_with_failing_fsync, supported
 
 IDENTITY = StoredIdentity(b"c" * 16, 3, 1, b"token", "127.0.0.1:4000", ((1, "127.0.0.1:4001"),))
@@ -160,6 +161,18 @@ def test_unsupported_format_version_is_rejected(
     monkeypatch.setattr(data_dir, "FORMAT_VERSION", version)
     monkeypatch.setattr(data_dir, "FORMAT_VERSION_MIN", version)
     open_data_dir(path).close()
+
+
+@pytest.mark.parametrize("read_only", [False, True])
+def test_old_directory_rises_to_the_floor_only_when_its_upgrade_finishes(tmp_path: Path, read_only: bool) -> None:
+    archives.extract(12, "embedded-stopped", tmp_path)
+    old, floor = data_dir.stored_identity(tmp_path), data_dir.CLUSTER_VERSIONS.lowest
+    directory = open_data_dir(tmp_path, data_dir.open_stopped_data_dir(tmp_path, True) if read_only else None)
+    assert data_dir._read_identity(tmp_path)[0] == 12 and directory.identity.cluster_version < floor
+    directory.finish_upgrade()
+    directory.close()
+    assert (directory.identity.cluster_version, directory.identity.promised_version) == (floor, floor)
+    assert data_dir._read_identity(tmp_path) == ((12, old) if read_only else (21, directory.identity))
 
 
 def test_promise_keeps_an_older_release_out_even_if_the_format_is_the_same(path: Path) -> None:

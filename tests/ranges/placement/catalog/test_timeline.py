@@ -9,15 +9,10 @@ from unittest.mock import Mock
 import pytest
 
 import argosy.testing
-from argosy.node.protocol.versions import VersionRange
-from argosy.node.raftstore import send_gate
 from argosy.ranges.placement.catalog import timeline
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
 from argosy.ranges.placement.catalog.wall_clock import WatchedClock
 from argosy.ranges.placement.protocol.timeline import StoreIdlePeriod
-from argosy.runtime import wiring
-from argosy.testing.runner import simulation
-from argosy.testing.sim import cluster as sim_cluster
 from argosy.testing.sim.network import LAN
 
 
@@ -423,16 +418,3 @@ def test_thinning_hides_no_short_step_back(monkeypatch):
     reloaded = timeline.Timeline(Mock(idle_periods=rows.values))
     periods = reloaded.past(CatalogLeaderState(1, 1, {}), now=0, wall_time=100, safe_point=0)
     assert [(each.read_ts, 100 - each.start_age) for each in periods] == [(2, 25), (0, 10)]
-
-
-def test_the_clock_of_the_cluster_counts_before_an_upgrade_is_finalized(monkeypatch):
-    for module in (simulation, sim_cluster, wiring, send_gate):
-        monkeypatch.setattr(module, "CLUSTER_VERSIONS", VersionRange(1, 13))
-    with idle_cluster(1) as (cluster, machines):
-        wanted = datetime.fromtimestamp(cluster.now - 1, UTC)
-        set_clocks(machines, -15)
-        del cluster.database["key"]
-        cluster.run_for(30)
-        assert value_at(cluster, wanted) == b"kept"
-        catalog = machines[0].store.replicas.by_group[0].machine
-        assert {each.since for each in catalog.timeline._periods} == {catalog.versions.version} == {13}

@@ -2,8 +2,8 @@
 
 import pytest
 
-from argosy.node.protocol.messages import Done, Refused
-from argosy.node.protocol.versions import VersionRange
+from argosy.node.protocol.messages import Busy, Done, Refused
+from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionRange
 from argosy.ranges.placement.protocol.messages import JoinCluster, SetNodeState
 from argosy.ranges.placement.protocol.upgrade import (
     FinalizeUpgrade,
@@ -62,11 +62,21 @@ def test_hold_survives_a_restart_and_a_refused_finalize(harness):
     assert "cluster version 2: 4;" in harness.call(FinalizeUpgrade()).reason
     assert report(harness, NEW, 4) == (1, 1)
     assert harness.call(FinalizeUpgrade()) == Done()
-    assert harness.call(GetClusterVersion()) == UpgradeStatus(1, 2, False)
+    assert harness.catalog.versions.status().replace(nodes=()) == UpgradeStatus(1, 2, False)
 
 
 def test_catalog_recovered_from_an_old_replica_learns_the_version_from_a_node(harness):
     assert report(harness, NodeVersions(1, 2, 2, 2), 2) == (2, 2)
+
+
+def test_held_catalog_adopts_the_floor_without_waiting_for_silent_nodes(harness):
+    floor, highest = CLUSTER_VERSIONS
+    assert harness.call(HoldUpgrade()) == Done()
+    assert harness.call(GetClusterVersion()) == UpgradeStatus(floor, floor, True)
+    assert type(join(harness, floor, highest)) is Busy
+    assert report(harness, NodeVersions(floor, highest, floor, floor), 1) == (floor, floor)
+    assert join(harness, floor, highest).cluster_version == floor
+    assert harness.catalog.versions.held
 
 
 def test_first_version_stores_no_rows(harness):

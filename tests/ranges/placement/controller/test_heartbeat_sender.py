@@ -5,7 +5,6 @@ from typing import Any
 import pytest
 
 from argosy.node.base.coroutine import Coro, Send
-from argosy.node.base.errors import ClusterTooOld
 from argosy.node.protocol.messages import DropReplica
 from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.versions import VersionGate, VersionRange
@@ -145,7 +144,7 @@ class Node(CatalogHarness):
         super().__init__()
         self.local = FakeLocalReplicas()
         # The release supports only the version that the catalog has, so no upgrade adds heartbeats.
-        self.sender = HeartbeatSender(self.local, self.call_pd, versions=VersionGate(VersionRange(1, 1)))
+        self.sender = HeartbeatSender(self.local, self.call_pd, versions=VersionGate(VersionRange(1, 1), 1, 1))
         self.heartbeats: list[NodeHeartbeat] = []
         self.request_count = 0
         self.become_leader(1)
@@ -342,20 +341,16 @@ def test_sender_loop_sends_a_heartbeat_every_half_second() -> None:
     )
 
 
-def test_gateway_problems_are_sent_only_to_a_leader_that_accepts_them() -> None:
-    sent, is_new_leader = [], [False, False, True, True, False, False]
+def test_gateway_problems_are_sent() -> None:
+    sent = []
 
     def call_pd(message: Any, seconds: float) -> Coro[Any]:
         yield from ()
         sent.append(message.gateway_problems)
-        is_new = is_new_leader.pop(0)
-        if message.gateway_problems and not is_new:
-            raise ClusterTooOld("unknown field")
-        return NodeHeartbeatResponse(0, 0, (), (), (), accepts_gateway_problems=is_new)
+        return NodeHeartbeatResponse(0, 0, (), (), ())
 
     local = FakeLocalReplicas()
     local.problems = ("hung",)
     sender = HeartbeatSender(local, call_pd)
-    while is_new_leader:
-        assert not list(sender.send_heartbeat())
-    assert sent == [(), (), (), ("hung",), ("hung",), ()]
+    assert not list(sender.send_heartbeat())
+    assert sent == [("hung",)]

@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 
 from argosy.ranges.base.locality import Locality
-from argosy.ranges.placement.protocol.config import RELAYS_VERSION
 from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.nodes.view import NodeView
@@ -46,14 +45,12 @@ def test_unfit_relay_changes_only_its_own_pool(problem):
     assert {relay for _, relay in before.items() ^ relays_of(view).items()} == {2, 3}
 
 
-@pytest.mark.parametrize(("version", "relay"), [(RELAYS_VERSION - 1, 0), (RELAYS_VERSION, 2)])
-def test_relays_wait_for_their_cluster_version(version, relay):
+def test_the_catalog_assigns_relays():
     harness = CatalogHarness()
     harness.become_leader()
     join_nodes(harness, 3)
     catalog = harness.catalog
     catalog.relay_limits = RelayLimits(direct_nodes=0)
-    catalog.versions.version = version
     catalog.refresh_view()
     catalog.update_relays()
-    assert catalog.leader_state.timestamp_relays.get(3, 0) == relay
+    assert catalog.leader_state.timestamp_relays.get(3, 0) == 2

@@ -136,13 +136,6 @@ def test_recovery_of_an_implicit_commit_never_commits_it(db):
     assert values(db) == {b"old"}
 
 
-def test_earlier_cluster_version_keeps_the_limits_of_an_ordinary_transaction(db, monkeypatch):
-    monkeypatch.setattr(large, "SIZES_VERSION", 1_000)
-    with pytest.raises(argosy.BadInput, match="finalize the upgrade"):
-        db.run(lambda tx: tx.delete_range(prefix="k"))
-    assert values(db) == {b"old"}
-
-
 def test_watch_fails_at_a_batch_that_is_too_large(monkeypatch):
     monkeypatch.setattr(buffer, "BATCH_BYTES_MAX", 2 << 20)
     with argosy.open(":memory:") as db, db.watch(prefix="k") as watch:

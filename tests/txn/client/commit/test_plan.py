@@ -55,8 +55,8 @@ def test_validation(facts, expected):
     assert choose_validation(state, "later" not in facts, "aborted" in facts, "refused" in facts) is expected
 
 
-def lock_terms(may_span_ranges=True):
-    return LockTerms(bytes(16), CheckKeys((KEY,), (1,), 0), TIMESTAMP_MAX, may_span_ranges, 0)
+def lock_terms():
+    return LockTerms(bytes(16), CheckKeys((KEY,), (1,), 0), TIMESTAMP_MAX, 0)
 
 
 @pytest.mark.parametrize(
@@ -68,7 +68,6 @@ def lock_terms(may_span_ranges=True):
         ({"copied_bytes": 1}, "TWO_PHASE", "TWO_PHASE"),
         ({"scanned_rows": REFRESH_SPAN_KEYS_MAX + 1}, "TWO_PHASE", "TWO_PHASE"),
         ({"lock_terms": lock_terms()}, "ONE_PHASE", "CHECKED"),
-        ({"lock_terms": lock_terms(may_span_ranges=False)}, "ONE_PHASE", None),
         ({"lock_terms": lock_terms(), "writes": ((KEY, bytes(CHUNK_BYTES_MAX)),)}, "ONE_PHASE", None),
     ],
 )

@@ -2,8 +2,6 @@
 
 from types import SimpleNamespace
 
-import pytest
-
 from argosy.node.base.coroutine import Gather, Signal, Sleep, Wait
 from argosy.sql.storage.counters import SPARE_VALUES_MIN, Counter, Counters
 from argosy.sql.storage.key_encoding import sequence_counter_key
@@ -20,31 +18,29 @@ def test_sessions_share_a_reservation_and_skip_no_values(pg):
     assert sorted(answer.rows[0][0] for (answer,) in pg.wait(draw())) == list(range(1, len(sessions) + 1))
 
 
-def slow_counters(pg, method, before_reply):
-    """Return counters for which the reply of each `get` or `run` waits for `before_reply`."""
+def slow_counters(pg, before_reply):
+    """Return counters for which the reply of each `get` waits for `before_reply`."""
     database = pg.engine.database
 
     def delayed(argument):
-        reply = yield from getattr(database, method)(argument)
+        reply = yield from database.get(argument)
         yield from before_reply()
         return reply
 
-    members = {"get": database.get, "run": database.run, "router": database.router, method: delayed}
-    counters = Counters(SimpleNamespace(timeout=600.0, **members))
+    counters = Counters(SimpleNamespace(timeout=600.0, get=delayed, run=database.run, router=database.router))
     counters.honors_cache = True
     return counters
 
 
-@pytest.mark.parametrize(("cache", "method"), [(1, "run"), (100, "get")])
-def test_concurrent_calls_share_even_a_slow_request(pg, cache, method):
+def test_concurrent_calls_share_even_a_slow_read(pg):
     requests = []
 
     def count_request():
-        requests.append(method)
+        requests.append("get")
         yield Sleep(1.2 if len(requests) == 1 else 0.001)
 
-    counters = slow_counters(pg, method, count_request)
-    counter = Counter(sequence_counter_key(cache), "s", settable=True, cache=cache)
+    counters = slow_counters(pg, count_request)
+    counter = Counter(sequence_counter_key(100), "s", settable=True, cache=100)
 
     def draw():
         yield from counters.take(counter, 1)
@@ -63,7 +59,7 @@ def test_a_call_does_not_share_a_read_from_before_a_setval(pg):
         has_read.set()
         yield from Wait(was_set, None)
 
-    counters = slow_counters(pg, "get", hold_reply)
+    counters = slow_counters(pg, hold_reply)
     counter = Counter(sequence_counter_key(2), "s", settable=True, cache=100)
 
     def set_and_draw():

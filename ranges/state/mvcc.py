@@ -81,7 +81,7 @@ _FLAG_READS_IN_WRITE_SET: Final = 2
 _FLAG_LARGE: Final = 4
 _FLAG_NAMED: Final = 8  # A lease id precedes the value.
 _FLAG_KEPT: Final = 16  # That lease is the one of the version before it (rule E11).
-_FLAGS_OF_VALUE: Final = _FLAG_READS_IN_WRITE_SET | _FLAG_LARGE | _FLAG_NAMED | _FLAG_KEPT
+_FLAGS_OF_VALUE: Final = _FLAG_READS_IN_WRITE_SET | _FLAG_LARGE | _FLAG_NAMED
 _LIVE: Final = bytes((PLAIN,))
 _TOMBSTONE: Final = bytes((TOMBSTONE,))
 _NEVER_EXPIRES: Final = TIMESTAMP_MAX.to_bytes(8, "big")  # in the place of a record's start timestamp
@@ -132,7 +132,8 @@ def is_possible_header(prefix: bytes, suffix: bytes, row: bytes) -> bool:
         return False
     if suffix == INTENT_SUFFIX:
         _, _, _, _, flags, primary_length, _ = _INTENT_HEADER.unpack_from(row)
-        return not flags & ~_FLAGS_OF_VALUE and primary_length <= KEY_BYTES_MAX
+        possible = _FLAGS_OF_VALUE | _FLAG_KEPT if flags & _FLAG_NAMED else _FLAGS_OF_VALUE
+        return not flags & ~possible and primary_length <= KEY_BYTES_MAX
     if suffix.startswith(VERSION_SUFFIX):
         return len(suffix) == _VERSION_SUFFIX_BYTES and row[0] in (PLAIN, ATTACHED, KEPT)
     return suffix[:-TXN_ID_BYTES] == SPAN_RECORD_SUFFIX

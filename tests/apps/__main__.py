@@ -33,6 +33,9 @@ class ShardedCluster(DefaultsCluster):
         super().__init__()
         self._environment = sharded_environment()
 
+    def _spawn(self, slot: int, extra_args: list[str]) -> object:
+        return super()._spawn(slot, [*extra_args, "--allow-user=nobody"])  # Gitea does not run as root.
+
 
 def choose(only: str | None) -> list[Application]:
     """Return the applications that `only` names, or all of them."""

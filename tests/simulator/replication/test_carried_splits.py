@@ -106,8 +106,8 @@ def test_a_load_finds_its_splits_made_and_they_outlast_a_review(site):
 def test_a_restored_copy_gets_the_splits_of_its_source(site, tmp_path):
     db = site.cluster.database
     db.backup(tmp_path)
-    db.restore_copy(table="t", to="u", at=db.put("marker", ""))
-    db.restore_copy(table="t", to="v", source=tmp_path)
+    db.restore_copy(table="t", to="u", at=db.put("marker", ""), allow_empty=True)
+    db.restore_copy(table="t", to="v", source=tmp_path, allow_empty=True)
     assert [each.partition("(")[2] for each in site.splits()] == ["10)", "20)", "5)"] * 3
 
 

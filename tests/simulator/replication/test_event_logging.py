@@ -74,13 +74,13 @@ def test_joins_and_state_changes_are_logged():
     assert {each["range"] for each in harness.logs[3].of(Event.SNAPSHOT_RESTORED)} == {0, 1}
 
 
-def test_every_replica_logs_a_split_and_a_merge_with_the_escaped_key():
+def test_every_replica_logs_a_split_and_a_merge_without_the_key():
     harness = ObservedCluster()
     harness.command(AdminSplit(USER_SPACE + b"m\n\x1b[2J"))
     harness.command(AdminMerge(USER_SPACE + b"m\n\x1b[2J"))
     for log in harness.logs.values():
-        assert log.of(Event.RANGE_SPLIT) == [{"range": 1, "new_range": 2, "key": r"m\n\x1b[2J"}]
-        assert log.of(Event.RANGE_MERGED) == [{"range": 2, "into_range": 1, "key": r"m\n\x1b[2J"}]
+        assert log.of(Event.RANGE_SPLIT) == [{"range": 1, "new_range": 2}]
+        assert log.of(Event.RANGE_MERGED) == [{"range": 2, "into_range": 1}]
 
 
 @pytest.mark.parametrize(
@@ -128,7 +128,7 @@ def test_restart_counts_replayed_changes_and_logs_missed_ones():
     harness.command(SetNodeState(2, "leaving"))
     node.restart()
     assert harness.world.run(SECONDS, lambda: bool(log.of(Event.NODE_RESTARTED)))
-    assert [each["key"] for each in log.of(Event.RANGE_SPLIT)] == ["m", "t"]
+    assert [(each["range"], each["new_range"]) for each in log.of(Event.RANGE_SPLIT)] == [(1, 2), (2, 3)]
     assert [each["state"] for each in log.of(Event.NODE_STATE_CHANGED)] == ["draining", "up", "leaving"]
     assert log.replayed >= 4
 

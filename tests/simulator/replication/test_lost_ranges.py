@@ -165,7 +165,7 @@ def test_the_advice_restores_all_lost_data_after_the_schedule_has_begun_a_new_ch
     advice = cli(f"{GIVE_UP} --yes")
     schedule.step(site.db)
     assert [each.base for each in argosy.list_backups(tmp_path)] == [None, None]
-    assert "`--backup 1`" in cli(f"restore {tmp_path} --prefix cold/ --to copy/")
+    assert "with --backup 1" in cli(f"restore {tmp_path} --prefix cold/ --to copy/", 1)
 
     follow(site, advice, tmp_path)
     assert "--ignore-placement" not in advice, "node 5 has the labels of node 4"

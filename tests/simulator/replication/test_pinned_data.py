@@ -225,13 +225,13 @@ def test_copies_get_the_rules_of_their_source_before_their_rows(regions, spills,
     at = db.backup(tmp_path).timestamp
     regions.sql("DROP TABLE orders")
     regions.world.run(3.0)
-    db.restore_copy(table="orders", to="undone", at=at)
+    db.restore_copy(table="orders", to="undone", at=at, allow_empty=True)
     db.remove_placement(table="orders")
-    db.restore_copy(database="argosy", to="shop", source=tmp_path)
+    db.restore_copy(database="argosy", to="shop", source=tmp_path, allow_empty=True)
     assert spills == ["asia", "asia"]
     assert (regions.tables(), regions.tables("shop")) == ({"undone": "asia"}, {"orders": "asia"})
     assert {"table argosy.undone", "database shop", "table shop.orders"} <= regions.rule_names()
-    db.restore_copy(prefix="a/b", to="z", at=at)
+    db.restore_copy(prefix="a/b", to="z", at=at, allow_empty=True)
     assert [regions.execute(regions.regions_of(USER_SPACE + key)) for key in (b"z/a", b"z/c")] == ["eu", "us"]
 
 

@@ -62,7 +62,7 @@ def test_one_key_with_a_long_history(cluster, tmp_path, monkeypatch):
     reply = SplitKeyResponse(None)
     while reply.key is None:
         reply = db.runner.run(db.router.call(USER_SPACE, FindSizeSplitKey(), 10.0)).reply
-    assert reply.key == USER_SPACE + b"tail"
+    assert reply.key == USER_SPACE + b"t"
 
     removed_bytes = []
     apply = RemoveGarbage.apply

@@ -114,7 +114,7 @@ class SqlUndoWorkload(GatewayWorkload):
                 raise _Interrupt
 
         try:
-            yield from _as_coroutine(copy_job(database, copy, SourceOptions(timestamp), progress))
+            yield from _as_coroutine(copy_job(database, copy, SourceOptions(timestamp, allow_empty=True), progress))
         except _Interrupt, Aborted, Unavailable:
             return False
         except OutcomeUnknown:

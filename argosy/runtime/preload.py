@@ -12,5 +12,6 @@ import argosy.runtime.wiring
 import argosy.txn.etcd.leased_write
 import argosy.txn.evaluation.blocks
 import argosy.txn.evaluation.stored
+import argosy.txn.requests.export
 import argosy.txn.requests.pin
 import argosy.txn.requests.skipped

@@ -42,6 +42,7 @@ class SupportTable:
 
     __slots__ = (
         "active_groups",
+        "allows_steady",
         "expected_pause",
         "grace_until",
         "heartbeat_stretch",
@@ -59,6 +60,7 @@ class SupportTable:
         self.supporting: dict[int, int] = {}  # Maps a node to the epoch.
         self.version = 0  # Each grant increases this, which invalidates the cached leases.
         self.active_groups = 0  # The number of groups on this node that have timers.
+        self.allows_steady = False  # Whether the node makes the passes that steady groups need (rule Z10).
         self.grace_until = NEVER  # The end of any support that an earlier incarnation granted (rule P6).
         self.heartbeat_stretch = 1  # The multiple of the heartbeat interval that leaders use (rule WV5).
         self.own_margin = 0.0  # The seconds by which this node's own pauses lengthen its timeouts.

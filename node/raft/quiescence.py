@@ -36,7 +36,8 @@ if TYPE_CHECKING:
 
 def maybe_become_steady(raft: "Raft", leader: "LeaderState") -> bool:
     """End the timer of a leader that serves under a lease and only replicates (rule Z10). Returns whether it did."""
-    if not (raft.settings.leases and raft.can_serve and raft.lease_until > raft.now):
+    is_allowed = raft.settings.leases and raft.support.allows_steady
+    if not (is_allowed and raft.can_serve and raft.lease_until > raft.now):
         return False
     if raft.configuration_index > raft.applied or _has_other_work(raft, leader):
         return False

@@ -35,7 +35,7 @@ class CatalogPart(IntEnum):
     COUNTERS = 10  # counter id: the position of a sequence
     ENUMS = 14  # name: a descriptor
     EXTENSIONS = 15  # name: the name of an extension that was created
-    FENCE_HEARTBEAT = 20  # Stored data may have this row, which nothing reads.
+    # Part 20 is reserved, because stored data may have it.
     POSTGRES_DEFAULTS = 21  # present and empty if the cluster has `--postgres-defaults`
     DATABASE_SETTINGS = 22  # the settings of ALTER DATABASE ... SET
     SIZE_LIMIT = 23  # the size limit of the database, and whether it is exceeded

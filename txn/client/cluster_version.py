@@ -10,7 +10,6 @@ if TYPE_CHECKING:
     from argosy.txn.client.database import KvDatabase
 
 RECHECK_SECONDS = 10.0
-OPTIONAL_WAIT_SECONDS = 1.0
 
 
 def fetch_cluster_version(database: "KvDatabase", timeout: float | None = None) -> Coro[int]:
@@ -30,13 +29,3 @@ def has_cluster_version(database: "KvDatabase", needed: int, recheck_seconds: fl
     return context.cluster_version >= needed
 
 
-def try_refresh_cluster_version(database: "KvDatabase") -> Coro[None]:
-    """Update the known version for a read that works with any, and so must not depend on the placement driver."""
-    context = database.context
-    if context.clock() < max(context.version_known_at, context.version_missed_at) + RECHECK_SECONDS:
-        return
-    try:
-        context.cluster_version = yield from fetch_cluster_version(database, OPTIONAL_WAIT_SECONDS)
-        context.version_known_at = context.clock()
-    except Unavailable:
-        context.version_missed_at = context.clock()

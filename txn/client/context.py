@@ -58,7 +58,6 @@ class ConnectionContext:
         self.recipes: object = None
         self.is_simulated = False
         self.cluster_version, self.version_known_at = CLUSTER_VERSIONS.lowest, -inf
-        self.version_missed_at = -inf  # when an optional request for it last went unanswered
 
     def close(self) -> Coro[None]:
         """Run the work of `on_close`."""

@@ -135,7 +135,7 @@ class DropWorkload(BackupWorkload):
                 transaction.put(key, self._value())
 
     def _purge(self, transaction: KvTransaction) -> Coro[None]:
-        """Delete a dropped table row by row, as a client of an earlier release does."""
+        """Delete a dropped table row by row, as the cleanup of a part of the catalog does."""
         for marker, prefix in (yield from transaction.scan(DROP_MARKER_PREFIX, DROP_MARKER_PREFIX + PREFIX_END, 1)):
             if self.rng.random() < 0.2:
                 yield from delete_page(marker, prefix, prefix, transaction)

@@ -53,7 +53,8 @@ class OutageService:
         if type(reply) is NodeHeartbeatResponse:
             self.read_ts = reply.read_ts
             self._covers_until = sent_at
-            pay_owing_leaders(self.owing_leaders, reply.read_ts, sent_at)
+            if reply.read_ts:
+                pay_owing_leaders(self.owing_leaders, reply.read_ts, sent_at)
         elif reply is None:
             yield Spawn(self._fetch_addresses())
         return reply

@@ -211,6 +211,7 @@ def test_status_lists_splits_and_merges_in_progress(monkeypatch):
     status = ClusterStatusResponse(
         True, 1, 3, 9, (), (), (), (), 0, 0, 0, 5, splitting, ((7, 5),), 3_600.0, ClusterSettings()
     )
+    monkeypatch.setattr("argosy.cli.status.fetch_holds", lambda session, status: None)
     monkeypatch.setattr(AdminSession, "request", lambda session, message: status)
     assert run("status").output.splitlines()[2:] == [
         "changes in progress in 5 Raft groups",
@@ -247,6 +248,7 @@ def test_unhealthy_status_lists_problems_and_remedies(monkeypatch):
 def test_status_waits_briefly_for_the_leader_of_a_new_range(monkeypatch, unreported, exit_code):
     healthy = ClusterStatusResponse(True, 1, 3, 2, (), (), (), (), 0, 0, 0, 0, (), (), 3_600.0, ClusterSettings())
     replies = iter([healthy.replace(healthy=False, leaderless=1)] * unreported)
+    monkeypatch.setattr("argosy.cli.status.fetch_holds", lambda session, status: None)
     monkeypatch.setattr(AdminSession, "request", lambda session, message: next(replies, healthy))
     monkeypatch.setattr("argosy.cli.status.NODE_HEARTBEAT_SECONDS", 0.0)
     assert run("status").exit_code == exit_code
@@ -276,7 +278,7 @@ def test_full_output_device_is_a_one_line_error(address):
 
 
 @pytest.mark.sampled(every=2)
-@pytest.mark.parametrize("words", ["nodes --at", "sql -c 'SELECT 1' --connect"])
+@pytest.mark.parametrize("words", ["nodes --connect", "sql -c 'SELECT 1' --connect"])
 def test_closed_stdin_and_stdout_are_not_an_error(address, words):
     command = f"exec {sys.executable} -m argosy.cli {words} {address} <&- >&-"
     result = subprocess.run(["sh", "-c", command], stderr=subprocess.PIPE, text=True, check=False)

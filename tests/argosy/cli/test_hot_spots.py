@@ -26,6 +26,7 @@ def harness(monkeypatch) -> CatalogHarness:
     harness.become_leader()
     harness.heartbeat(1, RangeReport(FULL_RANGE, 2, 1, 0, 900, 1500, 600), busy_percent=83, minor_work=7)
     harness.catalog.cluster_view.observe_load()
+    monkeypatch.setattr("argosy.cli.status.fetch_holds", lambda session, status: None)
     monkeypatch.setattr(AdminSession, "request", lambda session, message: harness.call(message))
     monkeypatch.setattr("argosy.cli.ranges._figures", lambda session, ranges: [RangeFigures(3, 5, 700, None, 900)])
     return harness

@@ -167,7 +167,6 @@ def test_delete_beyond_one_transaction_needs_yes(db, monkeypatch, limit, value):
         (("put", "\udcff", "v"), "KEY is not valid UTF-8"),
         (("put", "k" * 4097, "v"), "the limit is 4096"),
         (("put", "k", "-5"), "then --"),
-        (("get", "k", "--limit", "1"), "add --prefix"),
         (("scan", "z", "a", "--reverse"), "lower key first"),
         (("scan", "--prefix"), "needs a prefix"),
     ],
@@ -192,7 +191,7 @@ def test_a_trace_goes_to_standard_error(db):
     for arguments, printed, status in (
         (("put", "a", "1"), "OK\n", 0),
         (("get", "a"), "1", 0),
-        (("get", "a", "--prefix"), "a\t1\n", 0),
+        (("scan", "a", "--prefix"), "a\t1\n", 0),
         (("get", "missing"), "", 1),
     ):
         result = run(*arguments, "--trace", status=status)

@@ -21,6 +21,7 @@ from argosy.node.base import clock
 from argosy.node.base.codec import encode
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.messages import Refused
+from argosy.node.protocol.versions import VersionRange
 from argosy.node.transport.tls import TlsContexts, TlsPipe
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.messages import ClusterSettings
@@ -63,6 +64,8 @@ class AdminScript(CliScript):
 
     def on_cluster(self, command: Command) -> None:
         """`cluster 4 on=1,2,3 size=2048`: create 4 nodes, with groups 0 and 1 on those listed. The first one leads."""
+        # The fake nodes report the first version.
+        self.monkeypatch.setattr("argosy.ranges.placement.catalog.versions.CLUSTER_VERSIONS", VersionRange(1, 1))
         self.cluster = Cluster(command.number(0), *command.numbers("on"), rules=ClusterSettings())
         self.cluster.catalog.follow_retention = lambda stored: RETENTION_SECONDS
         self.cluster.sizes[1] = int(command.options.get("size", 0))

@@ -14,6 +14,7 @@ def test_status_names_a_broken_link(monkeypatch):
     status = ClusterStatusResponse(
         False, 0, 3, 1, (), (), (), (), 0, 0, 0, 0, (), (), 3_600.0, ClusterSettings(), broken_links=((2, 3),)
     )
+    monkeypatch.setattr("argosy.cli.status.fetch_holds", lambda session, status: None)
     monkeypatch.setattr(AdminSession, "request", lambda session, message: status)
     result = CliRunner().invoke(main, ["status"])
     assert result.exit_code == 1

@@ -8,7 +8,6 @@ from argosy.backup.export import SpanReader
 from argosy.node.base.coroutine import Gather
 from argosy.ranges.base.keys import MAX_KEY, USER_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit, ListRanges
-from argosy.ranges.placement.protocol.messages import RaiseGcBounds
 from argosy.ranges.state.statistics import NEVER, RangeStatistics, unpack_summary
 from argosy.runtime.monitoring.endpoint import monitoring_of
 from argosy.runtime.monitoring.summaries import fetch_figures
@@ -143,13 +142,6 @@ def test_new_leader_does_not_start_the_wait_again(harness):
     leader.restart()
     harness.world.run(SETTLE_SECONDS)
     assert not harness.exact(b"b").dead_bytes
-
-
-def test_worker_collects_by_itself_in_an_older_cluster(harness, monkeypatch):
-    monkeypatch.setattr(RaiseGcBounds, "since", 1_000)
-    harness.write(b"b", 1)
-    harness.advance()
-    assert {len(list(each.machine.mvcc.view.scan(*each.machine.span()))) for each in harness.replicas(b"b")} == {100}
 
 
 def test_nodes_that_never_finish_a_survey_still_reach_the_end_of_a_range(harness, monkeypatch):

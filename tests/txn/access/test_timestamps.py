@@ -7,13 +7,12 @@ from msgspec import inspect
 
 from argosy.node.base.coroutine import Gather, Send
 from argosy.node.base.errors import RequestRejected
-from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.placement.protocol.outage import GetKnownTimestamp
 from argosy.txn.access import editing
 from argosy.txn.access.acting import act_as
-from argosy.txn.access.timestamps import TIMESTAMP_FIELDS, WRAPPED_FIELDS, IssuedTimestamps
+from argosy.txn.access.timestamps import TIMESTAMP_FIELDS, WRAPPED_FIELDS
 from argosy.txn.protocol.commit_request import CommitRequest
 from argosy.txn.requests.follower_read import FollowerQuery
 from argosy.txn.requests.read import ReadRequest, Refresh, ScanRequest
@@ -85,11 +84,6 @@ def test_issued_timestamps_pass_on_every_node(cluster, monkeypatch):
             assert [change.value for change in next(watch).changes] == [b"x" * count] * len(keys)
 
 
-def refuse_as_below_version_16(*_):
-    yield from ()
-    return Refused("the cluster version is too low")
-
-
 def known_to_heartbeat(outage, node):
     def ask():
         return (yield Send(node.node, 0, 0, GetKnownTimestamp(), 1.0)).read_ts
@@ -100,8 +94,6 @@ def known_to_heartbeat(outage, node):
 @pytest.mark.parametrize("source", ["heartbeat", "batch"])
 def test_timestamp_of_any_running_node_is_usable_in_an_outage(monkeypatch, source):
     as_certificates(monkeypatch)
-    if source == "heartbeat":
-        monkeypatch.setattr(IssuedTimestamps, "serve", refuse_as_below_version_16)
     outage = OutageCluster(0)
     for node in outage.cluster.nodes:
         node.store.access.load_authority()

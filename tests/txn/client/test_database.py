@@ -3,7 +3,6 @@
 import pytest
 
 from argosy.node.protocol.messages import Busy, NotLeader, Refused
-from argosy.node.protocol.versions import Unsupported
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.base.timestamp import LOGICAL_MAX
 from argosy.ranges.placement.protocol.messages import GetTimestamps
@@ -224,17 +223,6 @@ def test_get_with_a_cached_route_is_one_message():
     assert with_leader(harness).run(database.get(b"k")) == b"v"
     assert harness.messages() == [GetRequest((b"\x10k",))]
     assert harness.router.latest_ts == 3 << 16
-
-
-def test_gets_take_timestamps_for_a_while_after_an_older_node_has_refused_one():
-    replies = {GetRequest: Unsupported("unknown tag"), ReadRequest: ReadResponse(3 << 16, (b"v",))}
-    harness = with_leader(RouterHarness(lambda send: replies.get(type(send.message))))
-    database = KvDatabase(harness.router)
-    assert harness.run(database.get(b"k")) == b"v"
-    replies[GetRequest] = ReadResponse(0, (b"upgraded",))
-    assert harness.run(database.get(b"k")) == b"v"
-    harness.coroutines.now += 11
-    assert harness.run(database.get(b"k")) == b"upgraded"
 
 
 def test_get_many_starts_again_in_a_transaction_after_a_partial_reply():

@@ -14,7 +14,7 @@ from argosy.testing.workloads.sql.connections import Gateways, query
 from argosy.txn.protocol.errors import Aborted, Unavailable
 from argosy.txn.sequences.messages import DrawValues
 from argosy.txn.sequences.windows import IDLE_SECONDS, VALUES_AHEAD
-from tests.txn.sequences.workload import COUNTER, RELEASED, SequenceWorkload
+from tests.txn.sequences.workload import COUNTER, SequenceWorkload
 
 INSERT = "INSERT INTO t DEFAULT VALUES RETURNING id"
 
@@ -84,7 +84,6 @@ def test_only_a_crash_leaves_a_gap(server, ending, expected):
 
 def test_engines_of_all_kinds_take_turns(server):
     assert [server.draw(), server.draw(honors_cache=False), server.draw()] == [1, 2, 3]
-    assert [server.draw(RELEASED), server.draw()] == [VALUES_AHEAD + 2, VALUES_AHEAD + 3]
 
 
 def test_a_repeated_request_gets_the_same_values(server):

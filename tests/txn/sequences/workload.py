@@ -1,7 +1,6 @@
-"""Draws from one sequence by leaders and by the transactions of earlier releases, with `setval` and snapshots."""
+"""Draws from one sequence by its leaders, with `setval` and snapshots."""
 
 from collections import defaultdict
-from dataclasses import replace
 
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.storage.counters import Counter, Counters
@@ -10,7 +9,6 @@ from argosy.testing.checkers.history import Violation
 from argosy.testing.workloads.base import Workload
 
 COUNTER = Counter(sequence_counter_key(5), "s", settable=True, cache=1, sequence="s")
-RELEASED = replace(COUNTER, sequence="")  # Without a name, it advances as in releases up to 0.5.0.
 ERA = 1_000_000  # Each `setval` begins a new era of this many values.
 
 
@@ -37,7 +35,7 @@ class SequenceWorkload(Workload):
 
     def step(self, client, database):
         roll = self.rng.random()
-        counter = RELEASED if self.rng.random() < 0.25 else COUNTER
+        counter = COUNTER
         engine = self.engine(database, counter, is_ordered=self.rng.random() < 0.8)
         if roll < 0.02:
             operation = self.setval(engine, counter)

@@ -178,7 +178,7 @@ class SqlSchemaWorkload(SqlWorkload):
         leases = yield from database.scan(LEASES_PREFIX, prefix_end(LEASES_PREFIX))
         prefixes = [decode_plain(value)[1] for _, value in leases]
         yield from database.run(partial(revoke_leases, prefixes))
-        for prefix in prefixes:  # A client of an earlier release purges at once, so a late spill would be an orphan.
+        for prefix in prefixes:  # After this purge, a late spill would be an orphan.
             start = yield from database.get(dropped_key(prefix))
             while start is not None:
                 start = yield from database.run(partial(delete_page, dropped_key(prefix), prefix, start))

@@ -47,6 +47,10 @@ from tests.ranges.support.fakes import FakeView
 # -- timestamps ------------------------------------------------------------------------------------------------------
 
 
+def windows(harness: CatalogHarness) -> list[ExtendWindow]:
+    return [each for each in harness.entries if type(each) is ExtendWindow]
+
+
 def test_timestamps_wait_until_the_first_window_is_applied() -> None:
     harness = CatalogHarness()
     harness.catalog.on_become_leader(1)
@@ -54,7 +58,7 @@ def test_timestamps_wait_until_the_first_window_is_applied() -> None:
     outcome = harness.catalog.read(request, 0.0)
     assert getattr(outcome, "token", None) == WINDOW_TOKEN
     harness.run_until_idle()
-    assert harness.entries == [ExtendWindow(1 + WINDOW_TIMESTAMPS)]
+    assert windows(harness) == [ExtendWindow(1 + WINDOW_TIMESTAMPS)]
     assert harness.catalog.read(request, 0.0) == Answer(TimestampsResponse(1 * TIMESTAMP_STEP))
 
 
@@ -74,7 +78,7 @@ def test_a_new_leader_starts_above_every_window() -> None:
     harness = CatalogHarness()
     harness.become_leader(1)
     old = harness.call(GetTimestamps(1)).first
-    upper_bound = harness.entries[-1].upper_bound
+    upper_bound = windows(harness)[-1].upper_bound
     harness.catalog.on_step_down()
     harness.become_leader(2)
     assert harness.call(GetTimestamps(1)).first == upper_bound * TIMESTAMP_STEP > old

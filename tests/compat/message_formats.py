@@ -4,7 +4,9 @@ Messages are stored in Raft logs and exchanged between nodes, so a recorded form
 names are not encoded, and do not appear in the description.
 """
 
+import json
 from importlib import import_module
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -16,6 +18,9 @@ from tests.compat.contract import Contract
 # Between them, these two modules import every message class.
 import_module("argosy.runtime.preload")
 import_module("argosy.ranges.placement.recovery.plan")
+
+# The number of fields of each tag, by the highest cluster version of each release.
+RELEASED = json.loads(Path(__file__).with_name("released_fields.json").read_text())
 
 
 def describe() -> Contract:

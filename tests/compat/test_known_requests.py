@@ -1,17 +1,11 @@
 """Tests that each request declares the releases that cannot decode it (rule UP7)."""
 
-import json
-from pathlib import Path
-
 import pytest
 from msgspec import inspect
 
 from argosy.node.protocol.requests import AdminRequest
 from argosy.ranges.placement.protocol.access import SetAccessRules
-from tests.compat.message_formats import message_classes
-
-# The number of fields of each tag, by the highest cluster version of each release.
-RELEASED = json.loads(Path(__file__).with_name("released_fields.json").read_text())
+from tests.compat.message_formats import RELEASED, message_classes
 
 
 def blank(info):

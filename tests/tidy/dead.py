@@ -59,7 +59,8 @@ OUTSIDE = {
     **dict.fromkeys(("text_factory", "*cursor_factory", "prepare_threshold", "prepared_max"), "programs assign it"),
     "source_to_code": "importlib calls it",
     "COORDINATION_SPACE": "a reserved key space",
-    "CheckpointLeases": "a command in the logs of earlier releases",
+    "CheckpointLeases": "a command in old logs",
+    "NameIntents": "a command in old logs",
     "RECORD_KIND": "a row kind whose position the storage format fixes",
 }
 # SQLAlchemy and Alembic use the classes in this package, and find their methods and attributes by name.

@@ -27,5 +27,3 @@ def has_cluster_version(database: "KvDatabase", needed: int, recheck_seconds: fl
         context.cluster_version = yield from fetch_cluster_version(database)
         context.version_known_at = context.clock()
     return context.cluster_version >= needed
-
-

@@ -73,7 +73,6 @@ class Sample:
     rows_read: int = 0
     scale: float = 1.0
     values: list[SampledValue] = field(default_factory=list)
-    is_random: bool = True
 
     def scale_up(self, scale: float) -> None:
         """Turn the counts of the blocks that were read into estimates for the span."""

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from argosy.node.base.spans import after_prefix
-from argosy.ranges.base.keys import ATTACHMENT_PREFIX, LEASE_RECORD_PREFIX, USER_SPACE, is_valid_key
+from argosy.ranges.base.keys import ATTACHMENT_PREFIX, LEASE_RECORD_PREFIX
 from argosy.ranges.state.observer import KeyWrite
 from argosy.ranges.state.version_rows import LEASE_ID_BYTES
 
@@ -36,9 +36,3 @@ def leases_named_by(writes: Iterable[KeyWrite]) -> dict[bytes, int]:
             if value is not None:
                 lease_by_key[value] = lease_id
     return lease_by_key
-
-
-def window_of_row(row_key: bytes, key: bytes) -> int:
-    """Return the lease of an attachment row if its key may be kept, or else 0."""
-    lease_id = leases_named_by([(row_key, key)]).get(key, 0)
-    return lease_id if is_window(lease_id) and key.startswith(USER_SPACE) and is_valid_key(key) else 0

@@ -6,8 +6,7 @@ import msgspec
 
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import CLUSTER_VERSIONS
-from tests.compat.message_formats import message_classes
-from tests.compat.test_known_requests import RELEASED
+from tests.compat.message_formats import RELEASED, message_classes
 
 TABLE = {name: number for name, number in vars(Tag).items() if name.isupper()}
 # The number of fields of each tag at the floor. These need no declaration.

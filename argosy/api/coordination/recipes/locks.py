@@ -128,8 +128,8 @@ class Lock(_Reusable, _SyncHolder):
     def __enter__(self) -> Self:
         return self.acquire()
 
-    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        if kind is not None:
+    def __exit__(self, *raised: object) -> None:
+        if any(raised):
             self.release()
         elif (contender := self._end()) is not None:
             run_or_undo(self._runner, contender.release_checked(), contender.entry.abandon)
@@ -168,8 +168,8 @@ class AsyncLock(_Reusable, _AsyncHolder):
     async def __aenter__(self) -> Self:
         return await self.acquire()
 
-    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        if kind is not None:
+    async def __aexit__(self, *raised: object) -> None:
+        if any(raised):
             await self.release()
         elif (contender := self._end()) is not None:
             await await_or_undo(self._runner, contender.release_checked(), contender.entry.abandon)

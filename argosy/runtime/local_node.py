@@ -54,7 +54,6 @@ from argosy.ranges.routing.router import Router
 from argosy.runtime import remote
 from argosy.runtime.addresses import NodeAddresses, SavedAddresses
 from argosy.runtime.init_request import InitRequest, find_objection
-from argosy.runtime.legacy.full_stop import require_full_stop
 from argosy.runtime.remote import load_tls
 from argosy.txn.protocol.config import NO_COLLECTION, Retention
 
@@ -383,6 +382,8 @@ class LocalNode:
         directory.check_no_lost_writes()
         require_cores(options)
         if options.listen is not None and directory.identity is not None:
+            from argosy.runtime.legacy.full_stop import require_full_stop
+
             require_full_stop(directory.identity, options.tls_dir)
         return directory
 

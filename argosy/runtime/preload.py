@@ -7,7 +7,6 @@ A node imports this at its start, so it keeps running when its files are replace
 import argosy.ranges.placement.recovery.quarantine
 import argosy.ranges.state.unsafe_recovery
 import argosy.runtime.monitoring.collector
-import argosy.runtime.tls_requirement
 import argosy.runtime.wiring
 import argosy.txn.etcd.leased_write
 import argosy.txn.evaluation.blocks

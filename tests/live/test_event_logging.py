@@ -12,8 +12,8 @@ def test_events_are_logged_as_text_and_json(tmp_path):
         cluster.split_at([b"old\n\x1b[2J"])
         wait_for("the split in the log", lambda: "range split" in path.read_text())
         text = path.read_text()
-        assert "became placement driver leader" in text and r"key=old\n\x1b[2J new_range=2 range=1" in text
-        assert "\x1b" not in text
+        assert "became placement driver leader" in text and "new_range=2 range=1" in text
+        assert "\x1b" not in text and "old" not in text
 
         cluster.kill(1)
         path.write_text("")
@@ -27,7 +27,7 @@ def test_events_are_logged_as_text_and_json(tmp_path):
         assert cluster.processes[0].wait(START_SECONDS_MAX) == 0
 
         lines = [json.loads(line) for line in path.read_text().splitlines()]
-        assert [(each["range"], each["key"]) for each in lines if each["event"] == "range split"] == [(1, "new")]
+        assert [(each["range"], each["new_range"]) for each in lines if each["event"] == "range split"] == [(1, 3)]
         joined = [(each["node"], each["address"]) for each in lines if each["event"] == "node joined"]
         assert joined == [(2, cluster.addresses[1])]
         assert lines[-1]["event"] == "stopped"

@@ -23,7 +23,8 @@ def start_with_spread_replicas(cluster):
     """Wait for the moves that follow the splits, because a range that is moving needs two majorities."""
 
     def nodes_with_replicas():
-        return {replica.node for each in cluster.ranges() for replica in each.descriptor.replicas}
+        members = [each.descriptor.replicas for each in cluster.ranges()]
+        return {replica.node for each in members for replica in each} if set(map(len, members)) == {3} else ()
 
     cluster.start(NODES, CLUSTER_SETTINGS)
     cluster.split_at(KEYS[1:], SETTLE_SECONDS_MAX)

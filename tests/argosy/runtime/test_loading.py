@@ -9,7 +9,7 @@ from tests.argosy.import_support import ROOT, run_python
 # Beside the extras, this names what only another kind of open needs.
 LOADED_LATER = re.compile(
     r"argosy\.(sql\.|backup\.|txn\.tracing\.|api.coordination.table_watch|node.transport.tls"
-    r"|runtime\.(async_entry|handles.memory|join|shared))"
+    r"|runtime\.(async_entry|handles.memory|join|legacy|shared|tls_requirement))"
 )
 PROLOGUE = """
 import os, sys, threading, argosy

@@ -22,6 +22,7 @@ EXEMPT = {
     "recover collect": "The manual requires the release of the surviving nodes.",
     "recover plan": "The manual requires the release of the surviving nodes.",
 }
+REMOVED = {"auth user list"}  # Only the last release has these.
 SCRIPTS: dict[Callable, set[str]] = {}
 
 
@@ -246,7 +247,7 @@ def second_cluster(shell: Shell) -> None:
 
 def run_every_command(cluster: ProductionCluster, release: Release, nodes: Release, say: Callable) -> None:
     shell = Shell(cluster, release, nodes)
-    uncovered = shell.known.difference(EXEMPT, *SCRIPTS.values())
+    uncovered = shell.known.difference(EXEMPT, REMOVED, *SCRIPTS.values())
     assert not uncovered, f"add {uncovered} to a script in {__file__}"
     for script in SCRIPTS:
         say(f"commands of {release.name} on nodes of {nodes.name}: {script.__name__}")

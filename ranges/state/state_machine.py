@@ -647,7 +647,7 @@ class RangeStateMachine:
             self.min_start_ts,
             self.safe_point,
             right.size,
-            summary=right.pack() if self.mvcc.statistics.pack() else b"",
+            summary=right.pack(),
             endings=self.mvcc.packed_endings,
         )
         sibling = self.descriptor.replace(group_id=group_id, start=split_key)

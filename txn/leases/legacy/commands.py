@@ -65,7 +65,7 @@ class NameIntents(AttachedCommand, Message, frozen=True, tag=Tag.NAME_INTENTS):
     attachments: tuple[Attachment, ...]
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer:
-        """Refuse the command, which nothing sends."""
+        """Refuse the command, which no supported client needs."""
         return Answer(Refused("this command exists only in old logs"))
 
     def apply(

@@ -126,11 +126,10 @@ def release_foreign_holds(database: KvDatabase, repository: Repository) -> Job[N
 
 
 def _require_plain(repository: Repository) -> None:
-    """Raise `BackupError` if the newest intact backup is encrypted."""
-    newest = next(repository.intact_manifests(), None)
-    if newest is not None and newest.salt:
+    """Raise `BackupError` if the newest backup is encrypted."""
+    if (number := repository.newest_if_encrypted()) is not None:
         raise BackupError(
-            f"backup {newest.number} in {repository.name} is encrypted; give a passphrase with --passphrase-file "
+            f"backup {number} in {repository.name} is encrypted; give a passphrase with --passphrase-file "
             "(passphrase= in Python, --backup-passphrase-file for a schedule), or take one backup with --full "
             "--no-encryption to continue in plain text"
         )

@@ -32,6 +32,7 @@ from argosy.node.base.terminal import escape_control_chars
 from argosy.txn.evaluation.export import Version
 
 LEASES_FILE: Final = "leases"
+_SALT: Final = re.compile(rb'"salt":"[^"]')
 _URL_START: Final = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*://")
 _S3_URL: Final = re.compile(r"s3://([A-Za-z0-9._-]{1,255})(?:/([^?#@\x00-\x1f]{0,900}))?")
 
@@ -116,13 +117,25 @@ class Repository:
                 if self.passphrase is None or self._whole_manifest(each.number).info() == each.info():
                     yield each
 
-    def _read_manifest(self, number: int) -> tuple[Manifest, bytes]:
+    def newest_if_encrypted(self) -> int | None:
+        """Return the number of the newest backup if it is encrypted. A damaged manifest counts if it shows a salt."""
+        for number in reversed(self.numbers()):
+            with skipping_damage():
+                return number if self.manifest(number).salt else None
+            with skipping_damage():
+                if _SALT.search(self._manifest_content(number)):
+                    return number
+        return None
+
+    def _manifest_content(self, number: int) -> bytes:
         name = f"{folder_name(number)}/{MANIFEST_FILE}"
-        path = self.storage.path(name)
         if not self._has(folder_name(number)):
             raise BackupError(f"there is no backup {number} in {self.name}; `argosy backup list` shows the backups")
-        with file_errors("read", path), self.storage.open(name) as stream:
-            content = stream.read(MANIFEST_BYTES_MAX)
+        with file_errors("read", self.storage.path(name)), self.storage.open(name) as stream:
+            return stream.read(MANIFEST_BYTES_MAX)
+
+    def _read_manifest(self, number: int) -> tuple[Manifest, bytes]:
+        path, content = self.storage.path(f"{folder_name(number)}/{MANIFEST_FILE}"), self._manifest_content(number)
         manifest = decode_manifest(content, path)
         if manifest.number != number:
             raise damaged(path, f"it belongs to backup {manifest.number}")

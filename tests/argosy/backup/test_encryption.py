@@ -90,6 +90,18 @@ def test_retention_ignores_a_forged_time(tmp_path):
         assert Repository(tmp_path).numbers() == [5]
 
 
+@pytest.mark.parametrize("passphrase", [None, PASSPHRASE])
+def test_a_damaged_manifest_still_shows_whether_a_plain_backup_may_follow(tmp_path, passphrase):
+    with argosy.open(":memory:") as db:
+        db.backup(tmp_path, passphrase=passphrase)
+        path = tmp_path / "000001" / "manifest"
+        path.write_bytes(path.read_bytes() + b"damage")
+        if passphrase:
+            with pytest.raises(argosy.BackupError, match=r"backup 1 in .* is encrypted"):
+                db.backup(tmp_path, full=True)
+        assert db.backup(tmp_path, full=True, no_encryption=bool(passphrase)).number == 2
+
+
 def test_a_plain_backup_follows_an_encrypted_one_only_on_request(backups):
     with argosy.open(":memory:") as db:
         for full in (False, True):

@@ -19,7 +19,7 @@ ordinary bulk load. `argosy/api/backup_methods.py` and `argosy/runtime/offline/`
 - `repository`: the backups in one place, and the one that is being written.
 - `retention`: the choice of the backups that have expired.
 - `storage/`: those places, which are directories and S3-compatible storage.
-- `legacy/`: what only the backups of old releases need.
+- `legacy/`: corrections for the backups of old releases.
 - `blocks`: the data files.
 - `manifest`: the description of one backup, and `BackupError`.
 - `encryption`: the keys and the cipher.

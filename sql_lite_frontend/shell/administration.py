@@ -1,7 +1,7 @@
 """The statements on databases, owners and privileges, which only PostgreSQL's dialect has.
 
 The shell runs them in that dialect even if it has Argosy's, because the rest of a script depends on them. A dump names
-the roles of another server, so it may go on after a failure that leaves nobody with more rights.
+the roles of another server, so it may go on after a failure that gives no role more rights.
 """
 
 import re

@@ -54,8 +54,10 @@ PROBES_OF_TEST = {
         "txn: commit found after a range change (M4)",
         "txn: large commit overtaken (B5)",
     ),
-    "tests/simulator/test_row_locks.py::test_the_rules_hold_with_barriers[0]": (
+    "tests/sql/postgres/locks/test_few_requests.py::test_commit_is_rejected_if_a_locked_row_has_changed": (
         "txn: commit with locks gets OnePhaseRejected (N13)",
+    ),
+    "tests/sql/postgres/locks/test_barriers.py::test_barriers_do_not_deadlock_transactions_without_a_common_key": (
         "txn: locks are granted in a page (N10)",
         "txn: a barrier is raised (N16)",
     ),

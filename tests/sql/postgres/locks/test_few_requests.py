@@ -3,9 +3,11 @@
 import pytest
 
 from argosy.node.base.codec import encode
+from argosy.node.protocol.state_machine import Answer
 from argosy.node.replica.proposal_batch import build_entries
 from argosy.sql.storage import counters
 from argosy.txn.client.commit.one_phase import OnePhaseSender
+from argosy.txn.protocol.replies import OnePhaseRejected
 from argosy.txn.requests.locked_commit import LockedCommit
 from tests.sql.support.interleavings import lock_table, traced
 from tests.sql.support.postgres_client import simple_query
@@ -62,6 +64,40 @@ def test_commit_of_many_rows_finds_the_one_that_changed_while_its_lock_was_lost(
         lock_table(cluster).remove(owner, 0.0)
     assert both.send("b", "UPDATE t SET v = 2 WHERE id = 125") == "UPDATE 1"
     assert both.send("a", "COMMIT") == "40001"
+
+
+@pytest.fixture
+def rejections(monkeypatch):
+    """Return a list that receives, for each LockedCommit, whether its leader has rejected it."""
+    rejected, admit = [], LockedCommit.admit
+
+    def recording_admit(*arguments):
+        outcome = admit(*arguments)
+        rejected.append(type(outcome) is Answer and type(outcome.reply) is OnePhaseRejected)
+        return outcome
+
+    monkeypatch.setattr(LockedCommit, "admit", recording_admit)
+    return rejected
+
+
+def test_commit_is_rejected_if_a_locked_row_has_changed(both, cluster, rejections):
+    both.send("a", f"BEGIN; {INCREMENT}")
+    for owner in list(lock_table(cluster).owners.values()):
+        lock_table(cluster).remove(owner, 0.0)
+    assert both.send("b", "UPDATE t SET v = 50 WHERE id = 1") == "UPDATE 1"
+    rejections.clear()
+    assert both.send("a", "COMMIT") == "40001"
+    assert rejections == [True] and both.send("b", READ) == "50"
+
+
+def test_commit_that_the_leader_cannot_check_is_rejected_and_then_applied_once(both, cluster, rejections, monkeypatch):
+    both.send("a", f"BEGIN; {INCREMENT}")
+    monkeypatch.setattr(LockedCommit, "_is_decidable", lambda *_: False)
+    rejections.clear()
+    outcome, requests = traced(both, "COMMIT")
+    assert outcome == "COMMIT" and rejections == [True]
+    assert requests.index("LockedCommit") < requests.index("CheckKeys") < requests.index("OnePhaseCommit")
+    assert not lock_table(cluster).queues and both.send("b", READ) == "11"
 
 
 def test_log_holds_an_ordinary_commit(both, monkeypatch):

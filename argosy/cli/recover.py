@@ -14,7 +14,6 @@ from typing import Any
 
 import click
 
-import argosy.runtime.preload  # noqa: F401  (registers the message types that Raft logs contain)
 from argosy.cli.support.give_up import give_up_command
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.errors import Malformed, NodeError

@@ -167,6 +167,7 @@ def _directory_handle(options: "NodeOptions", nearest: bool, timeout: float) -> 
     if (opener := simulated_opener.get()) is not None:
         return opener(str(options.data_dir), nearest, timeout)
     if options.shared:
+        import_tree("argosy.runtime.preload")  # A takeover must not wait for this import.
         from argosy.runtime.shared.standby import connect_shared
 
         options = replace(options, data_dir=options.pinned_path())  # A forked child inherits the pin.

@@ -1,6 +1,6 @@
 """All of a node's code: the wiring, the requests that only clients import, and what functions import to spare clients.
 
-A node imports this at its start, so it keeps running when its files are replaced or it has no descriptor left.
+A node loads this with `import_tree`, so it keeps running when its files are replaced or it has no descriptor left.
 """
 # ruff: noqa: F401
 

@@ -115,6 +115,7 @@ def private_pipe() -> tuple[int, int]:
 def child_environment(root: Path = PACKAGE_ROOT) -> dict[str, str]:
     """Return an environment in which `python -m` imports Argosy from `root`, never from the working directory."""
     environment = without_start_variables()
+    environment.pop("PYTHON_LAZY_IMPORTS", None)  # A child loads its code at its start, as its node does.
     if sys.flags.ignore_environment:
         environment = {name: value for name, value in environment.items() if not name.startswith("PYTHON")}
     path = [str(root), environment.get("PYTHONPATH", "")]

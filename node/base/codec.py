@@ -2,7 +2,8 @@
 
 A `Message` class declares its fields, their types and its tag, and is encoded as the MessagePack array `[tag, field,
 ...]`. msgspec encodes, decodes and checks the types in C, which matters because nearly every request passes through
-here four times. `typed_decoder` does the same for values without a class.
+here four times. `typed_decoder` does the same for values without a class. The decoder loads each class from the
+module that node/protocol/tags.py names for its tag.
 
 A later release may append fields to a message. Such a field is ignored if it is empty, and in a reply. Otherwise the
 message is an `UnknownMessage`, like one with an unknown tag (docs/internals/versions.md).
@@ -19,6 +20,7 @@ from collections.abc import Callable, Sequence
 from datetime import UTC, timedelta
 from decimal import Decimal
 from functools import cache, lru_cache
+from importlib import import_module
 from math import isfinite
 from types import UnionType
 from typing import Annotated, Any, ClassVar, Literal, Self, Union, get_args, get_origin
@@ -158,8 +160,7 @@ class _Decoder:
             tag = _decode_head(body).tag
         except RecursionError as error:
             raise msgspec.DecodeError("the message is nested too deeply") from error
-        cls = _classes_by_tag(len(_message_classes)).get(tag)
-        if cls is None:
+        if (cls := _find_class(tag)) is None:
             raise msgspec.DecodeError(f"unknown tag {tag}")
         self._classes = classes = self._classes | {cls}
         self.decode = decode = _build_decoder(classes)
@@ -185,7 +186,10 @@ def decode(body: bytes | memoryview, is_reply: bool = False) -> Any:
     try:
         message = _decoder.decode(body)
     except msgspec.DecodeError:
-        message = _decode_with_new_classes(body, is_reply)
+        try:
+            message = _decode_with_new_classes(body, is_reply)
+        except (ImportError, OSError) as error:  # A peer must not stop a node whose files are out of reach.
+            raise Malformed(f"cannot load the class of a message: {error}") from error
     try:
         if message.has_check:
             message.check()
@@ -235,8 +239,7 @@ def _without_later_fields(body: bytes | memoryview, is_reply: bool, problem: str
     Raises `UnknownMessage` or `msgspec.DecodeError`. Only typed decoders see the input, as on the usual path.
     """
     tag = _decode_head(body).tag
-    cls = _classes_by_tag(len(_message_classes)).get(tag)
-    if cls is None:
+    if (cls := _find_class(tag)) is None:
         raise UnknownMessage(problem, f"unknown tag {tag}")
     known_part = _lenient_decoder(cls, False)(body)
     if not is_reply:
@@ -245,6 +248,13 @@ def _without_later_fields(body: bytes | memoryview, is_reply: bool, problem: str
         except msgspec.DecodeError as error:
             raise UnknownMessage(problem, f"{cls.__name__} with an unknown field") from error
     return encode(known_part)
+
+
+def _find_class(tag: int) -> type[Message] | None:
+    """Return the class of a tag, after loading the module that the table names. Raises `ImportError` or `OSError`."""
+    if module := import_module("argosy.node.protocol.tags").MODULE_BY_TAG.get(tag):
+        import_module(module)
+    return _classes_by_tag(len(_message_classes)).get(tag)
 
 
 @lru_cache(1)

@@ -19,7 +19,7 @@ if not TYPE_CHECKING:  # The time may be frozen during this import.
 
 def hide_date_classes(namespace: Mapping[str, object]) -> Callable[[], list[str]]:
     """Return a `__dir__` for a module (PEP 562) that leaves out the two classes."""
-    return lambda: [name for name, value in namespace.items() if value is not date and value is not datetime]
+    return lambda: [name for name in list(namespace) if name not in ("date", "datetime")]
 
 
 __dir__ = hide_date_classes(globals())

@@ -8,11 +8,11 @@ That needs no system call where the kernel can wipe a page in the child. Elsewhe
 """
 
 import _thread
-import logging  # noqa: F401  (a fork must wait for `fork_lock` before the handler of logging takes that module's lock)
 import mmap
 import os
 import sys
 import threading
+from importlib import import_module
 from types import FrameType
 from typing import Any, Protocol, cast
 from weakref import WeakSet
@@ -155,4 +155,5 @@ def _release_all() -> None:
     _release_inherited()
 
 
+import_module("logging")  # A fork must wait for `fork_lock` before the handler of logging takes that module's lock.
 os.register_at_fork(before=_prepare, after_in_parent=fork_lock.release, after_in_child=_release_all)

@@ -10,14 +10,20 @@ REPLACED_MESSAGE = "Argosy was upgraded, removed or made unreadable while this p
 
 
 def import_tree(name: str) -> ModuleType:
-    """Import a module with the cyclic collector paused. Imports create many objects and no garbage."""
-    was_enabled = gc.isenabled()
+    """Import a module with all that it imports, even under `-X lazy_imports=all`, as the files may change later.
+
+    The cyclic collector is paused, because imports create many objects and no garbage.
+    """
+    was_enabled, was_lazy = gc.isenabled(), sys.get_lazy_imports() == "all"
     gc.disable()
+    sys.set_lazy_imports("normal")
     try:
         return import_module(name)
     finally:
         if was_enabled:
             gc.enable()
+        if was_lazy:
+            sys.set_lazy_imports("all")
 
 
 def _installed_at() -> int | None:

@@ -1,4 +1,4 @@
-"""The table of message tags.
+"""The table of message tags, and of the modules in which the decoder finds their classes.
 
 A tag is the first element of an encoded message, in Raft logs and on the wire. To add a message, add a constant that is
 named after its class, with a number above all others. Never change a number or use it again, even after its message has
@@ -9,521 +9,385 @@ The messages of all layers are listed here so that no two can get the same numbe
 
 from typing import Final
 
+MODULE_BY_TAG: Final[dict[int, str]] = {}
+
+
+def _tag(number: int, module: str) -> int:
+    MODULE_BY_TAG[number] = f"argosy.{module}"
+    return number
+
 
 class Tag:
-    """The tag of each message class, grouped by the module that defines the class."""
-
-    # node/protocol/messages.py
-    DONE: Final = 16
-    REFUSED: Final = 17
-    NOT_LEADER: Final = 18
-    GROUP_NOT_FOUND: Final = 19
-    BUSY: Final = 20
-    CHANGE_MEMBERS: Final = 24
-    TRANSFER_LEADER: Final = 25
-    GET_PROGRESS: Final = 26
-    PROGRESS_RESPONSE: Final = 27
-    DROP_REPLICA: Final = 28
-    GET_DURABLE_STATE: Final = 29
-    DURABLE_STATE_RESPONSE: Final = 30
-    READ_INDEX_GRANT: Final = 31
-
-    # node/protocol/denials.py
-    DENIED: Final = 340
-
-    # node/protocol/access.py
-    ACT_AS: Final = 341
-
-    # node/raftstore/proxy.py
-    PROXY_REQUEST: Final = 32
-
-    # node/storage/recovery.py
-    LOG_REWRITE: Final = 36
-    DATA_DIR_CHANGE: Final = 37
-
-    # node/liveness/support.py
-    SUPPORT_REQUEST: Final = 40
-    SUPPORT_GRANT: Final = 41
-    GET_QUIESCED: Final = 42
-    QUIESCED_RESPONSE: Final = 43
-
-    # node/protocol/disk_messages.py
-    DISK_FULL: Final = 44
-    DISK_REPORT: Final = 45
-
-    # node/protocol/scrub_messages.py
-    VERIFY_ROWS: Final = 190
-    VERIFY_ROWS_RESPONSE: Final = 191
-    COMPARE_REPLICAS: Final = 192
-    COMPARE_REPLICAS_RESPONSE: Final = 193
-    GET_DIGEST: Final = 194
-    DIGEST_RESPONSE: Final = 195
-    REPORT_COMPARISON: Final = 196
-
-    # ranges/base/descriptor.py
-    RANGE_DESCRIPTOR: Final = 64
-    REPLICA_DESCRIPTOR: Final = 65
-
-    # ranges/base/messages.py
-    HOT_SPOT: Final = 260
-    EPOCH_NOT_MATCH: Final = 66
-    RANGE_NOT_READY: Final = 67
-    INTENT: Final = 69
-
-    # ranges/state/unsafe_recovery.py
-    UNSAFE_RECOVER_RANGE: Final = 70
-
-    # ranges/state/split.py
-    FIND_LOAD_SPLIT_KEY: Final = 71
-    SPLIT: Final = 90
-    SPLIT_RESPONSE: Final = 91
-    FIND_SIZE_SPLIT_KEY: Final = 92
-    SPLIT_KEY_RESPONSE: Final = 93
-
-    # ranges/state/merge.py
-    PREPARE_MERGE: Final = 94
-    PREPARE_MERGE_RESPONSE: Final = 95
-    COMMIT_MERGE: Final = 96
-    MERGE_COMMITTED: Final = 97
-    ABORT_MERGE: Final = 98
-    ROLLBACK_MERGE: Final = 99
-
-    # ranges/placement/protocol/decommission.py
-    NODE_SUPERSEDED: Final = 68
-    GET_NODE_PLAN: Final = 72
-    NODE_PLAN_RESPONSE: Final = 73
-    ADMIN_NODE_OPERATION: Final = 74
-    GET_DRAIN_PROGRESS: Final = 75
-    DRAIN_PROGRESS_RESPONSE: Final = 76
-    NODE_REMOVED: Final = 77
-
-    # ranges/placement/protocol/messages.py
-    GET_STALE_TIMESTAMP: Final = 78
-    STALE_TIMESTAMP_RESPONSE: Final = 79
-    GET_TIMESTAMPS: Final = 100
-    TIMESTAMPS_RESPONSE: Final = 101
-    RELAY_TIMESTAMPS: Final = 830
-    GET_ROUTES: Final = 102
-    ROUTES_RESPONSE: Final = 103
-    JOIN_CLUSTER: Final = 104
-    JOIN_RESPONSE: Final = 105
-    NODE_HEARTBEAT: Final = 106
-    NODE_HEARTBEAT_RESPONSE: Final = 107
-    RANGE_REPORT: Final = 108
-    RAISE_GC_BOUNDS: Final = 785
-    SET_RETENTION: Final = 1_190
-    EXTEND_WINDOW: Final = 109
-    ALLOCATE_GROUP: Final = 110
-    ALLOCATE_GROUP_RESPONSE: Final = 111
-    PUT_DESCRIPTORS: Final = 112
-    PUT_NODE: Final = 113
-    SET_NODE_STATE: Final = 114
-    SET_SETTINGS: Final = 115
-    CLUSTER_SETTINGS: Final = 116
-
-    # ranges/placement/protocol/access.py
-    GRANT: Final = 342
-    USER: Final = 343
-    ACCESS_RULES: Final = 344
-    GET_ACCESS_RULES: Final = 345
-    SET_ACCESS_RULES: Final = 346
-    ACCESS_RULES_CHANGED: Final = 347
-
-    # ranges/placement/protocol/merge.py
-    ADMIN_MERGE: Final = 80
-    BEGIN_MERGE: Final = 81
-    BEGIN_MERGE_RESPONSE: Final = 82
-    END_MERGE: Final = 83
-
-    # ranges/placement/metadata/unsafe_recovery.py
-    UNSAFE_RECOVER_CLUSTER: Final = 84
-
-    # ranges/placement/recovery/collect.py
-    RECOVERY_REPLICA_INFO: Final = 85
-    RECOVERY_CATALOG_INFO: Final = 86
-    RECOVERY_NODE_INFO: Final = 87
-
-    # ranges/placement/recovery/plan.py
-    GROUP_DECISION: Final = 88
-    RECOVERY_PLAN: Final = 89
-
-    # ranges/placement/protocol/admin.py
-    LIST_NODES: Final = 117
-    LIST_NODES_RESPONSE: Final = 118
-    NODE_STATUS: Final = 119
-    LIST_RANGES: Final = 120
-    LIST_RANGES_RESPONSE: Final = 121
-    RANGE_STATUS: Final = 122
-    ADMIN_SPLIT: Final = 123
-    MOVE_REPLICA: Final = 124
-    MOVE_LEADER: Final = 125
-    GET_CLUSTER_STATUS: Final = 126
-    CLUSTER_STATUS_RESPONSE: Final = 127
-
-    # txn/requests/put.py
-    PUT: Final = 128
-    PUT_BATCH: Final = 143
-
-    # txn/requests/write.py
-    ONE_PHASE_COMMIT: Final = 129
-    PREWRITE: Final = 130
-    INTENT_BATCH: Final = 881
-    PREWRITE_BATCH: Final = 179
-
-    # txn/requests/resolve.py
-    ROLLBACK_KEY: Final = 131
-    PUT_TXN_RECORD: Final = 132
-    RESOLVE_INTENTS: Final = 133
-
-    # txn/requests/gc.py
-    RAISE_MIN_START_TS: Final = 134
-    RAISE_SAFE_POINT: Final = 135
-    COLLECT_GARBAGE: Final = 136
-    FIND_GARBAGE: Final = 166
-    RAISE_WRITE_FLOOR: Final = 780
-    BEGIN_SURVEY: Final = 781
-    REMOVE_GARBAGE: Final = 782
-    END_SURVEY: Final = 783
-
-    # txn/requests/read.py
-    READ_REQUEST: Final = 137
-    SCAN_REQUEST: Final = 138
-    REFRESH: Final = 139
-    CHECK_TXN_STATUS: Final = 140
-    QUERY_INTENT: Final = 141
-    SCAN_INTENTS: Final = 142
-
-    # txn/requests/count.py
-    COUNT_REQUEST: Final = 197
-
-    # txn/requests/versioned.py
-    VERSIONED_READ: Final = 202
-
-    # txn/requests/conditional.py
-    CONDITIONAL_PUT: Final = 205
-    ADD: Final = 206
-    CONDITIONAL_BATCH: Final = 209
-
-    # txn/protocol/replies.py
-    COMMITTED: Final = 144
-    TXN_ABORTED: Final = 145
-    LOCKED: Final = 146
-    READ_CONFLICT: Final = 147
-    TIMESTAMP_PUSHED: Final = 148
-    ONE_PHASE_REJECTED: Final = 149
-    START_TS_TOO_OLD: Final = 150
-    PREWRITE_RESPONSE: Final = 151
-    ROLLED_BACK: Final = 152
-    ROLLBACK_REFUSED: Final = 153
-    TXN_RECORD_RESPONSE: Final = 154
-    INTENT_MISSING: Final = 155
-    SURVEY_BEGUN: Final = 784
-    GC_RESPONSE: Final = 156
-    READ_RESPONSE: Final = 157
-    SCAN_RESPONSE: Final = 158
-    BELOW_SAFE_POINT: Final = 159
-    TXN_STATUS_RESPONSE: Final = 160
-    QUERY_INTENT_RESPONSE: Final = 161
-    SCAN_INTENTS_RESPONSE: Final = 162
-    REFRESH_RESUME: Final = 165
-    COUNT_RESPONSE: Final = 198
-    VERSIONED_RESPONSE: Final = 203
-    CONDITION_FAILED: Final = 207
-    ADDED: Final = 208
-
-    # txn/requests/follower_read.py
-    FOLLOWER_QUERY: Final = 163
-    FOLLOWER_READ_INDEX: Final = 164
-    FOLLOWER_COUNT: Final = 199
-    FOLLOWER_VERSIONED_READ: Final = 204
-
-    # txn/protocol/commit_request.py
-    COMMIT_REQUEST: Final = 176
-    COMMIT_CHUNK: Final = 177
-    AMBIGUOUS_COMMIT: Final = 178
-    GET_CONFLICT_KEY: Final = 200
-    CONFLICT_KEY_RESPONSE: Final = 201
-
-    # txn/leases/requests.py
-    GRANT_LEASE: Final = 220
-    KEEP_LEASES_ALIVE: Final = 221
-    EXPIRE_LEASES: Final = 222
-    LEASE_GRANTED: Final = 223
-    LEASE_EXISTS: Final = 224
-    LEASE_STATUS: Final = 225
-    CHECKPOINT_LEASES: Final = 560
-    RESUME_LEASES: Final = 561
-    STORE_DEADLINES: Final = 900
-    INSPECT_WINDOWS: Final = 910
-
-    # the requests that write and read the lease names of versions, in txn/requests/ and txn/leases/
-    NAMING_PREWRITE: Final = 911
-    LARGE_NAMING_PREWRITE: Final = 912
-    KEEPING_PUT: Final = 913
-    KEEPING_ADD: Final = 914
-    NEEDS_TRANSACTION: Final = 915
-    READ_LEASES: Final = 916
-    KEY_LEASES: Final = 917
-    DELETE_ATTACHED: Final = 918
-    NAME_ATTACHED: Final = 919
-    FIND_UNNAMED: Final = 920
-    UNNAMED_ROWS: Final = 921
-    READ_CONVERSION: Final = 922
-    CONVERSION_POSITION: Final = 923
-    ADVANCE_CONVERSION: Final = 924
-    ADD_ENDING: Final = 925
-    FORGET_ENDINGS: Final = 926
-    EXPORT_WITH_LEASES: Final = 927
-    KEEPING_BATCH: Final = 928
-    NAME_INTENTS: Final = 932
-    COPYING_COMMIT_REQUEST: Final = 933
-    TRY_DELETE_ATTACHED: Final = 1_050
-    LOCKED_KEYS: Final = 1_051
-    PEEK_ATTACHMENTS: Final = 1_052
-    ATTACHMENT_PAGE: Final = 1_053
-
-    # txn/watch/messages.py
-    CHANGES_REQUEST: Final = 230
-    CHANGES_RESPONSE: Final = 231
-    POLL_WATCHES: Final = 232
-    POLL_RESPONSE: Final = 233
-    FIND_LEADER: Final = 234
-
-    # txn/contention/messages.py
-    AWAIT_TURN: Final = 270
-    TURN_RESPONSE: Final = 271
-    END_TURN: Final = 272
-    GET_RIVAL: Final = 930
-    RIVAL_RESPONSE: Final = 931
-    GET_CONTENDED_KEYS: Final = 273
-    CONTENDED_KEY: Final = 274
-    CONTENDED_KEYS_RESPONSE: Final = 275
-
-    # txn/requests/export.py
-    EXPORT_RESPONSE: Final = 301
-
-    # ranges/placement/protocol/backup.py
-    SET_RESTORE_MARKER: Final = 302
-    GET_TIMELINE: Final = 303
-    TIMELINE_RESPONSE: Final = 304
-
-    # ranges/placement/protocol/timeline.py
-    STORE_IDLE_PERIOD: Final = 860
-    GET_PAST_TIMESTAMP: Final = 861
-    PAST_TIMESTAMP: Final = 862
-
-    # ranges/placement/protocol/messages.py
-    SET_PD_VOTERS: Final = 863
-
-    # ranges/placement/protocol/conditions.py
-    NODE_VITALS: Final = 901
-    SET_SNAPSHOT_RATE: Final = 902
-    GET_HISTORY: Final = 903
-    HISTORY_RESPONSE: Final = 904
-
-    # ranges/placement/protocol/outage.py
-    GET_NODE_ROUTES: Final = 864
-    GET_KNOWN_TIMESTAMP: Final = 865
-    KNOWN_TIMESTAMP: Final = 866
-    GET_KNOWN_RULES: Final = 867
-    KNOWN_RULES: Final = 868
-    GET_NODE_REPORT: Final = 869
-    NODE_REPORT: Final = 870
-
-    # txn/requests/compute.py, its reply, and its form for followers
-    COMPUTE_REQUEST: Final = 410
-    COMPUTE_RESPONSE: Final = 411
-    FOLLOWER_COMPUTE: Final = 412
-
-    # argosy/runtime/monitoring/messages.py
-    GET_NODE_METRICS: Final = 320
-    NODE_METRICS_RESPONSE: Final = 321
-    NODE_EVENT: Final = 322
-    GET_RANGE_SUMMARIES: Final = 786
-    RANGE_SUMMARIES: Final = 787
-    CHECK_NODE_HEALTH: Final = 323
-
-    # node/protocol/versions.py
-    UNSUPPORTED: Final = 440
-
-    # ranges/placement/protocol/upgrade.py
-    NODE_VERSIONS: Final = 441
-    PUT_NODE_VERSIONS: Final = 442
-    NODE_INCOMPATIBLE: Final = 443
-    HOLD_UPGRADE: Final = 444
-    FINALIZE_UPGRADE: Final = 445
-    GET_CLUSTER_VERSION: Final = 446
-    UPGRADE_STATUS: Final = 447
-
-    # txn/requests/etcd.py, and the commits that write to the etcd key space
-    ETCD_WRITE: Final = 540
-    ETCD_WRITE_BATCH: Final = 541
-    EXACT_COMMIT: Final = 542
-    EXACT_COMMIT_REQUEST: Final = 543
-    PAUSE_WRITES: Final = 544
-
-    # txn/requests/versioned.py
-    SCAN_HEADS: Final = 600
-    PROBE_SCAN: Final = 1_020
-
-    # txn/requests/large.py
-    BEGIN_LARGE_TXN: Final = 640
-    LARGE_PREWRITE: Final = 641
-    HEARTBEAT_TXN: Final = 642
-    LARGE_REFRESH: Final = 643
-    COMMIT_LARGE_TXN: Final = 644
-    LARGE_TXN_STATUS: Final = 645
-    PUSH_TXN: Final = 646
-    AWAIT_LARGE_TXN: Final = 647
-    INTENT_KEYS: Final = 648
-    FIND_INTENTS: Final = 649
-    END_LARGE_TXN: Final = 650
-
-    # ranges/placement/protocol/messages.py
-    SET_LEADER_PREFERENCES: Final = 720
-
-    # txn/requests/check.py, and its reply
-    CHECK_KEYS: Final = 570
-    KEYS_CHECKED: Final = 571
-
-    # txn/contention/lock_messages.py
-    LOCK_KEYS: Final = 572
-    KEYS_LOCKED: Final = 573
-    LOCK_BLOCKED: Final = 574
-    UNLOCK_KEYS: Final = 575
-    RENEW_LOCKS: Final = 576
-    LOCKS_RENEWED: Final = 577
-    HELD_LOCK: Final = 578
-    TAKE_OVER_LOCKS: Final = 579
-    LOCKS_HANDED_OVER: Final = 580
-    LIST_LOCKS: Final = 581
-    LISTED_LOCK: Final = 582
-    LOCKS_LISTED: Final = 583
-    REPORT_WAIT: Final = 584
-    DEADLOCKED: Final = 585
-    LOCK_AND_READ: Final = 586
-    LOCKED_AND_READ: Final = 587
-    LIST_LOCK_WAITS: Final = 717
-    LOCK_WAIT_LIST: Final = 718
-    CLAIM_PREFIX: Final = 1040
-    PROBE_LOCKS: Final = 1041
-
-    # txn/protocol/holds.py
-    GET_HOLD_TERMS: Final = 770
-    HOLD_TERMS: Final = 771
-    RENEW_HOLD: Final = 772
-    RELEASE_HOLD: Final = 773
-    LIST_HOLDS: Final = 774
-    LISTED_HOLD: Final = 775
-    HOLD_LIST: Final = 776
-
-    # txn/activity/messages.py
-    LIST_MEMBERS: Final = 700
-    MEMBER_LIST: Final = 701
-    LIST_SESSIONS: Final = 702
-    SESSION_INFO: Final = 703
-    SESSION_LIST: Final = 704
-    SIGNAL_SESSION: Final = 705
-    SIGNAL_OWN_SESSION: Final = 706
-    SESSION_SIGNALLED: Final = 707
-    LIST_STATEMENTS: Final = 708
-    STATEMENT_INFO: Final = 709
-    STATEMENT_LIST: Final = 710
-    RESET_STATEMENTS: Final = 711
-    GET_GATEWAY_METRICS: Final = 712
-    GATEWAY_METRICS: Final = 713
-    POLL_QUESTION: Final = 714
-    QUESTION_ASKED: Final = 715
-    ANSWER_QUESTION: Final = 716
-
-    # txn/requests/clear.py
-    CLEAR_SPAN: Final = 750
-    PUSH_WRITERS: Final = 751
-
-    # node/protocol/access.py and ranges/placement/protocol/access.py
-    ACT_IN_SQL: Final = 840
-    SQL_ROLE: Final = 841
-
-    # txn/requests/locked_commit.py
-    LOCKED_COMMIT: Final = 590
-
-    # txn/requests/sample.py
-    CHOOSE_BLOCKS: Final = 800
-    CHOSEN_BLOCKS: Final = 801
-    READ_BLOCKS: Final = 802
-    BLOCK_CONTENTS: Final = 803
-
-    # ranges/placement/protocol/rules.py
-    PLACEMENT_RULE: Final = 960
-    SET_PLACEMENT_RULE: Final = 961
-    SET_RULE_SPANS: Final = 962
-    REMOVE_PLACEMENT_RULE: Final = 963
-    GET_PLACEMENT_PLAN: Final = 964
-    LIST_PLACEMENT_RULES: Final = 965
-    RULE_REPORT: Final = 966
-    PLACEMENT_RULES_RESPONSE: Final = 967
-    REPORT_DEMAND: Final = 968
-
-    # txn/requests/skipped.py
-    COUNT_SKIPPED: Final = 810
-    SKIPPED_COUNTS: Final = 811
-
-    # txn/requests/spans.py
-    SCAN_SPANS: Final = 812
-    SPANS_RESPONSE: Final = 813
-    FOLLOWER_SCAN_SPANS: Final = 814
-
-    # txn/sequences/messages.py
-    DRAW_VALUES: Final = 940
-    DRAWN_VALUES: Final = 941
-    LATE_DRAW: Final = 942
-    READ_COUNTER: Final = 943
-    COUNTER_VALUE: Final = 944
-
-    # txn/etcd/leased_write.py
-    LEASED_ETCD_WRITE: Final = 945
-
-    # txn/placement/messages.py
-    GET_STORAGE_PLACEMENT: Final = 980
-    STORAGE_PLACEMENT: Final = 981
-    EXPORT_RULES: Final = 982
-    EXPORTED_RULES: Final = 983
-
-    # ranges/placement/protocol/lost_ranges.py and ranges/state/merge.py
-    GET_LOSS_PLAN: Final = 1_060
-    LOSS_PLAN: Final = 1_061
-    ADMIN_GIVE_UP: Final = 1_062
-    FIND_REPLICAS: Final = 1_063
-    REPLACE_RANGE: Final = 1_064
-    CREATE_RANGE: Final = 1_065
-    CHECK_HISTORY: Final = 1_066
-
-    # txn/placement/messages.py
-    KEEP_SPLIT: Final = 1_100
-    GET_KEPT_SPLITS: Final = 1_101
-    KEPT_SPLITS: Final = 1_102
-    SPLIT_UNPUBLISHED: Final = 1_103
-
-    # node/protocol/timing.py
-    TIMING: Final = 1_110
-    TIMED_REQUEST: Final = 1_111
-
-    # txn/access/timestamps.py
-    GET_ISSUED_TIMESTAMP: Final = 1_120
-    ISSUED_TIMESTAMP: Final = 1_121
-
-    # txn/protocol/replies.py
-    ADD_REFUSED: Final = 1_130
-
-    # txn/requests/pin.py
-    PIN_KEY: Final = 588
-    PIN: Final = 589
-
-    # txn/requests/get.py
-    GET_REQUEST: Final = 880
-
-    # txn/requests/locked_commit.py and txn/coordinator/ending.py
-    LOCKED_COMMIT_REQUEST: Final = 1_021
-    CHECKED_PREWRITE: Final = 1_022
-    END_TXN: Final = 1_023
-    CHECK_FOR_COMMIT: Final = 1_024
+    """The tag of each message class, ordered by the module that defines the class."""
+
+    SUPPORT_REQUEST: Final = _tag(40, "node.liveness.support")
+    SUPPORT_GRANT: Final = _tag(41, "node.liveness.support")
+    GET_QUIESCED: Final = _tag(42, "node.liveness.support")
+    QUIESCED_RESPONSE: Final = _tag(43, "node.liveness.support")
+    ACT_AS: Final = _tag(341, "node.protocol.access")
+    ACT_IN_SQL: Final = _tag(840, "node.protocol.access")
+    DENIED: Final = _tag(340, "node.protocol.denials")
+    DISK_FULL: Final = _tag(44, "node.protocol.disk_messages")
+    DISK_REPORT: Final = _tag(45, "node.protocol.disk_messages")
+    DONE: Final = _tag(16, "node.protocol.messages")
+    REFUSED: Final = _tag(17, "node.protocol.messages")
+    NOT_LEADER: Final = _tag(18, "node.protocol.messages")
+    GROUP_NOT_FOUND: Final = _tag(19, "node.protocol.messages")
+    BUSY: Final = _tag(20, "node.protocol.messages")
+    CHANGE_MEMBERS: Final = _tag(24, "node.protocol.messages")
+    TRANSFER_LEADER: Final = _tag(25, "node.protocol.messages")
+    GET_PROGRESS: Final = _tag(26, "node.protocol.messages")
+    PROGRESS_RESPONSE: Final = _tag(27, "node.protocol.messages")
+    DROP_REPLICA: Final = _tag(28, "node.protocol.messages")
+    GET_DURABLE_STATE: Final = _tag(29, "node.protocol.messages")
+    DURABLE_STATE_RESPONSE: Final = _tag(30, "node.protocol.messages")
+    READ_INDEX_GRANT: Final = _tag(31, "node.protocol.messages")
+    VERIFY_ROWS: Final = _tag(190, "node.protocol.scrub_messages")
+    VERIFY_ROWS_RESPONSE: Final = _tag(191, "node.protocol.scrub_messages")
+    COMPARE_REPLICAS: Final = _tag(192, "node.protocol.scrub_messages")
+    COMPARE_REPLICAS_RESPONSE: Final = _tag(193, "node.protocol.scrub_messages")
+    GET_DIGEST: Final = _tag(194, "node.protocol.scrub_messages")
+    DIGEST_RESPONSE: Final = _tag(195, "node.protocol.scrub_messages")
+    REPORT_COMPARISON: Final = _tag(196, "node.protocol.scrub_messages")
+    TIMING: Final = _tag(1_110, "node.protocol.timing")
+    TIMED_REQUEST: Final = _tag(1_111, "node.protocol.timing")
+    UNSUPPORTED: Final = _tag(440, "node.protocol.versions")
+    PROXY_REQUEST: Final = _tag(32, "node.raftstore.proxy")
+    LOG_REWRITE: Final = _tag(36, "node.storage.recovery")
+    DATA_DIR_CHANGE: Final = _tag(37, "node.storage.recovery")
+    RANGE_DESCRIPTOR: Final = _tag(64, "ranges.base.descriptor")
+    REPLICA_DESCRIPTOR: Final = _tag(65, "ranges.base.descriptor")
+    EPOCH_NOT_MATCH: Final = _tag(66, "ranges.base.messages")
+    RANGE_NOT_READY: Final = _tag(67, "ranges.base.messages")
+    INTENT: Final = _tag(69, "ranges.base.messages")
+    HOT_SPOT: Final = _tag(260, "ranges.base.messages")
+    UNSAFE_RECOVER_CLUSTER: Final = _tag(84, "ranges.placement.metadata.unsafe_recovery")
+    GRANT: Final = _tag(342, "ranges.placement.protocol.access")
+    USER: Final = _tag(343, "ranges.placement.protocol.access")
+    ACCESS_RULES: Final = _tag(344, "ranges.placement.protocol.access")
+    GET_ACCESS_RULES: Final = _tag(345, "ranges.placement.protocol.access")
+    SET_ACCESS_RULES: Final = _tag(346, "ranges.placement.protocol.access")
+    ACCESS_RULES_CHANGED: Final = _tag(347, "ranges.placement.protocol.access")
+    SQL_ROLE: Final = _tag(841, "ranges.placement.protocol.access")
+    LIST_NODES: Final = _tag(117, "ranges.placement.protocol.admin")
+    LIST_NODES_RESPONSE: Final = _tag(118, "ranges.placement.protocol.admin")
+    NODE_STATUS: Final = _tag(119, "ranges.placement.protocol.admin")
+    LIST_RANGES: Final = _tag(120, "ranges.placement.protocol.admin")
+    LIST_RANGES_RESPONSE: Final = _tag(121, "ranges.placement.protocol.admin")
+    RANGE_STATUS: Final = _tag(122, "ranges.placement.protocol.admin")
+    ADMIN_SPLIT: Final = _tag(123, "ranges.placement.protocol.admin")
+    MOVE_REPLICA: Final = _tag(124, "ranges.placement.protocol.admin")
+    MOVE_LEADER: Final = _tag(125, "ranges.placement.protocol.admin")
+    GET_CLUSTER_STATUS: Final = _tag(126, "ranges.placement.protocol.admin")
+    CLUSTER_STATUS_RESPONSE: Final = _tag(127, "ranges.placement.protocol.admin")
+    SET_RESTORE_MARKER: Final = _tag(302, "ranges.placement.protocol.backup")
+    GET_TIMELINE: Final = _tag(303, "ranges.placement.protocol.backup")
+    TIMELINE_RESPONSE: Final = _tag(304, "ranges.placement.protocol.backup")
+    NODE_VITALS: Final = _tag(901, "ranges.placement.protocol.conditions")
+    SET_SNAPSHOT_RATE: Final = _tag(902, "ranges.placement.protocol.conditions")
+    GET_HISTORY: Final = _tag(903, "ranges.placement.protocol.conditions")
+    HISTORY_RESPONSE: Final = _tag(904, "ranges.placement.protocol.conditions")
+    NODE_SUPERSEDED: Final = _tag(68, "ranges.placement.protocol.decommission")
+    GET_NODE_PLAN: Final = _tag(72, "ranges.placement.protocol.decommission")
+    NODE_PLAN_RESPONSE: Final = _tag(73, "ranges.placement.protocol.decommission")
+    ADMIN_NODE_OPERATION: Final = _tag(74, "ranges.placement.protocol.decommission")
+    GET_DRAIN_PROGRESS: Final = _tag(75, "ranges.placement.protocol.decommission")
+    DRAIN_PROGRESS_RESPONSE: Final = _tag(76, "ranges.placement.protocol.decommission")
+    NODE_REMOVED: Final = _tag(77, "ranges.placement.protocol.decommission")
+    GET_LOSS_PLAN: Final = _tag(1_060, "ranges.placement.protocol.lost_ranges")
+    LOSS_PLAN: Final = _tag(1_061, "ranges.placement.protocol.lost_ranges")
+    ADMIN_GIVE_UP: Final = _tag(1_062, "ranges.placement.protocol.lost_ranges")
+    FIND_REPLICAS: Final = _tag(1_063, "ranges.placement.protocol.lost_ranges")
+    REPLACE_RANGE: Final = _tag(1_064, "ranges.placement.protocol.lost_ranges")
+    CREATE_RANGE: Final = _tag(1_065, "ranges.placement.protocol.lost_ranges")
+    ADMIN_MERGE: Final = _tag(80, "ranges.placement.protocol.merge")
+    BEGIN_MERGE: Final = _tag(81, "ranges.placement.protocol.merge")
+    BEGIN_MERGE_RESPONSE: Final = _tag(82, "ranges.placement.protocol.merge")
+    END_MERGE: Final = _tag(83, "ranges.placement.protocol.merge")
+    GET_STALE_TIMESTAMP: Final = _tag(78, "ranges.placement.protocol.messages")
+    STALE_TIMESTAMP_RESPONSE: Final = _tag(79, "ranges.placement.protocol.messages")
+    GET_TIMESTAMPS: Final = _tag(100, "ranges.placement.protocol.messages")
+    TIMESTAMPS_RESPONSE: Final = _tag(101, "ranges.placement.protocol.messages")
+    GET_ROUTES: Final = _tag(102, "ranges.placement.protocol.messages")
+    ROUTES_RESPONSE: Final = _tag(103, "ranges.placement.protocol.messages")
+    JOIN_CLUSTER: Final = _tag(104, "ranges.placement.protocol.messages")
+    JOIN_RESPONSE: Final = _tag(105, "ranges.placement.protocol.messages")
+    NODE_HEARTBEAT: Final = _tag(106, "ranges.placement.protocol.messages")
+    NODE_HEARTBEAT_RESPONSE: Final = _tag(107, "ranges.placement.protocol.messages")
+    RANGE_REPORT: Final = _tag(108, "ranges.placement.protocol.messages")
+    EXTEND_WINDOW: Final = _tag(109, "ranges.placement.protocol.messages")
+    ALLOCATE_GROUP: Final = _tag(110, "ranges.placement.protocol.messages")
+    ALLOCATE_GROUP_RESPONSE: Final = _tag(111, "ranges.placement.protocol.messages")
+    PUT_DESCRIPTORS: Final = _tag(112, "ranges.placement.protocol.messages")
+    PUT_NODE: Final = _tag(113, "ranges.placement.protocol.messages")
+    SET_NODE_STATE: Final = _tag(114, "ranges.placement.protocol.messages")
+    SET_SETTINGS: Final = _tag(115, "ranges.placement.protocol.messages")
+    CLUSTER_SETTINGS: Final = _tag(116, "ranges.placement.protocol.messages")
+    SET_LEADER_PREFERENCES: Final = _tag(720, "ranges.placement.protocol.messages")
+    RAISE_GC_BOUNDS: Final = _tag(785, "ranges.placement.protocol.messages")
+    RELAY_TIMESTAMPS: Final = _tag(830, "ranges.placement.protocol.messages")
+    SET_PD_VOTERS: Final = _tag(863, "ranges.placement.protocol.messages")
+    REPORT_DEMAND: Final = _tag(968, "ranges.placement.protocol.messages")
+    SET_RETENTION: Final = _tag(1_190, "ranges.placement.protocol.messages")
+    GET_NODE_ROUTES: Final = _tag(864, "ranges.placement.protocol.outage")
+    GET_KNOWN_TIMESTAMP: Final = _tag(865, "ranges.placement.protocol.outage")
+    KNOWN_TIMESTAMP: Final = _tag(866, "ranges.placement.protocol.outage")
+    GET_KNOWN_RULES: Final = _tag(867, "ranges.placement.protocol.outage")
+    KNOWN_RULES: Final = _tag(868, "ranges.placement.protocol.outage")
+    GET_NODE_REPORT: Final = _tag(869, "ranges.placement.protocol.outage")
+    NODE_REPORT: Final = _tag(870, "ranges.placement.protocol.outage")
+    PLACEMENT_RULE: Final = _tag(960, "ranges.placement.protocol.rules")
+    SET_PLACEMENT_RULE: Final = _tag(961, "ranges.placement.protocol.rules")
+    SET_RULE_SPANS: Final = _tag(962, "ranges.placement.protocol.rules")
+    REMOVE_PLACEMENT_RULE: Final = _tag(963, "ranges.placement.protocol.rules")
+    GET_PLACEMENT_PLAN: Final = _tag(964, "ranges.placement.protocol.rules")
+    LIST_PLACEMENT_RULES: Final = _tag(965, "ranges.placement.protocol.rules")
+    RULE_REPORT: Final = _tag(966, "ranges.placement.protocol.rules")
+    PLACEMENT_RULES_RESPONSE: Final = _tag(967, "ranges.placement.protocol.rules")
+    STORE_IDLE_PERIOD: Final = _tag(860, "ranges.placement.protocol.timeline")
+    GET_PAST_TIMESTAMP: Final = _tag(861, "ranges.placement.protocol.timeline")
+    PAST_TIMESTAMP: Final = _tag(862, "ranges.placement.protocol.timeline")
+    NODE_VERSIONS: Final = _tag(441, "ranges.placement.protocol.upgrade")
+    PUT_NODE_VERSIONS: Final = _tag(442, "ranges.placement.protocol.upgrade")
+    NODE_INCOMPATIBLE: Final = _tag(443, "ranges.placement.protocol.upgrade")
+    HOLD_UPGRADE: Final = _tag(444, "ranges.placement.protocol.upgrade")
+    FINALIZE_UPGRADE: Final = _tag(445, "ranges.placement.protocol.upgrade")
+    GET_CLUSTER_VERSION: Final = _tag(446, "ranges.placement.protocol.upgrade")
+    UPGRADE_STATUS: Final = _tag(447, "ranges.placement.protocol.upgrade")
+    RECOVERY_REPLICA_INFO: Final = _tag(85, "ranges.placement.recovery.collect")
+    RECOVERY_CATALOG_INFO: Final = _tag(86, "ranges.placement.recovery.collect")
+    RECOVERY_NODE_INFO: Final = _tag(87, "ranges.placement.recovery.collect")
+    GROUP_DECISION: Final = _tag(88, "ranges.placement.recovery.plan")
+    RECOVERY_PLAN: Final = _tag(89, "ranges.placement.recovery.plan")
+    PREPARE_MERGE: Final = _tag(94, "ranges.state.merge")
+    PREPARE_MERGE_RESPONSE: Final = _tag(95, "ranges.state.merge")
+    COMMIT_MERGE: Final = _tag(96, "ranges.state.merge")
+    MERGE_COMMITTED: Final = _tag(97, "ranges.state.merge")
+    ABORT_MERGE: Final = _tag(98, "ranges.state.merge")
+    ROLLBACK_MERGE: Final = _tag(99, "ranges.state.merge")
+    CHECK_HISTORY: Final = _tag(1_066, "ranges.state.merge")
+    FIND_LOAD_SPLIT_KEY: Final = _tag(71, "ranges.state.split")
+    SPLIT: Final = _tag(90, "ranges.state.split")
+    SPLIT_RESPONSE: Final = _tag(91, "ranges.state.split")
+    FIND_SIZE_SPLIT_KEY: Final = _tag(92, "ranges.state.split")
+    SPLIT_KEY_RESPONSE: Final = _tag(93, "ranges.state.split")
+    UNSAFE_RECOVER_RANGE: Final = _tag(70, "ranges.state.unsafe_recovery")
+    GET_ISSUED_TIMESTAMP: Final = _tag(1_120, "txn.access.timestamps")
+    ISSUED_TIMESTAMP: Final = _tag(1_121, "txn.access.timestamps")
+    LIST_MEMBERS: Final = _tag(700, "txn.activity.messages")
+    MEMBER_LIST: Final = _tag(701, "txn.activity.messages")
+    LIST_SESSIONS: Final = _tag(702, "txn.activity.messages")
+    SESSION_INFO: Final = _tag(703, "txn.activity.messages")
+    SESSION_LIST: Final = _tag(704, "txn.activity.messages")
+    SIGNAL_SESSION: Final = _tag(705, "txn.activity.messages")
+    SIGNAL_OWN_SESSION: Final = _tag(706, "txn.activity.messages")
+    SESSION_SIGNALLED: Final = _tag(707, "txn.activity.messages")
+    LIST_STATEMENTS: Final = _tag(708, "txn.activity.messages")
+    STATEMENT_INFO: Final = _tag(709, "txn.activity.messages")
+    STATEMENT_LIST: Final = _tag(710, "txn.activity.messages")
+    RESET_STATEMENTS: Final = _tag(711, "txn.activity.messages")
+    GET_GATEWAY_METRICS: Final = _tag(712, "txn.activity.messages")
+    GATEWAY_METRICS: Final = _tag(713, "txn.activity.messages")
+    POLL_QUESTION: Final = _tag(714, "txn.activity.messages")
+    QUESTION_ASKED: Final = _tag(715, "txn.activity.messages")
+    ANSWER_QUESTION: Final = _tag(716, "txn.activity.messages")
+    LOCK_KEYS: Final = _tag(572, "txn.contention.lock_messages")
+    KEYS_LOCKED: Final = _tag(573, "txn.contention.lock_messages")
+    LOCK_BLOCKED: Final = _tag(574, "txn.contention.lock_messages")
+    UNLOCK_KEYS: Final = _tag(575, "txn.contention.lock_messages")
+    RENEW_LOCKS: Final = _tag(576, "txn.contention.lock_messages")
+    LOCKS_RENEWED: Final = _tag(577, "txn.contention.lock_messages")
+    HELD_LOCK: Final = _tag(578, "txn.contention.lock_messages")
+    TAKE_OVER_LOCKS: Final = _tag(579, "txn.contention.lock_messages")
+    LOCKS_HANDED_OVER: Final = _tag(580, "txn.contention.lock_messages")
+    LIST_LOCKS: Final = _tag(581, "txn.contention.lock_messages")
+    LISTED_LOCK: Final = _tag(582, "txn.contention.lock_messages")
+    LOCKS_LISTED: Final = _tag(583, "txn.contention.lock_messages")
+    REPORT_WAIT: Final = _tag(584, "txn.contention.lock_messages")
+    DEADLOCKED: Final = _tag(585, "txn.contention.lock_messages")
+    LOCK_AND_READ: Final = _tag(586, "txn.contention.lock_messages")
+    LOCKED_AND_READ: Final = _tag(587, "txn.contention.lock_messages")
+    LIST_LOCK_WAITS: Final = _tag(717, "txn.contention.lock_messages")
+    LOCK_WAIT_LIST: Final = _tag(718, "txn.contention.lock_messages")
+    CLAIM_PREFIX: Final = _tag(1040, "txn.contention.lock_messages")
+    PROBE_LOCKS: Final = _tag(1041, "txn.contention.lock_messages")
+    AWAIT_TURN: Final = _tag(270, "txn.contention.messages")
+    TURN_RESPONSE: Final = _tag(271, "txn.contention.messages")
+    END_TURN: Final = _tag(272, "txn.contention.messages")
+    GET_CONTENDED_KEYS: Final = _tag(273, "txn.contention.messages")
+    CONTENDED_KEY: Final = _tag(274, "txn.contention.messages")
+    CONTENDED_KEYS_RESPONSE: Final = _tag(275, "txn.contention.messages")
+    GET_RIVAL: Final = _tag(930, "txn.contention.messages")
+    RIVAL_RESPONSE: Final = _tag(931, "txn.contention.messages")
+    END_TXN: Final = _tag(1_023, "txn.coordinator.ending")
+    LEASED_ETCD_WRITE: Final = _tag(945, "txn.etcd.leased_write")
+    NAME_ATTACHED: Final = _tag(919, "txn.leases.legacy.commands")
+    NAME_INTENTS: Final = _tag(932, "txn.leases.legacy.commands")
+    FIND_UNNAMED: Final = _tag(920, "txn.leases.legacy.conversion")
+    UNNAMED_ROWS: Final = _tag(921, "txn.leases.legacy.conversion")
+    READ_CONVERSION: Final = _tag(922, "txn.leases.legacy.conversion")
+    CONVERSION_POSITION: Final = _tag(923, "txn.leases.legacy.conversion")
+    ADVANCE_CONVERSION: Final = _tag(924, "txn.leases.legacy.conversion")
+    DELETE_ATTACHED: Final = _tag(918, "txn.leases.naming.batches")
+    TRY_DELETE_ATTACHED: Final = _tag(1_050, "txn.leases.naming.batches")
+    LOCKED_KEYS: Final = _tag(1_051, "txn.leases.naming.batches")
+    ADD_ENDING: Final = _tag(925, "txn.leases.naming.ending")
+    PEEK_ATTACHMENTS: Final = _tag(1_052, "txn.leases.naming.pages")
+    ATTACHMENT_PAGE: Final = _tag(1_053, "txn.leases.naming.pages")
+    GRANT_LEASE: Final = _tag(220, "txn.leases.requests")
+    KEEP_LEASES_ALIVE: Final = _tag(221, "txn.leases.requests")
+    EXPIRE_LEASES: Final = _tag(222, "txn.leases.requests")
+    LEASE_GRANTED: Final = _tag(223, "txn.leases.requests")
+    LEASE_EXISTS: Final = _tag(224, "txn.leases.requests")
+    LEASE_STATUS: Final = _tag(225, "txn.leases.requests")
+    CHECKPOINT_LEASES: Final = _tag(560, "txn.leases.requests")
+    RESUME_LEASES: Final = _tag(561, "txn.leases.requests")
+    STORE_DEADLINES: Final = _tag(900, "txn.leases.requests")
+    INSPECT_WINDOWS: Final = _tag(910, "txn.leases.requests")
+    GET_STORAGE_PLACEMENT: Final = _tag(980, "txn.placement.messages")
+    STORAGE_PLACEMENT: Final = _tag(981, "txn.placement.messages")
+    EXPORT_RULES: Final = _tag(982, "txn.placement.messages")
+    EXPORTED_RULES: Final = _tag(983, "txn.placement.messages")
+    KEEP_SPLIT: Final = _tag(1_100, "txn.placement.messages")
+    GET_KEPT_SPLITS: Final = _tag(1_101, "txn.placement.messages")
+    KEPT_SPLITS: Final = _tag(1_102, "txn.placement.messages")
+    SPLIT_UNPUBLISHED: Final = _tag(1_103, "txn.placement.messages")
+    COMMIT_REQUEST: Final = _tag(176, "txn.protocol.commit_request")
+    COMMIT_CHUNK: Final = _tag(177, "txn.protocol.commit_request")
+    AMBIGUOUS_COMMIT: Final = _tag(178, "txn.protocol.commit_request")
+    GET_CONFLICT_KEY: Final = _tag(200, "txn.protocol.commit_request")
+    CONFLICT_KEY_RESPONSE: Final = _tag(201, "txn.protocol.commit_request")
+    EXACT_COMMIT_REQUEST: Final = _tag(543, "txn.protocol.commit_request")
+    COPYING_COMMIT_REQUEST: Final = _tag(933, "txn.protocol.commit_request")
+    GET_HOLD_TERMS: Final = _tag(770, "txn.protocol.holds")
+    HOLD_TERMS: Final = _tag(771, "txn.protocol.holds")
+    RENEW_HOLD: Final = _tag(772, "txn.protocol.holds")
+    RELEASE_HOLD: Final = _tag(773, "txn.protocol.holds")
+    LIST_HOLDS: Final = _tag(774, "txn.protocol.holds")
+    LISTED_HOLD: Final = _tag(775, "txn.protocol.holds")
+    HOLD_LIST: Final = _tag(776, "txn.protocol.holds")
+    COMMITTED: Final = _tag(144, "txn.protocol.replies")
+    TXN_ABORTED: Final = _tag(145, "txn.protocol.replies")
+    LOCKED: Final = _tag(146, "txn.protocol.replies")
+    READ_CONFLICT: Final = _tag(147, "txn.protocol.replies")
+    TIMESTAMP_PUSHED: Final = _tag(148, "txn.protocol.replies")
+    ONE_PHASE_REJECTED: Final = _tag(149, "txn.protocol.replies")
+    START_TS_TOO_OLD: Final = _tag(150, "txn.protocol.replies")
+    PREWRITE_RESPONSE: Final = _tag(151, "txn.protocol.replies")
+    ROLLED_BACK: Final = _tag(152, "txn.protocol.replies")
+    ROLLBACK_REFUSED: Final = _tag(153, "txn.protocol.replies")
+    TXN_RECORD_RESPONSE: Final = _tag(154, "txn.protocol.replies")
+    INTENT_MISSING: Final = _tag(155, "txn.protocol.replies")
+    GC_RESPONSE: Final = _tag(156, "txn.protocol.replies")
+    READ_RESPONSE: Final = _tag(157, "txn.protocol.replies")
+    SCAN_RESPONSE: Final = _tag(158, "txn.protocol.replies")
+    BELOW_SAFE_POINT: Final = _tag(159, "txn.protocol.replies")
+    TXN_STATUS_RESPONSE: Final = _tag(160, "txn.protocol.replies")
+    QUERY_INTENT_RESPONSE: Final = _tag(161, "txn.protocol.replies")
+    SCAN_INTENTS_RESPONSE: Final = _tag(162, "txn.protocol.replies")
+    REFRESH_RESUME: Final = _tag(165, "txn.protocol.replies")
+    COUNT_RESPONSE: Final = _tag(198, "txn.protocol.replies")
+    VERSIONED_RESPONSE: Final = _tag(203, "txn.protocol.replies")
+    CONDITION_FAILED: Final = _tag(207, "txn.protocol.replies")
+    ADDED: Final = _tag(208, "txn.protocol.replies")
+    COMPUTE_RESPONSE: Final = _tag(411, "txn.protocol.replies")
+    KEYS_CHECKED: Final = _tag(571, "txn.protocol.replies")
+    SURVEY_BEGUN: Final = _tag(784, "txn.protocol.replies")
+    SPANS_RESPONSE: Final = _tag(813, "txn.protocol.replies")
+    NEEDS_TRANSACTION: Final = _tag(915, "txn.protocol.replies")
+    KEY_LEASES: Final = _tag(917, "txn.protocol.replies")
+    ADD_REFUSED: Final = _tag(1_130, "txn.protocol.replies")
+    CHECK_KEYS: Final = _tag(570, "txn.requests.check")
+    CLEAR_SPAN: Final = _tag(750, "txn.requests.clear")
+    PUSH_WRITERS: Final = _tag(751, "txn.requests.clear")
+    COMPUTE_REQUEST: Final = _tag(410, "txn.requests.compute")
+    CONDITIONAL_PUT: Final = _tag(205, "txn.requests.conditional")
+    ADD: Final = _tag(206, "txn.requests.conditional")
+    CONDITIONAL_BATCH: Final = _tag(209, "txn.requests.conditional")
+    KEEPING_PUT: Final = _tag(913, "txn.requests.conditional")
+    KEEPING_ADD: Final = _tag(914, "txn.requests.conditional")
+    KEEPING_BATCH: Final = _tag(928, "txn.requests.conditional")
+    COUNT_REQUEST: Final = _tag(197, "txn.requests.count")
+    ETCD_WRITE: Final = _tag(540, "txn.requests.etcd")
+    ETCD_WRITE_BATCH: Final = _tag(541, "txn.requests.etcd")
+    PAUSE_WRITES: Final = _tag(544, "txn.requests.etcd")
+    EXPORT_RESPONSE: Final = _tag(301, "txn.requests.export")
+    EXPORT_WITH_LEASES: Final = _tag(927, "txn.requests.export")
+    FOLLOWER_QUERY: Final = _tag(163, "txn.requests.follower_read")
+    FOLLOWER_READ_INDEX: Final = _tag(164, "txn.requests.follower_read")
+    FOLLOWER_COUNT: Final = _tag(199, "txn.requests.follower_read")
+    FOLLOWER_VERSIONED_READ: Final = _tag(204, "txn.requests.follower_read")
+    FOLLOWER_COMPUTE: Final = _tag(412, "txn.requests.follower_read")
+    FOLLOWER_SCAN_SPANS: Final = _tag(814, "txn.requests.follower_read")
+    RAISE_MIN_START_TS: Final = _tag(134, "txn.requests.gc")
+    RAISE_SAFE_POINT: Final = _tag(135, "txn.requests.gc")
+    COLLECT_GARBAGE: Final = _tag(136, "txn.requests.gc")
+    FIND_GARBAGE: Final = _tag(166, "txn.requests.gc")
+    RAISE_WRITE_FLOOR: Final = _tag(780, "txn.requests.gc")
+    BEGIN_SURVEY: Final = _tag(781, "txn.requests.gc")
+    REMOVE_GARBAGE: Final = _tag(782, "txn.requests.gc")
+    END_SURVEY: Final = _tag(783, "txn.requests.gc")
+    FORGET_ENDINGS: Final = _tag(926, "txn.requests.gc")
+    GET_REQUEST: Final = _tag(880, "txn.requests.get")
+    BEGIN_LARGE_TXN: Final = _tag(640, "txn.requests.large")
+    LARGE_PREWRITE: Final = _tag(641, "txn.requests.large")
+    HEARTBEAT_TXN: Final = _tag(642, "txn.requests.large")
+    LARGE_REFRESH: Final = _tag(643, "txn.requests.large")
+    COMMIT_LARGE_TXN: Final = _tag(644, "txn.requests.large")
+    LARGE_TXN_STATUS: Final = _tag(645, "txn.requests.large")
+    PUSH_TXN: Final = _tag(646, "txn.requests.large")
+    AWAIT_LARGE_TXN: Final = _tag(647, "txn.requests.large")
+    INTENT_KEYS: Final = _tag(648, "txn.requests.large")
+    FIND_INTENTS: Final = _tag(649, "txn.requests.large")
+    END_LARGE_TXN: Final = _tag(650, "txn.requests.large")
+    LARGE_NAMING_PREWRITE: Final = _tag(912, "txn.requests.large")
+    LOCKED_COMMIT: Final = _tag(590, "txn.requests.locked_commit")
+    LOCKED_COMMIT_REQUEST: Final = _tag(1_021, "txn.requests.locked_commit")
+    CHECKED_PREWRITE: Final = _tag(1_022, "txn.requests.locked_commit")
+    CHECK_FOR_COMMIT: Final = _tag(1_024, "txn.requests.locked_commit")
+    PIN_KEY: Final = _tag(588, "txn.requests.pin")
+    PIN: Final = _tag(589, "txn.requests.pin")
+    PUT: Final = _tag(128, "txn.requests.put")
+    PUT_BATCH: Final = _tag(143, "txn.requests.put")
+    READ_REQUEST: Final = _tag(137, "txn.requests.read")
+    SCAN_REQUEST: Final = _tag(138, "txn.requests.read")
+    REFRESH: Final = _tag(139, "txn.requests.read")
+    CHECK_TXN_STATUS: Final = _tag(140, "txn.requests.read")
+    QUERY_INTENT: Final = _tag(141, "txn.requests.read")
+    SCAN_INTENTS: Final = _tag(142, "txn.requests.read")
+    ROLLBACK_KEY: Final = _tag(131, "txn.requests.resolve")
+    PUT_TXN_RECORD: Final = _tag(132, "txn.requests.resolve")
+    RESOLVE_INTENTS: Final = _tag(133, "txn.requests.resolve")
+    CHOOSE_BLOCKS: Final = _tag(800, "txn.requests.sample")
+    CHOSEN_BLOCKS: Final = _tag(801, "txn.requests.sample")
+    READ_BLOCKS: Final = _tag(802, "txn.requests.sample")
+    BLOCK_CONTENTS: Final = _tag(803, "txn.requests.sample")
+    COUNT_SKIPPED: Final = _tag(810, "txn.requests.skipped")
+    SKIPPED_COUNTS: Final = _tag(811, "txn.requests.skipped")
+    SCAN_SPANS: Final = _tag(812, "txn.requests.spans")
+    VERSIONED_READ: Final = _tag(202, "txn.requests.versioned")
+    SCAN_HEADS: Final = _tag(600, "txn.requests.versioned")
+    READ_LEASES: Final = _tag(916, "txn.requests.versioned")
+    PROBE_SCAN: Final = _tag(1_020, "txn.requests.versioned")
+    ONE_PHASE_COMMIT: Final = _tag(129, "txn.requests.write")
+    PREWRITE: Final = _tag(130, "txn.requests.write")
+    PREWRITE_BATCH: Final = _tag(179, "txn.requests.write")
+    EXACT_COMMIT: Final = _tag(542, "txn.requests.write")
+    INTENT_BATCH: Final = _tag(881, "txn.requests.write")
+    NAMING_PREWRITE: Final = _tag(911, "txn.requests.write")
+    DRAW_VALUES: Final = _tag(940, "txn.sequences.messages")
+    DRAWN_VALUES: Final = _tag(941, "txn.sequences.messages")
+    LATE_DRAW: Final = _tag(942, "txn.sequences.messages")
+    READ_COUNTER: Final = _tag(943, "txn.sequences.messages")
+    COUNTER_VALUE: Final = _tag(944, "txn.sequences.messages")
+    CHANGES_REQUEST: Final = _tag(230, "txn.watch.messages")
+    CHANGES_RESPONSE: Final = _tag(231, "txn.watch.messages")
+    POLL_WATCHES: Final = _tag(232, "txn.watch.messages")
+    POLL_RESPONSE: Final = _tag(233, "txn.watch.messages")
+    FIND_LEADER: Final = _tag(234, "txn.watch.messages")
+    GET_NODE_METRICS: Final = _tag(320, "runtime.monitoring.messages")
+    NODE_METRICS_RESPONSE: Final = _tag(321, "runtime.monitoring.messages")
+    NODE_EVENT: Final = _tag(322, "runtime.monitoring.messages")
+    CHECK_NODE_HEALTH: Final = _tag(323, "runtime.monitoring.messages")
+    GET_RANGE_SUMMARIES: Final = _tag(786, "runtime.monitoring.messages")
+    RANGE_SUMMARIES: Final = _tag(787, "runtime.monitoring.messages")

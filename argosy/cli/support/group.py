@@ -5,7 +5,6 @@ import gc
 import sys
 from collections import UserDict
 from collections.abc import Mapping
-from importlib import import_module
 from typing import Any
 
 import click
@@ -13,6 +12,7 @@ from click.shell_completion import CompletionItem
 
 from argosy.cli.support.streams import flush, flushed_on_exit
 from argosy.node.base.errors import NodeError
+from argosy.node.base.imports import import_tree
 from argosy.txn.protocol.errors import OPERATION_ERRORS, OutcomeUnknown
 
 IMPORTED_OBJECTS = 300_000  # more than the modules of the SQL shell create
@@ -22,7 +22,7 @@ class _LazyCommands(UserDict[str, Any]):
     """Commands by name. It stores module names, and looking up NAME imports `NAME_command` from its module."""
 
     def __getitem__(self, name: str) -> click.Command:
-        command: click.Command = getattr(import_module(self.data[name]), f"{name}_command")
+        command: click.Command = getattr(import_tree(self.data[name]), f"{name}_command")
         return command
 
 

@@ -15,7 +15,6 @@ from typing import Any
 
 from argosy.node.base.config import LARGE_QUEUE_BYTES_MAX, LOG_RETAINED_ENTRIES, NodeSettings
 from argosy.node.base.coroutine import Coro, Sleep
-from argosy.node.protocol import raft_codec  # noqa: F401  # registers the Raft messages with the codec
 from argosy.node.protocol.events import Hello
 from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate

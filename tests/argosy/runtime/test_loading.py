@@ -90,3 +90,28 @@ if not os.fork():
     os._exit(not hasattr(sys.modules["slow"], "is_complete"))
 print(os.wait()[1])"""
     assert run(code) == ["0"]
+
+
+def test_decoder_loads_the_class_of_a_tag_unless_the_package_was_replaced():
+    code = """
+from argosy.node.base import codec, errors, imports
+from argosy.node.protocol.tags import Tag
+print(codec.decode(codec.encode((Tag.TRANSFER_LEADER, 3))))
+imports.is_package_replaced = lambda: True
+try:
+    codec.decode(codec.encode((Tag.PUT,)))
+except errors.Malformed as error:
+    print(error)"""
+    assert re.fullmatch(r"TransferLeader\(.*\ncannot load .* restart this program\n", run_python("-c", code).stdout)
+
+
+def test_open_loads_the_node_although_all_imports_are_lazy(tmp_path):
+    code = """
+import os, sys, argosy
+db = argosy.open(sys.argv[1])
+argosy.node.base.imports.is_package_replaced = lambda: True
+db.run(lambda tx: tx.put("b", "1"))
+print(db.add("n", 1), sys.get_lazy_imports(), flush=True)
+os._exit(0)"""
+    for count in 1, 2:
+        assert run_python("-X", "lazy_imports=all", "-c", code, str(tmp_path)).stdout == f"{count} all\n"

@@ -4,7 +4,7 @@ import re
 
 import msgspec
 
-from argosy.node.protocol.tags import Tag
+from argosy.node.protocol.tags import MODULE_BY_TAG, Tag
 from argosy.node.protocol.versions import CLUSTER_VERSIONS
 from tests.compat.message_formats import RELEASED, message_classes
 
@@ -23,6 +23,10 @@ def test_each_message_class_uses_tag_of_same_name():
         for cls in message_classes()
     }
     assert tags == TABLE
+
+
+def test_table_names_the_module_of_each_class():
+    assert {cls.__struct_config__.tag: cls.__module__ for cls in message_classes()} == MODULE_BY_TAG
 
 
 def test_new_message_declares_its_cluster_version():

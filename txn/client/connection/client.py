@@ -8,7 +8,6 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
-import argosy.node.protocol.disk_messages  # noqa: F401  (any command can get the reply DiskFull)
 from argosy.node.base.codec import encode
 from argosy.node.base.config import DIAL_SLOW_SECONDS, LARGE_MESSAGE_BYTES, PD_GROUP_ID
 from argosy.node.base.coroutine import LARGE_TRANSFER_BYTES, LOCAL_NODE, Coro, CoroutineRunner, DoneCallback, Send

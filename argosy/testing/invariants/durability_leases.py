@@ -15,6 +15,7 @@ the following bugs, which a client history shows only after a crash at the worst
 """
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Any
 
 from argosy.node.protocol.messages import NotLeader
@@ -54,6 +55,7 @@ class DurabilityLeaseChecker:
         self.check_leases = check_leases
         self._cluster = cluster
         self._commits: dict[int, tuple[int, int]] = {}  # group -> (term, commit index) last seen on its leader
+        self._acknowledged: dict[tuple[int, int], tuple[int, int]] = {}  # (group, node) -> the latest (term, index)
         self._votes: dict[tuple[int, int, int], int] = {}  # (group, replica, term) -> candidate
         self._leaseholders: dict[int, tuple[SimNode, Any, Any]] = {}  # group -> (node, store, replica)
         self._supporting: dict[SimNode, tuple[int, dict[int, int]]] = {}  # the incarnation and epochs last seen
@@ -148,6 +150,8 @@ class DurabilityLeaseChecker:
                 f"{process} acknowledged group {replica.group_id} up to index {message.matched}, but its "
                 f"durable log ends at {last}"
             )
+        key = replica.group_id, process.node
+        self._acknowledged[key] = max(self._acknowledged.get(key, (0, 0)), (message.term, message.matched))
 
     def _check_vote(self, process: SimNode, replica: Any, term: int, candidate: int) -> None:
         """Check that a vote is durable, and is the replica's only vote in its term."""
@@ -231,8 +235,8 @@ class DurabilityLeaseChecker:
             raise Violation(
                 f"{process} committed group {group_id} up to {raft.commit}, which is an entry of an older term"
             )
-        durable = self._is_durable_on_quorum(group_id, raft, raft.configuration)
-        if not durable and not self._is_durable_on_quorum(group_id, raft, raft.configuration_at(raft.commit)):
+        is_durable = partial(self._is_durable_on_quorum, process, group_id, raft)
+        if not is_durable(raft.configuration) and not is_durable(raft.configuration_at(raft.commit)):
             raise Violation(
                 f"{process} committed group {group_id} up to {raft.commit}, which is not durable on a majority"
             )
@@ -252,11 +256,11 @@ class DurabilityLeaseChecker:
                 f"but has committed only up to {raft.commit}"
             )
 
-    def _is_durable_on_quorum(self, group_id: int, raft: Any, configuration: Configuration) -> bool:
+    def _is_durable_on_quorum(self, process: SimNode, group_id: int, raft: Any, configuration: Configuration) -> bool:
         """Return whether the committed entry is durable on a majority of each voter set.
 
-        A dead node without a log counts as having had the entry. This does not use node/raft/quorum.py, because that is
-        the code under test.
+        A node without a log counts if it is dead, or if it had the entry before a merge took its replica. This does not
+        use node/raft/quorum.py, because that is the code under test.
         """
         nodes, commit = self._cluster.nodes, raft.commit
         for half in (configuration.voters, configuration.outgoing):
@@ -264,7 +268,9 @@ class DurabilityLeaseChecker:
             for _, node in half:
                 log = nodes[node - 1].disk.logs.get(group_id)
                 if log is None:
-                    holders += nodes[node - 1].dead
+                    term, index = self._acknowledged.get((group_id, node), (0, 0))
+                    had_entry = term == raft.term and index >= commit
+                    holders += nodes[node - 1].dead or (had_entry and _is_merging(process, group_id))
                 else:
                     offset = commit - log.base[0]
                     holders += offset <= 0 or (offset <= len(log.entries) and log.entries[offset - 1].term == raft.term)
@@ -299,6 +305,10 @@ def _check_not_proposed(process: SimNode, store: Any, request: Request) -> None:
     if replica is not None and id(request) in map(id, replica.pending().proposed.values()):
         request_type = type(request.message).__name__
         raise Violation(f"{process} redirected a {request_type} for group {request.group_id} after proposing it")
+
+
+def _is_merging(process: SimNode, group_id: int) -> bool:
+    return bool(getattr(process.store.replicas.by_group[group_id].machine, "frozen_merge_id", 0))
 
 
 def _has_lease(process: SimNode, store: Any, replica: Any) -> bool:

@@ -1,12 +1,13 @@
 """Tests that the durability and lease checker detects each forbidden message and state."""
 
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
 
 from argosy.node.protocol.messages import NotLeader
 from argosy.node.raft.lease import SupportTable
-from argosy.node.raft.messages import Append, AppendReply, EntryId, Heartbeat, Member, VoteReply
+from argosy.node.raft.messages import Append, AppendReply, Configuration, EntryId, Heartbeat, Member, VoteReply
 from argosy.node.raft.progress import Progress
 from argosy.testing.checkers.history import Violation
 from argosy.testing.invariants.durability_leases import DurabilityLeaseChecker
@@ -147,3 +148,18 @@ def test_redirect_of_a_proposed_request_is_detected():
     node.store.reply(SimpleNamespace(group_id=7), NotLeader(7, 2, "n2"))
     with pytest.raises(Violation, match="n1 redirected a ReadResponse for group 7 after proposing it"):
         node.store.reply(proposed, NotLeader(7, 2, "n2"))
+
+
+@pytest.mark.parametrize(("acknowledged", "merge_id"), [(4, 1), (4, 0), (3, 1)])
+def test_deleted_log_counts_only_if_it_had_the_entry_and_its_range_is_merging(acknowledged, merge_id):
+    leader, follower = FakeNode("n1", 2), FakeNode("n2", 2)
+    checker, raft = attach_checker(leader, follower), leader.raft
+    raft.configuration = Configuration(1, 3, (Member(1, 1), Member(2, 2)))
+    raft.configuration_at, raft.log = lambda _: raft.configuration, SimpleNamespace(term=lambda _: 2)
+    raft.commit, leader.replica.machine.frozen_merge_id = 3, merge_id
+    checker.after_step(leader, [leader.replica])
+    follower.store.send_raft([(follower.replica, [(1, AppendReply(2, acknowledged, 0))])])
+    follower.disk.logs.clear()
+    raft.commit, follower.dead = 4, False
+    with nullcontext() if acknowledged == 4 and merge_id else pytest.raises(Violation, match="not durable"):
+        checker.after_step(leader, [leader.replica])

@@ -101,9 +101,9 @@ class SqlUndoWorkload(GatewayWorkload):
         seen = dict((yield from snapshot.scan(*MARKS)))
         snapshot.rollback()
         for key, began_at in self._began_at.items() if self.clocks_are_bounded else ():
-            if key in seen and began_at > min(used, wanted) + drift:
+            if key in seen and began_at > min(used + delay, wanted) + drift:
                 self._errors.append(f"the snapshot of {used} has {key!r}, which was written after {began_at}")
-            if key not in seen and self._acknowledged_at.get(key, inf) < used - delay - drift:
+            if key not in seen and self._acknowledged_at.get(key, inf) < used - drift:
                 self._errors.append(f"the snapshot of {used} lacks {key!r}, which was written before")
 
     def _restore(self, database: KvDatabase, copy: Copy, timestamp: int) -> Coro[bool | None]:

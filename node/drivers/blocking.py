@@ -207,8 +207,7 @@ class BlockingDriver:
         running_calls[caller] = call
         try:
             if self._lock.acquire(blocking=False):
-                if self._incoming or not self._try_fast_path(call):
-                    self._combine(call)
+                self._combine(call)
             elif self._is_reentrant():
                 raise NestedCall(REENTRANT_CALL_MESSAGE)
             else:
@@ -319,19 +318,6 @@ class BlockingDriver:
 
     # -- combining ---------------------------------------------------------------------------------------------------
 
-    def _try_fast_path(self, call: _Call) -> bool:
-        """Start the call under the lock. If that leaves no work, release the lock and return True."""
-        try:
-            if self._start_call(call) or self.loop.clock.now() >= self._next_poll_at:
-                return False
-        except BaseException:
-            self._release_lock()
-            raise
-        self._lock.release()
-        if self._incoming:
-            self._serve_latecomers()
-        return True
-
     def _combine(self, own_call: _Call) -> None:
         """Run the loop under the lock until `own_call` ends, serving other calls meanwhile. Then release the lock."""
         try:
@@ -346,17 +332,13 @@ class BlockingDriver:
             self.loop.write_inline = False
             self._release_lock()
 
-    def _start_call(self, call: _Call) -> bool:
-        """Start a call, and return whether it left work for the loop.
-
-        An error in starting it is raised in the call's own thread, never in the combiner.
-        """
+    def _start_call(self, call: _Call) -> None:
+        """Start a call. An error in starting it is raised in the call's own thread, never in the combiner."""
         call.started = True
         try:
-            return self.loop.spawn(call.coroutine, call.set_result)
+            self.loop.spawn(call.coroutine, call.set_result)
         except Exception as error:
             call.set_result(None, error)
-            return True
 
     def _run_until_done(self, own_call: _Call) -> None:
         loop = self.loop

@@ -7,7 +7,6 @@ from argosy.sql.base.rows import Value
 from argosy.sql.expression.nodes import Constant, Expression, Operation, Parameter, is_volatile
 
 LIST_VALUES_MIN = 32  # A shorter OR is as fast as a set that must be built first.
-KEPT_VALUES_MIN = 1_000  # The set of this many parameters is kept from one batch of rows to the next.
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,25 +17,20 @@ class InSet:
     has_null: bool
 
 
-@dataclass(slots=True)
+@dataclass(frozen=True, slots=True)
 class ValueList:
     """`tested IN (…)` for the parameters at `positions` and some constants."""
 
     tested: Expression
     positions: list[int]
     constants: list[Value]
-    _latest: tuple[Sequence[Value], InSet] | None = None
 
     def to_set(self, params: Sequence[Value]) -> InSet:
         """Return the values of the list for one execution."""
-        latest = self._latest  # Several threads may run the plan.
-        if latest is not None and latest[0] is params:
-            return latest[1]
         values = {*self.constants, *map(params.__getitem__, self.positions)}
-        result = InSet(values - {None}, None in values)
-        if len(self.positions) >= KEPT_VALUES_MIN:
-            self._latest = params, result
-        return result
+        has_null = None in values
+        values.discard(None)
+        return InSet(values, has_null)
 
 
 def as_value_list(expression: Operation) -> ValueList | None:

@@ -25,8 +25,6 @@ from argosy.node.storage.disk.lmdb_pages import (
 from argosy.node.storage.disk.page_cache import REQUEST_BYTES_MAX, CachedFile
 
 SEARCH_ERRORS: Final = (CorruptPageError, OSError, IndexError, ValueError, OverflowError, struct.error)
-CACHED_BRANCHES_MAX: Final = 1024  # Each takes 4 to 12 KiB.
-SEARCHES_IN_PLACE: Final = 8  # After this many, extracting all keys of a page is cheaper.
 
 _page_header: Final = Struct("=Q2xHHH").unpack_from  # number, flags, start and end of the unused space
 node_header: Final = Struct("=IHH").unpack_from  # the value's size, flags, the key's size
@@ -38,13 +36,11 @@ LeafBounds = tuple[int, bytes, bytes]  # A leaf's number, and the span that its 
 class RawPage:
     """A branch or leaf with a valid header. A node is identified by its offset, and `offsets` has them in key order."""
 
-    __slots__ = ("_searches", "data", "keys", "offsets")
+    __slots__ = ("data", "offsets")
 
     def __init__(self, number: int, kind: int, data: bytes) -> None:
         self.data = data
         self.offsets = memoryview(data)[HEADER_BYTES : unused_space(number, kind, data)[0]].cast("H")
-        self.keys: list[bytes] = []  # All keys of a branch, once it has been searched often.
-        self._searches = 0
 
     def key(self, offset: int) -> bytes:
         """Return the key of a node."""
@@ -69,12 +65,7 @@ class RawPage:
     def child_slot(self, key: bytes, before: bool) -> int:
         """Return the position of a branch's child for a key, or for the keys just `before` it."""
         bisect = bisect_left if before else bisect_right
-        if not self.keys:
-            self._searches += 1
-            if self._searches <= SEARCHES_IN_PLACE:
-                return bisect(self.offsets, key, 1, key=self.key) - 1
-            self.keys = list(map(self.key, self.offsets))
-        return bisect(self.keys, key, 1) - 1
+        return bisect(self.offsets, key, 1, key=self.key) - 1
 
 
 class TreeSearch(TreeReader):
@@ -83,7 +74,6 @@ class TreeSearch(TreeReader):
     def __init__(self, file: CachedFile) -> None:
         super().__init__(file.fd)
         self.file = file
-        self._raw_branches: dict[int, RawPage] = {}
 
     def leaves_from(self, tree: Tree, key: bytes, reverse: bool = False) -> Iterator[LeafBounds]:
         """Yield the leaves from a key on, or with `reverse` those before it, without reading them."""
@@ -109,28 +99,21 @@ class TreeSearch(TreeReader):
                 return
 
     def _lowest_branch(self, tree: Tree, key: bytes, before: bool) -> tuple[RawPage, bytes, bytes]:
-        """Return the parent of a key's leaf, with its bounds. Such pages are cached only for a tree that has few."""
+        """Return the parent of a key's leaf, with its bounds."""
         number = tree.root
         low = b""
         high = KEYS_END
         for _ in range(tree.depth - 2):
-            page = self._raw_branches.get(number) or self._read_branch(number, keep=True)
+            page = self.raw_page(number, BRANCH)
             slot = page.child_slot(key, before)
             offsets = page.offsets
             if slot:
-                low = page.keys[slot] if page.keys else page.key(offsets[slot])
+                low = page.key(offsets[slot])
             if slot + 1 < len(offsets):
-                high = page.keys[slot + 1] if page.keys else page.key(offsets[slot + 1])
+                high = page.key(offsets[slot + 1])
             low_bits, high_bits, _ = node_header(page.data, offsets[slot])
             number = low_bits | high_bits << 32
-        keep = 2 * tree.branch_pages < CACHED_BRANCHES_MAX
-        return self._raw_branches.get(number) or self._read_branch(number, keep), low, high
-
-    def _read_branch(self, number: int, keep: bool) -> RawPage:
-        page = self.raw_page(number, BRANCH)
-        if keep and len(self._raw_branches) < CACHED_BRANCHES_MAX:
-            self._raw_branches[number] = page
-        return page
+        return self.raw_page(number, BRANCH), low, high
 
     def raw_page(self, number: int, kind: int = LEAF) -> RawPage:
         """Read one page."""

@@ -15,7 +15,6 @@ from tests.shortcuts.hooks import (
 
 READER = "node.storage.state.reader:StateReader"
 STEADY = "node.replica.steady:SteadyGroups"
-SEARCH = "node.storage.disk.lmdb_search"
 
 
 def _audit_first_row(hook, original, reader, prefix, cut=False):
@@ -51,18 +50,6 @@ def _audit_large_row(hook, original, reader, cursor, key):
         hook.compare(key, cursor.key())
 
 
-def _audit_branches(hook, original, search, *arguments):
-    for number, page in search._raw_branches.items():
-        hook.compare(page.data, search._read_branch(number, keep=False).data, number)
-    return original(search, *arguments)
-
-
-def _forget_branches(hook, original, search, *arguments):
-    if not hook.takes(search._raw_branches):
-        search._raw_branches.clear()
-    return original(search, *arguments)
-
-
 def _page_entry(reader, number, *_):
     return reader._leaves if number in reader._leaves else reader._branches, number
 
@@ -76,12 +63,6 @@ SHORTCUTS = (
             declining("node.raftstore.local_reads:LocalReader.try_read"),
             declining("runtime.direct_reads:DirectReader.try_read"),
         ),
-    ),
-    Shortcut(
-        "inline-calls",
-        "A call that leaves no work needs no turn of the event loop.",
-        "short-scans",
-        declining("node.drivers.blocking:BlockingDriver._try_fast_path", False),
     ),
     Shortcut(
         "shared-entries",
@@ -163,13 +144,6 @@ SHORTCUTS = (
         "Pages that a probe has found stay in memory until the next page fault. Otherwise a read only waits for them.",
         "probes",
         never("node.storage.state.store:StateStore._missing_extents", "present.containing(key)"),
-    ),
-    Shortcut(
-        "raw-branches",
-        "No page is reused during a read transaction.",
-        "first-reads",
-        around(f"{SEARCH}:TreeSearch._lowest_branch", _forget_branches),
-        around(f"{SEARCH}:TreeSearch._lowest_branch", _audit_branches),
     ),
     dict_cache(
         "checked-pages",

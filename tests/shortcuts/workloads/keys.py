@@ -30,10 +30,6 @@ def transaction_reads(lab):
     return lambda: lab.db.run(lambda transaction: list(map(transaction.get, keys)))
 
 
-def short_scans(lab):
-    return lambda: [list(lab.db.scan(key, limit=1)) for key in lab.stored[:100]]
-
-
 def long_scans(lab):
     return lambda: len(list(lab.db.scan(lab.stored[0], lab.stored[8_000])))
 

@@ -225,18 +225,10 @@ def spilled_windows(lab):
     return step
 
 
-def _list_query(lab, table: str, length: int):
-    lab.query_tpch("SELECT 1")
-    text = f"SELECT count(*) FROM {table} WHERE {table[0]}_orderkey + 1 IN ({', '.join('?' * length)})"
-    return lambda: lab.run(text, tuple(range(length)))
-
-
 def long_lists(lab):
-    return _list_query(lab, "orders", 200)
-
-
-def longest_lists(lab):
-    return _list_query(lab, "lineitem", 1_000)
+    lab.query_tpch("SELECT 1")
+    text = f"SELECT count(*) FROM orders WHERE o_orderkey + 1 IN ({', '.join('?' * 200)})"
+    return lambda: lab.run(text, tuple(range(200)))
 
 
 def new_arithmetic(lab):

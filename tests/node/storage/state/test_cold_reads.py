@@ -244,17 +244,19 @@ def test_fetches_bring_in_a_footprint_and_little_else(state, events, monkeypatch
 
 @pytest.mark.parametrize("is_cached", [True, False])
 def test_dense_keys_are_probed_by_the_leaf(state, monkeypatch, is_cached):
-    reads = []
+    reads, leaves = [], []
 
     def cached_read(file, offset, size):
         reads.append(offset)
         data = os.pread(file.fd, size, offset)
+        if b"><" in data:
+            leaves.append(offset)
         return data if is_cached or b"><" not in data else b""
 
     state.verify(b"", KEYS_END, 1_000)
     monkeypatch.setattr(CachedFile, "_read_cached", cached_read)
     assert state.is_cached(Footprint([prefix(each) for each in range(2_000)])) == is_cached
-    assert len(reads) <= 3 * len(set(reads)) < 1_000
+    assert 0 < len(leaves) <= 3 * len(set(leaves)) and len(reads) < 1_000
 
 
 @pytest.fixture

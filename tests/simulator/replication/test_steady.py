@@ -236,6 +236,46 @@ def late_heartbeat_arrives(seed):
     assert group.world.run(10.0, group.is_quiesced)
 
 
+def only_a_follower_stores_an_entry(seed):
+    """The leader and that follower lose power. The follower must not apply the entry when it returns."""
+    group = Group(seed)
+    leading, first = group.leading, group.first
+    committed = group.raft(first).commit
+    group.lost = {(Append, group.second.node)}
+    leading.stall_seconds = 5.0
+    writer = SimClient(group.world, "writer", [leading.address])
+    writer.spawn(writer.open_core().put(b"first", b"uncommitted"))
+    assert group.world.run(1.0, lambda: group.raft(first).log.stable > committed)
+    writer.stop()
+    leading.stop(True)
+    for store in leading.log_store, leading.state_store:
+        store.crash(lambda _: 0)  # The write in progress is lost.
+    first.crash()
+    group.lost = set()
+    leading.restart()
+    group.put(b"other", b"value")
+    first.restart()
+    assert group.world.run(10.0, group.is_quiesced)
+    assert group.get(b"first") == b"row"
+
+
+def acknowledgement_of_an_earlier_term_arrives(seed):
+    """The late row names an index that the present term uses for another entry."""
+    group = Group(seed)
+    leader, follower = group.raft(group.leading), group.raft(group.first)
+    committed = leader.commit
+    group.lost = {(Append, each.node) for each in group.cluster.nodes}
+    group.admin_client.spawn(group.admin_client.database.put(b"last", b"value"))
+    assert group.world.run(1.0, lambda: leader.log.stable > committed)
+    follower.send(leader.replica_id, AppendReply(leader.term - 1, leader.log.last_index))
+    group.first.store.schedule(group.first.store.replicas.by_group[RANGE_ID])
+    group.sent.clear()
+    group.world.run(0.5)
+    assert group.sent[AppendReply] and leader.commit == committed
+    group.lost = set()
+    assert group.world.run(1.0, lambda: leader.commit > committed)
+
+
 SCENARIOS = {
     each.__name__: each
     for each in (
@@ -252,6 +292,8 @@ SCENARIOS = {
         disk_stalls,
         leader_cannot_receive,
         group_quiesces_without_a_follower,
+        only_a_follower_stores_an_entry,
+        acknowledgement_of_an_earlier_term_arrives,
     )
 }
 

@@ -10,6 +10,7 @@ import msgspec
 
 from argosy.backup.encryption import Cipher
 from argosy.node.base.errors import ArgosyError, Malformed, public
+from argosy.node.base.nesting import shallow_json
 from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.access import AccessRules, Grant, SqlRole, User
@@ -213,7 +214,8 @@ def decode_manifest(content: bytes, path: object) -> Manifest:
         raise damaged(path, "its checksum is wrong")
     is_encrypted = int(version) == ENCRYPTED_FORMAT or (int(version) == FORMAT_VERSION and body.count(b"\n") > 1)
     try:
-        manifest = msgspec.json.decode(body.partition(b"\n")[0] if is_encrypted else body, type=Manifest)
+        text = (body.partition(b"\n")[0] if is_encrypted else body).decode()
+        manifest = msgspec.json.decode(shallow_json(text), type=Manifest)
         manifest.cluster_settings()
         SetLeaderPreferences(manifest.leader_preferences).check()
         SetPdVoters(manifest.placement_voters).check()

@@ -4,6 +4,7 @@ config.py         constants and settings of the node layer
 errors.py         exceptions of the node layer
 containment.py    the log and the count of internal errors that a process survives
 codec.py          the `Message` base class, and the MessagePack and CBOR encodings
+nesting.py        the depth of JSON text, which is checked before a decoder runs
 compression.py    zstd frames, and their bounded decompression
 permissions.py    the declarations of who may send a request, and user names
 footprint.py      the rows that a request is expected to read

@@ -10,6 +10,7 @@ import re
 import sys
 from decimal import Decimal, DecimalException
 
+from argosy.node.base.nesting import is_too_deep
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import allow_pause, paced
 from argosy.sql.base.rows import Value
@@ -51,10 +52,11 @@ def too_deep() -> SqlError:
 
 def load(text: str) -> Value:
     """Parse JSON text, with a `Decimal` for each fraction. Raises 22P02."""
+    if is_too_deep(text, DEPTH_MAX):
+        raise too_deep()
     try:
         value = (_QUICK_DECODER if sys.get_int_max_str_digits() == INTEGER_DIGITS_MAX else DECODER).decode(text)
-        # Only text with many brackets can be too deep, and only an escape can produce an unpaired surrogate.
-        if "\\ud" in text or "\\uD" in text or text.count("[") + text.count("{") > DEPTH_MAX:
+        if "\\ud" in text or "\\uD" in text:  # Only an escape can produce an unpaired surrogate.
             dump(value).encode()
     except RecursionError:
         raise too_deep() from None

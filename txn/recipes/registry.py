@@ -8,6 +8,7 @@ from typing import Final
 from mypy_extensions import mypyc_attr
 
 from argosy.node.base.coroutine import Coro, Signal, Sleep, Spawn, Wait
+from argosy.node.base.nesting import shallow_json
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.records import check_ttl
@@ -183,7 +184,7 @@ def _instances(view: SpanView, passing: bool) -> list[ServiceInstance]:
     instances = []
     for key, (value, _) in view.rows.items():
         service, instance_id = key[len(kind_prefix(SERVICE)) :].decode().split(NAME_END.decode())
-        row = json.loads(value)
+        row = json.loads(shallow_json(value.decode()))
         if row["status"] == PASSING or not passing:
             instances.append(
                 ServiceInstance(service, instance_id, row["address"], row["status"], row["output"], row["metadata"])

@@ -6,6 +6,7 @@ from itertools import count
 from typing import Any, Literal, Protocol
 
 from argosy.node.base.codec import decode_object, encode_object
+from argosy.node.base.nesting import shallow_json
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.txn.protocol.errors import BadInput, BadType
 
@@ -56,8 +57,8 @@ class JsonCodec:
         return json.dumps(value, allow_nan=False, ensure_ascii=False, separators=(",", ":"))
 
     def loads(self, data: bytes, /) -> Any:
-        """Decode a value. The interpreter limits the nesting and the digits of an integer."""
-        return json.loads(data.decode("utf-8"))
+        """Decode a value. The interpreter limits the digits of an integer."""
+        return json.loads(shallow_json(data.decode("utf-8")))
 
 
 _BUILT_IN: dict[str, Codec] = {"cbor": CborCodec(), "json": JsonCodec()}

@@ -7,6 +7,7 @@ from typing import Any, Final
 from argosy.gateway.rpc.calls import MESSAGE_BYTES_MAX, Call
 from argosy.gateway.rpc.json_mapping import merge_json, to_json
 from argosy.gateway.rpc.status import HTTP_STATUS, Code, RpcError
+from argosy.node.base.nesting import shallow_json
 
 CONTENT_TYPE: Final = b"application/json"
 BODY_BYTES_MAX: Final = MESSAGE_BYTES_MAX * 3 // 2  # Base64 makes a request longer.
@@ -44,7 +45,7 @@ class JsonCall(Call):
             return None
         if self._input.count(b"{") > OBJECTS_MAX:
             raise ValueError(f"it has more than {OBJECTS_MAX} objects")
-        document = json.loads(self._input.strip() or b"{}")
+        document = json.loads(shallow_json(self._input.strip().decode("utf-8-sig")) or "{}")
         self._consume(len(self._input))
         return {} if document is None else document
 

@@ -29,6 +29,7 @@ from argosy.sql.functions.registry import in_postgres
 
 MATCH_SECONDS_MAX = 30.0  # of the process's CPU time, which is all that the library can measure
 PATTERN_SIZE_MAX = 100_000  # characters, with each repetition written out
+GROUP_DEPTH_MAX = 200
 REPEAT_MAX = 255
 EMPTY_GROUP_SIZE = 10
 LITERAL_CHARS_MAX = 100
@@ -69,7 +70,7 @@ def _translate(pattern: str, dot_matches_newline: bool, anchors_lines: bool) -> 
         elif token != "+":  # The library writes out `x+` as `xx*`.
             last = len(token)
         sizes[-1] += last * (token[0] != "(")
-        if sizes[-1] > PATTERN_SIZE_MAX:
+        if sizes[-1] > PATTERN_SIZE_MAX or len(sizes) > GROUP_DEPTH_MAX + 1:
             raise _invalid("regular expression is too complex")
         if token.startswith("[^") and not dot_matches_newline:
             token = rf"(?:(?!\n){token})"
@@ -89,7 +90,7 @@ def _with_short_literals(tokens: list[str], is_verbose: bool) -> str:
         elif token == "(?#" or (is_verbose and token == "#"):
             comment_end = "\n" if token == "#" else ")"
         elif token == ")":
-            divided_at = divided_at[:-1] or divided_at
+            del divided_at[max(len(divided_at) - 1, 1) :]
         elif token[0] not in "*+?{|" and not (is_verbose and token.isspace()):
             if position - divided_at[-1] >= LITERAL_CHARS_MAX:
                 parts.append(_ALWAYS)

@@ -30,7 +30,8 @@ except ImportError as error:
     message = "PostgreSQL's dialect requires pgparse: run pip install '.[postgres]' in a clone of Argosy"
     raise ImportError(message) from error
 
-SHORT_TEXT_CHARS = 2_000  # needs less than the 512 KiB of stack that a thread has on macOS
+SHORT_TEXT_CHARS = 2_000  # A character can take 170 bytes of stack.
+THREAD_TEXT_CHARS = 500  # the same outside the main thread, where a stack may have only 128 KiB
 BASE_STACK_MEBIBYTES, STACK_MEBIBYTES_MAX = 8, 512  # The base covers the nesting of brackets.
 LEVELS_PER_MEBIBYTE = 1_000
 LONG_TEXT_CHARS = 16 << 10  # The tree of a longer text is built and freed in parts.
@@ -51,7 +52,8 @@ class _Caller(threading.local):
     """The state of each thread that parses."""
 
     def __init__(self) -> None:
-        self.may_call_library = next(_thread_numbers) < CALLING_THREADS_MAX
+        chars = SHORT_TEXT_CHARS if threading.get_ident() == threading.main_thread().ident else THREAD_TEXT_CHARS
+        self.inline_chars = chars if next(_thread_numbers) < CALLING_THREADS_MAX else -1
 
 
 _caller = _Caller()
@@ -88,10 +90,11 @@ def parse_tree(text: str) -> Iterator[list[Node]]:
 def _parse(text: str, nodes: list[Node]) -> list[Node]:
     check_script(text)
     parse: Callable[[], list[Node]] = partial(pgparse.parse, text)
-    if len(text) <= SHORT_TEXT_CHARS and _caller.may_call_library:
+    if len(text) <= _caller.inline_chars:
         with suppress(RecursionError):
             return parse()
-    stack_bytes = min(BASE_STACK_MEBIBYTES + check_tokens(text) // LEVELS_PER_MEBIBYTE, STACK_MEBIBYTES_MAX) << 20
+    levels = check_tokens(text) if len(text) > SHORT_TEXT_CHARS else 0
+    stack_bytes = min(BASE_STACK_MEBIBYTES + levels // LEVELS_PER_MEBIBYTE, STACK_MEBIBYTES_MAX) << 20
     if len(text) <= LONG_TEXT_CHARS:
         with suppress(RecursionError):
             return _THREADS.call(parse, stack_bytes)

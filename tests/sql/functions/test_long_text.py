@@ -79,6 +79,11 @@ def test_every_repetition_counts_towards_the_size_of_a_pattern(pattern):
         patterns._matches("a", pattern)
 
 
+def test_deep_pattern_is_refused_before_the_library_runs():
+    with pytest.raises(SqlError, match="too complex"):
+        patterns._matches("a", "(" * 201 + "a" + ")" * 201)
+
+
 @pytest.mark.parametrize("run", ["/**/" * 3_000, "+-" * 2_400])
 def test_long_runs_of_operator_characters_do_not_reach_the_grammar(run):
     check_tokens(f"SELECT '{run}' {'-' * 10_000}")

@@ -11,6 +11,7 @@ from itertools import repeat
 
 import msgspec
 
+from argosy.node.base.nesting import is_too_deep, shallow_json
 from argosy.sql.base.limits import COLUMNS_MAX
 from argosy.sql.base.rows import Value
 from argosy.sql.shell.console.errors import ShellError
@@ -156,7 +157,8 @@ class JsonReader:
                 yield from (self._sort_items(each, reader.position()) for each in self._document_items(reader))
             while self._by_line and (texts := list(map(str.strip, reader.take()))):
                 numbers = range(reader.line - len(texts), reader.line)
-                if records := self._parse_exactly(texts) if exact else _parse_roughly(texts):
+                parse = self._parse_exactly if exact else _parse_roughly
+                if not any(map(is_too_deep, texts)) and (records := parse(texts)):
                     yield RowBatch(numbers, self._columns(numbers, records), bytes_read=reader.position())
                     continue
                 content = (each for each in zip(numbers, texts, strict=True) if each[1])
@@ -265,7 +267,7 @@ def _parse_whole_lines(texts: list[str], decoder: Value) -> Sequence[dict[str, V
 def _parse_line(text: str) -> tuple[Value, str]:
     """Return the object in a line, or None and the reason. Joined files have byte order marks inside."""
     try:
-        value, end = DECODER.raw_decode(text, text[0] == "\ufeff")
+        value, end = DECODER.raw_decode(shallow_json(text), text[0] == "\ufeff")
     except (ValueError, RecursionError) as error:
         return None, f"invalid JSON: {str(error)[:80]}"
     if type(value) is dict and (end == len(text) or text[end:] == ","):

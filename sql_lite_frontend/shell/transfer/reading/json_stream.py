@@ -2,11 +2,13 @@
 
 import json
 import re
+from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterator
 from decimal import Decimal, InvalidOperation
 from typing import TextIO
 
+from argosy.node.base.nesting import TOO_DEEP, is_too_deep
 from argosy.sql.base.limits import RECORD_CHARS_MAX
 from argosy.sql.base.rows import Value
 from argosy.sql.base.values import NUMERIC_PLACES_MAX
@@ -63,6 +65,7 @@ class JsonStream:
     def __init__(self, file: TextIO, name: str) -> None:
         self._file, self._name = file, name
         self._text, self._position, self._line = "", 0, 1
+        self._is_cut = False  # The buffer ends inside a value that is too deep.
         self.characters = 0
 
     def peek(self) -> str:
@@ -125,7 +128,7 @@ class JsonStream:
                 if not cut_off or not self._read_more():
                     raise self.error(error.msg, error.pos) from None
             except RecursionError:
-                raise self.error("the value is nested too deeply") from None
+                raise self.error(TOO_DEEP) from None
             else:
                 if end < len(self._text) - TOKEN_CHARACTERS_MAX or not self._read_more():
                     self._position = end
@@ -133,6 +136,8 @@ class JsonStream:
 
     def _read_more(self) -> bool:
         """Extend the buffer, and return False at the end of the file. The buffer doubles for a long value."""
+        if self._is_cut:
+            raise self.error(TOO_DEEP)
         pending = len(self._text) - self._position
         if pending > VALUE_CHARACTERS_MAX:
             raise ShellError(f"a value in {self._name} has more than {VALUE_CHARACTERS_MAX:,} characters")
@@ -141,4 +146,7 @@ class JsonStream:
             self._line += self._text.count("\n", 0, self._position)
             self._text, self._position = self._text[self._position :] + block, 0
             self.characters += len(block)
+            if is_too_deep(text := self._text):
+                end = bisect_left(range(len(text)), True, key=lambda end: is_too_deep(text[:end]))
+                self._text, self._is_cut = text[:end], True
         return bool(block)

@@ -34,7 +34,7 @@ PARTS_PER_DOUBLING: Final = 500
 READ_BYTES: Final = 4 << 20
 LIST_PAGE_KEYS: Final = 1_000
 ATTEMPTS: Final = 5
-CONFLICT_PAUSE_SECONDS: Final = 0.1  # It doubles with each attempt.
+PAUSE_SECONDS: Final = 0.5  # It doubles with each attempt. botocore's own pauses are too short for a server's restart.
 CONNECT_SECONDS: Final = 5
 READ_SECONDS: Final = 60
 
@@ -76,6 +76,10 @@ def translated_errors() -> Iterator[None]:
         raise RequestFailed(f"the S3 settings are not usable ({type(error).__name__}); {_CREDENTIALS_ADVICE}") from None
 
 
+def _pause_after(failures: int) -> None:
+    Event().wait(PAUSE_SECONDS * (2**failures // 2))
+
+
 def new_client() -> Client:
     """Return a client that is configured by AWS's environment variables and files."""
     config = Config(
@@ -87,7 +91,11 @@ def new_client() -> Client:
         response_checksum_validation="when_required",
     )
     with translated_errors():
-        return boto3.Session().client("s3", config=config)
+        client = boto3.Session().client("s3", config=config)
+    client.meta.events.register(
+        "request-created", lambda request, **_: _pause_after(request.context["retries"]["attempt"] - 1)
+    )
+    return client
 
 
 class Download(io.RawIOBase):
@@ -120,6 +128,7 @@ class Download(io.RawIOBase):
             except _TRANSFER_ERRORS:  # botocore retries a request only until its headers have arrived.
                 if attempt == ATTEMPTS:
                     raise
+            _pause_after(attempt)
         raise AssertionError("unreachable")
 
 
@@ -154,7 +163,7 @@ class ExclusivePut:
                     if status == _NOT_IMPLEMENTED and put is not self._put:
                         put = self._put
                     elif status == _CONFLICT and attempt < ATTEMPTS:
-                        Event().wait(CONFLICT_PAUSE_SECONDS * 2 ** (attempt - 1))
+                        _pause_after(attempt)
                     else:
                         raise
 

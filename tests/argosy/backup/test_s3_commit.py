@@ -3,8 +3,10 @@
 import os
 import threading
 from base64 import b64encode
+from contextlib import closing
 from hashlib import md5
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from types import SimpleNamespace
 from unittest.mock import MagicMock
 
 import pytest
@@ -68,6 +70,7 @@ def server(monkeypatch):
         variables |= dict.fromkeys(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"), "dummy")
         variables |= dict.fromkeys(("AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE"), os.devnull)
         monkeypatch.setattr(os, "environ", variables)
+        monkeypatch.setattr(s3, "PAUSE_SECONDS", 0.001)
         monkeypatch.setattr(s3, "ATTEMPTS", 2)
         thread = threading.Thread(target=server.serve_forever, args=(0.01,))
         thread.start()
@@ -111,3 +114,14 @@ def test_parts_grow_late_and_stay_within_the_limits_of_s3():
     sizes = [s3.part_bytes(each) for each in range(10_000)]
     assert sizes.count(s3.PART_BYTES) == s3.EQUAL_PARTS
     assert max(sizes) <= 5 << 30 and sum(sizes) > 3 << 40
+
+
+def test_pauses_between_attempts_outlast_a_restart_of_the_server(server, monkeypatch):
+    pauses = []
+    monkeypatch.setattr(s3, "ATTEMPTS", 3)
+    monkeypatch.setattr(s3, "PAUSE_SECONDS", 0.5)
+    monkeypatch.setattr(s3, "Event", lambda: SimpleNamespace(wait=pauses.append))
+    server.refusals = [502, 502]
+    with closing(s3.new_client()) as client:
+        s3.ExclusivePut(client, "bucket", "key", b"").send()
+    assert pauses == [0, 0.5, 1]

@@ -40,6 +40,7 @@ def server(monkeypatch):
         variables = {"AWS_ENDPOINT_URL": f"http://127.0.0.1:{server.server_port}", "AWS_EC2_METADATA_DISABLED": "true"}
         variables |= dict.fromkeys(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"), SECRET)
         monkeypatch.setattr(os, "environ", variables)
+        monkeypatch.setattr(s3, "PAUSE_SECONDS", 0.001)
         thread = threading.Thread(target=server.serve_forever, args=(0.01,))
         thread.start()
         yield server

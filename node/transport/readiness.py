@@ -10,6 +10,7 @@ from argosy.node.base import green
 
 READ: Final[int] = select.POLLIN
 WRITE: Final[int] = select.POLLOUT
+HUNG_UP: Final[int] = getattr(select, "EPOLLRDHUP", 0)  # The peer has closed its side. Only Linux reports that.
 FAILED: Final[int] = select.POLLERR | select.POLLHUP  # These are reported without being asked for.
 
 _TO_SELECTOR: Final = {

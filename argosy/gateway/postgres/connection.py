@@ -25,6 +25,7 @@ from argosy.gateway.postgres.preemption import Preemption
 from argosy.node.base.clock import Clock, wall_time
 from argosy.node.base.containment import origin_of
 from argosy.node.base.coroutine import Coro, Signal, Wait
+from argosy.node.transport.readiness import HUNG_UP
 from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.session import PostgresSession
 from argosy.txn.access.acting import act_in_sql
@@ -169,6 +170,8 @@ class Connection:
     def _stop_reading(self, pause: bool = False) -> None:
         self._is_paused = pause
         self._shared.gateway.connection.unwatch(self._channel.fileno())
+        if pause and HUNG_UP:  # After a disconnection, no more input remains than the kernel has buffered.
+            self._shared.gateway.connection.transport.watch(self._channel.fileno(), HUNG_UP, self._on_readable)
 
     def _on_readable(self) -> None:
         try:

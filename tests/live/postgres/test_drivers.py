@@ -159,13 +159,15 @@ def test_timeouts_cancel_a_statement_and_end_an_idle_transaction(connection):
     connection.close()
 
 
-def test_disconnection_ends_the_statement_and_its_session(server, connection):
+@pytest.mark.parametrize("padding", [0, pytest.param(300_000, marks=pytest.mark.linux)])
+def test_disconnection_ends_the_statement_and_its_session(server, connection, padding):
     with wire.Client(server.port) as leaving:
         leaving.send(wire.query("SELECT pg_advisory_lock(45)"))
         assert leaving.read_until("Z") == "TDCZ"
         assert connection.execute("SELECT pg_try_advisory_lock(45)").fetchone() == (False,)
-        leaving.send(wire.query(ENDLESS))
+        leaving.send(wire.query(ENDLESS + " " * padding))
     wait_for("the lock to be released", lambda: connection.execute("SELECT pg_try_advisory_lock(45)").fetchone()[0])
+    connection.execute("SELECT pg_advisory_unlock(45)")
 
 
 def test_client_that_does_not_read_stalls_only_itself(server, connection):

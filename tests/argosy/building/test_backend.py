@@ -5,6 +5,7 @@ import inspect
 import pkgutil
 import subprocess
 import sys
+import tomllib
 from importlib import import_module
 from pathlib import Path
 
@@ -88,3 +89,12 @@ def test_no_interpreted_class_derives_from_a_compiled_one_that_forbids_it() -> N
         if "allow_interpreted_subclasses" not in inspect.getsource(base)
     ]
     assert not mistakes
+
+
+def test_every_data_file_is_declared() -> None:
+    """setuptools leaves the others out of the source distribution and the wheel."""
+    declared = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["tool"]["setuptools"]["package-data"]
+    folders = {ROOT / name.replace(".", "/"): patterns for name, patterns in declared.items()}
+    included = {file for folder, patterns in folders.items() for each in patterns for file in folder.glob(each)}
+    files = {each for each in (ROOT / "argosy").rglob("[!.]*", recurse_symlinks=True) if each.is_file()}
+    assert {each for each in files if each.suffix != ".py" and "__pycache__" not in each.parts} == included

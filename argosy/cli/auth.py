@@ -222,7 +222,7 @@ def _key_id(path: Path) -> str:
 
     file = path / "client.crt" if path.is_dir() else path
     if not file.is_file():
-        raise click.UsageError(f"{file} does not exist; give a client certificate, or a key id from `argosy cert show`")
+        raise click.UsageError(f"{file} cannot be read; give a client certificate, or a key id from `argosy cert show`")
     certificate = read_certificates(file.parent, glob.escape(file.name))[0]
     if not certificate.user:
         raise click.UsageError(f"{file} is not a client certificate, and only those can be revoked")

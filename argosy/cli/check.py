@@ -17,7 +17,8 @@ from argosy.cli.support.options import address_options, json_option
 from argosy.cli.support.target import Target
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro
-from argosy.node.base.errors import DirectoryInUse, DiskError, NodeError
+from argosy.node.base.errors import DirectoryError, DirectoryInUse, DiskError, NodeError
+from argosy.node.base.files import exists
 from argosy.node.base.pinned_path import DataPath, pinned
 from argosy.node.base.terminal import escape_control_chars, format_groups
 from argosy.node.protocol.events import RecoveredLog
@@ -252,7 +253,7 @@ def _check_node(data: DataPath, salvage_to: Path | None) -> CheckReport:
     try:
         _check_stores(directory, report, salvage_to)
     except NodeError as error:
-        if is_shortage(error):
+        if is_shortage(error) or isinstance(error, DirectoryError) or isinstance(error.__cause__, PermissionError):
             raise
         report.damaged.append(Finding(None, None, None, None, str(error)))
     finally:
@@ -307,7 +308,7 @@ def _check_logs(directory: DataDir, replica_states: ReplicaStates, report: Check
     A single node has promised nothing to others, so a salvage may discard its logs that do not fit. Those are only
     reported, and the result has the position at which each can restart.
     """
-    if not directory.log_path.exists():
+    if not exists(directory.log_path):
         raise DiskError(f"{directory.log_path} is missing")
     logs = read_logs(directory)
     new_bases: dict[int, EntryId] = {}

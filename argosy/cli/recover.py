@@ -17,7 +17,8 @@ import click
 from argosy.cli.support.give_up import give_up_command
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.errors import Malformed, NodeError
-from argosy.node.base.files import write_atomic
+from argosy.node.base.files import exists, write_atomic
+from argosy.node.base.nesting import shallow_json
 from argosy.node.base.pinned_path import DataPath, PinnedPath, pinned
 from argosy.node.storage.disk.data_dir import CLUSTER_ID_BYTES, open_stopped_data_dir, store_directories
 from argosy.node.storage.recovery import DataDirChange, apply_data_dir_change, open_stopped_node
@@ -281,7 +282,7 @@ def _write_file(output: str, kind: str, payload: bytes, lines: list[str], fields
     content = {"argosy": kind, **fields, "says": lines, "sealed": payload.hex()}
     path = Path(output)
     try:
-        if path.exists():
+        if exists(path):
             raise NodeError(f"{output} already exists; choose another file name")
         write_atomic(path.parent, path.name, json.dumps(content, indent=1, ensure_ascii=False).encode())
     except OSError as error:
@@ -291,7 +292,7 @@ def _write_file(output: str, kind: str, payload: bytes, lines: list[str], fields
 def _read_file(file: str, kind: str, expected_type: type) -> list[Any]:
     """Return the file's message, followed by those of further stores."""
     try:
-        content = json.loads(Path(file).read_bytes())
+        content = json.loads(shallow_json(Path(file).read_text("utf-8-sig")))
         if content["argosy"] != kind:
             raise NodeError(
                 f"{file} was written by `argosy {content['argosy']}`, but a file from `argosy {kind}` is needed"

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from contextlib import closing, suppress
 
 from argosy.node.base.clock import Clock
-from argosy.node.base.files import create_file
+from argosy.node.base.files import create_file, exists
 from argosy.node.base.pinned_path import DataPath, pinned
 from argosy.node.protocol.events import Disconnected, Hello
 from argosy.node.transport.handshake import STARTING_MESSAGE
@@ -39,7 +39,7 @@ class InitRequest:
     @property
     def is_pending(self) -> bool:
         """Whether the request has been made and not withdrawn."""
-        return self._path.exists()
+        return exists(self._path)
 
     def explain(self, reason: str) -> None:
         """Store why the node does not act on the request, unless it has been withdrawn."""

@@ -253,8 +253,8 @@ class LocalNode:
 
     def _shrink_log(self, directory: DataDir) -> None:
         """Rewrite a log that a bulk load or many short runs have left large."""
-        file = directory.log_path / "data.mdb"
-        if file.exists() and file.stat().st_size > BLOATED_LOG_BYTES:
+        file = directory.log_path / "data.mdb"  # If it cannot be examined, the log store reports that.
+        if Path(file).exists() and file.stat().st_size > BLOATED_LOG_BYTES:
             try_compact_log(directory.log_path, self._state_store.replica_states())
 
     def _measure_final_usage(self) -> None:

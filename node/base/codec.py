@@ -25,14 +25,19 @@ from math import isfinite
 from types import UnionType
 from typing import Annotated, Any, ClassVar, Literal, Self, Union, get_args, get_origin
 
-import cbor2
-import msgspec
-
 from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.node.base.decimals import OWN_CONTEXT
 from argosy.node.base.errors import InvalidMessage, Malformed, UnknownMessage
 from argosy.node.base.footprint import NO_FOOTPRINT, Footprint, ScanWindow
 from argosy.node.base.permissions import KeyAccess, Permission
+
+try:
+    import cbor2
+    import msgspec
+except ImportError as error:
+    if "subinterpreter" in str(error):
+        raise ImportError(f"Argosy cannot run in a subinterpreter ({error}); use threads or processes") from None
+    raise
 
 __dir__ = hide_date_classes(globals())
 

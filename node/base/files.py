@@ -62,6 +62,15 @@ def preallocate(descriptor: int, count: int) -> None:
         offset += os.pwrite(descriptor, bytes(min(ZERO_FILL_BYTES, end - offset)), offset)
 
 
+def exists(path: DataPath) -> bool:
+    """Return whether a file exists. Unlike `Path.exists`, this raises `OSError` if the file cannot be examined."""
+    try:
+        os.stat(path)
+    except FileNotFoundError, NotADirectoryError:
+        return False
+    return True
+
+
 def make_directory(path: DataPath) -> None:
     """Create a directory if it is missing. Raises `OSError`, with a specific message for a dangling symlink."""
     is_new = not os.path.lexists(path)
@@ -73,7 +82,7 @@ def make_directory(path: DataPath) -> None:
         link = Path(error.filename)
         if link == Path(path):
             error.filename = str(path)
-        if not isinstance(error, FileExistsError) or link.exists():
+        if not isinstance(error, FileExistsError) or exists(link):
             raise
         raise OSError(
             f"{error.filename} is a link to {link.readlink()}, which does not exist; check that its disk is mounted"
@@ -96,7 +105,7 @@ def create_file(path: DataPath, flags: int, mode: int = 0o600) -> int:
 
 def create_for_owner(path: DataPath) -> None:
     """Create an empty file for the data directory's owner, if a library would create it for another user."""
-    if other_owner(path) is not None and not path.exists():
+    if other_owner(path) is not None and not exists(path):
         os.close(create_file(path, os.O_WRONLY))
 
 
@@ -116,7 +125,7 @@ def refuse_foreign_links(directory: DataPath, depth: int = DATA_DIRECTORY_DEPTH)
         with suppress(FileNotFoundError):  # A running node may have removed it.
             link = os.lstat(path)
             is_users_link = S_ISLNK(link.st_mode) and link.st_uid != 0
-            if is_users_link and not (path.exists() and path.stat().st_uid == link.st_uid):
+            if is_users_link and not (exists(path) and path.stat().st_uid == link.st_uid):
                 raise PermissionError(f"{path} is a link whose owner does not own its target, so root must not use it")
             if os.path.isdir(path):
                 refuse_foreign_links(path, depth - 1)

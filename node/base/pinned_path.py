@@ -143,10 +143,6 @@ class PinnedPath:
         """Return the file's status, with one system call."""
         return os.stat(self) if self._pin.status is None else os.stat(self._relative, dir_fd=self._pin.descriptor)
 
-    def exists(self) -> bool:
-        """Return whether the file exists."""
-        return Path(self).exists()
-
     def read_bytes(self) -> bytes:
         """Return the file's content."""
         with open(self, "rb") as file:

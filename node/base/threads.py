@@ -6,14 +6,15 @@ cannot identify them: after a fork from C, `threading` mistakes a new thread for
 
 import threading
 from collections.abc import Callable
+from contextvars import Context
 from functools import partial
 
 own_threads: dict[int, threading.Thread] = {}  # the running threads by their ids; a forked child clears it
 
 
 def new_thread(name: str, target: Callable[[], object]) -> threading.Thread:
-    """Return a daemon thread that is not started yet, and is in `own_threads` while it runs."""
-    thread = threading.Thread(target=target, name=name, daemon=True)
+    """Return a daemon thread that is not started yet, inherits no context, and is in `own_threads` while it runs."""
+    thread = threading.Thread(target=target, name=name, daemon=True, context=Context())
     # A collection can begin before `run`, while the caller of `start` holds a driver's lock and waits for the thread.
     thread._bootstrap = partial(run_as, thread, thread._bootstrap)  # type: ignore[attr-defined]
     return thread

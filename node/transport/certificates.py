@@ -21,7 +21,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from argosy.node.base.clock import days_from_now, days_until
 from argosy.node.base.errors import NodeError
-from argosy.node.base.files import write_atomic
+from argosy.node.base.files import exists, write_atomic
 from argosy.node.transport.address import is_ip_literal
 
 _Key = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey  # Other tools, such as kubeadm, create RSA keys.
@@ -52,7 +52,7 @@ def read_certificates(directory: str | Path, pattern: str = "*.crt") -> list[Cer
     """Describe the certificates in a directory, by file name. Raises `NodeError` if none exist or one is unreadable."""
     files = sorted(Path(directory).glob(pattern))
     if not files:
-        raise NodeError(f"{directory} contains no certificates ({pattern})")
+        raise NodeError(f"{directory} contains no certificates ({pattern}), or cannot be read")
     return [_describe(file.name, certificate) for file in files for certificate in _load_certificates(file)]
 
 
@@ -165,13 +165,13 @@ def create_certificate(
     issuer, issuer_key = _load_authority(Path(ca_directory))
     directory = _ensure_directory(directory)
     trusted = directory / "ca.crt"
-    if trusted.exists() and issuer not in _load_certificates(trusted):
+    if exists(trusted) and issuer not in _load_certificates(trusted):
         raise NodeError(
             f"{trusted} belongs to another certificate authority; choose another directory, or append this "
             "authority's ca.crt to that file"
         )
     key_file = directory / f"{name}.key"
-    is_new_key = not key_file.exists() or _has_other_issuer(directory / f"{name}.crt", issuer)
+    is_new_key = not exists(key_file) or _has_other_issuer(directory / f"{name}.crt", issuer)
     key = ec.generate_private_key(ec.SECP256R1()) if is_new_key else _load_key(key_file)
     usages = [ExtendedKeyUsageOID.CLIENT_AUTH] + [ExtendedKeyUsageOID.SERVER_AUTH] * is_node
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, user or name)])
@@ -187,7 +187,7 @@ def create_certificate(
     if is_new_key:  # The key comes first, so that an interrupted command can be repeated.
         _replace_key(key_file, key)
     _replace_certificate(directory / f"{name}.crt", builder.sign(issuer_key, hashes.SHA256()))
-    if not trusted.exists():
+    if not exists(trusted):
         _write_new_file(trusted, issuer.public_bytes(Encoding.PEM))
     return is_new_key
 
@@ -197,14 +197,14 @@ def _has_other_issuer(file: Path, issuer: x509.Certificate) -> bool:
     try:
         _load_certificates(file)[0].verify_directly_issued_by(issuer)
     except NodeError, ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm:
-        return file.exists()
+        return exists(file)
     return False
 
 
 def _replace_key(path: Path, key: _Key) -> None:
     """Write a key with the owner and the permissions of the previous one, since the node may run as another user."""
     try:
-        write_atomic(path.parent, path.name, _encode_key(key), like=path.stat() if path.exists() else None)
+        write_atomic(path.parent, path.name, _encode_key(key), like=path.stat() if exists(path) else None)
     except OSError as error:
         raise NodeError(f"cannot write {path}: {error.strerror}") from error
 
@@ -277,6 +277,7 @@ def _encode_key(key: _Key) -> bytes:
 def _ensure_directory(directory: str | Path) -> Path:
     try:
         Path(directory).mkdir(mode=0o700, parents=True, exist_ok=True)
+        exists(Path(directory, "ca.crt"))  # This fails if the directory cannot be entered.
     except OSError as error:
         raise NodeError(f"cannot create {directory}: {error.strerror}") from error
     return Path(directory)

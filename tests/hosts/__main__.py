@@ -100,8 +100,8 @@ class Hosts:
             return
         if host == "uwsgi":
             self._check_uwsgi()
-            self._check_uwsgi("--threads=4")
-            self._check_uwsgi("--threads=4", "--env=FORK_BY_PID=1")
+            self._check_uwsgi(FORK_HOOKS)
+            self._check_uwsgi("--threads=4", "--env=FORK_BY_PID=1", FORK_HOOKS)
             self._check_uwsgi("--threads=4", FORK_HOOKS)
             return
         if host == "frozen":
@@ -145,14 +145,15 @@ class Hosts:
             command.append(f"--http-socket=fd://{listener.fileno()}")
             with subprocess.Popen(command, cwd=folder, env=settings, pass_fds=[listener.fileno()]) as server:
                 try:
+                    if FORK_HOOKS not in options:
+                        assert server.wait(120) and FORK_HOOKS in (home / "log").read_text(), "expected a refusal"
+                        return
                     for number, answer in enumerate(answers(listener, USERS)):
                         assert answer == f"name {number}, order {number}, refused", f"/{number} gave {answer!r}"
                 finally:
                     server.terminate()
             with argosy.open(Path(folder, "shared")) as db, closing(dbapi.connect(db)) as connection:
                 stored = db.count(prefix="order/"), *connection.execute("SELECT count(*) FROM orders").fetchone()
-        has_warned = "a worker of uWSGI can hang" in (home / "log").read_text()
-        assert has_warned == (FORK_HOOKS not in options), "the warning must appear only without the hooks"
         assert stored == (USERS, USERS), f"{stored} of {USERS} keys and rows are stored"
         assert server.returncode == 0, f"the status is {server.returncode}; see {home / 'log'}"
 

@@ -1,15 +1,10 @@
 """An application for uWSGI that opens its databases before the fork. Each answer names what was read or stored."""
 
 import os
-import sys
-import threading
-import time
 
 import argosy
 from argosy import dbapi
 from argosy.node.base import fork
-
-IDLE_CPU_SECONDS = 0.03
 
 if "FORK_BY_PID" in os.environ:  # as on a kernel that cannot wipe a page in the child
     fork._wiped_page = None
@@ -21,18 +16,6 @@ connection = dbapi.connect(shared, autocommit=True)
 connection.execute("CREATE TABLE orders (id INTEGER PRIMARY KEY)")
 private["read"] = "before the fork"
 shared.batch((f"user/{number}", f"name {number}") for number in range(int(os.environ["USERS"])))
-
-
-def wait_until_idle():
-    """Wait for a second without work. Without its hooks, uWSGI copies the GIL even while a thread holds it."""
-    used = 0.0
-    while time.process_time() - used > IDLE_CPU_SECONDS:
-        used = time.process_time()
-        threading.Event().wait(1)
-
-
-if "py-call-uwsgi-fork-hooks" not in sys.modules["uwsgi"].opt:
-    wait_until_idle()
 
 
 def application(environ, start_response):

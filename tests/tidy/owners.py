@@ -100,7 +100,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     ),
     "selectors": ("node/transport/readiness.py", "bench/*"),
     "http": ("argosy/api/coordination/recipes/checks.py", "argosy/gateway/rpc/*", "bench/*"),
-    "ssl": ("node/transport/tls.py", "argosy/gateway/base/certificate.py"),
+    "ssl": ("node/transport/tls.py", "argosy/gateway/base/certificate.py", "argosy/api/coordination/recipes/checks.py"),
     # threads and processes
     "threading": (
         "sql_lite_frontend/parser/pg_query/library.py",

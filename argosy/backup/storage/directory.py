@@ -12,7 +12,7 @@ from typing import IO, Final
 
 from argosy.backup.manifest import BackupError, Manifest, damaged
 from argosy.backup.storage.base import BACKUP_NAME, LOCK_FILE, MANIFEST_FILE, Storage, StrPath, folder_name
-from argosy.node.base.files import make_directory, sync_directory, sync_file, write_atomic
+from argosy.node.base.files import exists, make_directory, sync_directory, sync_file, write_atomic
 from argosy.node.base.terminal import escape_control_chars
 
 STAGING_DIRECTORY: Final = "unfinished"
@@ -34,7 +34,7 @@ class Directory(Storage):
         return sorted(int(name) for name in os.listdir(self._root) if BACKUP_NAME.fullmatch(name))
 
     def has(self, name: str) -> bool:
-        return os.path.exists(self._root / name)
+        return exists(self._root / name)
 
     def is_unfinished(self) -> bool:
         return self.has(STAGING_DIRECTORY)

@@ -79,7 +79,7 @@ def _store_options(options: Mapping[str, Any], number: int, directory: DataPath)
     listen, advertise = _shifted(options["listen"], number), options["advertise"]
     if advertise is not None and not parse_address(listen)[1]:
         raise AddressError("--cores with --advertise needs a fixed port in --listen")
-    if not directory.exists():
+    if not os.path.exists(directory):
         try:
             open_listening_socket(listen, True).close()
         except AddressError as error:

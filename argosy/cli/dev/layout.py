@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 
 from argosy.gateway.process.protocols import PROTOCOLS
+from argosy.node.base.files import exists
 from argosy.node.transport.address import format_address, parse_address
 
 HOST = "127.0.0.1"
@@ -36,11 +37,11 @@ def plan_nodes(root: Path, count: int | None, first_port: int, gateway_ports: Ma
     second cluster if it were the first to start.
     """
     try:
-        if (root / "identity").exists():
+        if exists(root / "identity"):
             raise click.ClickException(
                 f"{root} is the data directory of a single node; run it with `argosy start`, or use another directory"
             )
-        members = [number for number in range(1, NODES_MAX + 1) if (_directory(root, number) / "journal").exists()]
+        members = [number for number in range(1, NODES_MAX + 1) if exists(_directory(root, number) / "journal")]
     except OSError as error:
         raise click.ClickException(f"{root} cannot be read: {error.strerror}; use another directory") from error
     if count is None:

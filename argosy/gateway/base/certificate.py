@@ -24,7 +24,7 @@ class ServerCertificate:
         self._context = self._load()
 
     def _load(self) -> ssl.SSLContext:
-        context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)  # It verifies by the same rules as the node's own port.
         context.load_cert_chain(self._paths[0], self._paths[1])
         context.set_alpn_protocols(self._protocols)
         if self._clients:

@@ -116,11 +116,14 @@ class AsyncioHost:
 
         The program may have filled the loop's executor with work that ends only after this call.
         """
-        # anyio repeats a cancellation in every pass of the loop, which would then spin and starve the thread.
-        anyio = sys.modules.get("anyio")
-        shield = nullcontext() if anyio is None else anyio.CancelScope(shield=True)
-        with shield, ThreadPoolExecutor(max_workers=1) as executor:
+        with _anyio_shield(True), ThreadPoolExecutor(max_workers=1) as executor:
             await _outlast_cancellation(self._loop.run_in_executor(executor, function), lambda _: None)
+
+
+def _anyio_shield(is_active: bool) -> AbstractContextManager[object]:
+    """Keep anyio from repeating a cancellation in every pass of the loop, which would spin and starve a thread."""
+    anyio = sys.modules.get("anyio")
+    return anyio.CancelScope(shield=True) if anyio is not None and is_active else nullcontext()
 
 
 async def _outlast_cancellation[T](future: asyncio.Future[T], release: Callable[[T], None]) -> T:
@@ -128,7 +131,8 @@ async def _outlast_cancellation[T](future: asyncio.Future[T], release: Callable[
     cancellation: asyncio.CancelledError | None = None
     while not future.done():
         try:
-            await asyncio.wait([future])  # Unlike a plain await, this does not pass a cancellation on.
+            with _anyio_shield(cancellation is not None):
+                await asyncio.wait([future])  # Unlike a plain await, this does not pass a cancellation on.
         except asyncio.CancelledError as error:
             cancellation = cancellation or error
     if cancellation is None:

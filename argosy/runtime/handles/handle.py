@@ -14,7 +14,7 @@ from argosy.node.base.interrupts import defer_signals, raise_deferred, restore_s
 from argosy.node.base.threads import in_own_thread
 from argosy.node.drivers.blocking import OWN_THREAD_MESSAGE, NestedCall
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
-from argosy.runtime.handles.resources import Resources, close_unreachable
+from argosy.runtime.handles.resources import Resources, close_unreachable, refuse_unsafe_forks
 
 if TYPE_CHECKING:
     from argosy.api.asynchronous import AsyncDatabase
@@ -75,6 +75,7 @@ class DatabaseHandle(Database):
             while self._opened is None:
                 if self._closed:
                     raise NodeError(CLOSED_MESSAGE)
+                refuse_unsafe_forks()
                 defer_signals()
                 resources = Resources(self._open_sync())
                 try:

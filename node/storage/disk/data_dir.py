@@ -19,6 +19,7 @@ from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.errors import RECOVERY_ADVICE, DirectoryError, DirectoryInUse, Malformed
 from argosy.node.base.files import (
     create_file,
+    exists,
     make_directory,
     refuse_foreign_links,
     sync_directory,
@@ -192,7 +193,7 @@ class DataDir:
     def check_no_lost_writes(self) -> None:
         """Raise `DirectoryError` with the reason that was given to `mark_lost_writes`, if there is one."""
         marker = self.path / _LOST_WRITES_FILE
-        if marker.exists():
+        if exists(marker):
             raise DirectoryError(
                 f"{marker.read_bytes().decode(errors='replace').strip()}. The node does not start while {marker} exists"
             )
@@ -479,7 +480,7 @@ def _read_identity(path: DataPath) -> tuple[int, StoredIdentity | None]:
         with open(path / "identity", "rb") as file:
             packed = file.read(IDENTITY_BYTES_MAX)
     except FileNotFoundError:
-        if (path / "journal.id").exists():  # The log store is created after the identity.
+        if exists(path / "journal.id"):  # The log store is created after the identity.
             raise DirectoryError(
                 f"{path / 'identity'} is missing, although a node has run in this directory; {RECOVERY_ADVICE}"
             ) from None

@@ -12,7 +12,7 @@ import os
 from typing import Any
 
 from argosy.node.base.errors import RECOVERY_ADVICE, CorruptionError, DiskError
-from argosy.node.base.files import sync_directory, write_atomic
+from argosy.node.base.files import exists, sync_directory, write_atomic
 from argosy.node.base.pinned_path import DataPath
 from argosy.node.storage.disk.lmdb_pages import CorruptPageError, check_pages
 
@@ -34,11 +34,11 @@ def check_environment(path: DataPath, check_leaves: bool) -> bytes:
     file = path / "data.mdb"
     expected_id = read_environment_id(path)
     try:
-        size = file.stat().st_size if file.exists() else 0
+        size = file.stat().st_size if exists(file) else 0
         if size:
             check_pages(file, check_leaves)
         elif expected_id:
-            problem = "is empty" if file.exists() else "is missing"
+            problem = "is empty" if exists(file) else "is missing"
             raise DiskError(f"{file} {problem}, but it held data when the node last ran; {RECOVERY_ADVICE}")
     except CorruptPageError as error:
         raise CorruptionError(f"{file} is corrupt: {error}; {RECOVERY_ADVICE}", str(error)) from error

@@ -17,7 +17,7 @@ from typing import Any, Final
 
 import lmdb
 
-from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
+from argosy.node.base.errors import RECOVERY_ADVICE, DirectoryError, DiskError
 from argosy.node.base.files import create_file, create_for_owner, make_directory, preallocate, sync_directory
 from argosy.node.base.pinned_path import DataPath, as_path
 from argosy.node.storage.disk.space import LmdbUsage, btrfs_uuid
@@ -66,12 +66,19 @@ def _mapped_bytes() -> int:
 
 
 def open_environment(directory: str | DataPath, map_bytes: int, **options: Any) -> Any:
-    """Open the environment in an existing directory. Raises `lmdb.Error`.
+    """Open the environment in an existing directory. Raises `lmdb.Error`, or `DirectoryError` without the engine.
 
     No finished read transaction is cached, because a forked child that drops the environment would free the parent's
     slot in the reader table.
     """
     options = {"lib_version": LIB_VERSION, **options}
+    try:
+        lmdb.version(lib_version=options["lib_version"])
+    except lmdb.Error as error:
+        raise DirectoryError(
+            f"the installed py-lmdb cannot open {directory} ({error}); the data is intact. Replace this build for the "
+            "system's LMDB with py-lmdb's own wheel: pip install --force-reinstall --only-binary lmdb lmdb"
+        ) from None
     try:
         path = str(os.fspath(directory))
         if not options.get("readonly"):

@@ -10,7 +10,7 @@ from contextlib import suppress
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.errors import DiskError, Malformed
-from argosy.node.base.files import sync_directory, write_atomic
+from argosy.node.base.files import exists, sync_directory, write_atomic
 from argosy.node.base.pinned_path import DataPath
 from argosy.node.storage.disk.shortage import raise_if_shortage
 
@@ -27,8 +27,11 @@ def mark_suspect(path: DataPath, diverged: Iterable[tuple[int, int]] = ()) -> No
 
 
 def is_suspect(path: DataPath) -> bool:
-    """Return whether the state store in `path` is marked."""
-    return (path / MARKER_FILE).exists()
+    """Return whether the state store in `path` is marked. Raises `DiskError`."""
+    try:
+        return exists(path / MARKER_FILE)
+    except OSError as error:
+        raise DiskError(f"{path} cannot be read: {error.strerror}") from error
 
 
 def diverged_replicas(path: DataPath) -> list[tuple[int, int]]:

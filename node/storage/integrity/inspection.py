@@ -64,7 +64,8 @@ def open_data_file(path: DataPath) -> Iterator[int]:
         fd = os.open(path / "data.mdb", os.O_RDONLY | os.O_CLOEXEC)
     except OSError as error:
         raise_if_shortage(error)
-        raise DiskError(f"{path / 'data.mdb'} cannot be read: {error.strerror}; {RECOVERY_ADVICE}") from error
+        advice = "run as its owner, or ask for access" if isinstance(error, PermissionError) else RECOVERY_ADVICE
+        raise DiskError(f"{path / 'data.mdb'} cannot be read: {error.strerror}; {advice}") from error
     try:
         yield fd
     except MemoryError as error:

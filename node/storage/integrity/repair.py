@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 import lmdb
 
 from argosy.node.base.errors import DiskError
-from argosy.node.base.files import create_file, create_for_owner, make_directory, sync_directory
+from argosy.node.base.files import create_file, create_for_owner, exists, make_directory, sync_directory
 from argosy.node.base.pinned_path import DataPath
 from argosy.node.base.spans import Span, SpanSet
 from argosy.node.base.terminal import format_groups
@@ -210,7 +210,7 @@ def _rebuild(path: DataPath, inspection: Inspection, quarantined: dict[int, Span
         make_directory(directory)
         _copy_sound_rows(path, inspection, quarantined, directory)
         names = (path / CORRUPT_FILE_PATTERN.replace("*", str(number)) for number in count(1))
-        backup = next(name for name in names if not name.exists())
+        backup = next(name for name in names if not exists(name))
         try:
             os.link(file, backup)
         except OSError:  # Some file systems have no hard links.

@@ -20,7 +20,7 @@ from typing import Final
 from zlib import crc32
 
 from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
-from argosy.node.base.files import create_file, sync_data, sync_file
+from argosy.node.base.files import create_file, exists, sync_data, sync_file
 from argosy.node.base.pinned_path import DataPath
 from argosy.node.storage.disk.space import DISK_FULL_ERRNOS
 from argosy.node.storage.log.record import CHECKSUM_BYTES
@@ -64,7 +64,7 @@ class WriteAheadLog:
         self.last_number = 0
         if not must_exist:
             self._create(PAGE_BYTES + size)
-        elif not self._path.exists():
+        elif not exists(self._path):
             raise DiskError(
                 f"the write-ahead log {self._path} is missing, but it existed when the node last ran; {RECOVERY_ADVICE}"
             )

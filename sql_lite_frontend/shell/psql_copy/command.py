@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 
+from argosy.node.base.files import exists
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_identifier
@@ -55,7 +56,7 @@ def checked_path(copy: Copy, data: CopyData | None, is_command: bool) -> Path | 
     path = Path(copy.file).expanduser()
     if not is_command:
         raise SqlError("0A000", "COPY cannot use a file of the server", hint="use \\copy for a file on this machine")
-    if path.exists() and not path.is_file():
+    if exists(path) and not path.is_file():
         raise ShellError(f"{path} is not a regular file")
     if not copy.is_from and not path.parent.is_dir():
         raise ShellError(f"directory {path.parent} does not exist")

@@ -14,7 +14,7 @@ from stat import S_IMODE
 from tempfile import mkstemp
 from typing import TextIO
 
-from argosy.node.base.files import sync_file
+from argosy.node.base.files import exists, sync_file
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.rows import Row, Rows, Value
@@ -59,7 +59,7 @@ def export_rows(context: TransferContext, argument: str) -> None:
     is_nested = "NESTED" in options
     if is_nested and formatter is not format_json_lines:
         raise ShellError("NESTED applies only to JSON files", f"omit it to write {path}")
-    if not path.parent.is_dir():
+    if not exists(path) and not path.parent.is_dir():
         raise ShellError(f"directory {path.parent} does not exist")
     if path.exists() and not path.is_file():
         raise ShellError(f"{path} is {'a directory' if path.is_dir() else 'not a regular file'}")
@@ -133,7 +133,7 @@ def atomic_write(path: Path) -> Iterator[TextIO]:
             yield output
             output.flush()
             sync_file(descriptor)
-            mode = S_IMODE(target.stat().st_mode) if target.exists() else _new_file_mode()
+            mode = S_IMODE(target.stat().st_mode) if exists(target) else _new_file_mode()
             temporary.replace(target)
             with suppress(PermissionError):  # Some file systems have no permissions.
                 os.fchmod(descriptor, mode)

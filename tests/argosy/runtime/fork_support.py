@@ -12,7 +12,7 @@ ALARM_SECONDS = 30  # A child process exits after this time at the latest.
 
 
 def fork_from_c():
-    """Fork as C code does, so that the child releases nothing. `tests/hosts` has the real thing under uWSGI.
+    """Fork as C code does, so that the child releases nothing.
 
     Python's own handlers do run, because a child can hang without them if another thread was waiting for the GIL.
     """

@@ -48,9 +48,14 @@ class Http(Check):
 
     def _failure(self) -> str:
         import http.client  # It loads OpenSSL.
+        import ssl
 
-        connect = http.client.HTTPSConnection if self._secure else http.client.HTTPConnection
-        with closing(connect(self._host, self._port, timeout=self.timeout)) as connection:
+        connection = http.client.HTTPConnection(self._host, self._port, timeout=self.timeout)
+        if self._secure:
+            context = ssl.create_default_context()
+            context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # That refuses an authority from a plain `openssl req`.
+            connection = http.client.HTTPSConnection(self._host, self._port, timeout=self.timeout, context=context)
+        with closing(connection):
             connection.request("GET", self._target, headers={"Connection": "close", "User-Agent": "argosy"})
             with connection.getresponse() as response:
                 return "" if 200 <= response.status < 300 else f"HTTP status {response.status}"

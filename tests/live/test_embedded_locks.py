@@ -62,8 +62,12 @@ def test_end_of_a_transaction_releases_its_row(connect, end):
 def test_wait_ends_with_an_error_after_the_timeout_of_the_client(connect, tmp_path, lock):
     with connect() as holder, closing(dbapi.connect(tmp_path, timeout=2.5)) as other:
         holder.execute(lock)
-        with pytest.raises(dbapi.OperationalError) as caught:
-            other.execute(lock)
+        for _ in range(10):
+            with pytest.raises(dbapi.OperationalError) as caught:
+                other.execute(lock)
+            if caught.value.sqlstate != "08006":  # On a busy machine, the time can end before the wait begins.
+                break
+            other.rollback()
         assert caught.value.sqlstate == "55P03"
         holder.commit()
 

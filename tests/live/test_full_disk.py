@@ -41,11 +41,14 @@ def limit_node_files(cluster: ProcessCluster, size: int) -> None:
 def write_until_full(db: argosy.Database) -> tuple[dict[bytes, bytes], int]:
     """Write until a write fails. Returns the acknowledged rows and the number of the failed write."""
     acknowledged: dict[bytes, bytes] = {}
+    usual_timeout = db._core.timeout
     for number in range(10_000):
         key = b"%05d" % number
+        db._core.timeout = 2.0 if acknowledged else usual_timeout  # The first write also waits for the node's start.
         try:
             db.put(key, VALUE)
         except argosy.OutcomeUnknown, argosy.Unavailable:
+            db._core.timeout = usual_timeout
             return acknowledged, number
         acknowledged[key] = VALUE
     raise AssertionError("the disk was never full")
@@ -53,7 +56,6 @@ def write_until_full(db: argosy.Database) -> tuple[dict[bytes, bytes], int]:
 
 def test_node_resumes_after_file_size_limit_is_lifted(cluster):
     with argosy.connect(cluster.addresses[0]) as db:
-        db._core.timeout = 2.0
         db[b"key"] = b"value"
         limit_node_files(cluster, largest_file_size(cluster) + (1 << 20))
         acknowledged, first = write_until_full(db)
@@ -65,7 +67,6 @@ def test_node_resumes_after_file_size_limit_is_lifted(cluster):
             db.put(b"%05d" % first, VALUE)
             return True
 
-        db._core.timeout = 10.0
         wait_for("a write after the limit is lifted", written)
         assert dict(db.scan("0", "9")) == {**acknowledged, b"%05d" % first: VALUE}
     assert acknowledged
@@ -74,7 +75,6 @@ def test_node_resumes_after_file_size_limit_is_lifted(cluster):
 @pytest.mark.long
 def test_node_killed_on_full_disk_keeps_acknowledged_writes(cluster):
     with argosy.connect(cluster.addresses[0]) as db:
-        db._core.timeout = 2.0
         limit_node_files(cluster, largest_file_size(cluster) + (1 << 20))
         acknowledged, first = write_until_full(db)
     cluster.kill(1)

@@ -349,7 +349,7 @@ def test_transaction_older_than_the_retention_period_aborts(tmp_path):
         db["a"] = "1"
         raises_too_old = pytest.raises(argosy.Aborted, match=r"predates the retention period.*retention_seconds")
         with raises_too_old, db.transaction() as transaction:
-            for _ in range(10**6):
+            while True:
                 transaction.get("a")
         assert db["a"] == b"1", "the latest version must be kept"
     with (

@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 import pytest
 
+from argosy.bench.harness.cluster import wait_for
 from argosy.ranges.placement.protocol.access import Grant
 from argosy.txn.access import editing
 from tests.argosy.gateway.postgres import wire
@@ -67,10 +68,13 @@ def test_notifications_come_before_ready_for_query_and_never_inside_a_transactio
 def test_notifications_do_not_keep_an_idle_session_alive(server, connection):
     with server.connect() as listener:
         listener.execute("LISTEN ticks; SET idle_session_timeout = '500ms'")
+
+        def notify():
+            connection.execute("NOTIFY ticks")
+            receive(listener, 1)
+
         with pytest.raises(psycopg.OperationalError):
-            for _ in range(5_000):
-                connection.execute("NOTIFY ticks")
-                receive(listener, 1)
+            wait_for("the end of the session", notify, pause=0.005)
 
 
 def test_listening_needs_the_right_to_read_and_sending_the_right_to_write(node):  # noqa: F811

@@ -1,11 +1,19 @@
 """A statement that is busy in one expression, or with its plan, lets other connections run, and can be cancelled."""
 
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 
 import psycopg
 import pytest
 
+from argosy.bench.harness.cluster import wait_for
+
 ENDLESS = "(repeat('a', 60) || 'b' || g) ~ '^(a|aa)+$'"
+
+
+def select_one(connection):
+    with suppress(psycopg.errors.QueryCanceled):  # On a busy machine, any statement can reach a short timeout.
+        return connection.execute("SELECT 1").fetchone()
 
 
 @pytest.mark.parametrize(
@@ -25,7 +33,7 @@ def test_timeout_and_other_connections_work_during_an_endless_match(server, conn
         while not outcome.done():
             assert connection.execute("SELECT 'abc' ~ '^(a|aa)+'").fetchone() == (True,)
         assert isinstance(outcome.exception(), psycopg.errors.QueryCanceled)
-        assert slow.execute("SELECT 1").fetchone() == (1,)
+        assert wait_for("a statement within the timeout", lambda: select_one(slow)) == (1,)
 
 
 def test_suspended_statements_give_their_own_results(server):

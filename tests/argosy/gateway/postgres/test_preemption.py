@@ -79,6 +79,13 @@ def test_new_statement_goes_before_the_long_ones_without_starving_them(user):
     assert len(core.run(80)) == 11
 
 
+@pytest.fixture
+def own_signals(monkeypatch):
+    """Keep the real timers off, so that only the test's signals end a turn."""
+    monkeypatch.setattr(signal, "setitimer", lambda *_: None)
+
+
+@pytest.mark.usefixtures("own_signals")
 @pytest.mark.parametrize("has_stack", [False, True])
 @pytest.mark.parametrize("check", [allow_pause, lambda: list(paced("a"))])
 def test_a_statement_is_suspended_and_cancelled_only_at_a_check_after_the_signal(check, has_stack):
@@ -104,6 +111,7 @@ def test_a_statement_is_suspended_and_cancelled_only_at_a_check_after_the_signal
 ENDLESS_MATCH = ("a" * 60 + "b", "^(a|aa)+$")
 
 
+@pytest.mark.usefixtures("own_signals")
 def test_a_slow_match_of_argosy_s_dialect_pauses_and_has_its_result(monkeypatch):
     monkeypatch.setattr(preemption, "RE_TICKS", 1)
     monkeypatch.setattr(patterns, "compile_regex", lambda _: signal.raise_signal(signal.SIGVTALRM))

@@ -9,6 +9,7 @@ from functools import cache
 from tempfile import TemporaryFile
 from typing import IO, NamedTuple, NoReturn
 
+from argosy.node.base import codec
 from argosy.node.base.scratch import ScratchFile
 from argosy.testing.checkers.history import Violation
 from argosy.txn.contention.modes import SHARE
@@ -51,8 +52,16 @@ def warm_stage() -> Stage:
     play.lose_locks()
     play.sleep(1.0)
     play.check()
+    _decode_all_classes()
     assert [play.stage.leader(key) for key in (A1, A2, A3)] == [1, 2, 3], "each node must lead its range"
     return play.stage
+
+
+def _decode_all_classes() -> None:
+    """Give the decoder every loaded class. Each schedule would otherwise rebuild it for each class that is new."""
+    decoder = codec._decoder
+    decoder._classes = frozenset(codec._classes_by_tag(len(codec._message_classes)).values())
+    decoder.decode = codec._build_decoder(decoder._classes)
 
 
 def run(name: str, schedule: Schedule = (), branches: Sequence[Departure] = ()) -> list[Sent]:

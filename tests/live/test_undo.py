@@ -1,17 +1,17 @@
-"""Follows the guide in docs/guide/backup.md on real processes."""
+"""Follows the guide in docs/guide/backup.md on real nodes."""
 
 import shlex
 import signal
-import subprocess
-import sys
 from contextlib import closing
 from datetime import UTC, datetime
 from itertools import count
 
 import pytest
+from click.testing import CliRunner
 
 from argosy import dbapi
 from argosy.bench.harness.cluster import wait_for
+from argosy.cli import main
 from tests.docs.examples_support import PAGES, SHELL_BLOCK
 from tests.live.dev_support import Dev
 
@@ -19,18 +19,25 @@ GUIDE = PAGES["docs/guide/backup.md"].split("\n### ")[1:]
 SUMMARY = "SELECT count(*), sum(id * customer), sum(length(note)) FROM orders"
 
 
-def command(line, time):
-    return [sys.executable, "-m", *shlex.split(line.replace("10 minutes ago", str(time)))]
+def run(line, time):
+    """Run a command in this process, because a new one would need longer for its imports than for its work."""
+    program, *arguments = shlex.split(line.replace("10 minutes ago", str(time)))
+    assert program == "argosy"
+    return CliRunner().invoke(main, arguments, catch_exceptions=False)
 
 
 def follow(section, time):
-    lines = "".join(SHELL_BLOCK.findall(section)).splitlines()
-    return "".join(subprocess.check_output(command(each, time), text=True) for each in lines)
+    output = ""
+    for line in "".join(SHELL_BLOCK.findall(section)).splitlines():
+        result = run(line, time)
+        assert result.exit_code == 0, f"{line}\n{result.output}"
+        output += result.stdout
+    return output
 
 
 def restore_as_of_now(number):
     line = f"argosy restore --table orders --to copy{number} --time '10 minutes ago'"
-    return subprocess.run(command(line, datetime.now(UTC)), stdout=subprocess.PIPE, text=True).stdout
+    return run(line, datetime.now(UTC)).stdout
 
 
 @pytest.mark.sampled(every=2)

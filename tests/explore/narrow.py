@@ -217,7 +217,34 @@ def long_keys(play: Play) -> None:
     play.explore_arrival(news)
 
 
+def _limited_scans(play: Play, reverse: bool) -> None:
+    """Form write skews over the last row of a scan that stops at its limit, which is B2 in both directions."""
+    old_writer = play.do(play.begin().read(A1).append(B2))
+    play.do(play.begin().scan_limited(A2, V2, 2, reverse).append(A1).commit())
+    play.do(old_writer.commit())
+    play.expect(old_writer.outcome is Outcome.FAILED, "the leader pushes a write of the last row above the scan")
+    scanners = [play.do(play.begin().scan_limited(A2, V2, 2, reverse).append(key)) for key in (A3, A2)]
+    own_row = (B2 if reverse else A2) + b"x"  # With this row, the range returns one more than the scan needs.
+    scanners.append(play.do(play.begin().write(b"7", own_row).scan_limited(A2, V2, 3, reverse).append(A2)))
+    play.do(play.begin().read(A2, A3).append(B2).commit())
+    play.explore()
+    for scanner in scanners:
+        play.do(scanner.commit())
+        play.expect(scanner.outcome is Outcome.FAILED, "the commit validates the last row")
+
+
+def limited_scans(play: Play) -> None:
+    """A forward scan with a limit depends on its last row, in a commit across ranges and within one."""
+    _limited_scans(play, reverse=False)
+
+
+def limited_reverse_scans(play: Play) -> None:
+    """A reverse scan with a limit depends on its last row too."""
+    _limited_scans(play, reverse=True)
+
+
 SCENARIOS = by_name(
     *(deadline, shared_ending, shared_entry, slow_disks, behind_split, old_route, aborted_merge, oracle_change),
     *(follower_reads, deleted_keys, many_spans, split_spans, collection, behind_gc_bound, long_keys),
+    *(limited_scans, limited_reverse_scans),
 )

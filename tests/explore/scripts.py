@@ -62,6 +62,10 @@ class Script:
         """Read the keys from `first` through `last` with a scan."""
         return self._then(self._scan(first, last))
 
+    def scan_limited(self, first: bytes, last: bytes, limit: int, reverse: bool) -> Self:
+        """Read the first or last `limit` rows from `first` through `last`. Only they count as read."""
+        return self._then(self._scan_limited(first, last, limit, reverse))
+
     def scan_each(self, *keys: bytes) -> Self:
         """Read keys with one scan of many spans."""
         return self._then(self._scan_each(keys))
@@ -177,6 +181,12 @@ class Script:
         for key in LISTS:
             if first <= key <= last:
                 self._note(key, rows.get(key[1:]))
+
+    def _scan_limited(self, first: bytes, last: bytes, limit: int, reverse: bool) -> Coro[None]:
+        rows = yield from self._transaction.scan(first[1:], last[1:] + b"\x00", limit, reverse)
+        assert len(rows) == limit, "the span must have enough rows"
+        for key, value in rows:
+            self._note(first[:1] + key, value)
 
     def _scan_each(self, keys: tuple[bytes, ...]) -> Coro[None]:
         spans = [(key[1:], key[1:] + b"\x00") for key in keys]

@@ -8,7 +8,6 @@ from tests.system.cases import ABOVE_ONE_PAGE, CASES
 from tests.system.cluster import LEVELS
 from tests.system.run import run_system
 
-
 ALL = [case for case in CASES if case.size == ABOVE_ONE_PAGE]
 # Each change and the restored load run once, and the isolation levels take turns.
 KINDS = list(dict.fromkeys(case._replace(level="") for case in ALL))

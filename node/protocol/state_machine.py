@@ -136,7 +136,7 @@ class Request(FastStruct):
     `arrived_at` is a time on the node's clock. `ts` is the timestamp fetched for the request after its arrival, or 0.
     If `batch` is set, this object stands for those requests, which share one log entry. `keys_scanned` is the work done
     by a long query. `caller` is set if the reply must pass through access control. `progress` is the state of a query
-    that takes several steps. `recorder` is set if the request is traced.
+    that takes several steps, or of a write that waits in a queue. `recorder` is set if the request is traced.
     """
 
     conn_id: int

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from argosy.node.protocol.state_machine import Answer, Wait
+from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.ranges.base.messages import Intent
 
 KeyWrite = tuple[bytes, bytes | None] | tuple[bytes, bytes | None, bool]  # a key, and its value or None for a delete
@@ -12,9 +12,13 @@ class WriteGate:
     """A listener for the writes of a range, which `RangeLeaderState.write_gate` may hold."""
 
     def delay(
-        self, writes: Sequence[KeyWrite], priority: int, arrived_at: float, patience: float
+        self, writes: Sequence[KeyWrite], priority: int, request: Request, patience: float, rank: int = 0
     ) -> Wait | Answer | None:
         """Return how writes must wait before they are admitted, or a refusal after `patience` seconds, or None."""
+        raise NotImplementedError
+
+    def leave_queues(self, request: Request) -> None:
+        """Give up what `delay` has kept free for a request, which has been proposed or answered."""
         raise NotImplementedError
 
     def on_written(self, writes: Sequence[KeyWrite], priority: int) -> None:

@@ -433,6 +433,8 @@ class RangeStateMachine:
         rows = command.row_count or 0
         self.command_work += COMMAND_WORK + ROW_WORK * rows + len(request.body) // COMMAND_BYTES_PER_WORK
         outcome = command.admit(self, request, now)
+        if request.progress is not None and type(outcome) is not Wait and leader_state.write_gate is not None:
+            leader_state.write_gate.leave_queues(request)
         decided = leader_state.decided
         if decided is not None and decided.by_key and type(outcome) is Proposal and not outcome.can_wait:
             outcome.before = decided.take(self, now)

@@ -7,7 +7,7 @@ L2).
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Final
 
 from argosy.ranges.base.config import TS_CACHE_KEYS_MAX, TS_CACHE_SPANS_MAX
 from argosy.ranges.base.keys import HEAVY_KEY_BYTES, PINNABLE_END, PINNABLE_START, is_pinnable, key_weight, total_weight
@@ -16,6 +16,8 @@ from argosy.ranges.state.decided_intents import DecidedIntents
 from argosy.ranges.state.large_txns import Liveness
 from argosy.ranges.state.observer import WriteGate
 from argosy.ranges.state.owed_reads import OwedReads
+
+COLLIDED_KEYS_MAX: Final = 64
 
 
 class SpanTimestampCache:
@@ -98,7 +100,8 @@ class RangeLeaderState:
 
     - `max_read_ts(key)` never decreases. Eviction raises `low_water_mark`, which applies to every key (rule R2).
     - `in_flight` holds, for each key and in ascending order, the timestamps of proposed writes that are not yet
-      applied. `adding` holds the transaction id of a key's last such prewrite with an add (rule Q6).
+      applied. `collided` holds the latest keys on which such a write has met an intent, and `prewriting` those of
+      them that have a prewrite in flight (rule Q6).
     - No write is admitted until the low-water mark is initialized and `writes_enabled` is set (rule L2).
     - `live_txns` holds the undecided large transactions whose primary is in the range, by id (rule B6).
     - `merge_entries_in_flight` counts the merge commands that are proposed but not yet applied.
@@ -118,7 +121,7 @@ class RangeLeaderState:
         "_older_extra_weight",
         "_recent",
         "_spans",
-        "adding",
+        "collided",
         "decided",
         "in_flight",
         "live_txns",
@@ -127,6 +130,7 @@ class RangeLeaderState:
         "merge_entries_in_flight",
         "owed_reads",
         "parked",
+        "prewriting",
         "term",
         "ttl_leases",
         "unpinning",
@@ -147,7 +151,8 @@ class RangeLeaderState:
         self.write_gate: WriteGate | None = None
         self.write_pauses: list[tuple[bytes, bytes, int, float]] | None = None  # start, end, priority, time of expiry
         self.in_flight: dict[bytes, tuple[int, ...]] = {}
-        self.adding: dict[bytes, bytes] = {}
+        self.collided: dict[bytes, None] = {}
+        self.prewriting: set[bytes] = set()
         # Used as a set. An empty set takes four times as much memory, and every range has one.
         self.parked: dict[tuple[Any, ...], None] = {}
         self.live_txns: dict[bytes, Liveness] = {}
@@ -276,6 +281,12 @@ class RangeLeaderState:
                 if ts <= timestamps[step] != start_ts and timestamps[step]:
                     in_use.update(keys[bisect_left(keys, starts[step]) : bisect_left(keys, starts[step + 1])])
         return in_use
+
+    def note_collision(self, key: bytes) -> None:
+        """Note that a write has met an intent on a key only when it was applied."""
+        self.collided[key] = None
+        if len(self.collided) > COLLIDED_KEYS_MAX:
+            del self.collided[next(iter(self.collided))]
 
     def register_write(self, key: bytes, commit_ts: int) -> None:
         """Register a proposed write of the key at `commit_ts`."""

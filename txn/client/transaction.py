@@ -16,6 +16,7 @@ from argosy.txn.client.commit.committer import TxnCommitter
 from argosy.txn.client.commit.run import commit
 from argosy.txn.client.context import CommitGuard, CommitHook
 from argosy.txn.client.keyspace import Keyspace, check_value, checked_size
+from argosy.txn.client.locks.committing import defer_locked_reads
 from argosy.txn.client.reads.count import SpanCount
 from argosy.txn.client.reads.earlier_writes import EarlierWrites
 from argosy.txn.client.reads.read_ahead import scan_of
@@ -375,7 +376,7 @@ class KvTransaction:
         else:
             rows = self._overlay_writes(scanned, first, last, reverse, limit or TRANSACTION_KEYS_MAX)
         self.state.writes.note_masked_rows(len(scanned) if len(rows) < min(limit or 0, len(scanned)) else 0)
-        if limit is not None and len(rows) > limit:
+        if limit is not None and (len(rows) > limit or (len(rows) == limit and resume_key is not None)):
             del rows[limit:]
             resume_key = rows[-1][0] + (b"" if reverse else b"\x00")
         return rows, resume_key
@@ -460,6 +461,7 @@ class KvTransaction:
         if self.state.is_read_committed:
             next_snapshot(self, ALL_KEYS)
         elif self.state.start_ts:
+            defer_locked_reads(self.state)
             yield from move_to_present(self)
 
 

@@ -9,7 +9,6 @@ from argosy.ranges.base.keys import count_fitting, total_weight
 from argosy.txn.contention.lock_messages import (
     BLOCKERS_MAX,
     LISTED_LOCKS_MAX,
-    LOCK_SECONDS,
     HeldLock,
     ListedLock,
     ListLocks,
@@ -22,7 +21,7 @@ from argosy.txn.contention.lock_messages import (
     process_id_of,
 )
 from argosy.txn.contention.lock_table import LockTable
-from argosy.txn.contention.modes import PREFIX_MODES, TURN, Modes
+from argosy.txn.contention.modes import LOCK_MODES, PREFIX_MODES, Modes
 from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM
 from argosy.txn.contention.records import Owner, Waiter
 from argosy.txn.protocol.config import CHECK_KEYS_MAX
@@ -110,7 +109,7 @@ def install(table: LockTable, message: TakeOverLocks, replies: Sequence[LocksHan
 
     def owner_of(lock: HeldLock) -> Owner:
         owner = table.owner(lock.owner_id, lock.priority)
-        owner.expires_at = max(owner.expires_at, now + (lock.milliseconds_left / 1000 or LOCK_SECONDS))
+        owner.expires_at = max(owner.expires_at, now + lock.milliseconds_left / 1000)
         owner.write_delay = FIRM if lock.is_firm else BRIEF_DELAY_SECONDS
         return owner
 
@@ -145,7 +144,7 @@ def list_locks(table: LockTable, message: ListLocks) -> LocksListed:
                     if key not in waiters and key not in table.queues:
                         yield ListedLock(party, key, modes, True)
 
-    locks = tuple(islice((each for each in rows() if each.modes != TURN), LISTED_LOCKS_MAX))
+    locks = tuple(islice((each for each in rows() if each.modes & LOCK_MODES), LISTED_LOCKS_MAX))
     return LocksListed(locks[: count_fitting([each.key for each in locks], LISTED_LOCKS_MAX)])
 
 
@@ -155,7 +154,7 @@ def list_waits(table: LockTable) -> LockWaitList:
     def waits() -> Iterator[tuple[int, str, tuple[int, ...]]]:
         for owner in table.owners.values():
             for each in owner.waiters:
-                if each.modes != TURN and (process_id := process_id_of(owner.id)):
+                if each.modes & LOCK_MODES and (process_id := process_id_of(owner.id)):
                     blockers = islice(table.blockers(owner, each.key, each.modes, each.inside, each), BLOCKERS_MAX)
                     yield process_id, lock_kind(each.modes), tuple({process_id_of(it.id): None for it in blockers})
 

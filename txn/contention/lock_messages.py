@@ -173,7 +173,7 @@ class HeldLock(Message, frozen=True, tag=Tag.HELD_LOCK):
     is_firm: bool
     key: bytes
     modes: Modes
-    milliseconds_left: int = 0  # A node that lacks cluster version 16 sends none, which stands for LOCK_SECONDS.
+    milliseconds_left: int = 0
 
 
 class TakeOverLocks(ServiceRequest, Message, frozen=True, tag=Tag.TAKE_OVER_LOCKS):

@@ -1,4 +1,4 @@
-"""The locks and turns of one node, and the requests that wait for them (rules N1 to N3, N10 and Q2 to Q4).
+"""The locks and turns of one node, and the requests that wait for them (rules N1 to N3, N10 and Q2 to Q7).
 
 The table is indexed by key, not by range, so a split or a merge leaves it unchanged.
 """
@@ -11,8 +11,10 @@ from typing import Final
 
 from argosy.node.base.spans import after_prefix
 from argosy.ranges.state.observer import KeyWrite
+from argosy.txn.contention.lock_messages import PROCESS_ID_BYTES
 from argosy.txn.contention.modes import (
     KEY_MODES,
+    LOCK_MODES,
     NO_KEY_UPDATE,
     NO_MODES,
     PREFIX_BARRIER,
@@ -23,7 +25,7 @@ from argosy.txn.contention.modes import (
     conflicts,
 )
 from argosy.txn.contention.packed_keys import PackedKeys
-from argosy.txn.contention.records import Owner, Queue, Waiter
+from argosy.txn.contention.records import HOLDER_RANK, Owner, Queue, Waiter
 from argosy.txn.contention.room import LOCK_BYTES, PREFIX_WEIGHT
 
 _PRIORITY: Final = attrgetter("priority")
@@ -33,8 +35,8 @@ class LockTable:
     """The queues of a node by key.
 
     1. A queue exists only while it has a holder or a waiter. `prefixes` holds those queues that are for a prefix.
-    2. A request for a key waits for holders, but not for other waiters of that key, as in PostgreSQL. A holder can
-       therefore always raise its mode. The waiters for a prefix and for keys under it go by their arrival (rule N18).
+    2. The waiters for a key go by their ranks, except that holders come first, and so can always raise their modes
+       (rule Q7). The waiters for a prefix and for keys under it go by their arrival (rule N18).
     3. `_contended` holds the keys whose queues have waiters. Each is examined again when a lock on it, or on any
        prefix, is released. A waiter for a prefix is examined by `expire`, since that visits all keys.
     4. `packers` holds the owners that have packed keys. No queue lists them as holders of those.
@@ -56,6 +58,11 @@ class LockTable:
         if owner is None:
             owner = self.owners[owner_id] = Owner(owner_id, priority)
         return owner
+
+    def new_owner_id(self) -> bytes:
+        """Return an id for an owner that no client names. It belongs to no process."""
+        self._arrivals += 1
+        return self._arrivals.to_bytes(PROCESS_ID_BYTES + 8)
 
     def holders(self, key: bytes) -> dict[Owner, Modes]:
         """Return the modes of each owner that holds a key, in its queue or in a page."""
@@ -84,7 +91,8 @@ class LockTable:
         # An open writer passes a barrier in the same way (rule N16).
         passed = conflicts(inside) & PREFIX_MODES
         if is_new and holders:
-            yield from _others(holders.items(), owner, refused, passed)
+            rivals = [each for each in holders.items() if not _is_same_transaction(owner, modes, *each)]
+            yield from _others(rivals, owner, refused, passed)
         arrival = maxsize if waiter is None else waiter.arrival
         if is_new and modes & PREFIX_MODES and not inside:  # The queue may be waiting for an owner that is inside.
             yield from _others(_ahead(self._held_up_at(key), arrival), owner, refused, passed)
@@ -114,6 +122,29 @@ class LockTable:
             return False
         self.grant(owner, key, modes)
         return True
+
+    def try_in_order(self, owner: Owner, key: bytes, modes: Modes, rank: int, inside: Modes = NO_MODES) -> bool:
+        """Grant like `try_lock`, unless that would pass a conflicting waiter with a lower rank (rule Q7)."""
+        if key in self._contended and not self._is_holder(owner, key, modes):
+            queue = self.queues[key]
+            refused = conflicts(modes) & self._ordered_modes(key)
+            for waiter in queue.waiters if any(each & refused for each in queue.waiting) else ():
+                if waiter.rank > rank:
+                    break
+                if waiter.modes & refused and waiter.owner is not owner:
+                    return False
+        return self.try_lock(owner, key, modes, inside)
+
+    def _is_holder(self, owner: Owner, key: bytes, modes: Modes) -> bool:
+        """Return whether an owner holds a key, or its transaction keeps locks out of that key in another way."""
+        return any(
+            other is owner or (held != TURN and _is_same_transaction(owner, modes, other, held))
+            for other, held in self.holders(key).items()
+        )
+
+    def _ordered_modes(self, key: bytes) -> Modes:
+        """Return the modes that go by rank. Under a locked prefix, a waiter may wait for one that is behind it."""
+        return TURN if self.prefixes and self._covering(key) else -1
 
     def blocked_keys(self, owner: Owner, keys: Sequence[bytes], modes: Modes, inside: Modes) -> Iterator[bytes]:
         """Yield those of `keys` that have `blockers`, in the same order. Free keys cost no call each."""
@@ -177,7 +208,11 @@ class LockTable:
         for earlier in [each for each in waiter.owner.waiters if each.key == waiter.key]:
             waiter.arrival = earlier.arrival
             self.withdraw(earlier)
-        insort(self._queue(waiter.key, waiter.modes).waiters, waiter, key=_rank_of)
+        if not waiter.modes & PREFIX_MODES and self._is_holder(waiter.owner, waiter.key, waiter.modes):
+            waiter.rank = HOLDER_RANK
+        queue = self._queue(waiter.key, waiter.modes)
+        insort(queue.waiters, waiter, key=_rank_of)
+        queue.waiting[waiter.modes] = queue.waiting.get(waiter.modes, 0) + 1
         waiter.owner.waiters.append(waiter)
         self._contended[waiter.key] = None
 
@@ -275,30 +310,53 @@ class LockTable:
             self.remove(owner, now)
         self._serve_all(now)
 
+    def expire_turn(self, key: bytes, now: float) -> None:
+        """Do the work of `expire` for the turn on one key."""
+        for owner, modes in self.holders(key).items():
+            if modes & TURN and now >= owner.expires_at:
+                self.remove(owner, now)
+        if key in self._contended:
+            self._serve(key, now)
+
     def _serve_all(self, now: float) -> None:
         """Serve keys before prefixes. The waiter for a key yields to the earlier waiters for its prefix by itself."""
         for key in sorted(self._contended, key=self.prefixes.__contains__):
             self._serve(key, now)
 
     def _serve(self, key: bytes, now: float) -> None:
-        """Grant a key or prefix to those of its waiters that nothing blocks any more."""
+        """Grant a key or prefix to those of its waiters that nothing blocks any more. Their number does not matter."""
+        queue = self.queues[key]
+        ordered = self._ordered_modes(key)
         refused = NO_MODES
-        for waiter in list(self.queues[key].waiters):
-            owner = waiter.owner
-            if waiter.modes & refused:
-                continue
-            if self.try_lock(owner, key, waiter.modes, waiter.inside, waiter):
-                waiter.granted = True
-                owner.expires_at = max(owner.expires_at, now + waiter.seconds)
+        position = 0
+        while position < len(queue.waiters):
+            waiter = queue.waiters[position]
+            if (waiter.rank == HOLDER_RANK or not waiter.modes & refused) and self.try_grant(waiter, now):
                 refused |= conflicts(waiter.modes)
-                self._dequeue(waiter)
+                continue
+            refused |= conflicts(waiter.modes) & ordered
+            if waiter.rank != HOLDER_RANK and all(each & refused for each in queue.waiting):
+                return
+            position += 1
+
+    def try_grant(self, waiter: Waiter, now: float) -> bool:
+        """End a wait with the lock if it has no `blockers`, whoever else waits for the key."""
+        owner = waiter.owner
+        if self.try_lock(owner, waiter.key, waiter.modes, waiter.inside, waiter):
+            waiter.granted = True
+            owner.expires_at = max(owner.expires_at, now + waiter.seconds)
+            self._dequeue(waiter)
+        return waiter.granted
 
     def _dequeue(self, waiter: Waiter) -> None:
-        waiters = self.queues[waiter.key].waiters
-        waiters.remove(waiter)
+        queue = self.queues[waiter.key]
+        queue.waiters.remove(waiter)
+        queue.waiting[waiter.modes] -= 1
+        if not queue.waiting[waiter.modes]:
+            del queue.waiting[waiter.modes]
         waiter.owner.waiters.remove(waiter)
         waiter.signal.set()
-        if not waiters:
+        if not queue.waiters:
             del self._contended[waiter.key]
 
     def _remove_unused(self, keys: Iterable[bytes]) -> None:
@@ -331,9 +389,9 @@ class LockTable:
     def write_blocker(self, key: bytes, is_delete: bool, priority: int, waited_seconds: float) -> Owner | None:
         """Return an owner that delays a write of `key`, which has waited so far (rules N3 and Q4).
 
-        A commit belongs to the owners with its priority. An autocommit write has the priority 0, and ignores turns.
+        A commit belongs to the owners with its priority. An autocommit write has the priority 0.
         """
-        refused = conflicts(UPDATE if is_delete else NO_KEY_UPDATE) | (TURN if priority else 0)
+        refused = conflicts(UPDATE if is_delete else NO_KEY_UPDATE)
         holders = list(self.holders(key).items())
         if self.prefixes and not any(each.priority == priority and modes & KEY_MODES for each, modes in holders):
             holders += self._prefix_holders(key, priority)
@@ -361,12 +419,18 @@ class LockTable:
         for write in writes:
             queue = self.queues.get(write[0])
             for owner, modes in list(queue.holders.items()) if queue is not None else ():
-                if modes == TURN and owner.priority == priority:
+                if modes & TURN and owner.priority == priority:
                     self.remove(owner, now)
 
 
 def _rank_of(waiter: Waiter) -> int:
     return waiter.rank
+
+
+def _is_same_transaction(owner: Owner, modes: Modes, other: Owner, held: Modes) -> bool:
+    """Return whether one of two owners is a turn or a write of the other's transaction."""
+    are_alike = modes & held & TURN or (modes & LOCK_MODES and held & LOCK_MODES)
+    return not are_alike and 0 != owner.priority == other.priority
 
 
 def _ahead(waiters: list[Waiter], arrival: int) -> list[tuple[Owner, Modes]]:

@@ -1,4 +1,4 @@
-"""The connection between a node's lock table and one range that the node leads (rules N3, N5, Q3 and Q4)."""
+"""The connection between a node's lock table and one range that the node leads (rules N3, N5, Q3, Q4 and Q7)."""
 
 from collections.abc import Callable, Sequence
 from math import inf
@@ -6,14 +6,18 @@ from typing import Final
 
 from argosy.node.base.coroutine import Coro, Signal
 from argosy.node.base.coroutine import Wait as WaitForSignal
-from argosy.node.protocol.state_machine import Answer, Wait
+from argosy.node.protocol.state_machine import Answer, Request, Wait
 from argosy.ranges.state.observer import KeyWrite, WriteGate
 from argosy.ranges.state.state_machine import RangeStateMachine
+from argosy.txn.contention import room
 from argosy.txn.contention.lock_table import LockTable
+from argosy.txn.contention.modes import DELETE, PUT
+from argosy.txn.contention.records import Waiter
+from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS
 from argosy.txn.protocol.replies import locked_by_lock
 
-BRIEF_DELAY_SECONDS: Final = 0.25  # of a commit, by a protected turn or by a lock that is not firm
-FIRM: Final = inf  # the delay by a firm lock, which lasts until the lock is released
+BRIEF_DELAY_SECONDS: Final = 0.25  # of a commit, by a lock that is not firm
+FIRM: Final = inf  # the delay by a firm lock or a protected turn, which lasts until that ends
 FEW_WRITES: Final = 16  # A command with more writes, which are sorted, first looks for owners of locks among them.
 
 
@@ -46,25 +50,44 @@ class RangeGate(WriteGate):
         return self.taken_over
 
     def delay(
-        self, writes: Sequence[KeyWrite], priority: int, arrived_at: float, patience: float
+        self, writes: Sequence[KeyWrite], priority: int, request: Request, patience: float, rank: int = 0
     ) -> Wait | Answer | None:
-        """Return how the writes must wait, or their refusal once they have waited for a firm lock for too long."""
+        """Return how the writes must wait, or their refusal after `patience` seconds. They queue by their `rank`."""
+        table = self._table
         if self.taken_over is not None and not self.taken_over.is_set and self._now() < self._held_back_until:
             return Wait(("locks", self.range_version), _wait_for(self.taken_over), self._held_back_until - self._now())
-        if not self._table.weight:
+        if not table.weight:
             return None
-        is_large = len(writes) > len(self._table.owners) + FEW_WRITES
-        if is_large and not self._table.has_other_owner(writes[0][0], writes[-1][0], priority):
+        is_large = len(writes) > len(table.owners) + FEW_WRITES
+        if is_large and not table.has_other_owner(writes[0][0], writes[-1][0], priority):
             return None
-        for write in self._table.contested(writes, priority):
-            waited = self._now() - arrived_at
-            owner = self._table.write_blocker(write[0], write[1] is None, priority, waited)
-            if owner is not None:
-                remaining = (patience if owner.write_delay == FIRM else owner.write_delay) - waited
+        for write in table.contested(writes, priority):
+            waited = self._now() - request.arrived_at
+            blocker = table.write_blocker(write[0], write[1] is None, priority, waited)
+            if blocker is not None:
+                remaining = (patience if blocker.write_delay == FIRM else blocker.write_delay) - waited
                 if remaining <= 0:
                     return Answer(locked_by_lock(write[0]))
-                return Wait(("lock", owner.id), _wait_for(owner.next_release()), remaining)
+                if rank and blocker in table.holders(write[0]) and len(table.owners) < room.OWNERS_MAX:
+                    return self._join_queue(request, write, priority, rank, remaining)
+                return Wait(("lock", blocker.id), _wait_for(blocker.next_release()), remaining)
         return None
+
+    def _join_queue(self, request: Request, write: KeyWrite, priority: int, rank: int, seconds: float) -> Wait:
+        """Let a write wait in the queue of a key, which then stays free for it until `leave_queues` (rule Q7)."""
+        request.progress = request.progress or self._table.new_owner_id()
+        owner = self._table.owner(request.progress, priority)
+        waiter = Waiter(owner, write[0], DELETE if write[1] is None else PUT, rank, LOCKED_WRITE_SECONDS)
+        self._table.enqueue(waiter)
+        return Wait(("lock", owner.id), self._wait_in_queue(waiter, seconds), seconds)
+
+    def _wait_in_queue(self, waiter: Waiter, seconds: float) -> Coro[None]:
+        yield from WaitForSignal(waiter.signal, seconds)
+        self._table.withdraw(waiter)
+
+    def leave_queues(self, request: Request) -> None:
+        """Pass on the keys that a write has waited for."""
+        self.release_locks(request.progress)
 
     def on_written(self, writes: Sequence[KeyWrite], priority: int) -> None:
         """End the transaction's turns on the keys that it has written."""

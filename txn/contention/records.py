@@ -7,14 +7,15 @@ from typing import Final
 from argosy.node.base.codec import FastStruct, field
 from argosy.node.base.coroutine import Signal
 from argosy.node.base.spans import SpanSet, after_prefix
-from argosy.txn.contention.modes import KEY_MODES, NO_MODES, TURN, Modes
+from argosy.txn.contention.modes import KEY_MODES, NO_MODES, PREFIX_MODES, Modes
 from argosy.txn.contention.packed_keys import PackedKeys
 
 NO_CONNECTION: Final = -1
+HOLDER_RANK: Final = -1  # of a waiter whose transaction already holds the key
 
 
 class Owner(FastStruct, eq=False):
-    """A transaction that holds or waits for locks on this node. Each turn has an owner of its own."""
+    """A transaction that holds or waits for locks on this node. So is each turn, and each waiting write."""
 
     id: bytes
     priority: int  # A write with this priority is the owner's own, so the owner's locks do not delay it.
@@ -45,7 +46,8 @@ class Owner(FastStruct, eq=False):
         if self.highest < start or end <= self.lowest:
             return
         for key, modes in self.held.items():
-            if key < end and (start <= key if modes & KEY_MODES else modes != TURN and start < after_prefix(key)):
+            reaches = start <= key if modes & KEY_MODES else modes & PREFIX_MODES and start < after_prefix(key)
+            if reaches and key < end:
                 yield key, modes
 
     def cover(self, prefix: bytes, start: bytes, end: bytes) -> None:
@@ -79,3 +81,4 @@ class Queue(FastStruct, eq=False):
     weight: int  # the room that each holder takes
     holders: dict[Owner, Modes] = field(default_factory=dict)
     waiters: list[Waiter] = field(default_factory=list)  # in the order of their ranks
+    waiting: dict[Modes, int] = field(default_factory=dict)  # the number of waiters for each set of modes

@@ -1,4 +1,4 @@
-"""The requests for a node's locks and turns (rules N2 to N6, Q2, Q3 and Q5)."""
+"""The requests for a node's locks and turns (rules N2 to N6, Q2 to Q5 and Q7)."""
 
 from collections.abc import Callable, Sequence
 from itertools import islice
@@ -50,10 +50,10 @@ from argosy.txn.contention.messages import (
     GetRival,
     TurnResponse,
 )
-from argosy.txn.contention.modes import NO_MODES, PREFIX_MODES, TURN
+from argosy.txn.contention.modes import NO_MODES, PREFIX_MODES, PROTECTION, TURN
 from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM, RangeGate
 from argosy.txn.contention.ranking import ContentionRanking
-from argosy.txn.contention.records import Owner, Waiter
+from argosy.txn.contention.records import HOLDER_RANK, Owner, Waiter
 from argosy.txn.contention.rivals import Rivals
 from argosy.txn.contention.room import LOCK_BYTES, OWNERS_MAX, LockLimits, has_room
 from argosy.txn.contention.wait_graph import WaitGraph
@@ -65,6 +65,7 @@ WAITERS_MAX: Final = 8_192
 SINGLE_LOCKS_MAX: Final = 16_384  # An owner with this many locks gets all further keys in pages (rule N10).
 SWEEP_SECONDS: Final = 0.05  # the interval between checks for expired owners and for waiters of lost ranges
 READ_SECONDS: Final = 0.1  # A slower read for a turn, such as one that meets an intent, is left to the client.
+PASSING_RANK: Final = HOLDER_RANK - 1  # of a request that may not wait, and so passes all waiters
 AT_LIMIT: Final = Refused("too many transactions hold or wait for locks on this node", retryable=True)
 TAKING_OVER: Final = Busy("the range's leader is taking over the locks of the previous one")
 NOT_YET: Final = TurnResponse(granted=False, contended=True, read=None)
@@ -128,7 +129,7 @@ class LockService:
         table = self.table
         now = self._store.now
         if isinstance(message, EndTurn):
-            if owner := table.owners.get(message.waiter_id + message.key):
+            if owner := table.owners.get(_turn_id(message)):
                 table.remove(owner, now)
             return Done()
         if isinstance(message, GetRival):
@@ -192,9 +193,13 @@ class LockService:
             store.admission.completed.append(request)  # Waiters must not crowd out the holder's requests.
         self.waiting[waiter] = gate
         if request.recorder is not None:
-            request.recorder.enter("conflict" if waiter.modes == TURN else "lock")
-        if not (yield from Wait(waiter.signal, seconds)) and waiter.modes == TURN:
-            self._expire()
+            request.recorder.enter("conflict" if waiter.modes & TURN else "lock")
+        yield from Wait(waiter.signal, seconds)
+        if not waiter.signal.is_set and gate.is_current:
+            if waiter.modes & TURN:
+                self.table.expire_turn(waiter.key, store.now)
+            else:  # It lets earlier waiters go first for only one request, so that they cause no deadlock (rule Q7).
+                self.table.try_grant(waiter, store.now)
         self.ranking.record(waiter.key, int(waiter.granted), store.now - joined_at, store.now)
         if keeps_place and not waiter.signal.is_set:
             yield Spawn(self._leave_queue(waiter, POLL_SECONDS))
@@ -236,14 +241,17 @@ class LockService:
         if not isinstance(gate, RangeGate):
             return gate
         self._rivals.watch()
-        owner = self._admit(request, message.waiter_id + key, message.priority)
+        owner = self._admit(request, _turn_id(message), message.priority)
         if owner is None or len(self.waiting) >= WAITERS_MAX:
             return AT_LIMIT
         owner.priority = message.priority
-        owner.write_delay = BRIEF_DELAY_SECONDS if message.protect else 0.0
-        must_wait = not self.table.try_lock(owner, key, TURN)
+        owner.write_delay = FIRM
+        if owner.held.get(key, NO_MODES) & PROTECTION:  # The owner may be waiting for those whom it keeps out.
+            self.table.release(owner, (key,), TURN, self._store.now)
+        modes = TURN | PROTECTION if message.protect else TURN
+        must_wait = not self.table.try_in_order(owner, key, modes, message.priority)
         if must_wait:
-            waiter = Waiter(owner, key, TURN, rank=message.priority, seconds=float(message.seconds))
+            waiter = Waiter(owner, key, modes, rank=message.priority, seconds=float(message.seconds))
             yield from self._wait(request, gate, waiter, POLL_SECONDS)
             if not waiter.granted:
                 return NOT_YET
@@ -369,10 +377,11 @@ class LockService:
         deadline = self._store.now + message.wait_seconds
         waited = False
         inside = message.inside
+        rank = message.rank if message.wait_seconds else PASSING_RANK
         for key in keys:
-            if not table.try_lock(owner, key, message.modes, inside):
+            if not table.try_in_order(owner, key, message.modes, rank, inside):
                 waited = True
-                waiter = Waiter(owner, key, message.modes, message.rank, LOCK_SECONDS, inside)
+                waiter = Waiter(owner, key, message.modes, rank, LOCK_SECONDS, inside)
                 if (reply := (yield from self._wait_for_lock(request, message, gate, waiter, deadline))) is not None:
                     return reply
             inside |= message.modes
@@ -464,8 +473,8 @@ class LockService:
                 return found
             if not gate.is_current or table.owners.get(owner.id) is not owner:
                 return LockBlocked(waiter.key, ())
-            if table.try_lock(owner, waiter.key, waiter.modes, waiter.inside):  # It was released during the read.
-                return None
+            if table.try_in_order(owner, waiter.key, waiter.modes, waiter.rank, waiter.inside):
+                return None  # It was released during the read.
         if deadline > self._store.now:
             if len(self.waiting) >= WAITERS_MAX:
                 return AT_LIMIT
@@ -503,6 +512,11 @@ class LockService:
             return replica.not_leader_reply()
         cycle = self._graph.report(party_of(message.owner_id), message.wait_id, message.blockers, self._store.now)
         return Deadlocked(cycle) if cycle else Done()
+
+
+def _turn_id(message: AwaitTurn | EndTurn) -> bytes:
+    """Return the id of a turn's owner, which belongs to no process."""
+    return bytes(PROCESS_ID_BYTES) + message.waiter_id + message.key
 
 
 def _has_unfinished_write(machine: RangeStateMachine, key: bytes) -> bool:

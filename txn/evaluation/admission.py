@@ -3,10 +3,10 @@
 The first check that fails answers or parks the request, which then starts again (rule L4). The order is:
 
 1. The write began above the bound of garbage collection (rule F4).
-2. No other transaction has a lock or a protected turn on a key (rules N3 and Q4).
+2. No other transaction has a lock or a protected turn on a key (rules N3, Q4 and Q7).
 3. No older transaction has paused the writers of a key (rule G4).
 4. A key has no intent of another transaction, or one that is known to be committed (rules C6 and X8).
-5. A write without intents has no prewrite of an add in flight ahead of it, whose intent it would meet (rule Q6).
+5. A contended key has no prewrite in flight, whose intent the write would meet (rule Q6).
 6. A key has a timestamp above its reads, its in-flight writes and its versions (rules C1, R5 and R8).
 
 A `WriteKind` says how they apply to one kind of command. No other module calls `choose_commit_ts`.
@@ -86,7 +86,9 @@ def admit_key(
     key, leader_state = write[0], machine.active_leader_state
     if kind.has_gc_bound and created_ts <= machine.write_floor and machine.write_floor:
         return Answer(StartTsTooOld(request.ts))
-    if not kind.meets_intent_first and (delay := _check_holders(leader_state, request, now, kind, (write,), priority)):
+    if not kind.meets_intent_first and (
+        delay := _check_holders(leader_state, request, now, kind, (write,), priority, created_ts)
+    ):
         return delay
     row, latest_ts = machine.mvcc.intent_and_latest(encode_key(key))
     if row is not None:
@@ -94,7 +96,9 @@ def admit_key(
             latest_ts = decided_ts
         elif kind.waits_for_intent:
             return machine.wait_for_intent(decode_intent(key, row))
-    if kind.meets_intent_first and (delay := _check_holders(leader_state, request, now, kind, (write,), priority)):
+    if kind.meets_intent_first and (
+        delay := _check_holders(leader_state, request, now, kind, (write,), priority, created_ts)
+    ):
         return delay
     return _choose_timestamp(machine, leader_state, kind, key, request.ts, request.ts, latest_ts)
 
@@ -113,7 +117,7 @@ def admit_transaction(
     start_ts, leader_state = txn.start_ts, machine.active_leader_state
     if kind.has_gc_bound and machine.write_floor >= start_ts:
         return Answer(StartTsTooOld(0))
-    if delay := _check_holders(leader_state, request, now, kind, writes, txn.priority):
+    if delay := _check_holders(leader_state, request, now, kind, writes, txn.priority, txn.priority):
         return delay
     keys, admitted = keys_of(writes), Admitted()
     for key in keys_to_admit(machine.mvcc, leader_state, keys, min_commit_ts, start_ts, since_ts):
@@ -147,7 +151,7 @@ def admit_attached_deletes(
         return machine.wait_for_intent(attached)
     leader_state = machine.active_leader_state
     deletes = [(key, None) for key in attached]
-    if deletes and (delay := _check_holders(leader_state, request, now, ATTACHED_DELETES, deletes, 0)):
+    if deletes and (delay := _check_holders(leader_state, request, now, ATTACHED_DELETES, deletes, 0, request.ts)):
         return delay
     commit_ts = request.ts
     for key in sorted({keys[0], *leader_state.keys_in_use(keys, request.ts, request.ts)}):
@@ -165,10 +169,11 @@ def _check_holders(
     kind: WriteKind,
     writes: Sequence[KeyWrite],
     priority: int,
+    rank: int,
 ) -> Answer | Wait | None:
-    """Make checks 2 and 3."""
+    """Make checks 2 and 3. `rank` is the write's place in the queue of a key (rule Q7)."""
     gate = leader_state.write_gate if kind.lock_seconds else None
-    if gate is not None and (delay := gate.delay(writes, priority, request.arrived_at, kind.lock_seconds)):
+    if gate is not None and (delay := gate.delay(writes, priority, request, kind.lock_seconds, rank)):
         return delay
     if leader_state.write_pauses and kind.obeys_pauses:
         return wait_for_pauses(leader_state, writes, priority, request.arrived_at, now)
@@ -185,7 +190,7 @@ def _choose_timestamp(
     latest_ts: int,
 ) -> int | Answer | Wait:
     """Make checks 5 and 6, and return the key's timestamp."""
-    if key in leader_state.adding and kind.waits_for_intent and not kind.holds_intents:
+    if key in leader_state.prewriting and kind.waits_for_intent:
         return machine.wait_for_write(key)
     commit_ts = leader_state.choose_commit_ts(key, min_commit_ts, start_ts, latest_ts)
     is_acceptable = commit_ts == min_commit_ts if kind.is_exact else commit_ts > 0

@@ -27,8 +27,10 @@ _ERROR_PRECEDENCE = (TxnAborted, ReadConflict, Locked, TimestampPushed)
 
 def locked_result(machine: RangeStateMachine, intent: Intent, timeout: float = INTENT_WAIT_SECONDS) -> ApplyResult:
     """Return a Locked result. The leader delays the reply until the intent is resolved or `timeout` passes."""
-    wait = None if machine.leader_state is None else machine.wait_for_intent(intent, timeout)
-    return ApplyResult(Locked(intent), wait=wait)
+    if machine.leader_state is None:
+        return ApplyResult(Locked(intent))
+    machine.leader_state.note_collision(intent.key)
+    return ApplyResult(Locked(intent), wait=machine.wait_for_intent(intent, timeout))
 
 
 # -- Prewrites -------------------------------------------------------------------------------------------------------
@@ -41,23 +43,10 @@ def admit_prewrite(
     admitted = admit_transaction(machine, request, now, PREWRITE, prewrite, prewrite.writes, prewrite.min_commit_ts)
     if not isinstance(admitted, Admitted):
         return admitted
-    if prewrite.adds:
-        if (wait := _pass_turns_on(machine, request, now, prewrite)) is not None:
-            return wait
-        machine.active_leader_state.adding.update({key: prewrite.txn_id for key, _ in prewrite.adds})
+    gate = machine.active_leader_state.write_gate
+    if prewrite.adds and gate is not None:  # The next add needs no value, so the turns end already (rule Q6).
+        gate.on_written([(key, None) for key, _ in prewrite.adds], prewrite.priority)
     return propose_prewrite(machine, request, keys_of(prewrite.writes), admitted.key_commit_ts, build_batch)
-
-
-def _pass_turns_on(machine: RangeStateMachine, request: Request, now: float, prewrite: IntentWrite) -> Wait | None:
-    """End the turns on the added keys already, unless the prewrite should first wait for its predecessor (rule Q6)."""
-    leader_state = machine.active_leader_state
-    if leader_state.write_gate is None:
-        return None
-    for key, _ in prewrite.adds:
-        if key in leader_state.in_flight and now < request.arrived_at + WAIT_DIE_GRACE_SECONDS:
-            return machine.wait_for_write(key)
-    leader_state.write_gate.on_written([(key, None) for key, _ in prewrite.adds], prewrite.priority)
-    return None
 
 
 def propose_prewrite(
@@ -69,6 +58,8 @@ def propose_prewrite(
 ) -> Proposal:
     """Register the in-flight writes at their admitted timestamps, and return the proposal."""
     leader_state = machine.active_leader_state
+    if leader_state.collided:
+        leader_state.prewriting.update(filter(leader_state.collided.__contains__, keys))
     if len(keys) >= SORTED_WRITES_MIN:
         key_commit_ts = [max(key_commit_ts)] * len(keys)
         leader_state.register_writes(keys, key_commit_ts[0])
@@ -206,12 +197,9 @@ def release_prewrites(
     leader_state: RangeLeaderState, prewrites: Sequence[IntentWrite], key_commit_ts: Sequence[int]
 ) -> Sequence[bytes]:
     """Remove the keys of the prewrites from the in-flight writes. Returns the keys that have waiters."""
-    if adding := leader_state.adding:
-        for prewrite in prewrites:
-            for key, _ in prewrite.adds:
-                if adding.get(key) == prewrite.txn_id:
-                    del adding[key]
     keys = [key for prewrite in prewrites for key, _, _ in prewrite.writes]
+    if leader_state.prewriting:
+        leader_state.prewriting.difference_update(keys)
     if len(keys) >= SORTED_WRITES_MIN and len(prewrites) == 1:
         return leader_state.release_writes(keys, key_commit_ts[0])
     return [

@@ -24,7 +24,6 @@ from argosy.txn.evaluation.conditional import (
     proposed_commit_ts,
 )
 from argosy.txn.evaluation.put import evaluate_put, prefetch_writers
-from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS
 from argosy.txn.protocol.counters import Addition, CarriesBounds
 from argosy.txn.protocol.lease_names import is_window
 from argosy.txn.protocol.replies import Added, Committed, NeedsTransaction, StartTsTooOld
@@ -137,17 +136,9 @@ class KeepingCommand(ConditionalCommand):
     is_converted: bool
 
     def admit(self, machine: RangeStateMachine, request: Request, now: float) -> Proposal | Answer | Wait:
-        """Admit the write, unless it is clear already that it would waste a log entry.
-
-        Unlike other autocommit writes, it waits for a protected turn (rule Q4). It would otherwise starve `expire`,
-        which is a transaction.
-        """
+        """Admit the write, unless it is clear already that it would waste a log entry."""
         if self._kept_lease(machine) is None and machine.mvcc.get_intent(self.key) is None:
             return Answer(NeedsTransaction())
-        if (gate := machine.active_leader_state.write_gate) is not None:
-            delay = gate.delay(((self.key, None),), TIMESTAMP_MAX, request.arrived_at, LOCKED_WRITE_SECONDS)
-            if delay is not None:
-                return delay
         return ConditionalCommand.admit(self, machine, request, now)
 
     def _kept_lease(self, machine: RangeStateMachine) -> int | None:

@@ -101,7 +101,7 @@ class DrawValues(AtKey, RangeQuery, Message, frozen=True, tag=Tag.DRAW_VALUES):
         if intent is not None:
             return machine.wait_for_intent(decode_intent(self.key, intent))
         if (gate := machine.active_leader_state.write_gate) is not None:
-            delay = gate.delay(((self.key, b""),), TIMESTAMP_MAX, request.arrived_at, patience=0.0)
+            delay = gate.delay(((self.key, b""),), TIMESTAMP_MAX, request, patience=0.0)
             if delay is not None:
                 return delay
         return cast(Windows, machine.sequence_windows).draw(machine, self, request.ts, version)

@@ -98,6 +98,7 @@ RETAINED_WHEN_IDLE = {
     ),
     "ReplicaManager._logs_without_state": "the term and vote of a possible member, without entries",
     "ReplicaManager._replay_targets": "a number for each group",
+    "RangeLeaderState.collided": "at most COLLIDED_KEYS_MAX keys",
     "RangeLeaderState.write_pauses": "a bounded number of expired pauses, until the next write",
     "Scrubber._digests": "the latest digests",
     "CatalogLeaderState.replaced": "the latest replacements",

@@ -16,6 +16,7 @@ from argosy.testing.sim.cluster import SimNode
 from argosy.txn.contention import room, service
 from argosy.txn.contention.lock_messages import LOCK_SECONDS
 from argosy.txn.contention.messages import RANKED_KEYS_MAX, TURN_SECONDS_MAX, AwaitTurn, TurnResponse
+from argosy.txn.contention.modes import TURN
 
 
 class _Waiting(NamedTuple):
@@ -76,6 +77,8 @@ class TurnChecker:
     def _on_timeout(self, message: AwaitTurn) -> None:
         if any(each.wait.signal.is_set for each in self._waiting[message.key].values()):
             return  # A new turn is just beginning.
+        if any(not each & TURN for each in self._endpoint.service.table.holders(message.key).values()):
+            return  # A protected turn waits for a lock or a write.
         holder, began_at = self._last_turns[message.key]
         if self._store.now > began_at + holder.seconds:
             raise Violation(f"{message} still waits {self._store.now - began_at:.2f} s after {holder} got its turn")

@@ -9,13 +9,14 @@ from argosy.txn.contention.lock_messages import LockAndRead, LockKeys, ReportWai
 from argosy.txn.contention.lock_table import LockTable
 from argosy.txn.contention.messages import RANKED_KEYS_MAX, AwaitTurn, EndTurn, GetContendedKeys
 from argosy.txn.contention.modes import KEY_SHARE, NO_KEY_UPDATE, PREFIX_EXCLUSIVE, PREFIX_SHARE, SHARE, TURN, UPDATE
-from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM
+from argosy.txn.contention.range_gate import FIRM
 from argosy.txn.contention.ranking import FORGET_SECONDS, ContentionRanking
 from argosy.txn.contention.records import Waiter
 from argosy.txn.contention.wait_graph import WaitGraph
 from argosy.txn.requests.check import CheckKeys
 from argosy.txn.requests.locked_commit import LockedCommit
 from argosy.txn.requests.write import OnePhaseCommit
+from tests.work import lines_of
 
 PREFIX, KEY, OTHER_KEY = b"\x10t", b"\x10tk", b"\x10tl"
 REQUEST = AwaitTurn(KEY, 1, bytes(16), 1.0, False, False)
@@ -28,7 +29,7 @@ def join(table, priority, mode, key=KEY, inside=0):
     """Ask for a lock that lasts a second, as the service does, and return the request."""
     owner = table.owner(bytes([priority]), priority)
     waiter = Waiter(owner, key, mode, priority, 1.0, inside)
-    if table.try_lock(owner, key, mode, inside):
+    if table.try_in_order(owner, key, mode, priority, inside):
         waiter.granted, owner.expires_at = True, 1.0
     else:
         table.enqueue(waiter)
@@ -47,16 +48,31 @@ def test_conflicts_are_those_of_postgresql():
         assert bool(modes.conflicts(first) & second) == bool(modes.conflicts(second) & first)
 
 
-def test_release_serves_waiters_by_rank_and_all_that_are_compatible():
+def test_release_serves_waiters_by_rank_and_all_that_pass_no_rival():
     table = LockTable()
-    holder, late, writer, early = (join(table, *each) for each in [(5, UPDATE), (9, SHARE), (7, UPDATE), (3, SHARE)])
+    requests = [(5, UPDATE), (9, SHARE), (7, UPDATE), (3, SHARE), (4, SHARE)]
+    holder, late, writer, *early = (join(table, *each) for each in requests)
     table.remove(holder.owner, 0.0)
-    assert (early.granted, writer.granted, late.granted) == (True, False, True)
-    for each in (early, late):
+    assert [each.granted for each in (*early, writer, late)] == [True, True, False, False]
+    newcomer = join(table, 10, SHARE)
+    for each in early:
         table.remove(each.owner, 0.0)
-    assert writer.granted
+    assert writer.granted and not late.granted and not newcomer.granted
     table.remove(writer.owner, 0.0)
+    assert late.granted and newcomer.granted
+    for each in (late, newcomer):
+        table.remove(each.owner, 0.0)
     assert not table.queues and not table.owners
+
+
+@pytest.mark.parametrize("mode", [TURN, UPDATE])
+def test_work_for_one_commit_does_not_grow_with_the_queue(mode):
+    def work(length):
+        table = LockTable()
+        holder, *_ = (join(table, priority, mode) for priority in range(1, length))
+        return lines_of(lambda: (join(table, 255, mode), table.expire_turn(KEY, 0.0), table.remove(holder.owner, 0.0)))
+
+    assert work(250) < 1.1 * work(10)
 
 
 def test_holder_raises_and_lowers_its_mode_past_waiters():
@@ -135,14 +151,16 @@ def test_repeated_request_replaces_the_earlier_one():
     assert second.granted and not first.granted
 
 
-def test_only_a_protected_turn_delays_other_commits_and_only_briefly():
+@pytest.mark.parametrize("protection", [0, modes.PROTECTION])
+def test_only_a_protected_turn_keeps_out_the_writes_and_locks_of_other_transactions(protection):
     table = LockTable()
-    owner = join(table, 5, TURN).owner
-    assert table.write_blocker(KEY, False, 7, 0.0) is None
-    owner.write_delay = BRIEF_DELAY_SECONDS
-    assert table.write_blocker(KEY, False, 7, 0.0) is owner
-    for priority, waited in [(7, BRIEF_DELAY_SECONDS), (5, 0.0), (0, 0.0)]:
-        assert table.write_blocker(KEY, False, priority, waited) is None
+    owner = join(table, 5, TURN | protection).owner
+    owner.write_delay = FIRM
+    for priority in (7, 0):
+        assert table.write_blocker(KEY, False, priority, 1.0) is (owner if protection else None)
+    assert table.write_blocker(KEY, False, 5, 0.0) is None
+    assert join(table, 7, NO_KEY_UPDATE).granted == (not protection)
+    assert table.try_in_order(table.owner(b"own lock", 5), KEY, NO_KEY_UPDATE, 9) == bool(protection)
 
 
 def test_cycle_fails_one_member_once_all_its_waits_were_seen_together():

@@ -1,5 +1,6 @@
 """Locking reads of the key-value API on a simulated cluster. All times are simulated."""
 
+from contextlib import nullcontext
 from functools import wraps
 
 import pytest
@@ -8,6 +9,7 @@ import trio
 import argosy
 import argosy.testing
 from argosy.node.protocol.messages import TransferLeader
+from argosy.txn.client.commit.committer import TxnCommitter
 from argosy.txn.client.locks import locker
 from argosy.txn.contention.handover import list_locks
 from argosy.txn.contention.lock_messages import LOCK_SECONDS, ListLocks, LockKeys
@@ -187,3 +189,31 @@ async def test_locking_read_aborts_if_an_earlier_read_has_changed(cluster, db):
             await tx.get("k")
             await db.put("k", "newer")
             await tx.get("k", for_update=True)
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_many_locked_keys_are_validated_once_and_a_lost_lock_is_noticed(is_lost, monkeypatch):
+    validated, validate_reads = [], TxnCommitter.validate_reads
+
+    def counted(committer, commit_set, timeout):
+        validated.append(len(commit_set.reads))
+        return validate_reads(committer, commit_set, timeout)
+
+    monkeypatch.setattr(TxnCommitter, "validate_reads", counted)
+    monkeypatch.setattr(locker, "RENEW_SECONDS", 3_600.0)
+
+    async def main(cluster):
+        db = cluster.database
+        with pytest.raises(argosy.Aborted, match="key b'0' was changed") if is_lost else nullcontext():
+            async with db.transaction() as tx:
+                for number in range(60):
+                    await db.put(str(number), "changed")
+                    assert await tx.get(str(number), for_update=True) == b"changed"
+                    if is_lost and number == 30:
+                        lose_all_locks(cluster)
+                        await db.put("0", "changed again")
+                tx.put("result", "")
+                await tx.get_many([f"unlocked/{number}" for number in range(1_100)])  # too many for rule N13
+
+    argosy.testing.run(main, nodes=1)
+    assert len(validated) > 50 and max(validated) < 40

@@ -58,6 +58,8 @@ class TrackedReads:
        of memory, most of them move to `key_spans` (rule B8).
     2. `spans` holds the part of each scan that was covered, and `rows` counts the rows found there.
     3. `earlier` holds what a READ COMMITTED attempt has read at former snapshots and still depends on (rule N7).
+    4. `deferred` holds keys that have left `keys` while they were locked, each with the snapshot at which it was last
+       known to be unchanged. Only the commit checks them (rule C8).
     """
 
     def __init__(self, limits: MemoryLimits, is_tracking: bool) -> None:
@@ -66,13 +68,14 @@ class TrackedReads:
         self.key_spans: tuple[KeySpans, ...] = ()
         self.rows = 0
         self.earlier: tuple[ReadSet, ...] = ()
+        self.deferred: dict[bytes, int] = {}
         self._limits = limits
         self._is_tracking = is_tracking
         self._kept_under: tuple[bytes, ...] = ()  # the locked prefixes that have kept the last of `earlier`
         self._coalesced_count = 0  # the length of `spans` after it was last coalesced
 
     def __bool__(self) -> bool:
-        return bool(self.keys or self.spans or self.key_spans)
+        return bool(self.keys or self.spans or self.key_spans or self.deferred)
 
     def at(self, start_ts: int) -> ReadSet:
         """Return the read set, given its snapshot."""
@@ -84,7 +87,7 @@ class TrackedReads:
 
     def has_nothing_but(self, key: bytes) -> bool:
         """Return whether nothing was read, apart from `key`."""
-        return not (self.spans or self.key_spans) and self.keys.keys() <= {key}
+        return not (self.spans or self.key_spans or self.deferred) and self.keys.keys() <= {key}
 
     def add_key(self, key: bytes) -> None:
         """Add a key. No key leaves the memory, so `forget_key` can still remove it."""
@@ -132,6 +135,13 @@ class TrackedReads:
             earlier = earlier[:-1]
         self.earlier = (*earlier, reads)
         self._kept_under = locked_under
+
+    def defer(self, keys: list[bytes], start_ts: int) -> None:
+        """Move keys to `deferred`. One that is there already keeps its older snapshot."""
+        self.keys = dict(self.keys)  # A `ReadPosition` may refer to the old keys.
+        for key in keys:
+            del self.keys[key]
+            self.deferred.setdefault(key, start_ts)
 
     def position(self) -> ReadPosition:
         """Return the present state, for `restore`."""

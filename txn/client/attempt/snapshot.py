@@ -9,6 +9,7 @@ from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.config import READ_KEYS_MAX, SCAN_ROWS_MAX
 from argosy.ranges.base.keys import key_weight, total_weight
 from argosy.ranges.base.messages import EpochNotMatch
+from argosy.ranges.base.timestamp import LOGICAL_MAX
 from argosy.ranges.routing.fanout import for_keys, send_to_leaders
 from argosy.ranges.routing.range_cache import KeyRoute, key_before
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
@@ -89,10 +90,13 @@ class Snapshot:
         """Set or remove `on_snapshot`."""
         self.on_snapshot = callback
 
-    def assign_priority(self, priority: int) -> None:
-        """Give a first attempt its priority, because it waits for a turn or a lock before it has a snapshot."""
+    def assign_priority(self) -> None:
+        """Give a first attempt its priority, because it waits for a turn or a lock before it has a snapshot.
+
+        The priority tells the transaction's own writes and locks from others. No `start_ts` has such a logical part.
+        """
         assert not self.priority, "a transaction keeps its priority"
-        self.priority = priority
+        self.priority = (self._router.latest_ts | LOGICAL_MAX) - 1 - int(self._router.rng() * (LOGICAL_MAX // 2))
 
     def share_hold(self, other: "Snapshot") -> None:
         """Use the hold of a snapshot that is at least as old. The hold ends with either of the two."""

@@ -22,6 +22,7 @@ from argosy.txn.client.commit.plan import (
 from argosy.txn.client.commit.prepare import prepare
 from argosy.txn.client.commit.submission import Failed, Next, Submission, failed_by
 from argosy.txn.client.commit.two_phase import TwoPhaseSender, start_at_check_ts
+from argosy.txn.client.locks.committing import validate_deferred
 from argosy.txn.client.revalidation import ALL_KEYS, next_snapshot
 from argosy.txn.protocol.errors import Aborted, ArgosyError
 from argosy.txn.protocol.replies import Committed
@@ -135,6 +136,8 @@ class CommitLoop:
     def _begin_round(self) -> Coro[Committed | Next]:
         """Choose the validation and the protocol, and do all that precedes the sending of writes."""
         state, committer = self._state, self._committer
+        if state.reads.deferred:
+            yield from validate_deferred(self._transaction)
         validation = choose_validation(state, self._is_first_round, self._backoff is not None, self._was_refused)
         commit_set = yield from prepare(self._transaction, validation, self._find_conflict, self._was_refused)
         if commit_set is None:

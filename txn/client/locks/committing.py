@@ -1,6 +1,6 @@
 """The part that locks play in a commit: the check of their keys, and their marks (rules N7, N8 and N13)."""
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.ranges.base.keys import USER_SPACE
@@ -15,6 +15,8 @@ from argosy.txn.requests.check import MUST_EXIST, CheckKeys, dependency_holds
 
 if TYPE_CHECKING:
     from argosy.txn.client.transaction import KvTransaction
+
+DEFERRED_KEYS_MIN: Final = 32  # Fewer locked keys cost a refresh less than a further request costs the commit.
 
 
 def _locked_keys(locks: HeldLocks) -> dict[bytes, int]:
@@ -40,6 +42,23 @@ def validate_locks(transaction: "KvTransaction", locks: HeldLocks) -> Coro[None]
             # A key that must exist has a check of its own. Of its other entries, the oldest counts.
             yield from _validate(transaction, {key: ts for key, _, ts, _ in reversed(entries) if ts != MUST_EXIST})
             yield from _validate(transaction, {key: ts for key, _, ts, _ in entries if ts == MUST_EXIST})
+
+
+def defer_locked_reads(state: TxnState) -> None:
+    """Leave the reads that locks have protected since the snapshot to the commit, if there are many (rule C8)."""
+    locks, reads = state.locks, state.reads
+    if locks is None or not state.terms.is_fresh or len(reads.keys) < DEFERRED_KEYS_MIN:
+        return
+    locked = [key for key in reads.keys if locks.has_protected(key, state.start_ts)]
+    if len(locked) >= DEFERRED_KEYS_MIN:
+        reads.defer(locked, state.start_ts)
+
+
+def validate_deferred(transaction: "KvTransaction") -> Coro[None]:
+    """Check the deferred reads at the attempt's snapshot, and return them to its read set."""
+    reads = transaction.state.reads
+    yield from _validate(transaction, reads.deferred)
+    reads.deferred = {}
 
 
 def _validate(transaction: "KvTransaction", since_ts: dict[bytes, int]) -> Coro[None]:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.base.spans import Span
 from argosy.ranges.base.messages import EpochNotMatch
-from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_MAX
+from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.routing.router import MOVED
 from argosy.txn.client.attempt.state import ENDED, TxnState
 from argosy.txn.client.locks import requests
@@ -381,8 +381,8 @@ class HeldLocks:
     def _message(self, kind: type[LockKeys], keys: tuple[bytes, ...], demand: Demand) -> LockKeys:
         state = self._state
         router = self._router
-        if not state.priority:  # It tells the holder's writes from others. No `start_ts` has such a logical part.
-            state.assign_priority((router.latest_ts | LOGICAL_MAX) - 1 - int(router.rng() * (LOGICAL_MAX // 2)))
+        if not state.priority:
+            state.assign_priority()
         return kind(
             owner_id=self.owner_id,
             priority=state.priority,
@@ -486,6 +486,11 @@ class HeldLocks:
         if not is_written:
             state.keep_value(key, lock.value)
         return True
+
+    def has_protected(self, key: bytes, since_ts: int) -> bool:
+        """Return whether a lock has kept the writers of a key out since a timestamp, unless it was lost."""
+        lock = self.wanted.get(key)
+        return lock is not None and bool(lock.held & lock.wanted & SHARE) and lock.valid_from <= since_ts
 
     def protected_prefixes(self) -> tuple[bytes, ...]:
         """Return the prefixes under which the attempt keeps other writers out."""

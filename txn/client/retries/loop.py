@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from argosy.txn.client.database import KvDatabase
 BACKOFF_SECONDS_MIN = 0.005
 BACKOFF_SECONDS_MAX = 0.5
-# After more failures than this the queue evidently does not help, as against plain puts, and retries also back off.
+# After more failures than this the queue evidently does not help, as against inserts, and retries also back off.
 IMMEDIATE_RETRIES_MAX: Final = 4
 
 _log = logging.getLogger("argosy")

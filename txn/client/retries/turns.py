@@ -69,7 +69,9 @@ class Turns:
         if queue_key is None:
             return False
         self._protect = self._protect or queue_key in self._joined
-        kept = [each for each in self._keys if each in state.writes or each in state.reads.keys]
+        if self._protect and queue_key[1:] != key:  # A turn on the start of a span keeps no writer of its keys out.
+            self._keys.insert(0, queue_key[:1] + key)
+        kept = [each for each in self._keys if each in state.writes or _has_read(state, each, self._protect)]
         # A second failure suggests several contended keys, which would otherwise each take a failure to find.
         is_small = not state.writes.is_large and len(state.writes.recent) <= TURN_KEYS_MAX
         updated = (
@@ -89,7 +91,7 @@ class Turns:
         if state.before_snapshot is None:
             return True
         if not state.priority:  # The attempt has only added, so its commit takes the turns before its snapshot.
-            state.assign_priority(self._router.latest_ts)
+            state.assign_priority()
         return False
 
     def _hinted_keys(self, state: TxnState) -> list[bytes]:
@@ -141,7 +143,7 @@ class Turns:
         hint = self._hints.by_key.get(key)
         if hint is not None and self._function in hint.functions:
             self._keys, self._seconds = [key], hint.turn_seconds
-            state.assign_priority(self._router.latest_ts)  # The attempt has no `start_ts` yet.
+            state.assign_priority()  # The attempt has no `start_ts` yet.
 
     def _poll(self, position: int, first_read: bytes | None, waited: bool) -> Coro[TurnResponse | None]:
         """Ask once for the turn on one of the keys. Returns None if its queue is full or unreachable."""
@@ -185,6 +187,10 @@ class Turns:
                 node, message = range_cache.leader(descriptor), EndTurn(key, self._priority, self._waiter_id)
                 sends.append(Send(node, descriptor.group_id, descriptor.range_version, message, END_TURN_SECONDS))
         yield Gather(tuple(sends))
+
+
+def _has_read(state: TxnState, key: bytes, or_scanned: bool) -> bool:
+    return key in state.reads.keys or (or_scanned and any(start <= key < end for start, end in state.reads.spans))
 
 
 def _queue_key(state: TxnState, key: bytes, failures: int) -> bytes | None:

@@ -10,6 +10,7 @@ from argosy.node.base.spans import Span
 from argosy.ranges.base.keys import COORDINATION_SPACE
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.errors import conflict_error
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.leases.cleanup import read_leases
 from argosy.txn.leases.client import lease_client
@@ -24,7 +25,7 @@ from argosy.txn.leases.records import (
     record_key,
 )
 from argosy.txn.protocol.config import TTL_SECONDS_MIN
-from argosy.txn.protocol.errors import Aborted, PermissionDenied
+from argosy.txn.protocol.errors import PermissionDenied
 
 FIRST_PAGE_LEASES: Final = 32
 PAGE_LEASES_MAX: Final = 1_024
@@ -68,7 +69,7 @@ def search_lease(transaction: KvTransaction, key: bytes, version: int) -> Coro[i
     try:
         _, latest_version = yield from rows.in_keyspace(range_key[:1]).get_versioned(range_key[1:])
         if latest_version != version:
-            raise Aborted("transaction aborted because a key changed while its TTL was looked up; retry it")
+            raise conflict_error(range_key)
         for span in (start, middle), (middle, end), (end, RECORDS_END), (RECORDS_START, start):
             if lease_id := (yield from _search(rows, span, range_key, version)):
                 return lease_id

@@ -177,8 +177,8 @@ class TryDeleteAttached(DeleteAttached, Message, frozen=True, tag=Tag.TRY_DELETE
         keys, gate = self.keys, machine.active_leader_state.write_gate
         heads = machine.mvcc.view.first_heads(encode_keys(keys))
         locked = {key for key, head in zip(keys, heads, strict=True) if head and head[HEAD_SUFFIX] == INTENT_SUFFIX}
-        if gate is not None and gate.delay([(key, None) for key in keys], 0, now, 0.0):
-            locked |= {key for key in keys if isinstance(gate.delay([(key, None)], 0, now, 0.0), Answer)}
+        if gate is not None and gate.delay([(key, None) for key in keys], 0, request, 0.0):
+            locked |= {key for key in keys if isinstance(gate.delay([(key, None)], 0, request, 0.0), Answer)}
         blocking = [each[0] for each in self.attachments if each[0] in locked and _may_be_attached(machine.mvcc, each)]
         return Answer(LockedKeys(tuple(blocking))) if blocking else DeleteAttached.admit(self, machine, request, now)
 

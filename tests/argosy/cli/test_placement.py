@@ -77,6 +77,7 @@ def test_restore_refuses_a_rule_that_it_cannot_meet(tmp_path):
     backups = tmp_path / "backups"
     with argosy.open(tmp_path / "old", locality="region=eu") as db, closing(dbapi.connect(db, autocommit=True)) as sql:
         sql.execute("CREATE TABLE patients (k INTEGER PRIMARY KEY)")
+        sql.execute("INSERT INTO patients VALUES (1)")
         db["key"] = "value"
         db.set_placement(table="patients", replicas=1, require="region=eu")
         db.backup(backups, passphrase="a long passphrase")

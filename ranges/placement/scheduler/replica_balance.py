@@ -20,7 +20,7 @@ from argosy.ranges.placement.scheduler.operators import Operator
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.placement.scheduler.projection import ProjectedView
 from argosy.ranges.placement.scheduler.teams.steps import steps_into
-from argosy.ranges.placement.scheduler.topology import Domain
+from argosy.ranges.placement.scheduler.topology import DEFAULT_POLICY, Domain
 
 IsUseful = Callable[[int, int, int], bool]  # Called with the source, the target and the size of a range.
 
@@ -146,16 +146,16 @@ def _next_balance_operator(
     fullest_first = sorted(projection.steady, key=lambda node: (-counts[node], node))
     if not fullest_first or counts[fullest_first[0]] - counts[fullest_first[-1]] <= tolerance:
         return None
-    targets = sorted(_receivers(projection), key=lambda node: (counts[node], -node))
+    targets = _emptiest_teams_first(projection, counts, counts[fullest_first[0]] - tolerance)
     # The spread may forbid every move between two domains, whose pairs of nodes would then use up the limit. A machine
     # therefore tries only the emptiest node of each other domain, and only a few machines of a domain try.
     failed: dict[tuple[Domain, Domain], set[int]] = {}
-    compared = 0
-    for source in fullest_first:
+    compared, least = 0, min([counts[node] for node in targets], default=counts[fullest_first[0]])
+    for source in [node for node in fullest_first if counts[node] - least > tolerance]:
         machine = projection.cluster_view.machine(source)
         for target in targets:
             if counts[source] - counts[target] <= tolerance:
-                break
+                continue
             tried = failed.setdefault(projection.separating_domains(source, target), set())
             if len(failed) > PAIRS_COMPARED_MAX:
                 return None
@@ -172,22 +172,30 @@ def _next_balance_operator(
     return None
 
 
+def _emptiest_teams_first(projection: ProjectedView, counts: Counter[int], limit: int) -> list[int]:
+    """Return the receivers below `limit`. A team that is short as a whole can take whole ranges (rule TM2)."""
+    teams = projection.teams.division(DEFAULT_POLICY, projection.cluster_view.settings.replicas).teams
+    means: dict[int, float] = {}
+    for team in teams:
+        means.update(dict.fromkeys(team, sum([counts[node] for node in team]) / len(team)))
+    receivers = [node for node in _receivers(projection) if counts[node] < limit]
+    return sorted(receivers, key=lambda node: (means.get(node, counts[node]), counts[node], -node))
+
+
 def _next_move_in_team(projection: ProjectedView, tolerance: int, band: ByteBand) -> Operator | None:
     """Plan a move that evens out the replicas and leaves its range within one team, if one is quickly found."""
-    counts, donors = projection.replicas, _donors(projection)
+    counts = projection.replicas
     least = min([counts[node] for node in projection.steady], default=0)
     sources = [node for node in projection.steady if counts[node] - least > tolerance]
     sources.sort(key=counts.__getitem__, reverse=True)
     for source, placement in islice(_placements_of(projection, sources), TEAM_PLACEMENTS_COMPARED_MAX):
-        division = projection.teams.division(placement.policy, len(placement.voters))
-        may_give = source in donors or not division.crossings(placement.voters)
-        if may_give and (operator := move_in_team(projection, placement, source, tolerance, band)) is not None:
+        if (operator := move_in_team(projection, placement, source, tolerance, band)) is not None:
             return operator
     return None
 
 
 def _donors(projection: ProjectedView) -> set[int]:
-    """Return the nodes that may give a replica to another team, because they then still hold at least the mean.
+    """Return the nodes that whose replica may follow another into its team, because they then still hold at least the mean.
 
     Any other node would fall short, and could not take its ranges back for a while (rule LB8).
     """
@@ -211,6 +219,7 @@ def move_in_team(
     if len(division.teams) == 1 or not others or division.crossings(others):
         return None
     members = [node for node in division.team_of(others[0]) if node not in placement.voters]
+    members = [node for node in members if not division.parted_spares((*others, node))]
     target = min(members, key=lambda node: (not projection.conditions[node].is_steady, counts[node]), default=source)
     if counts[source] - counts[target] <= tolerance or not projection.conditions[target].is_steady:
         return None

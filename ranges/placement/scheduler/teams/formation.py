@@ -8,7 +8,7 @@ from bisect import bisect_left
 from collections import Counter
 from enum import IntEnum, auto
 from functools import cached_property
-from itertools import combinations
+from itertools import chain, combinations
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.placement.protocol.config import COPYSETS_COMPARED_PER_NODE
@@ -27,10 +27,13 @@ class Effort(IntEnum):
 
 
 class Division:
-    """Disjoint teams for the ranges with one policy and number of voters."""
+    """Disjoint teams for the ranges with one policy and number of voters.
 
-    def __init__(self, teams: list[Team]) -> None:
-        self.teams = teams
+    `spares` are the members of one team that will form the next team with the nodes that join (rule TM6).
+    """
+
+    def __init__(self, teams: list[Team], spares: Team = ()) -> None:
+        self.teams, self._spares = teams, spares
         self._by_node = {node: team for team in teams for node in team}
         assert len(self._by_node) == sum(map(len, teams)), "a node must belong to only one team"
 
@@ -41,6 +44,11 @@ class Division:
     def crossings(self, voters: tuple[int, ...]) -> int:
         """Return the number of pairs of these nodes that are in different teams."""
         return sum([other not in self.team_of(one) for one, other in combinations(voters, 2)])
+
+    def parted_spares(self, voters: tuple[int, ...]) -> int:
+        """Return the number of pairs of spares of which only one is among these nodes."""
+        present = sum([node in voters for node in self._spares])
+        return present * (len(self._spares) - present)
 
 
 class Teams:
@@ -68,7 +76,10 @@ class Teams:
     def division(self, policy: Policy, voter_count: int) -> Division:
         """Return the teams for the ranges with this policy and number of voters."""
         if (policy, voter_count) not in self._divisions:
-            self._divisions[policy, voter_count] = Division(self._form(self.topology.under(policy), voter_count))
+            topology = self.topology.under(policy)
+            self._divisions[policy, voter_count] = self._divide(
+                topology, self._form(topology, voter_count), voter_count
+            )
         return self._divisions[policy, voter_count]
 
     @cached_property
@@ -112,19 +123,42 @@ class Teams:
             self._join(teams, node)
         return teams
 
-    def _join(self, teams: list[Team], node: int) -> None:
-        """Add a node to a smallest team: the one with the least in its domains, and then with most of its ranges."""
+    def _divide(self, topology: Topology, teams: list[Team], voter_count: int) -> Division:
+        """Return these teams, with all spare nodes in one of them if they are spread well enough for a further team.
+
+        The next team then arises by a split. If it took its nodes from several teams, each of them would have to
+        replace most replicas of the node that it loses.
+        """
+        nodes = sorted(chain(*teams))
+        if len(teams) < 2 or not 1 < len(nodes) - len(teams) * voter_count < voter_count:
+            return Division(teams)
+        ideal = topology.ideal_voters(nodes, voter_count)
+        cores = [
+            team[:voter_count]
+            if _is_as_good(topology, team[:voter_count], ideal)
+            else topology.ideal_voters(list(team), voter_count)
+            for team in teams
+        ]
+        spares = tuple(sorted(set(nodes).difference(*cores)))
+        if not _is_as_good(topology, spares, topology.ideal_voters(nodes, len(spares))):
+            return Division(teams)
+        self._join(cores, *spares)
+        return Division(cores, spares)
+
+    def _join(self, teams: list[Team], *nodes: int) -> None:
+        """Add nodes to a smallest team: the one with the least in their domains, and then with most of their ranges."""
         shared: Counter[int] = Counter()
-        for placement in self._index.by_node.get(node, ()):
-            shared.update(dict.fromkeys(placement.voters, len(self._index.groups.get(placement, ()))))
+        for node in nodes:
+            for placement in self._index.by_node.get(node, ()):
+                shared.update(dict.fromkeys(placement.voters, len(self._index.groups.get(placement, ()))))
 
         def rank(team: Team) -> tuple[int, int]:
-            nearness = sum([self.topology.shared_depth(node, each) for each in team])
+            nearness = sum([self.topology.shared_depth(node, each) for node in nodes for each in team])
             return nearness, -sum([shared[each] for each in team])
 
         least = min(map(len, teams))
         best = min([team for team in teams if len(team) == least], key=rank)
-        teams[teams.index(best)] = (*best, node)
+        teams[teams.index(best)] = (*best, *nodes)
 
 
 def _defects(topology: Topology, teams: list[Team]) -> tuple[int, int]:

@@ -1,4 +1,4 @@
-"""Tests that nodes share their ranges with few partners, at no cost to any other goal (rules TM1 to TM5)."""
+"""Tests that nodes share their ranges with few partners, at no cost to any other goal (rules TM1 to TM6)."""
 
 from collections import Counter
 from random import Random
@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from argosy.node.base.config import PD_GROUP_ID
-from argosy.ranges.placement.protocol.config import RETURN_SECONDS
+from argosy.ranges.placement.protocol.config import RETURN_SECONDS, SETTLED_SECONDS
 from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.placement.scheduler.goals import Reason
 from argosy.ranges.placement.scheduler.policy import schedule
@@ -43,6 +43,7 @@ def teams_of(cluster: TeamCluster, policy: Policy) -> list[tuple[int, ...]]:
     ("zones", "cores", "policy", "expected"),
     [
         ("     ", 1, Policy(), [(1, 2, 3, 4, 5)]),
+        (" " * 8, 1, Policy(), [(1, 3, 5, 7, 8), (2, 4, 6)]),
         ("aabbcc", 1, Policy(), [(1, 3, 5), (2, 4, 6)]),
         ("aaabbbc", 1, Policy(), [(1, 2, 3, 4, 5, 6, 7)]),
         ("aaaabbbcc", 1, Policy(), [(1, 3, 5, 7, 9), (2, 4, 6, 8)]),
@@ -66,7 +67,8 @@ def test_common_copysets_become_teams_unless_they_strand_a_zone():
 @pytest.mark.sampled(every=3)
 @pytest.mark.extended
 @pytest.mark.parametrize(
-    ("zones", "partners"), [(" " * 9, 2), (" " * 8, 3), ("abc" * 4, 2), ("abcd" * 3 + "a", 2.5), ("abc" * 3 + "a", 4.5)]
+    ("zones", "partners"),
+    [(" " * 9, 2), (" " * 8, 3.25), ("abc" * 4, 2), ("abcd" * 3 + "a", 2.5), ("abc" * 3 + "a", 4.5)],
 )
 def test_existing_cluster_ends_with_few_partners(zones, partners):
     cluster = scattered(zones)
@@ -124,6 +126,19 @@ def test_new_nodes_get_whole_ranges():
     cluster.settle()
     assert len({each.voters for each in cluster.cluster_view.groups_by_placement}) == 3
     assert cluster.copies <= 2 * 126
+
+
+def test_each_join_copies_few_shares_and_leaves_whole_teams():
+    cluster, ranges = TimedScheduler(3, True, Random(1)), 240
+    cluster.add_ranges(ranges, 1, 2, 3)
+    for node in range(4, 13):
+        before = cluster.copies
+        cluster.set_node(node)
+        for _ in range(3):
+            cluster.settle(5_000)
+            cluster.cluster_view.now += RETURN_SECONDS + SETTLED_SECONDS
+        assert cluster.copies - before <= 2.2 * 3 * ranges / node
+        assert node % 3 or len({each.voters for each in cluster.cluster_view.groups_by_placement}) == node // 3
 
 
 def test_node_below_the_mean_gives_no_replica_to_another_team():

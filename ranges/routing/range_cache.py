@@ -7,10 +7,13 @@ rejects a mismatch (rule M1). `Router` repairs stale entries.
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
 
+from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.protocol.messages import Incarnations
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.locality import NO_LOCALITY, Locality
+
+SPARE_LEADERS = 256  # leaves room for the groups that are called without a cached descriptor
 
 KeyRoute = tuple[RangeDescriptor, int, slice]  # (descriptor, leader's node, slice of the keys in the range)
 
@@ -31,6 +34,7 @@ class RangeCache:
       older ones that it overlaps entirely.
     - `starts` is ascending, and `starts[i]` is the start of `descriptors[i]`.
     - `_groups_by_leader` is the inverse of `leaders`, which only the methods of this class may change.
+    - `leaders` grows only up to twice the number of descriptors, plus SPARE_LEADERS.
     - `_incarnations` has the start of each node at which it had its address, if that is known. It is not for a stored
       address. The address of an earlier start never replaces that of a later one.
     """
@@ -147,8 +151,15 @@ class RangeCache:
         if previous:
             self._groups_by_leader[previous].discard(group_id)
         if node:
+            if len(self.leaders) >= 2 * len(self.descriptors) + SPARE_LEADERS:
+                self._evict_unused_leaders()
             self._groups_by_leader.setdefault(node, set()).add(group_id)
             self.leaders[group_id] = node
+
+    def _evict_unused_leaders(self) -> None:
+        """Forget the leaders of the ranges that have no descriptor here, such as those that were merged away."""
+        for group_id in self.leaders.keys() - {PD_GROUP_ID, *[each.group_id for each in self.descriptors]}:
+            self.set_leader(group_id, 0)
 
     def evict_leader(self, node: int) -> None:
         """Forget the leader of every group that this node was leading."""

@@ -4,9 +4,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from argosy.node.base.config import PD_GROUP_ID
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
-from argosy.ranges.routing.range_cache import RangeCache, key_before
+from argosy.ranges.routing.range_cache import SPARE_LEADERS, RangeCache, key_before
 from tests.ranges.support.router_harness import make_range
 from tests.work import lines_of
 
@@ -126,9 +127,20 @@ def test_key_before_is_not_below_the_longest_split_key(stem):
     assert (stem + b"a").ljust(KEY_BYTES_MAX + 1, b"\xff") <= key_before(stem + b"b") < stem + b"b"
 
 
+def test_leaders_of_ranges_that_were_merged_away_are_forgotten():
+    cache = make_cache(make_range(1, end=b"m"))
+    cache.set_leader(PD_GROUP_ID, 1)
+    cache.set_leader(1, 1)
+    for group_id in range(2, 4 * SPARE_LEADERS):
+        cache.update([make_range(group_id, b"m", range_version=group_id)])
+        cache.set_leader(group_id, 2)
+        assert len(cache.leaders) <= 4 + SPARE_LEADERS
+        assert {PD_GROUP_ID, 1, group_id} <= cache.leaders.keys()
+
+
 def test_evicting_a_leader_visits_only_the_groups_that_it_still_leads():
     def cost(groups):
-        cache = RangeCache()
+        cache = make_cache(*[make_range(each, each.to_bytes(2), (each + 1).to_bytes(2)) for each in range(groups)])
         for node, first in ((1, 0), (2, 3)):
             for group_id in range(first, groups):
                 cache.set_leader(group_id, node)

@@ -217,8 +217,10 @@ def _start_tasks(parts: NodeParts, addresses: SavedAddresses, silent_seconds: di
     store, router = parts.store, parts.router
     update_routes = partial(addresses.update, store.identity.node, router.range_cache)
     replicas = LocalReplicas(store, update_routes, silent_seconds)
-    router.is_reachable = lambda node: store.outbox.is_reachable(node, store.now)
+    router.is_reachable = lambda node: node == store.identity.node or store.outbox.is_reachable(node, store.now)
     router.answered_at = store.coroutines.answered_at
+    peers = store.outbox.node_by_connection
+    store.outbox.detector.on_suspect = lambda conn_id: router.on_silence(store.coroutines, peers.get(conn_id, 0))
 
     def on_response(response: NodeHeartbeatResponse) -> None:
         parts.is_confirmed_member = True

@@ -169,15 +169,15 @@ class CoroutineRunner:
        which gets the id to pass to `resume_woken` once no coroutine is running.
     7. `margin(node)` extends the timeouts of the requests to a node that is short of CPU (node/base/pauses.py).
        Otherwise its replies would keep arriving just after their callers have given up.
-    8. The owner records in `answered_at` when each node last sent a reply. A disconnect removes the node's entry.
+    8. The owner records in `answered_at` when each node last sent a reply. A disconnect or silence removes the entry.
     """
 
     def __init__(self, send: Callable[[int, Send], None], answer_locally: Callable[[Send], Any] | None = None) -> None:
         self._send = send
         self._answer_locally = answer_locally
-        # Each value holds a coroutine and its `done` callback (or a `_GatherState` and the part's index), the node, the
-        # timeout without extensions, and the final deadline.
-        self._waiting: dict[int, tuple[Any, Any, int, float, float]] = {}
+        # Each value holds a coroutine and its `done` callback (or a `_GatherState` and the part's index), the request,
+        # and the final deadline.
+        self._waiting: dict[int, tuple[Any, Any, Send, float]] = {}
         self._sleeping: dict[int, tuple[Coro[Any], DoneCallback]] = {}
         self._signal_waits: dict[int, Wait] = {}  # The sleepers that wait for a signal.
         self._timers: list[tuple[float, int]] = []
@@ -225,7 +225,8 @@ class CoroutineRunner:
             if sleeper is not None:
                 self._resume(sleeper[0], sleeper[1], self._end_wait(wait_id) if self._signal_waits else None)
             elif wait_id in self._waiting:
-                _, _, node, seconds, deadline = self._waiting[wait_id]
+                _, _, request, deadline = self._waiting[wait_id]
+                node, seconds = request.node, request.timeout
                 start = max(self._busy_until.get(node, 0.0), self._timeout_starts.get(wait_id, 0.0))
                 margin = self.margin(node)
                 if margin:
@@ -293,8 +294,8 @@ class CoroutineRunner:
             return
         # The existing timer may be later than the new timeout.
         if request_id in self._timeout_starts and at < self._timeout_starts[request_id]:
-            heapq.heappush(self._timers, (at + row[3], request_id))
-            self.wake_at = min(self.wake_at, at + row[3])
+            heapq.heappush(self._timers, (at + row[2].timeout, request_id))
+            self.wake_at = min(self.wake_at, at + row[2].timeout)
         self._timeout_starts[request_id] = at
 
     def is_abandoned(self, request_id: int) -> bool:
@@ -316,7 +317,7 @@ class CoroutineRunner:
             self._timeout_starts.pop(request_id, None)
         if self._timers and self._timers[0][1] == request_id:
             self._update_wake_at()
-        waiter, continuation, _, _, _ = row
+        waiter, continuation, _, _ = row
         if type(waiter) is _GatherState:
             self._on_part_done(waiter, continuation, reply, None)
         else:
@@ -329,8 +330,16 @@ class CoroutineRunner:
 
     def on_disconnect(self, node: int) -> None:
         """End all requests in flight to a disconnected node without a reply."""
+        self._give_up(node, lambda request: True)
+
+    def on_silence(self, node: int, is_impatient: Callable[[Send], bool]) -> None:
+        """End the impatient requests to a node that has stopped responding, unless it is known to be busy."""
+        if self._busy_until.get(node, 0.0) <= self.now:
+            self._give_up(node, is_impatient)
+
+    def _give_up(self, node: int, is_chosen: Callable[[Send], bool]) -> None:
         self.answered_at.pop(node, None)
-        for request_id in [request_id for request_id, row in self._waiting.items() if row[2] == node]:
+        for request_id in [each for each, row in self._waiting.items() if row[2].node == node and is_chosen(row[2])]:
             if self._timeout_starts.get(request_id, 0.0) > self.now:
                 continue
             self.on_no_reply(request_id)
@@ -393,13 +402,7 @@ class CoroutineRunner:
         """Send a request and start the wait for its reply. Returns the error if it could not be sent."""
         seconds = instruction.timeout
         request_id = self._start_timer(seconds)
-        self._waiting[request_id] = (
-            waiter,
-            continuation,
-            instruction.node,
-            seconds,
-            self.now + seconds + BUSY_SECONDS_MAX,
-        )
+        self._waiting[request_id] = waiter, continuation, instruction, self.now + seconds + BUSY_SECONDS_MAX
         try:
             self._send(request_id, instruction)
         except Exception as error:

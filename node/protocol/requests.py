@@ -77,6 +77,8 @@ class ServiceRequest(Dispatchable):
     kind: ClassVar[RequestKind | None] = "service"
     # The reply to send at once if a partition cuts this node off from the majority. With None, the client waits.
     reply_if_cut_off: ClassVar[Message | None] = None
+    # Whether the sender stops waiting for the reply as soon as the node's connection is suspect, whatever its timeout.
+    ends_on_silence: ClassVar[bool] = False
     # The result of an exception in the handler: a definite internal error, an unknown outcome for a handler that may
     # have sent commands, or the end of the node for one that calls Raft.
     on_error: ClassVar[ErrorPolicy] = "refuse"

@@ -5,9 +5,10 @@ costs nothing, and a node never watches a client, which may leave its socket unr
 incoming bytes is a missed heartbeat:
 
     PROBE_AFTER    Every further beat sends a probe, which the peer answers at once.
-    SUSPECT_AFTER  The connection is suspect, and new requests go through a third node. It stays open, because the peer
-                   may only be paused or busy. It is closed as soon as TCP also reports that nothing is acknowledged:
-                   the kernel of a paused or busy peer still acknowledges, and a partition does not.
+    SUSPECT_AFTER  The connection is suspect. Most requests in flight are given up, and new ones go through a third
+                   node. It stays open, because the peer may only be paused or busy. It is closed as soon as TCP also
+                   reports that nothing is acknowledged: the kernel of a paused or busy peer still acknowledges, and a
+                   partition does not.
     CLOSE_AFTER    The connection is closed in any case. This covers TCP proxies, and systems without such a report.
 
 Beats are counted instead of seconds, so a pause of this process counts as one beat however long it lasts. A peer
@@ -52,12 +53,14 @@ class FailureDetector:
 
     `suspects` holds the connections that have missed at least SUSPECT_AFTER beats, and those that work in one direction
     only. The transport closes a connection when it is asked to send a probe for which `reason_to_close` gives a reason.
+    `on_suspect` is called with each connection that has become suspect.
     """
 
     def __init__(self) -> None:
         self.suspects: set[int] = set()
         self.wake_at = inf  # The time at which `tick` is due.
         self.margin: Callable[[int], float] = lambda conn_id: 0.0
+        self.on_suspect: Callable[[int], None] = lambda conn_id: None
         self._missed: dict[int, int] = {}
         self._receiving: set[int] = set()
         self._probes: dict[int, _ProbeSeries] = {}
@@ -90,8 +93,10 @@ class FailureDetector:
         self._probes[conn_id] = _ProbeSeries(
             now if last is None or missed <= last.missed else last.first_at, now, missed
         )
-        if self._is_one_way(conn_id):  # By the next beat, a request may have timed out and been sent this way again.
+        # By the next beat, a request may have timed out and been sent this way again.
+        if conn_id not in self.suspects and self._is_one_way(conn_id):
             self.suspects.add(conn_id)
+            self.on_suspect(conn_id)
         self.wake_at = min(self.wake_at, now + HEARTBEAT_INTERVAL_SECONDS)
 
     def _is_one_way(self, conn_id: int) -> bool:
@@ -129,6 +134,7 @@ class FailureDetector:
             if now - probes.latest_at > 2 * HEARTBEAT_INTERVAL_SECONDS
         ]:
             del self._probes[conn_id]
+        earlier = self.suspects
         self.suspects = {
             conn_id
             for conn_id, missed in self._missed.items()
@@ -136,4 +142,6 @@ class FailureDetector:
         }
         self.suspects.update([conn_id for conn_id in self._probes if self._is_one_way(conn_id)])
         self.wake_at = now + HEARTBEAT_INTERVAL_SECONDS if self._missed or self._probes else inf
+        for conn_id in sorted(self.suspects - earlier):
+            self.on_suspect(conn_id)
         return heartbeats

@@ -89,6 +89,17 @@ class RetryState(FastStruct):
         self.timeout_count += 1
         self.timeout = min(self.timeout * 2, max(self.timeout, RPC_TIMEOUT_SECONDS_MAX))
 
+    def record_hint(self, node: int, leader: int) -> None:
+        """Record which leader a node has named, or 0 for none.
+
+        A node that names none may be cut off from the leader, and would delay the next attempt as well. A leader that
+        still has followers is worth another attempt, even if it has not responded.
+        """
+        if leader:
+            self.unresponsive.discard(leader)
+        else:
+            self.unresponsive.add(node)
+
     def record_redirect(self) -> bool:
         """Record a redirect. Returns True every `REDIRECTS_MAX` times, when the route should be looked up again.
 

@@ -16,9 +16,10 @@ from typing import Any
 
 from argosy.node.base.codec import Message
 from argosy.node.base.config import PD_GROUP_ID
-from argosy.node.base.coroutine import BUSY_SECONDS_MAX, LOCAL_NODE, Coro, Gather, Send, Sleep
+from argosy.node.base.coroutine import BUSY_SECONDS_MAX, LOCAL_NODE, Coro, CoroutineRunner, Gather, Send, Sleep
 from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound, NotLeader
+from argosy.node.protocol.requests import QueryRequest, ServiceRequest
 from argosy.node.protocol.versions import Unsupported
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import MIN_KEY
@@ -92,6 +93,14 @@ def _next_replica(descriptor: RangeDescriptor, leader: int, retry: RetryState) -
     return retry.next_node(leader, tuple([each.node for each in descriptor.replicas]))
 
 
+def _is_impatient(request: Send) -> bool:
+    """Return whether to give a request up once its node is silent. A longer timeout otherwise stands for much work."""
+    message = request.message
+    if request.timeout <= 2 * RPC_TIMEOUT_SECONDS or isinstance(message, QueryRequest):
+        return True
+    return isinstance(message, ServiceRequest) and message.ends_on_silence
+
+
 def write_timeout(write_count: int) -> float:
     """Return the timeout for one attempt with this many writes. A premature retry would double the work."""
     return RPC_TIMEOUT_SECONDS + write_count / WRITES_PER_SECOND
@@ -114,8 +123,9 @@ class Router:
     - `local_node` is the node that is embedded in the router's process, or 0.
     - `nearest_node` returns the nearest of the given nodes, or 0 if it is not among them. The router's owner may set
       it.
-    - `timestamp_relay` is the node through which to fetch timestamps while `is_reachable` holds for it, or 0. Only
-      nodes set the two (rule O4).
+    - `is_reachable` returns False for a node whose connection is lost or suspect. The router's owner sets it.
+    - `timestamp_relay` is the node through which to fetch timestamps while it is reachable, or 0. Only nodes set it
+      (rule O4).
     - `raises_internal_errors` is False for a node's own work. That is prepared for a timeout everywhere, but not for an
       exception, so it sees an internal error as a missing reply.
     - `answered_at` has the time of each node's last reply. The router's owner sets it.
@@ -192,9 +202,20 @@ class Router:
         """Whether the placement driver has recently left a lookup unanswered."""
         return self.now() - self._pd_failed_at < 2 * PD_BYPASS_SECONDS
 
-    def _unresponsive_nodes(self) -> set[int]:
-        suspects = [node for node, deadline in self._unresponsive_until.items() if deadline > self.now()]
-        return {node for node in suspects if not self._is_answering(node)}
+    def unresponsive_nodes(self) -> set[int]:
+        """Return the nodes to try last (rule RT1)."""
+        if not self._unresponsive_until:
+            return set()
+        now = self.now()
+        self._unresponsive_until = {node: until for node, until in self._unresponsive_until.items() if until > now}
+        return {node for node in self._unresponsive_until if not self._is_answering(node)}
+
+    def on_silence(self, coroutines: CoroutineRunner, node: int) -> None:
+        """Turn away from a node whose connection has become suspect, unless there is no other (rule RT3)."""
+        if node and len(self.range_cache.nodes()) > 1:
+            self._unresponsive_until[node] = self.now() + UNRESPONSIVE_SECONDS
+            self.range_cache.evict_leader(node)
+            coroutines.on_silence(node, _is_impatient)
 
     def _record_success(self, group_id: int, node: int) -> None:
         self._unresponsive_until.pop(node, None)
@@ -262,7 +283,7 @@ class Router:
         result = result or SendResult()
         result.reply = result.failure = None
         deadline, leaders = self.now() + timeout, self.range_cache.leaders
-        retry = RetryState(self.rng, rpc_timeout, self._unresponsive_nodes() if self._unresponsive_until else set())
+        retry = RetryState(self.rng, rpc_timeout, self.unresponsive_nodes() if self._unresponsive_until else set())
         while True:
             descriptor = self.range_cache.find(key)
             if descriptor is None or descriptor.range_version <= newer_than_version:
@@ -348,8 +369,7 @@ class Router:
         """Update the cached leader after `node` has redirected a request, and return whether to back off."""
         cached_leader = self.range_cache.leaders.get(group_id, 0)
         self._update_leader(group_id, node, reply)
-        if not reply.node:  # It may be cut off from the leader, and would delay the next attempt as well.
-            retry.unresponsive.add(node)
+        retry.record_hint(node, reply.node)
         if retry.record_redirect():
             self.range_cache.set_leader(group_id, 0)  # removed replicas may point to each other indefinitely
             yield from self.locate(key, RPC_TIMEOUT_SECONDS)
@@ -573,7 +593,7 @@ class Router:
         at_most_once: bool = False,
     ) -> Coro[Any]:
         range_cache, deadline = self.range_cache, self.now() + timeout
-        retry = RetryState(self.rng, RPC_TIMEOUT_SECONDS, self._unresponsive_nodes())
+        retry = RetryState(self.rng, RPC_TIMEOUT_SECONDS, self.unresponsive_nodes())
         while True:
             members = range_cache.pd_nodes if nodes is None else nodes
             hint = range_cache.leaders.get(group_id, 0)
@@ -600,8 +620,8 @@ class Router:
                 continue
             if reply is None:
                 retry.record_timeout(node)
-            elif kind is NotLeader and not reply.node:
-                retry.unresponsive.add(node)  # it knows no leader, or was not reached at all
+            elif kind is NotLeader:
+                retry.record_hint(node, reply.node)
             self._update_leader(group_id, node, reply)
             if kind is NotLeader and reply.node not in (0, hint, node) and retry.try_skip_delay():
                 continue

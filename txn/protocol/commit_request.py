@@ -84,6 +84,11 @@ class CommitRequest(CarriesAdds, ServiceRequest, Message, frozen=True, tag=Tag.C
         """The reply of a coordinator that a partition has cut off from the majority (node/raftstore/dispatcher.py)."""
         return AmbiguousCommit() if self.is_small else None
 
+    @property
+    def ends_on_silence(self) -> bool:  # type: ignore[override]
+        """Whether silence shows a fault. A larger commit may be what keeps its coordinator from responding."""
+        return self.is_small
+
 
 class ExactCommitRequest(CommitRequest, Message, frozen=True, tag=Tag.EXACT_COMMIT_REQUEST):
     """A request for a two-phase commit on an oracle timestamp that no other transaction has (rule G1)."""

@@ -88,6 +88,7 @@ class PollWatches(ServiceRequest, Message, frozen=True, tag=Tag.POLL_WATCHES):
     add: tuple[tuple[UInt, ChangesRequest], ...]
     remove: tuple[UInt, ...]
     permission: ClassVar[Permission] = "user"
+    ends_on_silence: ClassVar[bool] = True
 
     def check(self) -> None:
         """Validate the fields."""

@@ -7,6 +7,9 @@ from argosy.node.base.config import REQUEST_TIMEOUT_SECONDS
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.messages import GetProgress, NotLeader, ProgressResponse, Refused
 from argosy.node.raftstore.proxy import ProxyRequest
+from argosy.txn.protocol.commit_request import AmbiguousCommit, CommitRequest
+from argosy.txn.requests.put import Put
+from argosy.txn.requests.read import ReadRequest
 from tests.node.raftstore.dispatcher_support import DispatcherStore, request
 
 
@@ -28,6 +31,15 @@ def test_proxy_sends_no_reply_if_target_times_out():
     store.coroutines.on_reply(1, ProgressResponse(7, ()))
     store.coroutines.step(REQUEST_TIMEOUT_SECONDS)
     assert store.replies == {1: ProgressResponse(7, ())}
+
+
+def test_proxy_answers_for_a_silent_target_if_a_reply_is_true_whatever_happened():
+    store, key = ConnectedStore(), b"\x10k"
+    commit = CommitRequest(bytes(16), 1, 1, 1.0, 0, (), (), ((key, b""),))
+    for number, message in enumerate((ReadRequest((key,), 0), commit, Put(bytes(16), 0, key, b"")), 1):
+        store.submit(request(number, 0, ProxyRequest(3, 5, 1, encode(message))))
+    store.coroutines.step(REQUEST_TIMEOUT_SECONDS)
+    assert store.replies == {1: NotLeader(5, 0), 2: AmbiguousCommit()}
 
 
 def test_unreachable_target_and_invalid_request_are_rejected():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from argosy.node.base.coroutine import LOCAL_NODE
+from argosy.node.base.coroutine import LOCAL_NODE, Send
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound, NotLeader
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.messages import EpochNotMatch, RangeNotReady
@@ -10,6 +10,7 @@ from argosy.ranges.placement.protocol.admin import ListNodes
 from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps
 from argosy.ranges.routing.retry import RETRY_DELAY_SECONDS_MAX
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, SendResult
+from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest
 from tests.ranges.support.router_harness import ALL_REPLICAS, RouterHarness, make_range, scripted_responder
 
@@ -143,11 +144,30 @@ def test_silent_leader_that_answers_again_is_tried_first(to_pd):
     assert [each.node for each in harness.sent[before:]] == [1]
 
 
-def test_hint_to_a_silent_leader_is_not_followed_immediately():
-    harness, result = run_call(None, NotLeader(1, 1), Done())
-    assert contacted_nodes(harness)[0] == 1
-    assert contacted_nodes(harness)[2] != 1
+@pytest.mark.parametrize(("hint", "expected"), [(0, [1, 2, 3]), (1, [1, 2, 1])])
+def test_silent_leader_is_tried_again_only_if_it_still_has_a_follower(hint, expected):
+    harness, result = run_call(None, NotLeader(1, hint), Done())
+    assert contacted_nodes(harness) == expected
     assert result.reply == Done()
+
+
+@pytest.mark.parametrize("is_busy", [False, True])
+def test_silence_ends_all_waits_for_a_node_but_those_for_long_work(is_busy):
+    harness, ended = RouterHarness(scripted_responder()), []
+    put = Put(bytes(16), 0, KEY, b"")
+    sends = [Send(1, 1, 1, READ, 60.0), Send(1, 1, 1, put, 0.8), Send(1, 1, 1, put, 5.0), Send(2, 1, 1, put, 0.8)]
+
+    def wait(send):
+        yield send
+        ended.append(send)
+
+    for send in sends:
+        harness.coroutines.start(wait(send))
+    harness.range_cache.set_leader(1, 1)
+    harness.coroutines.note_busy(1, 1.0 if is_busy else 0.0)
+    harness.router.on_silence(harness.coroutines, 1)
+    assert ended == ([] if is_busy else sends[:2])
+    assert not harness.range_cache.leaders and harness.router.unresponsive_nodes() == {1}
 
 
 def test_timeout_grows_for_a_slow_leader():

@@ -46,7 +46,8 @@ class TxnCommitter:
     def choose_coordinator(self, descriptor: RangeDescriptor) -> int:
         """Return the leader of the primary's range, which saves a hop, or another replica's node if that is avoided."""
         leader, now = self.router.range_cache.leader(descriptor), self.router.now()
-        nodes = (leader, *[each.node for each in descriptor.replicas])
+        silent = self.router.unresponsive_nodes()
+        nodes = [node for node in (leader, *[each.node for each in descriptor.replicas]) if node not in silent]
         return next((node for node in nodes if self._avoided_until.get(node, now) <= now), leader)
 
     def avoid(self, node: int) -> None:

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from argosy.node.base.coroutine import Coro, Send, Sleep
+from argosy.node.base.coroutine import Coro, Send, Signal, Sleep, Spawn, Wait
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound, NotLeader, Refused
 from argosy.ranges.base.descriptor import RangeDescriptor
@@ -27,7 +27,7 @@ from argosy.txn.protocol.replies import (
 from argosy.txn.requests.read import CheckTxnStatus
 
 STATUS_CHECK_SECONDS: Final = 1.5  # the part of the timeout reserved for looking up the transaction's status
-# How long a small commit may take to finish after its coordinator is lost, before the client aborts it.
+# If the coordinator of a small commit is lost, the client aborts the commit once this long has passed since it was sent.
 LOST_COORDINATOR_SECONDS: Final = 0.5
 LARGE_COMMIT_EXTRA_SECONDS: Final = 10.0  # added to the timeout of a commit that is sent in several chunks
 CHUNK_EXTRA_SECONDS: Final = 0.5  # added again for each chunk
@@ -126,25 +126,53 @@ class TwoPhaseSender:
         remaining = submission.seconds_left()
         work_seconds = min(_before_status_check(remaining), OPERATION_TIMEOUT_SECONDS + self._extra_seconds)
         request = self.commit_set.request(submission.txn_id, work_seconds, self._chunks)
-        liveness_timeout = LOST_COORDINATOR_SECONDS if request.is_small else TXN_LIVENESS_SECONDS
         rpc_timeout = write_timeout(len(request.writes))
         timeout = (remaining + work_seconds) / 2
         probe_after = max(TXN_LIVENESS_SECONDS, 2 * rpc_timeout) + self._extra_seconds
         deadline = router.now() + (timeout if request.chunk_count else min(timeout, probe_after))
-        reply = yield Send(node, 0, 0, request, deadline - router.now())
+        send, sent_at = Send(node, 0, 0, request, deadline - router.now()), router.now()
+        reply = (yield send) if request.is_small else (yield from self._send_unless_link_fails(send, descriptor))
+        liveness_timeout = TXN_LIVENESS_SECONDS
+        if request.is_small:
+            liveness_timeout = max(0.0, sent_at + LOST_COORDINATOR_SECONDS - router.now())
         submission.has_released_locks = type(reply) is Committed and self.commit_set.lock_terms is not None
         if reply is None and not request.chunk_count and router.now() >= deadline:
-            query = CheckTxnStatus(submission.primary, submission.txn_id, submission.start_ts, 0.0)
-            status = yield Send(node, descriptor.group_id, descriptor.range_version, query, rpc_timeout)
+            status = yield self._probe(node, descriptor, rpc_timeout)
             if type(status) is TxnStatusResponse and status.commit_ts is not None:
                 return Committed(status.commit_ts) if status.commit_ts else TxnAborted(), 0.0
             if status is None:
                 liveness_timeout = 0.0
-            elif status != NotLeader(descriptor.group_id, 0):  # A proxy that cannot reach the node sends that reply.
+            elif _is_from_node(status) and (router.is_reachable(node) or not request.is_small):
                 return None, OPERATION_TIMEOUT_SECONDS
         if reply is None:
             router.record_failure(descriptor, node, None)  # Another node may know the outcome.
         return reply, liveness_timeout
+
+    def _probe(self, node: int, descriptor: RangeDescriptor, timeout: float) -> Send:
+        submission = self.submission
+        query = CheckTxnStatus(submission.primary, submission.txn_id, submission.start_ts, 0.0)
+        return Send(node, descriptor.group_id, descriptor.range_version, query, timeout)
+
+    def _send_unless_link_fails(self, send: Send, descriptor: RangeDescriptor) -> Coro[object]:
+        """Return the reply to a larger commit, or None as soon as its coordinator responds only through a proxy.
+
+        The coordinator is then not too busy to respond, so the request or its reply may have been lost on the link.
+        """
+        node, is_reachable = send.node, self._router.is_reachable
+        is_direct, has_ended = is_reachable(node), Signal()
+        replies: list[object] = []
+
+        def transmit() -> Coro[None]:
+            replies.append((yield send))
+            has_ended.set()
+
+        yield Spawn(transmit(), is_awaited=True)
+        while not (yield from Wait(has_ended, RPC_TIMEOUT_SECONDS)):
+            if is_direct and not is_reachable(node):
+                status = yield self._probe(node, descriptor, RPC_TIMEOUT_SECONDS)
+                if _is_from_node(status) and not is_reachable(node):
+                    break
+        return replies[0] if replies else None
 
     def _determine_outcome(self, node: int, reply: object, liveness_timeout: float) -> Coro[Outcome]:
         """Return the outcome after a coordinator's reply other than Committed, or after none."""
@@ -190,6 +218,11 @@ class TwoPhaseSender:
     def _timed_out(self) -> Failed:
         cause = f", and the placement driver does not respond; {QUORUM_HINT}" if self._router.is_pd_silent else ""
         return Failed(Unavailable(f"no node accepted the commit in time{cause}; nothing was written"))
+
+
+def _is_from_node(reply: object) -> bool:
+    """Return whether a probe was answered by its node. A proxy that cannot reach the node names no leader."""
+    return reply is not None and not (type(reply) is NotLeader and not reply.node)
 
 
 def _before_status_check(seconds: float) -> float:

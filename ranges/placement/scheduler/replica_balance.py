@@ -195,7 +195,7 @@ def _next_move_in_team(projection: ProjectedView, tolerance: int, band: ByteBand
 
 
 def _donors(projection: ProjectedView) -> set[int]:
-    """Return the nodes that whose replica may follow another into its team, because they then still hold at least the mean.
+    """Return the nodes whose replica may follow another into its team, because they then still hold the mean.
 
     Any other node would fall short, and could not take its ranges back for a while (rule LB8).
     """

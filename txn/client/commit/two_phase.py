@@ -27,7 +27,7 @@ from argosy.txn.protocol.replies import (
 from argosy.txn.requests.read import CheckTxnStatus
 
 STATUS_CHECK_SECONDS: Final = 1.5  # the part of the timeout reserved for looking up the transaction's status
-# If the coordinator of a small commit is lost, the client aborts the commit once this long has passed since it was sent.
+# The client aborts a small commit whose coordinator is lost, but no sooner than this long after sending it.
 LOST_COORDINATOR_SECONDS: Final = 0.5
 LARGE_COMMIT_EXTRA_SECONDS: Final = 10.0  # added to the timeout of a commit that is sent in several chunks
 CHUNK_EXTRA_SECONDS: Final = 0.5  # added again for each chunk

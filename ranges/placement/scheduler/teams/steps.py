@@ -12,7 +12,8 @@ def steps_into(
 ) -> Iterator[tuple[int, ...]]:
     """Yield the voters after each replacement of one outside the team, fullest first, by the emptiest member.
 
-    The spares stay together if they can. No step raises the penalty. `is_allowed` is called with the source and the target.
+    The spares stay together if they can. No step raises the penalty. `is_allowed` is called with the source and the
+    target.
     """
     replicas = projection.replicas
     parted_spares = projection.teams.division(placement.policy, len(placement.voters)).parted_spares

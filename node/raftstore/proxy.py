@@ -1,7 +1,7 @@
 """Proxying of requests through a third node when the direct connection is lost.
 
 Proxying keeps the guarantees that routing relies on. A request reaches its target at most once, the reply is the
-target's own, and the proxy answers `NotLeader` only if a request certainly had no effect. A proxy forwards only to the
+target's own, and a request that was certainly not forwarded is answered with `NotLeader`. A proxy forwards only to the
 target itself, so requests cannot loop. node/raftstore/outbox.py and txn/client/connection/client.py decide when to
 use a proxy.
 """
@@ -14,7 +14,7 @@ from argosy.node.base.config import REQUEST_TIMEOUT_SECONDS
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.messages import NotLeader, Refused
-from argosy.node.protocol.requests import ErrorPolicy, QueryRequest, ServiceRequest
+from argosy.node.protocol.requests import ErrorPolicy, ServiceRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import UnservableRequest, decode_request
@@ -26,8 +26,7 @@ class ProxyRequest(ServiceRequest, Message, frozen=True, tag=Tag.PROXY_REQUEST):
     """A service request to forward an encoded request to another node.
 
     The reply is that node's reply, or `NotLeader` if the proxy is not connected to it either. If the node does not
-    respond, a query gets `NotLeader` too, since it has no effect. A service request then gets its `reply_if_cut_off`,
-    and any other request gets no reply.
+    respond, neither does the proxy, unless the request has a `reply_if_cut_off`.
     """
 
     node: int
@@ -59,6 +58,4 @@ def serve_proxy_request(request: Request, is_reachable: Callable[[int], bool]) -
     if type(inner) is ProxyRequest:
         return Refused("the proxied request is malformed or is itself a proxy request")
     reply = yield Send(message.node, message.group_id, message.range_version, inner, REQUEST_TIMEOUT_SECONDS)
-    if reply is None and isinstance(inner, QueryRequest):
-        return NotLeader(message.group_id, 0)
     return inner.reply_if_cut_off if reply is None and isinstance(inner, ServiceRequest) else reply

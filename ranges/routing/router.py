@@ -19,7 +19,7 @@ from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import BUSY_SECONDS_MAX, LOCAL_NODE, Coro, CoroutineRunner, Gather, Send, Sleep
 from argosy.node.protocol.denials import Denied
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound, NotLeader
-from argosy.node.protocol.requests import QueryRequest, ServiceRequest
+from argosy.node.protocol.requests import CommandRequest, QueryRequest, ServiceRequest
 from argosy.node.protocol.versions import Unsupported
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import MIN_KEY
@@ -94,11 +94,11 @@ def _next_replica(descriptor: RangeDescriptor, leader: int, retry: RetryState) -
 
 
 def _is_impatient(request: Send) -> bool:
-    """Return whether to give a request up once its node is silent. A longer timeout otherwise stands for much work."""
+    """Return whether to give a request up once its node is silent. A command's long timeout stands for much work."""
     message = request.message
-    if request.timeout <= 2 * RPC_TIMEOUT_SECONDS or isinstance(message, QueryRequest):
-        return True
-    return isinstance(message, ServiceRequest) and message.ends_on_silence
+    if isinstance(message, CommandRequest):
+        return request.timeout <= 2 * RPC_TIMEOUT_SECONDS
+    return isinstance(message, QueryRequest) or (isinstance(message, ServiceRequest) and message.ends_on_silence)
 
 
 def write_timeout(write_count: int) -> float:

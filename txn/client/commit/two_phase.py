@@ -131,10 +131,12 @@ class TwoPhaseSender:
         probe_after = max(TXN_LIVENESS_SECONDS, 2 * rpc_timeout) + self._extra_seconds
         deadline = router.now() + (timeout if request.chunk_count else min(timeout, probe_after))
         send, sent_at = Send(node, 0, 0, request, deadline - router.now()), router.now()
-        reply = (yield send) if request.is_small else (yield from self._send_unless_link_fails(send, descriptor))
-        liveness_timeout = TXN_LIVENESS_SECONDS
         if request.is_small:
+            reply = yield send
             liveness_timeout = max(0.0, sent_at + LOST_COORDINATOR_SECONDS - router.now())
+        else:
+            reply = yield from self._send_unless_link_fails(send, descriptor)
+            liveness_timeout = TXN_LIVENESS_SECONDS
         submission.has_released_locks = type(reply) is Committed and self.commit_set.lock_terms is not None
         if reply is None and not request.chunk_count and router.now() >= deadline:
             status = yield self._probe(node, descriptor, rpc_timeout)
@@ -163,7 +165,8 @@ class TwoPhaseSender:
         replies: list[object] = []
 
         def transmit() -> Coro[None]:
-            replies.append((yield send))
+            reply = yield send
+            replies.append(reply)
             has_ended.set()
 
         yield Spawn(transmit(), is_awaited=True)

@@ -13,8 +13,8 @@ from argosy.node.base.codec import Message, UInt, encode
 from argosy.node.base.config import REQUEST_TIMEOUT_SECONDS
 from argosy.node.base.coroutine import Coro, Send
 from argosy.node.base.errors import Malformed
-from argosy.node.protocol.messages import NotLeader, Refused
-from argosy.node.protocol.requests import ErrorPolicy, ServiceRequest
+from argosy.node.protocol.messages import Busy, NotLeader, Refused
+from argosy.node.protocol.requests import ErrorPolicy, QueryRequest, ServiceRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import UnservableRequest, decode_request
@@ -26,7 +26,8 @@ class ProxyRequest(ServiceRequest, Message, frozen=True, tag=Tag.PROXY_REQUEST):
     """A service request to forward an encoded request to another node.
 
     The reply is that node's reply, or `NotLeader` if the proxy is not connected to it either. If the node does not
-    respond, neither does the proxy, unless the request has a `reply_if_cut_off`.
+    respond, a query gets `Busy`, so that its sender retries without a timeout of its own. A service request then gets
+    its `reply_if_cut_off`, and any other request gets no reply.
     """
 
     node: int
@@ -58,4 +59,6 @@ def serve_proxy_request(request: Request, is_reachable: Callable[[int], bool]) -
     if type(inner) is ProxyRequest:
         return Refused("the proxied request is malformed or is itself a proxy request")
     reply = yield Send(message.node, message.group_id, message.range_version, inner, REQUEST_TIMEOUT_SECONDS)
+    if reply is None and isinstance(inner, QueryRequest):
+        return Busy(f"node {message.node} does not respond")
     return inner.reply_if_cut_off if reply is None and isinstance(inner, ServiceRequest) else reply

@@ -5,7 +5,7 @@ import pytest
 from argosy.node.base.codec import decode, encode
 from argosy.node.base.config import REQUEST_TIMEOUT_SECONDS
 from argosy.node.base.errors import Malformed
-from argosy.node.protocol.messages import GetProgress, NotLeader, ProgressResponse, Refused
+from argosy.node.protocol.messages import Busy, GetProgress, NotLeader, ProgressResponse, Refused
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.txn.protocol.commit_request import AmbiguousCommit, CommitRequest
 from argosy.txn.requests.put import Put
@@ -33,13 +33,13 @@ def test_proxy_sends_no_reply_if_target_times_out():
     assert store.replies == {1: ProgressResponse(7, ())}
 
 
-def test_proxy_reports_a_small_commit_as_ambiguous_if_target_times_out():
+def test_proxy_answers_only_queries_and_small_commits_for_a_silent_target():
     store, key = ConnectedStore(), b"\x10k"
     commit = CommitRequest(bytes(16), 1, 1, 1.0, 0, (), (), ((key, b""),))
     for number, message in enumerate((ReadRequest((key,), 0), commit, Put(bytes(16), 0, key, b"")), 1):
         store.submit(request(number, 0, ProxyRequest(3, 5, 1, encode(message))))
     store.coroutines.step(REQUEST_TIMEOUT_SECONDS)
-    assert store.replies == {2: AmbiguousCommit()}
+    assert store.replies == {1: Busy("node 3 does not respond"), 2: AmbiguousCommit()}
 
 
 def test_unreachable_target_and_invalid_request_are_rejected():

@@ -62,6 +62,7 @@ class LockKeys(ServiceRequest, Message, frozen=True, tag=Tag.LOCK_KEYS):
     since_ts: int  # The reply tells whether the keys have changed since this timestamp. With 0, they are not read.
     returns_value: ClassVar[bool] = False
     permission: ClassVar[Permission] = "keys"
+    ends_on_silence: ClassVar[bool] = True
 
     def check(self) -> None:
         """Validate the fields."""
@@ -140,6 +141,7 @@ class UnlockKeys(ServiceRequest, Message, frozen=True, tag=Tag.UNLOCK_KEYS):
     keys: tuple[bytes, ...]
     kept_modes: Modes
     permission: ClassVar[Permission] = "user"
+    ends_on_silence: ClassVar[bool] = True
 
     def check(self) -> None:
         """Validate the fields."""
@@ -153,6 +155,7 @@ class RenewLocks(ServiceRequest, Message, frozen=True, tag=Tag.RENEW_LOCKS):
     owner_id: bytes
     at: bytes
     permission: ClassVar[Permission] = "user"
+    ends_on_silence: ClassVar[bool] = True
 
     def check(self) -> None:
         """Validate the fields."""

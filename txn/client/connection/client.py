@@ -121,6 +121,7 @@ class Client:
         self.coroutines.on_no_reply = self._windows.finish
         self._pauses: dict[int, PauseMeter] = {}  # by connection
         self.coroutines.margin, self._detector.margin = self._node_margin, self._connection_margin
+        self._detector.on_suspect, self.router.is_reachable = self._on_suspect, self._is_reachable
 
     # -- Interface for callers ---------------------------------------------------------------------------------------
 
@@ -175,11 +176,14 @@ class Client:
         for node in nodes:
             if node in self._disconnected:
                 self._awaiting_connection.setdefault(node, [])
-        return [
-            node
-            for node in nodes
-            if node not in self._disconnected and self._connection_by_node.get(node) not in self._detector.suspects
-        ]
+        return list(filter(self._is_reachable, nodes))
+
+    def _is_reachable(self, node: int) -> bool:
+        return node not in self._disconnected and self._connection_by_node.get(node) not in self._detector.suspects
+
+    def _on_suspect(self, conn_id: int) -> None:
+        if not self._via_relay:  # There is no way around the relay.
+            self.router.on_silence(self.coroutines, self._node_by_connection.get(conn_id, 0))
 
     # -- Interface for the driver ------------------------------------------------------------------------------------
 

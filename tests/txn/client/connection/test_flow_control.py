@@ -134,7 +134,7 @@ def request_conn_ids(effects: Effects) -> list[int]:
 def test_suspect_node_is_bypassed_until_it_responds() -> None:
     caller = Caller()
     caller.connect(2, 12)
-    caller.submit(1, seconds=60.0)
+    caller.submit(1, Put(bytes(16), 0, b"\x10k", b""), seconds=60.0)
     # The request is still in flight, so the connection stays monitored.
     caller.step(Frame(11, FrameKind.HEARTBEAT, ALIVE))
     for _ in range(SUSPECT_AFTER):
@@ -143,7 +143,7 @@ def test_suspect_node_is_bypassed_until_it_responds() -> None:
     assert request_conn_ids(caller.step()) == [12]
     caller.send(1)
     assert request_conn_ids(caller.step(Frame(11, FrameKind.HEARTBEAT, ALIVE))) == [11]
-    assert not caller.results, "the node may only have been paused, so its first request has not failed"
+    assert not caller.results, "the node may only have been paused, so its long write has not failed"
 
 
 def test_long_idle_period_does_not_make_nodes_suspect() -> None:

@@ -84,6 +84,8 @@ class RangeGate(WriteGate):
     def _wait_in_queue(self, waiter: Waiter, seconds: float) -> Coro[None]:
         yield from WaitForSignal(waiter.signal, seconds)
         self._table.withdraw(waiter)
+        if not self.is_current:  # The write will be redirected.
+            self.release_locks(waiter.owner.id)
 
     def leave_queues(self, request: Request) -> None:
         """Pass on the keys that a write has waited for."""

@@ -193,7 +193,9 @@ class LockService:
             store.admission.completed.append(request)  # Waiters must not crowd out the holder's requests.
         self.waiting[waiter] = gate
         if request.recorder is not None:
-            request.recorder.enter("conflict" if waiter.modes & TURN else "lock")
+            blockers = self.table.blockers(waiter.owner, waiter.key, waiter.modes)
+            is_locked = not waiter.modes & TURN or any(not each.held.get(waiter.key, 0) & TURN for each in blockers)
+            request.recorder.enter("lock" if is_locked else "conflict")
         yield from Wait(waiter.signal, seconds)
         if not waiter.signal.is_set and gate.is_current:
             if waiter.modes & TURN:

@@ -163,13 +163,7 @@ class TwoPhaseSender:
         node, is_reachable = send.node, self._router.is_reachable
         is_direct, has_ended = is_reachable(node), Signal()
         replies: list[object] = []
-
-        def transmit() -> Coro[None]:
-            reply = yield send
-            replies.append(reply)
-            has_ended.set()
-
-        yield Spawn(transmit(), is_awaited=True)
+        yield Spawn(_transmit(send, replies, has_ended), is_awaited=True)
         while not (yield from Wait(has_ended, RPC_TIMEOUT_SECONDS)):
             if is_direct and not is_reachable(node):
                 status = yield self._probe(node, descriptor, RPC_TIMEOUT_SECONDS)
@@ -226,6 +220,12 @@ class TwoPhaseSender:
 def _is_from_node(reply: object) -> bool:
     """Return whether a probe was answered by its node. A proxy that cannot reach the node names no leader."""
     return reply is not None and not (type(reply) is NotLeader and not reply.node)
+
+
+def _transmit(send: Send, replies: list[object], has_ended: Signal) -> Coro[None]:
+    reply = yield send
+    replies.append(reply)
+    has_ended.set()
 
 
 def _before_status_check(seconds: float) -> float:

@@ -90,13 +90,14 @@ class Snapshot:
         """Set or remove `on_snapshot`."""
         self.on_snapshot = callback
 
-    def assign_priority(self) -> None:
+    def assign_priority(self, priority: int = 0) -> None:
         """Give a first attempt its priority, because it waits for a turn or a lock before it has a snapshot.
 
-        The priority tells the transaction's own writes and locks from others. No `start_ts` has such a logical part.
+        The default tells the transaction's own writes and locks from others. No `start_ts` has such a logical part.
         """
         assert not self.priority, "a transaction keeps its priority"
-        self.priority = (self._router.latest_ts | LOGICAL_MAX) - 1 - int(self._router.rng() * (LOGICAL_MAX // 2))
+        router = self._router
+        self.priority = priority or (router.latest_ts | LOGICAL_MAX) - 1 - int(router.rng() * (LOGICAL_MAX // 2))
 
     def share_hold(self, other: "Snapshot") -> None:
         """Use the hold of a snapshot that is at least as old. The hold ends with either of the two."""

@@ -91,7 +91,7 @@ class Turns:
         if state.before_snapshot is None:
             return True
         if not state.priority:  # The attempt has only added, so its commit takes the turns before its snapshot.
-            state.assign_priority()
+            state.assign_priority(self._router.latest_ts)  # A random part would shuffle the queue of adds (rule Q6).
         return False
 
     def _hinted_keys(self, state: TxnState) -> list[bytes]:

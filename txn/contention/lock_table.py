@@ -340,7 +340,7 @@ class LockTable:
             position += 1
 
     def try_grant(self, waiter: Waiter, now: float) -> bool:
-        """End a wait with the lock if it has no `blockers`, whoever else waits for the key."""
+        """End a wait with the lock if it has no `blockers`, even if earlier requests wait for the key."""
         owner = waiter.owner
         if self.try_lock(owner, waiter.key, waiter.modes, waiter.inside, waiter):
             waiter.granted = True

@@ -1,4 +1,4 @@
-"""The locks on keys and prefixes (rules N1 to N6, N10, N15, N18), and the turns on contended keys (rules Q1 to Q5).
+"""The locks on keys and prefixes (rules N1 to N6, N10, N15, N18), and the turns on contended keys (rules Q1 to Q7).
 
 A *turn* is a short lock that a retried transaction takes before its next attempt, so that the attempts on a contended
 key run one after the other. A *firm* lock refuses other writers, whereas any other lock only delays them briefly.

@@ -98,7 +98,6 @@ async def test_coroutine_transactions_queue_and_the_node_lists_the_key(cluster, 
 
 @simulate
 async def test_keys_in_several_ranges_and_any_order_do_not_deadlock(cluster, load, monkeypatch):
-    monkeypatch.setattr(service, "BRIEF_DELAY_SECONDS", 0.1)  # A wait under rule Q4 must not look like an expired turn.
     await cluster.split("m")
     async with trio.open_nursery() as nursery:
         for keys in 2 * list(permutations("anz", 2)):

@@ -197,10 +197,10 @@ class LockService:
             is_locked = not waiter.modes & TURN or any(not each.held.get(waiter.key, 0) & TURN for each in blockers)
             request.recorder.enter("lock" if is_locked else "conflict")
         yield from Wait(waiter.signal, seconds)
-        if not waiter.signal.is_set and gate.is_current:
+        if not waiter.signal.is_set:
             if waiter.modes & TURN:
                 self.table.expire_turn(waiter.key, store.now)
-            else:  # It lets earlier waiters go first for only one request, so that they cause no deadlock (rule Q7).
+            elif gate.is_current:  # It yields to earlier waiters only briefly, which avoids a deadlock (rule Q7).
                 self.table.try_grant(waiter, store.now)
         self.ranking.record(waiter.key, int(waiter.granted), store.now - joined_at, store.now)
         if keeps_place and not waiter.signal.is_set:

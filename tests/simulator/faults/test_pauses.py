@@ -5,8 +5,10 @@ from functools import partial
 import pytest
 
 from argosy.node.base.codec import decode
-from argosy.node.base.coroutine import Gather, Sleep
+from argosy.node.base.coroutine import Gather, Send, Sleep
 from argosy.node.protocol.events import REQUESTS
+from argosy.node.protocol.messages import Busy, NotLeader
+from argosy.txn.client.commit.two_phase import TwoPhaseSender
 from argosy.txn.protocol.commit_request import CHUNK_BYTES_MAX, SMALL_COMMIT_KEYS, CommitRequest
 from argosy.txn.protocol.errors import Aborted
 from tests.simulator.pause_scenarios import FOREVER, PauseCluster
@@ -73,6 +75,40 @@ def test_commit_that_is_lost_on_a_link_is_soon_aborted(keys, size, seconds):
     cluster.network.on_frame = cut_before_commit
     cluster.execute(commit())
     assert cluster.world.now - lost_at[0] < seconds
+
+
+@pytest.mark.parametrize("reply", [Busy("node 1 does not respond"), NotLeader(1, 0)])
+def test_large_commit_outlasts_a_pause_of_its_coordinator(reply, monkeypatch):
+    """The proxy of the client's probe gives one of two replies, neither of which comes from the coordinator."""
+    real_send = TwoPhaseSender._send_unless_link_fails
+
+    def with_reply(sender, *arguments):
+        coroutine, value = real_send(sender, *arguments), None
+        try:
+            while True:
+                instruction = coroutine.send(value)
+                value = reply if type(instruction) is Send else (yield instruction)
+        except StopIteration as end:
+            return end.value
+
+    monkeypatch.setattr(TwoPhaseSender, "_send_unless_link_fails", with_reply)
+    cluster = PauseCluster()
+    database = cluster.admin_client.open_core()
+
+    def pause_before_commit(source, target, frame):
+        if frame.kind == REQUESTS and any(isinstance(decode(row[-1]), CommitRequest) for row in frame.payload):
+            cluster.network.on_frame = None
+            target.pause(5.0)
+
+    def commit():
+        yield from database.get_many([b"a", b"z"])
+        transaction = database.begin()
+        transaction.write_many({b"z": b"1", **{b"a%d" % number: bytes(CHUNK_BYTES_MAX // 2) for number in range(3)}})
+        yield from transaction.commit()
+        return (yield from database.get(b"z"))
+
+    cluster.network.on_frame = pause_before_commit
+    assert cluster.execute(commit()) == b"1" and cluster.network.on_frame is None
 
 
 @pytest.mark.parametrize(("fault", "seconds"), [("kill", 0.7), ("deaf", 1.9), ("full disk", 1.7), ("hung disk", 2.7)])

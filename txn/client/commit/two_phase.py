@@ -218,8 +218,8 @@ class TwoPhaseSender:
 
 
 def _is_from_node(reply: object) -> bool:
-    """Return whether a probe was answered by its node. A proxy that cannot reach the node names no leader."""
-    return reply is not None and not (type(reply) is NotLeader and not reply.node)
+    """Return whether a probe was answered by its node. A proxy that gets no answer is busy, or names no leader."""
+    return reply is not None and type(reply) is not Busy and not (type(reply) is NotLeader and not reply.node)
 
 
 def _transmit(send: Send, replies: list[object], has_ended: Signal) -> Coro[None]:

@@ -509,6 +509,8 @@ class HeldLocks:
             lock = self._unwanted[earlier.key] = self.wanted[earlier.key]
             assert not earlier.wanted & ~lock.wanted, "the wanted modes only grow between two restores"
             lock.wanted = earlier.wanted
+            if earlier.key in self._state.reads.deferred:  # Others can change it, so each refresh must check it again.
+                self._state.reads.add_key(earlier.key)
             if not lock.wanted:
                 del self.wanted[earlier.key]
         if self.log is not None:

@@ -1,4 +1,4 @@
-"""The order in which the waiters for a row are served (rule Q7)."""
+"""The order in which the waiters for a row are served, and the reads that locks protect (rules Q7 and C8)."""
 
 import pytest
 
@@ -26,3 +26,15 @@ def test_new_reader_passes_a_writer_that_keeps_waiting_as_in_postgresql(waiting)
     for name in "acd":
         waiting.send(name, "COMMIT")
     assert waiting.outcome("b") == "UPDATE 1"
+
+
+def test_rows_whose_locks_a_savepoint_has_given_up_are_validated_again(connect):
+    both = connect()
+    both.send("a", "INSERT INTO t (id, v) SELECT n, 0 FROM generate_series(101, 150) n")
+    both.send("a", "BEGIN ISOLATION LEVEL SERIALIZABLE; SAVEPOINT s; SELECT v FROM t WHERE id = 2")
+    both.send("a", f"SELECT v FROM t WHERE id IN {tuple(range(101, 141))} FOR UPDATE")
+    both.send("b", "UPDATE t SET v = 1 WHERE id = 149")
+    assert both.send("a", "SELECT v FROM t WHERE id = 149 FOR UPDATE") == "1"
+    both.send("a", "ROLLBACK TO s")
+    assert both.send("b", "UPDATE t SET v = 1 WHERE id IN (101, 150)") == "UPDATE 2"
+    assert both.send("a", "SELECT v FROM t WHERE id = 150 FOR UPDATE") == "40001"

@@ -19,6 +19,7 @@ from argosy.txn.contention.modes import (
     NO_MODES,
     PREFIX_BARRIER,
     PREFIX_MODES,
+    PROTECTION,
     TURN,
     UPDATE,
     Modes,
@@ -50,6 +51,7 @@ class LockTable:
         self.packers: dict[Owner, None] = {}
         self._prefix_lengths: dict[int, int] = {}  # the number of `prefixes` of each length
         self._contended: dict[bytes, None] = {}
+        self._protected: dict[Owner, bytes] = {}  # the turns that have been protected, with their keys
         self._arrivals = 0
 
     def owner(self, owner_id: bytes, priority: int) -> Owner:
@@ -128,10 +130,10 @@ class LockTable:
         if key in self._contended and not self._is_holder(owner, key, modes):
             queue = self.queues[key]
             refused = conflicts(modes) & self._ordered_modes(key)
-            for waiter in queue.waiters if any(each & refused for each in queue.waiting) else ():
+            for waiter in queue.waiters if any(_ordering(each) & refused for each in queue.waiting) else ():
                 if waiter.rank > rank:
                     break
-                if waiter.modes & refused and waiter.owner is not owner:
+                if _ordering(waiter.modes) & refused and waiter.owner is not owner:
                     return False
         return self.try_lock(owner, key, modes, inside)
 
@@ -197,6 +199,8 @@ class LockTable:
             owner.weight += queue.weight
             self.weight += queue.weight
         queue.holders[owner] = owner.held[key] = owner.held.get(key, NO_MODES) | modes
+        if modes & PROTECTION:
+            self._protected[owner] = key
         owner.lowest = min(owner.lowest, key)
         owner.highest = max(owner.highest, after_prefix(key) if modes & PREFIX_MODES else key)
 
@@ -299,6 +303,12 @@ class LockTable:
         self.release(owner, list(owner.held), NO_MODES, now)
         assert not owner.weight and not owner.waiters, "a removed owner must be in no queue"
         self.owners.pop(owner.id, None)
+        self._protected.pop(owner, None)
+
+    def end_protection(self, priority: int, now: float) -> None:
+        """End the protection of a transaction that waits, perhaps for one that it keeps out (rule Q4)."""
+        for owner in [each for each in self._protected if each.priority == priority]:
+            self.release(owner, (self._protected.pop(owner),), TURN, now)
 
     def expire(self, closed: Iterable[Owner], now: float) -> None:
         """Remove the owners that are `closed` or whose time is up, and examine all waiters again."""
@@ -334,7 +344,7 @@ class LockTable:
             if (waiter.rank == HOLDER_RANK or not waiter.modes & refused) and self.try_grant(waiter, now):
                 refused |= conflicts(waiter.modes)
                 continue
-            refused |= conflicts(waiter.modes) & ordered
+            refused |= conflicts(_ordering(waiter.modes)) & ordered
             if waiter.rank != HOLDER_RANK and all(each & refused for each in queue.waiting):
                 return
             position += 1
@@ -425,6 +435,11 @@ class LockTable:
 
 def _rank_of(waiter: Waiter) -> int:
     return waiter.rank
+
+
+def _ordering(modes: Modes) -> Modes:
+    """Return the modes in which a waiter holds later ones back. A turn may be waiting only for another turn."""
+    return modes & ~PROTECTION
 
 
 def _is_same_transaction(owner: Owner, modes: Modes, other: Owner, held: Modes) -> bool:

@@ -79,6 +79,7 @@ class RangeGate(WriteGate):
         owner = self._table.owner(request.progress, priority)
         waiter = Waiter(owner, write[0], DELETE if write[1] is None else PUT, rank, LOCKED_WRITE_SECONDS)
         self._table.enqueue(waiter)
+        self._table.end_protection(priority, self._now())
         return Wait(("lock", owner.id), self._wait_in_queue(waiter, seconds), seconds)
 
     def _wait_in_queue(self, waiter: Waiter, seconds: float) -> Coro[None]:

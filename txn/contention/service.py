@@ -189,6 +189,8 @@ class LockService:
         store = self._store
         joined_at = store.now
         self.table.enqueue(waiter)
+        if not waiter.modes & TURN:
+            self.table.end_protection(waiter.owner.priority, store.now)
         if store.admission.total:
             store.admission.completed.append(request)  # Waiters must not crowd out the holder's requests.
         self.waiting[waiter] = gate

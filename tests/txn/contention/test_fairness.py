@@ -7,6 +7,8 @@ import pytest
 
 import argosy
 import argosy.testing
+from argosy.ranges.placement.controller import controller
+from tests.txn.contention.test_locks import move_leader
 
 pytestmark = pytest.mark.usefixtures("calm_network")
 
@@ -172,3 +174,39 @@ def test_scan_with_a_limit_conflicts_only_up_to_its_last_row(written, position, 
             assert list(tx.scan(prefix="job/", limit=1, reverse=reverse)) == [(b"job/5", b"")]
             db.run(lambda other: (other.get("done"), other.put(written, "x")))
             tx["done"] = ""
+
+
+@pytest.mark.parametrize(("how", "nodes", "seconds"), [("lock", 1, 0.1), ("write", 1, 0.1), ("lock", 3, 0.4)])
+def test_protected_retry_that_waits_for_a_lock_does_not_stall_its_holder(how, nodes, seconds, monkeypatch):
+    """The retry has read the first key and wants the second, whose holder then wants the first."""
+
+    async def main(cluster):
+        db, attempts, is_waiting = cluster.database, [], asyncio.Event()
+        if nodes > 1:
+            monkeypatch.setattr(controller, "schedule", lambda view: {})  # The two leaders must stay apart.
+            await cluster.split("hot/m")
+            await move_leader(cluster, KEYS[1], away_from=KEYS[0])
+
+        async def lose_twice(tx):
+            attempts.append(await tx.get(KEYS[0]))
+            if len(attempts) == 3:
+                await locker.get(KEYS[1], for_update=True)
+                is_waiting.set()
+            if how == "lock":
+                await tx.get(KEYS[1], for_update=True)
+            if len(attempts) < 3:
+                await cluster.run_for(0.6)
+                await db.put(KEYS[0], "0")
+                await db.get(KEYS[0])  # The commit must then validate its reads.
+            for key in KEYS[: 1 if len(attempts) < 3 else 2]:
+                tx.put(key, "retried")
+
+        async with db.transaction() as locker:
+            retry = asyncio.create_task(db.run(lose_twice))
+            await is_waiting.wait()
+            started = cluster.now
+            await locker.get(KEYS[0], for_update=True)
+            assert cluster.now - started < seconds
+        await retry
+
+    argosy.testing.run(main, nodes=nodes, library="asyncio")

@@ -9,7 +9,7 @@ from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather, Send
 from argosy.node.base.errors import RequestRejected
-from argosy.ranges.base.keys import SPACE_NAMES, is_valid_key
+from argosy.ranges.base.keys import LOCK_MARKS, SPACE_NAMES, is_valid_key
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router
 from argosy.txn.client.attempt.state import TxnState
 from argosy.txn.client.retries.hints import ContentionHints
@@ -78,6 +78,8 @@ class Turns:
             [each for each in state.writes.recent if each in state.reads.keys] if failures > 1 and is_small else []
         )
         self._set_keys([queue_key, *kept, *self._hinted_keys(state), *updated])
+        if self._protect and state.terms.is_fresh:  # A wait for a lock on another node does not end the protection.
+            self._seconds = TURN_SECONDS_MIN
         return self._has_all_turns
 
     def should_defer(self, state: TxnState) -> bool:
@@ -108,6 +110,7 @@ class Turns:
         return descriptor is not None and max(keys, default=b"") < descriptor.end
 
     def _set_keys(self, keys: list[bytes]) -> None:
+        keys = [each for each in keys if not each.startswith(LOCK_MARKS)]  # Their locks already order their writers.
         self._keys = sorted(list(dict.fromkeys(keys))[:TURN_KEYS_MAX])
         self._fit_turn_to_attempt()
 

@@ -8,7 +8,7 @@ import pytest
 import argosy
 import argosy.testing
 from argosy.ranges.placement.controller import controller
-from tests.txn.contention.test_locks import move_leader
+from tests.txn.contention.support import move_leader
 
 pytestmark = pytest.mark.usefixtures("calm_network")
 

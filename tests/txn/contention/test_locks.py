@@ -8,11 +8,11 @@ import trio
 
 import argosy
 import argosy.testing
-from argosy.node.protocol.messages import TransferLeader
 from argosy.txn.client.commit.committer import TxnCommitter
 from argosy.txn.client.locks import locker
 from argosy.txn.contention.handover import list_locks
 from argosy.txn.contention.lock_messages import LOCK_SECONDS, ListLocks, LockKeys
+from tests.txn.contention.support import move_leader
 
 pytestmark = pytest.mark.usefixtures("calm_network")
 
@@ -35,14 +35,6 @@ async def increment(cluster, keys, pause=0.001):
         for key in keys:
             tx.put(key, str(int(await tx.get(key, b"0", for_update=True)) + 1))
             await cluster.run_for(pause)
-
-
-async def move_leader(cluster, key, away_from=None):
-    await cluster.database.get(key)
-    router, target = cluster.database._core.router, cluster.leader(away_from or key) % 3 + 1
-    while cluster.leader(key) != target:
-        await cluster.database._runner.run(router.call(b"\x10" + key.encode(), TransferLeader(target), 5.0))
-        await cluster.run_for(0.05)
 
 
 def lose_all_locks(cluster):

@@ -22,8 +22,6 @@ of all of these.
 """
 
 import sys
-from importlib import import_module
-from typing import TYPE_CHECKING
 
 if sys.platform == "win32":
     raise ImportError("argosy does not run on Windows: it needs POSIX file locks and signals; use Linux, such as WSL 2")
@@ -33,70 +31,69 @@ if not __debug__:
 
     keep_assertions(__path__)
 
-if TYPE_CHECKING:
-    from argosy.api.asynchronous import AsyncDatabase, AsyncTransaction
-    from argosy.api.cluster_info import ClusterStatus, NodeInfo, RangeInfo
-    from argosy.api.coordination.leases import AsyncLease, Lease, LeaseInfo
-    from argosy.api.coordination.recipes.barriers import AsyncBarrier, Barrier
-    from argosy.api.coordination.recipes.checks import Http, Tcp
-    from argosy.api.coordination.recipes.elections import AsyncElection, Election
-    from argosy.api.coordination.recipes.locks import AsyncLock, AsyncTerm, Lock, Term
-    from argosy.api.coordination.recipes.queues import AsyncClaimedItem, AsyncQueue, ClaimedItem, Queue
-    from argosy.api.coordination.recipes.services import AsyncRegistration, Registration
-    from argosy.api.coordination.table_watch import AsyncTableWatch, TableWatch
-    from argosy.api.coordination.watch import AsyncWatch, Watch
-    from argosy.api.decorator import transactional
-    from argosy.api.mapping.asynchronous import AsyncObjectMapping
-    from argosy.api.mapping.sync import ObjectMapping
-    from argosy.api.mapping.watch import AsyncMappingWatch, MappingBatch, MappingChange, MappingWatch
-    from argosy.api.placement import PlacementInfo
-    from argosy.api.sync import Database, Transaction
-    from argosy.backup.copies.job import CopyInfo
-    from argosy.backup.manifest import BackupError, BackupInfo
-    from argosy.backup.restore import RestoreInfo
-    from argosy.backup.verify import list_backups, verify_backup
-    from argosy.node.base.errors import (
-        AddressError,
-        ArgosyError,
-        ClusterTooOld,
-        CorruptionError,
-        DirectoryError,
-        DirectoryInUse,
-        DiskError,
-        NodeError,
-        PermissionDenied,
-    )
-    from argosy.runtime.entry import connect, open
-    from argosy.runtime.offline.compact import CompactInfo, compact
-    from argosy.runtime.offline.restore import restore
-    from argosy.sql.watch.changes import RowChange, TableBatch
-    from argosy.txn.protocol.errors import (
-        Aborted,
-        BadInput,
-        BadType,
-        Deadlock,
-        DecodeError,
-        HistoryCollected,
-        InternalError,
-        LeaseExpired,
-        LockLost,
-        LockTimeout,
-        NotACounter,
-        OutcomeUnknown,
-        OutOfBounds,
-        Unavailable,
-        VersionMismatch,
-    )
-    from argosy.txn.protocol.mapping_keys import pack, unpack
-    from argosy.txn.recipes.election import Leader
-    from argosy.txn.recipes.queue import QueueItem
-    from argosy.txn.recipes.queue_inspection import QueueEntry
-    from argosy.txn.recipes.registry import ServiceInstance
-    from argosy.txn.tracing.recording import TracedRequest
-    from argosy.txn.tracing.trace import Trace
-    from argosy.txn.watch.buffer import Batch, Change
-
-    __version__: str
+# This module runs before every other one, also in a node's helper processes, which do not need the client API.
+lazy from argosy.api.asynchronous import AsyncDatabase, AsyncTransaction
+lazy from argosy.api.cluster_info import ClusterStatus, NodeInfo, RangeInfo
+lazy from argosy.api.coordination.leases import AsyncLease, Lease, LeaseInfo
+lazy from argosy.api.coordination.recipes.barriers import AsyncBarrier, Barrier
+lazy from argosy.api.coordination.recipes.checks import Http, Tcp
+lazy from argosy.api.coordination.recipes.elections import AsyncElection, Election
+lazy from argosy.api.coordination.recipes.locks import AsyncLock, AsyncTerm, Lock, Term
+lazy from argosy.api.coordination.recipes.queues import AsyncClaimedItem, AsyncQueue, ClaimedItem, Queue
+lazy from argosy.api.coordination.recipes.services import AsyncRegistration, Registration
+lazy from argosy.api.coordination.table_watch import AsyncTableWatch, TableWatch
+lazy from argosy.api.coordination.watch import AsyncWatch, Watch
+lazy from argosy.api.decorator import transactional
+lazy from argosy.api.mapping.asynchronous import AsyncObjectMapping
+lazy from argosy.api.mapping.sync import ObjectMapping
+lazy from argosy.api.mapping.watch import AsyncMappingWatch, MappingBatch, MappingChange, MappingWatch
+lazy from argosy.api.placement import PlacementInfo
+lazy from argosy.api.sync import Database, Transaction
+lazy from argosy.backup.copies.job import CopyInfo
+lazy from argosy.backup.manifest import BackupError, BackupInfo
+lazy from argosy.backup.restore import RestoreInfo
+lazy from argosy.backup.verify import list_backups, verify_backup
+lazy from argosy.node.base.errors import (
+    AddressError,
+    ArgosyError,
+    ClusterTooOld,
+    CorruptionError,
+    DirectoryError,
+    DirectoryInUse,
+    DiskError,
+    NodeError,
+    PermissionDenied,
+)
+lazy from argosy.node.base.version import __version__ as __version__
+lazy from argosy.runtime.entry import connect, open
+lazy from argosy.runtime.offline.compact import CompactInfo, compact
+lazy from argosy.runtime.offline.restore import restore
+lazy from argosy.sql.watch.changes import RowChange, TableBatch
+lazy from argosy.txn.protocol.errors import (
+    Aborted,
+    BadInput,
+    BadType,
+    Deadlock,
+    DecodeError,
+    HistoryCollected,
+    InternalError,
+    LeaseExpired,
+    LockLost,
+    LockTimeout,
+    NotACounter,
+    OutcomeUnknown,
+    OutOfBounds,
+    Unavailable,
+    VersionMismatch,
+)
+lazy from argosy.txn.protocol.mapping_keys import pack, unpack
+lazy from argosy.txn.recipes.election import Leader
+lazy from argosy.txn.recipes.queue import QueueItem
+lazy from argosy.txn.recipes.queue_inspection import QueueEntry
+lazy from argosy.txn.recipes.registry import ServiceInstance
+lazy from argosy.txn.tracing.recording import TracedRequest
+lazy from argosy.txn.tracing.trace import Trace
+lazy from argosy.txn.watch.buffer import Batch, Change
 
 __all__ = [
     "Aborted",
@@ -185,92 +182,3 @@ __all__ = [
     "unpack",
     "verify_backup",
 ]
-
-# This module runs before every other one, also in a node's helper processes, which do not need the client API.
-# The public names are therefore imported on first use.
-_EXPORTS = {
-    "argosy.api.sync": ("Database", "Transaction"),
-    "argosy.node.base.errors": (
-        "AddressError",
-        "ArgosyError",
-        "ClusterTooOld",
-        "CorruptionError",
-        "DirectoryError",
-        "DirectoryInUse",
-        "DiskError",
-        "NodeError",
-        "PermissionDenied",
-    ),
-    "argosy.runtime.entry": ("connect", "open"),
-    "argosy.txn.protocol.errors": (
-        "Aborted",
-        "BadInput",
-        "BadType",
-        "Deadlock",
-        "DecodeError",
-        "HistoryCollected",
-        "InternalError",
-        "LeaseExpired",
-        "LockLost",
-        "LockTimeout",
-        "NotACounter",
-        "OutOfBounds",
-        "OutcomeUnknown",
-        "Unavailable",
-        "VersionMismatch",
-    ),
-}
-# Each of these modules is imported only for its own names, because some of them load SQL or the code for backups.
-_FEATURE_EXPORTS = {
-    "argosy.api.asynchronous": ("AsyncDatabase", "AsyncTransaction"),
-    "argosy.api.decorator": ("transactional",),
-    "argosy.api.mapping.asynchronous": ("AsyncObjectMapping",),
-    "argosy.txn.protocol.mapping_keys": ("pack", "unpack"),
-    "argosy.api.mapping.sync": ("ObjectMapping",),
-    "argosy.api.cluster_info": ("ClusterStatus", "NodeInfo", "RangeInfo"),
-    "argosy.api.placement": ("PlacementInfo",),
-    "argosy.api.coordination.leases": ("AsyncLease", "Lease", "LeaseInfo"),
-    "argosy.api.coordination.watch": ("AsyncWatch", "Watch"),
-    "argosy.api.mapping.watch": ("AsyncMappingWatch", "MappingBatch", "MappingChange", "MappingWatch"),
-    "argosy.api.coordination.table_watch": ("AsyncTableWatch", "TableWatch"),
-    "argosy.sql.watch.changes": ("RowChange", "TableBatch"),
-    "argosy.txn.watch.buffer": ("Batch", "Change"),
-    "argosy.api.coordination.recipes.barriers": ("AsyncBarrier", "Barrier"),
-    "argosy.api.coordination.recipes.checks": ("Http", "Tcp"),
-    "argosy.api.coordination.recipes.elections": ("AsyncElection", "Election"),
-    "argosy.api.coordination.recipes.locks": ("AsyncLock", "AsyncTerm", "Lock", "Term"),
-    "argosy.api.coordination.recipes.queues": ("AsyncClaimedItem", "AsyncQueue", "ClaimedItem", "Queue"),
-    "argosy.api.coordination.recipes.services": ("AsyncRegistration", "Registration"),
-    "argosy.backup.manifest": ("BackupError", "BackupInfo"),
-    "argosy.backup.copies.job": ("CopyInfo",),
-    "argosy.backup.restore": ("RestoreInfo",),
-    "argosy.backup.verify": ("list_backups", "verify_backup"),
-    "argosy.runtime.offline.compact": ("CompactInfo", "compact"),
-    "argosy.runtime.offline.restore": ("restore",),
-    "argosy.txn.recipes.election": ("Leader",),
-    "argosy.txn.recipes.queue": ("QueueItem",),
-    "argosy.txn.recipes.queue_inspection": ("QueueEntry",),
-    "argosy.txn.recipes.registry": ("ServiceInstance",),
-    "argosy.txn.tracing.recording": ("TracedRequest",),
-    "argosy.txn.tracing.trace": ("Trace",),
-}
-
-if not TYPE_CHECKING:  # A type checker would accept any name if it saw `__getattr__`.
-
-    def __getattr__(name: str) -> object:
-        if name == "__version__":
-            return globals().setdefault(name, import_module("argosy.node.base.version").find_version())
-        if name not in __all__:
-            raise AttributeError(f"module 'argosy' has no attribute {name!r}")
-        for module, names in _FEATURE_EXPORTS.items():
-            if name in names:
-                return globals().setdefault(name, getattr(import_module(module), name))
-        from argosy.node.base.imports import import_tree
-
-        # All other names are loaded together, so that a later `except argosy.Aborted` never has to import anything.
-        for module, names in _EXPORTS.items():
-            globals().update({each: getattr(import_tree(module), each) for each in names})
-        return globals()[name]
-
-    def __dir__() -> list[str]:
-        return sorted({*globals(), *__all__, "__version__"})

@@ -49,6 +49,9 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_collection_finish() -> None:
+    from argosy.testing.runner.coverage import resolve_lazy_imports
+
+    resolve_lazy_imports()  # Tests patch many names. The programs that they start keep their imports lazy.
     # Every full collection would visit all modules and test items again.
     gc.collect()
     gc.freeze()

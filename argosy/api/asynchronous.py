@@ -6,7 +6,7 @@ only buffer the write.
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, Any, Concatenate, cast, overload
+from typing import Any, Concatenate, cast, overload
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
 from argosy.api.awaiting import call_async, calls_of_reader, checked_at_commit
@@ -43,9 +43,8 @@ from argosy.txn.client.retries.explaining import note_commit, watched_commits
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
+lazy from argosy.api.coordination.table_watch import AsyncTableWatch, new_stream
 
-if TYPE_CHECKING:
-    from argosy.api.coordination.table_watch import AsyncTableWatch
 Row = tuple[bytes, bytes]
 
 
@@ -337,8 +336,6 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
         `after` and `progress` are as for `watch`, and `database` names one of CREATE DATABASE. Raises `BadInput` if
         the table does not exist, and after its last change if it is dropped.
         """
-        from argosy.api.coordination.table_watch import AsyncTableWatch, new_stream
-
         return AsyncTableWatch(new_stream(self._core, table, after, snapshot, progress, database), self._runner)
 
     def lease(self, ttl: Duration, *, keep_alive: bool = True) -> PendingLease:

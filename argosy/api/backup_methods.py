@@ -2,21 +2,23 @@
 
 from collections.abc import Callable
 from os import PathLike
-from typing import TYPE_CHECKING, Final
+from typing import Final
+lazy from datetime import datetime
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_span
-from argosy.api.runners import AsyncRunner, Runner
 from argosy.node.base.clock import Duration, to_seconds
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.reads.past import PointInTime
 from argosy.txn.protocol.errors import BadInput
+lazy from argosy.api.runners import AsyncRunner, Runner
+lazy from argosy.backup.copies.job import Copy, CopyInfo, SourceOptions, copy_job
+lazy from argosy.backup.copies.keys import KeyCopy
+lazy from argosy.backup.copies.tables import SqlCopy
+lazy from argosy.backup.create import BackupOptions, backup_job
+lazy from argosy.backup.jobs import ignore_progress, run_job, run_job_async
+lazy from argosy.backup.manifest import BackupInfo
+lazy from argosy.backup.restore import RestoreInfo, RestoreOptions, restore_job
+lazy from argosy.txn.client.reads.past import PointInTime
 
-if TYPE_CHECKING:
-    from datetime import datetime
-
-    from argosy.backup.copies.job import Copy, CopyInfo
-    from argosy.backup.manifest import BackupInfo
-    from argosy.backup.restore import RestoreInfo
 # The timestamps that a restored cluster skips. A cluster needs 11 days to allocate them at 10,000 operations a second.
 TIMESTAMP_GAP: Final = 10_000_000_000
 PLAIN_RETAIN_SECONDS_MIN: Final = 3_600  # A smaller number is probably meant as days, a count or "forever".
@@ -57,9 +59,6 @@ class BackupMethods:
 
         Raises `BackupError` or `Unavailable`.
         """
-        from argosy.backup.create import BackupOptions, backup_job
-        from argosy.backup.jobs import ignore_progress, run_job
-
         arguments = full, to_seconds(keep_history), throttle, progress or ignore_progress, passphrase
         options = BackupOptions(*arguments, _retained_seconds(retain), no_encryption=no_encryption)
         return run_job(backup_job(self._core, destination, options), self._runner.run)
@@ -89,9 +88,6 @@ class BackupMethods:
         Raises `BackupError` before anything is written if the backup is damaged or the database has data. An
         interrupted restore can be repeated. To restore into a new directory, use `argosy.restore`.
         """
-        from argosy.backup.jobs import ignore_progress, run_job
-        from argosy.backup.restore import RestoreOptions, restore_job
-
         arguments = at, backup, timestamp_gap, keep_settings, progress or ignore_progress, passphrase
         options = RestoreOptions(*arguments, ignore_placement, restart_ttls)
         return run_job(restore_job(self._core, source, options), self._runner.run)
@@ -123,9 +119,6 @@ class BackupMethods:
         The copy appears whole or not at all. Raises `BadInput` for an empty copy, or a name that is taken or did not
         exist, `HistoryCollected`, `BackupError`, and the errors of a transaction.
         """
-        from argosy.backup.copies.job import SourceOptions, copy_job
-        from argosy.backup.jobs import run_job
-
         options = SourceOptions(at, source, backup, passphrase, ignore_placement, allow_empty)
         job = copy_job(self._core, _choose_copy(table, database, prefix, to, restart_ttls), options, progress)
         return run_job(job, self._runner.run)
@@ -150,9 +143,6 @@ class AsyncBackupMethods:
         no_encryption: bool = False,
     ) -> "BackupInfo":
         """Write a consistent backup to `destination`, as `Database.backup` does."""
-        from argosy.backup.create import BackupOptions, backup_job
-        from argosy.backup.jobs import ignore_progress, run_job_async
-
         arguments = full, to_seconds(keep_history), throttle, progress or ignore_progress, passphrase
         options = BackupOptions(*arguments, _retained_seconds(retain), no_encryption=no_encryption)
         job = backup_job(self._core, destination, options)
@@ -172,9 +162,6 @@ class AsyncBackupMethods:
         restart_ttls: bool = False,
     ) -> "RestoreInfo":
         """Load a backup into this database, which must be empty, as `Database.restore` does."""
-        from argosy.backup.jobs import ignore_progress, run_job_async
-        from argosy.backup.restore import RestoreOptions, restore_job
-
         arguments = at, backup, timestamp_gap, keep_settings, progress or ignore_progress, passphrase
         options = RestoreOptions(*arguments, ignore_placement, restart_ttls)
         job = restore_job(self._core, source, options)
@@ -197,9 +184,6 @@ class AsyncBackupMethods:
         allow_empty: bool = False,
     ) -> "CopyInfo":
         """Restore one table, database or key prefix under the name `to`, as `Database.restore_copy` does."""
-        from argosy.backup.copies.job import SourceOptions, copy_job
-        from argosy.backup.jobs import run_job_async
-
         options = SourceOptions(at, source, backup, passphrase, ignore_placement, allow_empty)
         job = copy_job(self._core, _choose_copy(table, database, prefix, to, restart_ttls), options, progress)
         return await run_job_async(job, self._runner.run, self._runner.run_in_thread)
@@ -217,9 +201,5 @@ def _choose_copy(
     if (prefix is None) == (table is None and database is None):
         raise BadInput("name either a `table` or `database`, or else a `prefix`")
     if prefix is None:
-        from argosy.backup.copies.tables import SqlCopy
-
         return SqlCopy(table, database, to)
-    from argosy.backup.copies.keys import KeyCopy
-
     return KeyCopy(old=as_span(b"", None, prefix), new=as_span(b"", None, as_bytes(to)), restart_ttls=restart_ttls)

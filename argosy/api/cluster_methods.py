@@ -1,10 +1,14 @@
 """The methods of both databases that ask about the cluster itself."""
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, TypedDict, Unpack
+from typing import TypedDict, Unpack
+
+lazy from opentelemetry.trace import Tracer
 
 from argosy.api.arguments import BytesOrStr, as_bytes
-from argosy.api.cluster_info import (
+from argosy.ranges.base.keys import SQL_SPACE
+from argosy.txn.client.database import KvDatabase
+lazy from argosy.api.cluster_info import (
     ClusterStatus,
     NodeInfo,
     RangeInfo,
@@ -13,16 +17,14 @@ from argosy.api.cluster_info import (
     fetch_status,
     split_range,
 )
-from argosy.api.placement import PlacementInfo, find_data, list_rules, remove_rule, set_rule
-from argosy.api.runners import AsyncRunner, Runner
-from argosy.ranges.base.keys import SQL_SPACE
-from argosy.txn.client.cluster_version import fetch_cluster_version
-from argosy.txn.client.database import KvDatabase
-
-if TYPE_CHECKING:
-    from opentelemetry.trace import Tracer
-
-    from argosy.txn.tracing.trace import Trace
+lazy from argosy.api.placement import PlacementInfo, find_data, list_rules, remove_rule, set_rule
+lazy from argosy.api.runners import AsyncRunner, Runner
+lazy from argosy.backup.jobs import run_job, run_job_async
+lazy from argosy.backup.placement import wait_for_rules
+lazy from argosy.sql.storage.key_notation import format_with_ids
+lazy from argosy.txn.client.cluster_version import fetch_cluster_version
+lazy from argosy.txn.protocol.key_notation import KeyNotation
+lazy from argosy.txn.tracing.trace import Trace
 
 
 class RuleData(TypedDict, total=False):
@@ -38,11 +40,7 @@ class RuleData(TypedDict, total=False):
 def _format_key(range_key: bytes) -> str:
     """Name a key for a trace. A table has its ids, because a trace sends no requests of its own."""
     if range_key.startswith(SQL_SPACE):
-        from argosy.sql.storage.key_notation import format_with_ids
-
         return format_with_ids(range_key)
-    from argosy.txn.protocol.key_notation import KeyNotation  # It is slow to import.
-
     return KeyNotation().format(range_key)
 
 
@@ -57,8 +55,6 @@ class ClusterMethods:
 
         With an OpenTelemetry `tracer`, the block becomes a span called `name`. `keys` adds each request's first key.
         """
-        from argosy.txn.tracing.trace import Trace
-
         return Trace(self._core.router, self._runner.run, name, tracer, _format_key if keys else None)
 
     def cluster_version(self) -> int:
@@ -118,9 +114,6 @@ class ClusterMethods:
         `progress` gets a text, the number of ranges in place, and their total. Raises `Unavailable` if the nodes
         cannot meet a rule or `timeout` seconds have passed, and `BadInput` for an unknown name.
         """
-        from argosy.backup.jobs import run_job
-        from argosy.backup.placement import wait_for_rules
-
         job = wait_for_rules(self._core, name, progress, timeout)
         run_job(job, self._runner.run)
 
@@ -136,8 +129,6 @@ class AsyncClusterMethods:
 
         With an OpenTelemetry `tracer`, the block becomes a span called `name`. `keys` adds each request's first key.
         """
-        from argosy.txn.tracing.trace import Trace
-
         return Trace(self._core.router, self._runner.run, name, tracer, _format_key if keys else None)
 
     async def cluster_version(self) -> int:
@@ -189,8 +180,5 @@ class AsyncClusterMethods:
         timeout: float | None = None,  # noqa: ASYNC109 - as in `Database`
     ) -> None:
         """Wait until all rules are met, or the one with this name, as `Database.wait_for_placement` does."""
-        from argosy.backup.jobs import run_job_async
-        from argosy.backup.placement import wait_for_rules
-
         job = wait_for_rules(self._core, name, progress, timeout)
         await run_job_async(job, self._runner.run, self._runner.run_in_thread)

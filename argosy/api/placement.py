@@ -25,6 +25,10 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.placement.messages import ExportedRules, ExportRules
 from argosy.txn.placement.subjects import DROPPED, SqlSubject, joined_spans, prefix_rule, sql_name
 from argosy.txn.protocol.errors import BadInput, BadType, OutcomeUnknown
+lazy from argosy.sql.storage.catalog import Schema, all_tables
+lazy from argosy.sql.storage.databases import DEFAULT_DATABASE_ID, DEFAULT_NAMES, created_databases
+lazy from argosy.sql.storage.key_encoding import table_prefix
+lazy from argosy.sql.watch.lookup import parse_table_name, sql_database
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,11 +99,6 @@ def find_data(
 
 
 def _find_tables(core: KvDatabase, database: str | None, table: str | None) -> Coro[PlacementRule]:
-    from argosy.sql.storage.catalog import Schema, all_tables
-    from argosy.sql.storage.databases import DEFAULT_DATABASE_ID, DEFAULT_NAMES, created_databases
-    from argosy.sql.storage.key_encoding import table_prefix
-    from argosy.sql.watch.lookup import parse_table_name, sql_database
-
     database = DEFAULT_NAMES[0] if database is None or database in DEFAULT_NAMES else database
     table = None if table is None else parse_table_name(table)
     ids = {DEFAULT_NAMES[0]: DEFAULT_DATABASE_ID} | (yield from core.with_keyspace(SQL_SPACE).run(created_databases))

@@ -7,25 +7,25 @@ is given, a lock, candidate, party or instance lives on the connection's shared 
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from functools import partial
 
-from argosy.api.coordination.leases import AsyncLease, Lease, LeaseBase
-from argosy.api.coordination.recipes.barriers import AsyncBarrier, Barrier
-from argosy.api.coordination.recipes.calls import AsyncChanges, Changes, Pending
-from argosy.api.coordination.recipes.checks import Check, ThreadProbe
-from argosy.api.coordination.recipes.elections import AsyncElection, Election
-from argosy.api.coordination.recipes.locks import AsyncLock, Lock
-from argosy.api.coordination.recipes.queues import AsyncQueue, Queue
-from argosy.api.coordination.recipes.services import AsyncRegistration, Registration
-from argosy.api.runners import AsyncRunner, Runner
 from argosy.node.base.clock import Duration, to_seconds
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.leases.renewal import KvLease
 from argosy.txn.protocol.errors import BadType
-from argosy.txn.recipes.client import next_id
-from argosy.txn.recipes.lock import Contender
-from argosy.txn.recipes.names import LOCK, SEMAPHORE, check_count
-from argosy.txn.recipes.queue import KvQueue
-from argosy.txn.recipes.queue_inspection import count_by_queue
-from argosy.txn.recipes.registry import KvRegistration, ServiceInstance, observe_instances
+lazy from argosy.api.coordination.leases import AsyncLease, Lease, LeaseBase
+lazy from argosy.api.coordination.recipes.barriers import AsyncBarrier, Barrier
+lazy from argosy.api.coordination.recipes.calls import AsyncChanges, Changes, Pending
+lazy from argosy.api.coordination.recipes.checks import Check, ThreadProbe
+lazy from argosy.api.coordination.recipes.elections import AsyncElection, Election
+lazy from argosy.api.coordination.recipes.locks import AsyncLock, Lock
+lazy from argosy.api.coordination.recipes.queues import AsyncQueue, Queue
+lazy from argosy.api.coordination.recipes.services import AsyncRegistration, Registration
+lazy from argosy.api.runners import AsyncRunner, Runner
+lazy from argosy.txn.leases.renewal import KvLease
+lazy from argosy.txn.recipes.client import next_id
+lazy from argosy.txn.recipes.lock import Contender
+lazy from argosy.txn.recipes.names import LOCK, SEMAPHORE, check_count
+lazy from argosy.txn.recipes.queue import KvQueue
+lazy from argosy.txn.recipes.queue_inspection import count_by_queue
+lazy from argosy.txn.recipes.registry import KvRegistration, ServiceInstance, observe_instances
 
 
 def _kv_lease(lease: object) -> KvLease | None:

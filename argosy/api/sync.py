@@ -12,11 +12,20 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any, Concatenate, Self, cast, overload
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
-from argosy.api.asynchronous import AsyncDatabase
 from argosy.api.backup_methods import BackupMethods
-from argosy.api.bulk_sort import sorted_chunks
 from argosy.api.cluster_methods import ClusterMethods
-from argosy.api.coordination.leases import (
+from argosy.api.recipe_methods import RecipeMethods
+from argosy.api.transaction_base import Holder, TransactionBase, guard_with
+from argosy.node.base.clock import Duration
+from argosy.node.base.errors import NodeError
+from argosy.ranges.base.config import KEY_BYTES_MAX
+from argosy.ranges.routing.router import Router
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import Aborted
+lazy from argosy.api.asynchronous import AsyncDatabase
+lazy from argosy.api.bulk_sort import sorted_chunks
+lazy from argosy.api.coordination.leases import (
     Lease,
     LeaseBase,
     LeaseInfo,
@@ -30,28 +39,18 @@ from argosy.api.coordination.leases import (
     remove_ttl,
     set_ttl,
 )
-from argosy.api.coordination.watch import Watch, new_watch
-from argosy.api.joining import SqlConnection, join
-from argosy.api.mapping.rows import RowFormat, mapping_names
-from argosy.api.mapping.sync import ObjectMapping
-from argosy.api.mapping.values import CodecChoice
-from argosy.api.recipe_methods import RecipeMethods
-from argosy.api.runners import Runner, traced
-from argosy.api.transaction_base import Holder, TransactionBase, guard_with
-from argosy.node.base.clock import Duration
-from argosy.node.base.errors import NodeError
-from argosy.ranges.base.config import KEY_BYTES_MAX
-from argosy.ranges.routing.router import Router
-from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.range_delete import BatchedDelete, delete_span
-from argosy.txn.client.reads.past import PointInTime, open_snapshot
-from argosy.txn.client.retries.explaining import note_commit, watched_commits
-from argosy.txn.client.retries.loop import RetryLoop
-from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.errors import Aborted
+lazy from argosy.api.coordination.table_watch import TableWatch, new_stream
+lazy from argosy.api.coordination.watch import Watch, new_watch
+lazy from argosy.api.joining import SqlConnection, join
+lazy from argosy.api.mapping.rows import RowFormat, mapping_names
+lazy from argosy.api.mapping.sync import ObjectMapping
+lazy from argosy.api.mapping.values import CodecChoice
+lazy from argosy.api.runners import Runner, traced
+lazy from argosy.txn.client.range_delete import BatchedDelete, delete_span
+lazy from argosy.txn.client.reads.past import PointInTime, open_snapshot
+lazy from argosy.txn.client.retries.explaining import note_commit, watched_commits
+lazy from argosy.txn.client.retries.loop import RetryLoop
 
-if TYPE_CHECKING:
-    from argosy.api.coordination.table_watch import TableWatch
 Row = tuple[bytes, bytes]
 
 
@@ -396,8 +395,6 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         `after` and `progress` are as for `watch`, and `database` names one of CREATE DATABASE. Raises `BadInput` if
         the table does not exist, and after its last change if it is dropped.
         """
-        from argosy.api.coordination.table_watch import TableWatch, new_stream
-
         return TableWatch(new_stream(self._core, table, after, snapshot, progress, database), self._runner)
 
     def lease(self, ttl: Duration, *, keep_alive: bool = True) -> Lease:

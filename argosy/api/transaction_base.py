@@ -4,14 +4,14 @@ from datetime import datetime
 from typing import Protocol
 
 from argosy.api.arguments import BytesOrStr, as_bytes
-from argosy.api.coordination.leases import LeaseBase, buffer_put
-from argosy.api.runners import AsyncRunner, Runner
 from argosy.node.base.clock import Duration
 from argosy.node.base.coroutine import Coro
-from argosy.txn.client.locks.user_keys import get_for_update
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.leases.attachments import buffer_add
 from argosy.txn.protocol.errors import BadType
+lazy from argosy.api.coordination.leases import LeaseBase, buffer_put
+lazy from argosy.api.runners import AsyncRunner, Runner
+lazy from argosy.txn.client.locks.user_keys import get_for_update
+lazy from argosy.txn.leases.attachments import buffer_add
 
 
 class Holder(Protocol):

@@ -16,6 +16,7 @@ from argosy.txn.protocol.drop_markers import DROP_MARKERS, is_storage
 from argosy.txn.protocol.reclaiming import SQL_CATALOG_PREFIX
 from argosy.txn.requests.export import ExportResponse
 from argosy.txn.sql_catalog.owners import Owners
+lazy from argosy.sql.storage.key_notation import format_with_ids
 
 CATALOGS: Final = (SQL_CATALOG_PREFIX, SQL_SPACE + CATALOG_END)
 _MARKERS_START, _MARKERS_END = DROP_MARKERS
@@ -64,8 +65,6 @@ class DroppedSpans:
 
     def describe(self, start: bytes, end: bytes) -> str:
         """Return a phrase for a span, with the tables and indexes that have keys in it at `read_ts`."""
-        from argosy.sql.storage.key_notation import format_with_ids  # Only this error needs SQL.
-
         return self._owners.describe(start, end, format_with_ids)
 
     def filter_page(self, page: ExportResponse) -> ExportResponse:

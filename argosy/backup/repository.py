@@ -30,6 +30,7 @@ from argosy.backup.storage.base import MANIFEST_FILE, Storage, StrPath, file_err
 from argosy.backup.storage.directory import Directory
 from argosy.node.base.terminal import escape_control_chars
 from argosy.txn.evaluation.export import Version
+lazy from argosy.backup.storage.bucket import Bucket
 
 LEASES_FILE: Final = "leases"
 _SALT: Final = re.compile(rb'"salt":"[^"]')
@@ -71,8 +72,6 @@ class Repository:
         """The directory or the bucket."""
         if self._bucket is None:
             return Directory(self._place)
-        from argosy.backup.storage.bucket import Bucket
-
         with file_errors("reach", self.name):
             return Bucket(*self._bucket)
 

@@ -46,6 +46,7 @@ from argosy.txn.etcd.store import EtcdStore
 from argosy.txn.evaluation.export import Version
 from argosy.txn.protocol.errors import BadInput
 from argosy.txn.protocol.reclaiming import SQL_CATALOG_PREFIX
+lazy from argosy.sql.storage.key_notation import format_with_ids
 
 CHUNK_BYTES: Final = 32 << 20  # The memory of one chunk. The pipeline of writes drains after each.
 DATA_START: Final = bytes((SYSTEM_SPACE[0] + 1,))  # An empty cluster may have system keys.
@@ -168,8 +169,6 @@ class Restore:
         reader = SpanReader(database, spans_without(DATA_START, MAX_KEY, _IN_EMPTY_CLUSTER), 0, read_ts)
         while not marker and not reader.done:
             if versions := (yield from reader.next_page()).versions:
-                from argosy.sql.storage.key_notation import format_with_ids  # Only this error needs SQL.
-
                 raise BackupError(
                     f"the target is not empty: it holds the key {format_with_ids(versions[0][0])}; a restore never "
                     "overwrites data, so use a new cluster or directory"

@@ -25,6 +25,7 @@ from argosy.runtime import remote
 from argosy.txn.access import editing
 from argosy.txn.access.passwords import PASSWORD_BYTES_MAX, SALT_BYTES, derive_verifier
 from argosy.txn.client.cluster_version import fetch_cluster_version
+lazy from argosy.node.transport.certificates import read_certificates
 
 ROLES = click.Choice(("admin", "write", "read"))
 PROBE_SECONDS = 2.0
@@ -218,8 +219,6 @@ def revoke_certificate(session: AdminSession, certificate: str, undo: bool) -> N
 
 
 def _key_id(path: Path) -> str:
-    from argosy.node.transport.certificates import read_certificates
-
     file = path / "client.crt" if path.is_dir() else path
     if not file.is_file():
         raise click.UsageError(f"{file} cannot be read; give a client certificate, or a key id from `argosy cert show`")

@@ -39,6 +39,9 @@ from argosy.runtime.attach import is_running
 from argosy.txn.client.reads.past import PointInTime
 from argosy.txn.gc.holds import HOLD_SECONDS_MAX
 from argosy.txn.protocol.errors import HistoryCollected
+lazy from argosy.cli.support.removals import print_removals
+lazy from argosy.sql.base.errors import SqlError
+lazy from argosy.sql.base.text_formats.points_in_time import read_point_in_time
 
 COLUMNS = ("backup", "kind", "time", "timestamp", "rows", "size", "cluster")
 RETAIN_SECONDS_MAX = 1e12  # A `timedelta` cannot hold much more.
@@ -220,9 +223,6 @@ def _backup_json(info: BackupInfo) -> dict[str, Any]:
 def _parse_time(context: click.Context, option: click.Parameter, text: str | None) -> PointInTime | None:
     if text is None:
         return None
-    from argosy.sql.base.errors import SqlError
-    from argosy.sql.base.text_formats.points_in_time import read_point_in_time
-
     try:
         return read_point_in_time(text, datetime.fromtimestamp(wall_time()))
     except SqlError as error:
@@ -296,8 +296,6 @@ def restore_command(
     if lists:
         if choices or source is not None or to is not None or selection.range_prefix():
             raise click.UsageError("--list shows the cluster's own history, and selects only by --database and --table")
-        from argosy.cli.support.removals import print_removals
-
         print_removals(target, selection.database, selection.table, as_json)
         return
     if len(choices) > 1:

@@ -41,6 +41,7 @@ from argosy.ranges.placement.recovery.quarantine import affected_groups, stored_
 from argosy.ranges.routing.router import Router
 from argosy.runtime import remote
 from argosy.sql.storage.key_notation import format_with_ids
+lazy from argosy.runtime.offline.salvage import continue_without_logs
 
 COMPARE_TIMEOUT_SECONDS = 15.0  # The time that a leader gets to compare the replicas of one range.
 
@@ -294,8 +295,6 @@ def _check_stores(directory: DataDir, report: CheckReport, salvage_to: Path | No
     if salvage_to is not None:
         salvage(path, inspection, damage, salvage_to)
         if new_bases:
-            from argosy.runtime.offline.salvage import continue_without_logs
-
             continue_without_logs(salvage_to, new_bases)
         report.advice = f"Copied the readable rows to {salvage_to}. Use it instead of {directory.path}; never run both."
         if damage.irreplaceable or new_bases:

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from math import inf
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -35,9 +35,8 @@ from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, TTL_SECONDS_MAX, TT
 from argosy.txn.protocol.counters import COUNTER_MAX, COUNTER_MIN
 from argosy.txn.protocol.errors import BadInput, HistoryCollected
 from argosy.txn.protocol.ticket import unpack_ticket
-
-if TYPE_CHECKING:
-    from argosy.txn.watch.buffer import Change
+lazy from argosy.cli.support.row_changes import format_batch
+lazy from argosy.txn.watch.buffer import Change
 
 DELETE_BATCH_KEYS = 5_000  # Keys per transaction of a delete that is not atomic. Long keys count as several.
 PREFIX_IS_START = "\0"  # The value of a bare `scan --prefix`. No real argument can contain this character.
@@ -387,8 +386,6 @@ def watch_command(
 
 
 def _watch_table(target: Target, table: str, as_json: bool, **options: Any) -> None:
-    from argosy.cli.support.row_changes import format_batch
-
     try:
         with target.open_database() as db, db.watch_table(table, **options) as watch:
             if sys.stderr.isatty():

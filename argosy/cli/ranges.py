@@ -34,6 +34,7 @@ from argosy.runtime.monitoring.summaries import RangeFigures, fetch_figures
 from argosy.txn.placement.messages import KeepSplit
 from argosy.txn.protocol.errors import Unavailable
 from argosy.txn.protocol.key_notation import KeyNotation, space_of
+lazy from argosy.runtime.postgres_defaults import has_postgres_defaults, set_postgres_defaults
 
 RANGE_COLUMNS = ("range", "start", "end", "replicas on", "leader", "size", "requests/s")
 GARBAGE_COLUMNS = ("range", "start", "live", "dead", "oldest garbage", "oldest intent", "newest write")
@@ -346,8 +347,6 @@ def _set_leader_preferences(session: AdminSession, preferences: tuple[Locality, 
 
 def _postgres_defaults(session: AdminSession, change: bool | None) -> bool | None:
     """Apply a change of the setting, and return its value. Returns None if its range is unavailable."""
-    from argosy.runtime.postgres_defaults import has_postgres_defaults, set_postgres_defaults
-
     with session.connect() as (connection, driver):
         if change is not None:
             driver.run(set_postgres_defaults(connection.core, change))

@@ -9,7 +9,7 @@ from dataclasses import replace
 from functools import partial
 from io import TextIOWrapper
 from os.path import exists
-from typing import TYPE_CHECKING, Any, TextIO
+from typing import Any, TextIO
 
 import click
 from click.core import ParameterSource
@@ -22,12 +22,10 @@ from argosy.node.base.clock import Clock
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.terminal import escape_control_chars
 from argosy.runtime.entry import is_address
-
-if TYPE_CHECKING:
-    from argosy.runtime.sql_target import DialectName, SqlTarget
-    from argosy.sql.postgres.direct import DirectSession
-    from argosy.sql.session.session import SqlEngine
-    from argosy.sql.shell.shell import Shell
+lazy from argosy.runtime.sql_target import DialectName, SqlTarget
+lazy from argosy.sql.postgres.direct import DirectSession
+lazy from argosy.sql.session.session import SqlEngine
+lazy from argosy.sql.shell.shell import ConnectionInfo, Shell
 
 Source = tuple[TextIO | str, str]  # A script, and its name for error messages.
 EXIT_INTERRUPTED = 130  # The conventional exit status after SIGINT.
@@ -107,8 +105,6 @@ def run(target: Target, **options: Any) -> None:
 
 
 def _describe_connection(shell: "Shell", target: Target, database: str) -> None:
-    from argosy.sql.shell.shell import ConnectionInfo
-
     shell.connection = ConnectionInfo(target.name, target.data is not None, target.tls_dir, database)
 
 

@@ -60,6 +60,8 @@ from argosy.runtime.local_node import LocalNode, NodeOptions, require_cores, val
 from argosy.runtime.monitoring.endpoint import monitoring_of
 from argosy.txn.protocol.config import MAX_HOLD_SECONDS, retention_for
 from argosy.txn.protocol.errors import OPERATION_ERRORS
+lazy from argosy.runtime.embedded import make_core
+lazy from argosy.runtime.postgres_defaults import set_postgres_defaults
 
 STOP_LINGER_SECONDS = 0.2  # Nodes that stop together need each other for their last writes.
 DISCOVERY_INTERVAL_SECONDS = 2.0  # The time between attempts to reach a --join address.
@@ -336,9 +338,6 @@ def _run_gateway(
 
 def _turn_postgres_defaults_on(node: LocalNode, warn: Callable[[str], object]) -> Coro[None]:
     """Keep trying until the cluster has the setting."""
-    from argosy.runtime.embedded import make_core
-    from argosy.runtime.postgres_defaults import set_postgres_defaults
-
     while True:
         try:
             return (yield from set_postgres_defaults(make_core(node, False), True))
@@ -349,8 +348,6 @@ def _turn_postgres_defaults_on(node: LocalNode, warn: Callable[[str], object]) -
 
 def _report_predecessors(node: LocalNode, warn: Callable[[str], object]) -> Coro[None]:
     """Name the members that had the address of this new node. Usually, this node replaces their lost disk."""
-    from argosy.runtime.embedded import make_core
-
     reply = yield from make_core(node, False).router.call_pd(ListNodes(), SETTING_RETRY_SECONDS)
     for each in reply.nodes if isinstance(reply, ListNodesResponse) else ():
         if each.address == node.address and each.node != node.identity.node and each.state != "removed":

@@ -4,7 +4,6 @@ import sys
 import time
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 import click
 
@@ -24,9 +23,7 @@ from argosy.ranges.placement.scheduler.health import format_node_state
 from argosy.runtime import remote
 from argosy.txn.protocol.config import RETENTION_SECONDS
 from argosy.txn.protocol.errors import Unavailable
-
-if TYPE_CHECKING:
-    from argosy.cli.support.cert_expiry import CertificateReport
+lazy from argosy.cli.support.cert_expiry import CertificateReport, fetch_certificates
 
 NODE_COLUMNS = ("node", "address", "state", "last heartbeat", "replicas", "leaders", "busy", "labels")
 DISK_COLUMNS = ("node", "stored", "reclaimable", "room", "capacity", "sync", "condition")
@@ -215,9 +212,6 @@ def _fetch_certificates(session: AdminSession, status: ClusterStatusResponse) ->
     """Fetch the certificates of the client and of all nodes that are not silent. Returns None without TLS."""
     if session.tls_dir is None:
         return None
-    # The import is late because the cryptography package takes 0.1 s to load.
-    from argosy.cli.support.cert_expiry import fetch_certificates
-
     members = [each for each in session.request(ListNodes()).nodes if each.state != "removed"]
     return fetch_certificates(
         session.tls_dir, {each.node: each.address for each in members if each.node not in status.suspect_nodes}

@@ -77,14 +77,15 @@ from os import PathLike
 from weakref import WeakValueDictionary
 
 import argosy
-from argosy.api.asynchronous import AsyncDatabase
-from argosy.api.sync import Database
-from argosy.dbapi import directories
-from argosy.dbapi.aio import databases
-from argosy.dbapi.aio.connection import AsyncConnection, AsyncCursor, PendingConnection
-from argosy.dbapi.base import ConnectionBase
-from argosy.dbapi.connection import Connection, Cursor
-from argosy.dbapi.errors import (
+from argosy.node.base.imports import import_tree
+lazy from argosy.api.asynchronous import AsyncDatabase
+lazy from argosy.api.sync import Database
+lazy from argosy.dbapi import directories
+lazy from argosy.dbapi.aio import databases
+lazy from argosy.dbapi.aio.connection import AsyncConnection, AsyncCursor, PendingConnection
+lazy from argosy.dbapi.base import ConnectionBase
+lazy from argosy.dbapi.connection import Connection, Cursor
+lazy from argosy.dbapi.errors import (
     Aborted,
     DatabaseError,
     DataError,
@@ -100,8 +101,8 @@ from argosy.dbapi.errors import (
     Warning,
     translate_connect_error,
 )
-from argosy.dbapi.habits import Row, check_isolation_level
-from argosy.dbapi.type_objects import (
+lazy from argosy.dbapi.habits import Row, check_isolation_level
+lazy from argosy.dbapi.type_objects import (
     BINARY,
     DATETIME,
     NUMBER,
@@ -115,15 +116,17 @@ from argosy.dbapi.type_objects import (
     Timestamp,
     TimestampFromTicks,
 )
-from argosy.node.base.clock import Clock, Duration
-from argosy.node.base.errors import ArgosyError
-from argosy.runtime.entry import MEMORY_PATH, ReadMode, check_timeout, is_address, is_nearest
-from argosy.runtime.handles.handle import DatabaseHandle
-from argosy.runtime.sql_target import DialectName, SqlTarget
-from argosy.sql.session.session import SqlEngine
-from argosy.sql.session.sources import simulated_sources
-from argosy.txn.client.database import KvDatabase
-from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
+lazy from argosy.node.base.clock import Clock, Duration
+lazy from argosy.node.base.errors import ArgosyError
+lazy from argosy.runtime.entry import MEMORY_PATH, ReadMode, check_timeout, is_address, is_nearest
+lazy from argosy.runtime.handles.handle import DatabaseHandle
+lazy from argosy.runtime.sql_target import DialectName, SqlTarget
+lazy from argosy.sql.session.session import SqlEngine
+lazy from argosy.sql.session.sources import simulated_sources
+lazy from argosy.txn.client.database import KvDatabase
+lazy from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
+
+import_tree("argosy.dbapi.connection")
 
 __all__ = [
     "BINARY",

@@ -2,11 +2,9 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from operator import length_hint
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from argosy.api.runners import AsyncRunner, Runner
 from argosy.dbapi import errors
-from argosy.dbapi.arrays import with_lists
 from argosy.dbapi.errors import InterfaceError, InternalError, ProgrammingError, translate_error
 from argosy.dbapi.habits import RowFactory, Unsupported, check_isolation_level, usable_factory
 from argosy.node.base.coroutine import Coro
@@ -16,19 +14,19 @@ from argosy.sql.base.errors import HeldError, SqlError
 from argosy.sql.base.types import TypesWithArrays
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import Parameters
-from argosy.sql.session.joining import joined_transaction
-from argosy.sql.session.point_query import PointQuery
-from argosy.sql.session.query_view import QueryView
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import Session, SqlEngine
 from argosy.sql.session.transactions.machine import IDLE
 from argosy.sql.statements.settings import concerns_connection
 from argosy.sql.storage.transaction import SqlTransaction
-from argosy.txn.client.retries.explaining import ReadTrace
 from argosy.txn.client.transaction import KvTransaction
-
-if TYPE_CHECKING:
-    from argosy.sql.postgres.direct import DirectSession
+lazy from argosy.api.runners import AsyncRunner, Runner
+lazy from argosy.dbapi.arrays import with_lists
+lazy from argosy.sql.postgres.direct import DirectSession
+lazy from argosy.sql.session.joining import joined_transaction
+lazy from argosy.sql.session.point_query import PointQuery
+lazy from argosy.sql.session.query_view import QueryView
+lazy from argosy.txn.client.retries.explaining import ReadTrace
 
 Row = tuple[Any, ...]
 Description = tuple[str, str, None, None, None, None, bool]

@@ -2,13 +2,12 @@
 
 import sys
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Self, SupportsIndex
+from typing import Self, SupportsIndex
 
 from argosy.dbapi.errors import NotSupportedError, translate_error
 from argosy.sql.base.rows import Value
-
-if TYPE_CHECKING:
-    from argosy.dbapi.base import CursorBase
+lazy from argosy.dbapi.base import CursorBase
+lazy from argosy.sql.shell.console.splitter import read_lines, split_statements
 
 RowFactory = Callable[..., Value]  # It takes the cursor and a tuple.
 # sqlite3's ways to begin a transaction. They are all serializable here.
@@ -59,8 +58,6 @@ def check_isolation_level(level: object) -> None:
 
 def script_statements(script: str) -> Iterator[str]:
     """Yield the statements of a script."""
-    from argosy.sql.shell.console.splitter import read_lines, split_statements
-
     for statement in split_statements(read_lines(script)):
         if statement.error is not None:
             raise translate_error(statement.error)

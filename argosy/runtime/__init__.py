@@ -16,7 +16,7 @@
 - `read_only`: the refusal of writes to a read-only directory.
 - `wiring`: assembly of a node's store, state machines and background tasks.
 - `services`: the handlers of a node's service requests.
-- `preload`: all the modules of a node.
+- `preload`: the loading of what is imported lazily.
 - `addresses`: the addresses of other nodes that a node stores.
 - `memory`: the memory budget of a node.
 - `monitoring`: a node's answers to the queries for its metrics and health.

@@ -9,6 +9,8 @@ from argosy.runtime.aio.host import Host, running_library
 from argosy.runtime.aio.lifetime import HostedContext, open_connection, open_node, open_shared
 from argosy.runtime.local_node import NodeOptions
 from argosy.runtime.remote import ClusterConnection
+lazy from argosy.runtime.aio.asyncio import AsyncioHost
+lazy from argosy.runtime.aio.trio import TrioHost
 
 
 def open_async(options: NodeOptions, nearest: bool, timeout: float) -> AbstractAsyncContextManager[AsyncDatabase]:
@@ -27,12 +29,8 @@ def current_host() -> Host:
     """Return the event loop of the calling task, importing only its library. Raises RuntimeError outside a task."""
     library = running_library()
     if library == "trio":
-        from argosy.runtime.aio.trio import TrioHost
-
         return TrioHost()
     if library == "asyncio":
-        from argosy.runtime.aio.asyncio import AsyncioHost
-
         return AsyncioHost()
     raise RuntimeError(
         "`async with` needs a running asyncio or trio event loop; start one with asyncio.run or trio.run, or open the "

@@ -20,9 +20,9 @@ from argosy.ranges.routing.router import Background, Router
 from argosy.runtime.closing import open_database
 from argosy.runtime.housekeeping import finish_commits, local_catalog
 from argosy.runtime.local_node import EMBEDDED_SETTINGS, LocalNode, NodeOptions
-from argosy.runtime.read_only import without_writes
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
+lazy from argosy.runtime.read_only import without_writes
 
 
 def make_core(node: LocalNode, nearest: bool, timeout: float = OPERATION_TIMEOUT_SECONDS) -> KvDatabase:

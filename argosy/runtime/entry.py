@@ -1,8 +1,4 @@
-"""`argosy.open` and `argosy.connect`, which check their arguments and choose what to open.
-
-Importing this loads the whole key-value API, including what import cycles keep out of other modules' headers. `open`
-adds the node, and `async with` the driver for its event loop.
-"""
+"""`argosy.open` and `argosy.connect`, which check their arguments and choose what to open."""
 
 from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
@@ -14,20 +10,23 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Literal, get_args
 
-import argosy.api.decorator  # noqa: F401
-from argosy.api.asynchronous import AsyncDatabase
 from argosy.node.base.clock import Duration, to_seconds
 from argosy.node.base.errors import DirectoryError
 from argosy.node.base.imports import import_tree
 from argosy.node.base.interrupts import defer_signals, restore_signals, uninterruptible
-from argosy.node.transport.address import parse_address_list
-from argosy.ranges.base.locality import NO_LOCALITY, Locality, parse_locality
-from argosy.runtime.handles.handle import ENTERED_MESSAGE, DatabaseHandle, make_handle
-from argosy.runtime.remote import ClusterConnection, connect_blocking
+from argosy.runtime.preload import load_client
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS, Retention, retention_for
-
-if TYPE_CHECKING:
-    from argosy.runtime.local_node import NodeOptions
+lazy from argosy.api.asynchronous import AsyncDatabase
+lazy from argosy.node.transport.accounts import account_ids
+lazy from argosy.node.transport.address import parse_address_list
+lazy from argosy.ranges.base.locality import NO_LOCALITY, Locality, parse_locality
+lazy from argosy.runtime import async_entry
+lazy from argosy.runtime.embedded import open_blocking
+lazy from argosy.runtime.handles.handle import ENTERED_MESSAGE, DatabaseHandle, make_handle
+lazy from argosy.runtime.handles.memory import open_temporary, open_temporary_async
+lazy from argosy.runtime.local_node import NodeOptions
+lazy from argosy.runtime.remote import ClusterConnection, connect_blocking
+lazy from argosy.runtime.shared.standby import connect_shared
 
 MEMORY_PATH = ":memory:"
 TIMEOUT_SECONDS_MAX = 86_400
@@ -138,9 +137,6 @@ def open(
     Raises `DirectoryError` if the directory is in use or belongs to something else, or if `path` is a network address.
     """
     import_tree("argosy.runtime.embedded")
-    from argosy.node.transport.accounts import account_ids
-    from argosy.runtime.local_node import NodeOptions
-
     _check_path(path, read_only, shared=shared, listen=listen is not None, join=join is not None)
     join_seconds = _check_join_seconds(join_seconds)
     retention = retention_for(to_seconds(retention_seconds), to_seconds(max_hold_seconds))
@@ -155,8 +151,6 @@ def open(
 def open_for_command(path: str, read_only: bool, retention: Retention) -> DatabaseHandle:
     """Open a directory for the command line. It is shared if possible, so that commands can attach to each other."""
     import_tree("argosy.runtime.embedded")
-    from argosy.runtime.local_node import NodeOptions
-
     _check_path(path, read_only)
     directory, shared = (path, False) if path == MEMORY_PATH else (Path(path).absolute(), not read_only)
     options = NodeOptions(directory, retention=retention, attachable=not read_only, shared=shared, read_only=read_only)
@@ -167,9 +161,6 @@ def _directory_handle(options: "NodeOptions", nearest: bool, timeout: float) -> 
     if (opener := simulated_opener.get()) is not None:
         return opener(str(options.data_dir), nearest, timeout)
     if options.shared:
-        import_tree("argosy.runtime.preload")  # A takeover must not wait for this import.
-        from argosy.runtime.shared.standby import connect_shared
-
         options = replace(options, data_dir=options.pinned_path())  # A forked child inherits the pin.
         return _client_handle(lambda: connect_shared(options, nearest, timeout), shared=True)
     return _embedded_handle(options, nearest, timeout)
@@ -204,6 +195,7 @@ def connect(
     seeds, origin = _join_addresses(addresses), _check_locality(locality)
     if (opener := simulated_opener.get()) is not None:
         return opener(None, nearest, timeout)
+    load_client()
     return _client_handle(
         lambda: ClusterConnection(seeds, tls_dir, nearest=nearest, timeout=timeout, waits=True, locality=origin)
     )
@@ -225,18 +217,12 @@ def _check_locality(locality: str | None) -> Locality:
 
 
 def _embedded_handle(options: "NodeOptions", nearest: bool, timeout: float) -> DatabaseHandle:
-    from argosy.runtime.embedded import open_blocking
-
     def open_async(options: "NodeOptions") -> AbstractAsyncContextManager[AsyncDatabase]:
-        from argosy.runtime import async_entry
-
         return async_entry.open_async(options, nearest, timeout)
 
     open_sync = partial(open_blocking, nearest=nearest, timeout=timeout)
     if options.data_dir != MEMORY_PATH:
         return make_handle(lambda: open_sync(options), lambda: open_async(options), reconnects=False)
-    from argosy.runtime.handles.memory import open_temporary, open_temporary_async
-
     return make_handle(
         lambda: open_temporary(options, open_sync), lambda: open_temporary_async(options, open_async), reconnects=False
     )
@@ -244,8 +230,6 @@ def _embedded_handle(options: "NodeOptions", nearest: bool, timeout: float) -> D
 
 def _client_handle(make_connection: Callable[[], ClusterConnection], shared: bool = False) -> DatabaseHandle:
     def open_async() -> AbstractAsyncContextManager[AsyncDatabase]:
-        from argosy.runtime import async_entry
-
         return async_entry.connect_async(make_connection, shared)
 
     return make_handle(lambda: connect_blocking(make_connection), open_async, reconnects=True)

@@ -34,28 +34,34 @@ from argosy.node.storage.disk.data_dir import (
     open_stopped_data_dir,
     store_directories,
 )
-from argosy.node.storage.integrity.repair import repair_or_upgrade
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.state.local_writers import InlineWriter, NoWriter
 from argosy.node.storage.state.store import open_state_store
 from argosy.node.storage.state.writer_client import WriterClient
-from argosy.node.transport.address import format_address, is_wildcard, parse_address, parse_address_list
-from argosy.node.transport.handshake import foreign_node_message
-from argosy.node.transport.input_budget import InputBudget
 from argosy.node.transport.resolver import DnsResolver
 from argosy.node.transport.transport import Transport
 from argosy.ranges.placement.protocol.config import JOIN_TOKEN_BYTES, MERGE_IDLE_SECONDS
 from argosy.ranges.placement.protocol.decommission import duplicate_node_message
 from argosy.ranges.placement.protocol.messages import JoinCluster, JoinResponse
 from argosy.ranges.placement.protocol.requests import require_labels
-from argosy.ranges.placement.recovery.quarantine import affected_groups
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Router
-from argosy.runtime import remote
 from argosy.runtime.addresses import NodeAddresses, SavedAddresses
-from argosy.runtime.init_request import InitRequest, find_objection
-from argosy.runtime.remote import load_tls
+from argosy.runtime.preload import load_node, load_node_later
 from argosy.txn.protocol.config import NO_COLLECTION, Retention
+lazy from argosy.node.storage.integrity.repair import repair_or_upgrade
+lazy from argosy.node.transport.address import format_address, is_wildcard, parse_address, parse_address_list
+lazy from argosy.node.transport.handshake import foreign_node_message
+lazy from argosy.node.transport.input_budget import InputBudget
+lazy from argosy.ranges.placement.recovery.quarantine import affected_groups
+lazy from argosy.ranges.state.mvcc import is_possible_header
+lazy from argosy.runtime import remote
+lazy from argosy.runtime.init_request import InitRequest, find_objection
+lazy from argosy.runtime.join import request_join
+lazy from argosy.runtime.legacy.full_stop import require_full_stop
+lazy from argosy.runtime.remote import load_tls
+lazy from argosy.runtime.tls_requirement import record_gateway_only, require_tls_if_needed
+lazy from argosy.runtime.wiring import FIRST_NODE, bootstrap_data, build_store
 
 INCOMING_DIAL_WAIT_SECONDS = 1.0  # Other nodes redial a closed port within this period (node/transport/redial.py).
 OLD_ADDRESS_PROBE_SECONDS = 2.0  # timeout for a reply from this node's previous address
@@ -105,11 +111,6 @@ def validate_options(options: NodeOptions) -> None:
         require_labels(options.labels)
     except ValueError as error:
         raise NodeError(str(error)) from error
-
-
-def _import_wiring() -> None:
-    """Import the logic of a node. That takes about as long as the start of the writer process, so they overlap."""
-    import_tree("argosy.runtime.preload")
 
 
 def _repair(path: DataPath) -> None:
@@ -190,9 +191,8 @@ class LocalNode:
     ) -> None:
         validate_options(options)
         settings = replace(settings, listens_without_tls=options.listen is not None and options.tls_dir is None)
-        contexts = None
-        if options.tls_dir is not None:
-            contexts = load_tls(options.tls_dir, is_node=True)
+        contexts = None if options.tls_dir is None else load_tls(options.tls_dir, is_node=True)
+        if contexts is not None:
             import_tree("argosy.node.transport.certificates")  # The first client needs it.
         clock, resolver = Clock(), DnsResolver()
         self._closers.append(resolver.close)
@@ -203,12 +203,13 @@ class LocalNode:
         directory = self._open_directory(options)
         self._closers.append(lambda: shrink_at_close(directory, self._final_usage) if self._final_usage else None)
         self._listen_local(directory, options)
+        is_private = settings.is_embedded and options.listen is None
         state_store = self._state_store = open_state_store(
             directory.state_path,
             self.event_loop.notify,
             _repair,
             inspect_first,
-            _import_wiring,
+            None if is_private else load_node,  # That takes about as long as the start of the writer process.
             settings.memory_scale,
             _writer_class(options, settings),
         )
@@ -220,11 +221,13 @@ class LocalNode:
         stored = self._load_identity(directory, options)
         state_store.may_compress = True
         self.has_joined = self.is_new and bool(stored.join_token)
-        if settings.is_embedded and options.listen is None and not options.read_only:
+        if is_private and not options.read_only:
             self._shrink_log(directory)
         log_store = LogStore(directory.log_path, self.event_loop.notify, read_only=options.read_only)
         self._closers.append(log_store.close)
         self._start_store(directory, stored, log_store, options, settings)
+        if is_private:
+            self.store.start_task(load_node_later(self.event_loop))
         if settings.listens_without_tls:
             self._accept_lack_of_tls(options.gateway_only)
         if settings.is_embedded and not _knows_peers(stored) and not self._other_voters():
@@ -295,9 +298,6 @@ class LocalNode:
         self, directory: DataDir, stored: StoredIdentity, log_store: LogStore, options: NodeOptions,
         settings: NodeSettings,
     ) -> None:  # fmt: skip
-        from argosy.ranges.state.mvcc import is_possible_header
-        from argosy.runtime.wiring import build_store
-
         state_store = self._state_store
         state_store.header_check = is_possible_header
         self.identity = NodeIdentity(
@@ -339,8 +339,6 @@ class LocalNode:
 
     def _accept_lack_of_tls(self, is_gateway_only: bool) -> None:
         """Raise `NodeError`, or stop the node later, if access control needs TLS."""
-        from argosy.runtime.tls_requirement import record_gateway_only, require_tls_if_needed
-
         routes = self.store.hooks.routes
         assert isinstance(routes, RangeCache), "a node's route table must be a RangeCache"
         router = Router(routes, random.Random(os.urandom(16)).random, self.event_loop.clock.now)
@@ -382,8 +380,6 @@ class LocalNode:
         directory.check_no_lost_writes()
         require_cores(options)
         if options.listen is not None and directory.identity is not None:
-            from argosy.runtime.legacy.full_stop import require_full_stop
-
             require_full_stop(directory.identity, options.tls_dir)
         return directory
 
@@ -433,8 +429,6 @@ class LocalNode:
 
     def _create_cluster(self, cluster: bytes, incarnation: int, options: NodeOptions) -> StoredIdentity:
         """Write the first data of a new cluster, and return the identity of its only node."""
-        from argosy.runtime.wiring import FIRST_NODE, bootstrap_data
-
         initial_data = bootstrap_data(cluster, self.address, labels=options.labels)
         self._state_store.bootstrap(initial_data.rows, initial_data.replica_states)
         routes, version = ((FIRST_NODE, self.address),), CLUSTER_VERSIONS.highest
@@ -494,8 +488,6 @@ class LocalNode:
 
         The join token is persisted first, so a repeated request gets the same id.
         """
-        from argosy.runtime.join import request_join
-
         stored = directory.identity
         if options.join is None:
             raise DirectoryError(

@@ -13,7 +13,7 @@ from dataclasses import replace
 from math import inf
 from os import PathLike
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from argosy.api.sync import Database
 from argosy.node.base.clock import Clock
@@ -23,21 +23,19 @@ from argosy.node.base.fork import fork_registry
 from argosy.node.drivers.blocking import BlockingDriver
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
 from argosy.node.protocol.events import Connected, Disconnected, Hello, PeerRole
-from argosy.node.transport.address import parse_address_list
 from argosy.node.transport.resolver import DnsResolver
 from argosy.node.transport.transport import Transport
 from argosy.ranges.base.locality import NO_LOCALITY, Locality
 from argosy.ranges.routing.range_cache import RangeCache
 from argosy.ranges.routing.router import Background
 from argosy.runtime.closing import open_database
-from argosy.runtime.seeds import SeedCheck
 from argosy.txn.client.connection.client import SEED_NODE, Client
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 from argosy.txn.protocol.errors import Unavailable
-
-if TYPE_CHECKING:
-    from argosy.node.transport.tls import TlsContexts
+lazy from argosy.node.transport.address import parse_address_list
+lazy from argosy.node.transport.tls import TlsContexts
+lazy from argosy.runtime.seeds import SeedCheck
 
 CONNECT_TIMEOUT_SECONDS = 5.0  # timeout for the first reply
 ADMIN_TIMEOUT_SECONDS = 10.0  # timeout for an admin request to the placement driver
@@ -56,8 +54,6 @@ def load_tls(tls_dir: str | PathLike[str] | None, name: str = "node", is_node: b
     """Return the TLS contexts of a directory, if there is one. Only then is OpenSSL loaded. Raises `NodeError`."""
     if tls_dir is None:
         return None
-    from argosy.node.transport.tls import TlsContexts
-
     return TlsContexts(tls_dir, name, is_node)
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from functools import partial
 from math import inf
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from argosy.node.base.codec import Message
 from argosy.node.base.config import PD_GROUP_ID
@@ -20,9 +20,7 @@ from argosy.ranges.placement.protocol.lost_ranges import CreateRange, FindReplic
 from argosy.ranges.placement.protocol.messages import NodeHeartbeatResponse, RelayTimestamps
 from argosy.ranges.placement.protocol.outage import GetKnownRules
 from argosy.runtime.monitoring.endpoint import MetricSources, MonitoringEndpoint
-from argosy.txn.access.authority import NodeAuthority
 from argosy.txn.access.follower import RulesFollower
-from argosy.txn.access.grants_follower import GrantsFollower
 from argosy.txn.access.timestamps import GetIssuedTimestamp, IssuedTimestamps
 from argosy.txn.activity.relay import GatewayRelay
 from argosy.txn.client.locks.requests import unlock
@@ -30,7 +28,6 @@ from argosy.txn.contention.endpoint import LockEndpoint
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.ending import EndTxn, TxnEnder
 from argosy.txn.gc.hold_service import HoldService
-from argosy.txn.placement.follower import STALE_RULES, RuleFollower
 from argosy.txn.placement.kept_splits import keep_split, list_splits, review_splits, split_unpublished
 from argosy.txn.placement.messages import (
     ExportRules,
@@ -40,14 +37,15 @@ from argosy.txn.placement.messages import (
     SplitUnpublished,
     StoragePlacement,
 )
-from argosy.txn.placement.service import answer
 from argosy.txn.size_limits.monitor import enforce_sizes, monitor_sizes
 from argosy.txn.watch.endpoint import WatchEndpoint
 from argosy.txn.watch.limits import limits_for
 from argosy.txn.watch.messages import PollWatches
-
-if TYPE_CHECKING:
-    from argosy.runtime.wiring import NodeParts
+lazy from argosy.runtime.wiring import NodeParts
+lazy from argosy.txn.access.authority import NodeAuthority
+lazy from argosy.txn.access.grants_follower import GrantsFollower
+lazy from argosy.txn.placement.follower import STALE_RULES, RuleFollower
+lazy from argosy.txn.placement.service import answer
 
 
 class NodeServices:

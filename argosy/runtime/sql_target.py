@@ -6,7 +6,7 @@ PostgreSQL's dialect is imported late, because it needs an optional dependency a
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from importlib.util import find_spec
-from typing import TYPE_CHECKING, Literal, get_args
+from typing import Literal, get_args
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
@@ -20,9 +20,8 @@ from argosy.sql.storage.databases import (
 )
 from argosy.sql.storage.login_settings import RELEASED_BEHAVIOR, LoginSettings, read_login_settings
 from argosy.txn.client.database import KvDatabase
-
-if TYPE_CHECKING:
-    from argosy.sql.postgres.direct import DirectSession
+lazy from argosy.sql.postgres.direct import DirectSession
+lazy from argosy.sql.postgres.engine import PostgresEngine
 
 DialectName = Literal["argosy", "postgres"]
 
@@ -64,8 +63,6 @@ class SqlTarget:
         """Return an engine for this database and dialect."""
         engine: SqlEngine
         if self.dialect == "postgres":
-            from argosy.sql.postgres.engine import PostgresEngine
-
             engine = PostgresEngine(core.router, self.database_id, nearest, now)
         else:
             engine = SqlEngine(core.router, nearest, now, self.database_id)
@@ -77,9 +74,6 @@ class SqlTarget:
         """Return a new session of an engine from `new_engine`, or None if the dialect is Argosy's."""
         if self.dialect != "postgres":
             return None
-        from argosy.sql.postgres.direct import DirectSession
-        from argosy.sql.postgres.engine import PostgresEngine
-
         assert isinstance(engine, PostgresEngine), "the engine was made for another dialect"
         return DirectSession(engine, self.database, self.login, for_display)
 

@@ -34,7 +34,6 @@ from argosy.ranges.state.statistics import EMPTY_SUMMARY
 from argosy.runtime.addresses import SavedAddresses
 from argosy.runtime.direct_reads import DirectReader
 from argosy.runtime.housekeeping import Housekeeping
-from argosy.runtime.memory.timestamp_caches import limit_timestamp_caches
 from argosy.runtime.services import NodeServices
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.collector import NodeCollector
@@ -46,6 +45,7 @@ from argosy.txn.protocol.config import DEFAULT_RETENTION, TXN_LIVENESS_SECONDS, 
 from argosy.txn.protocol.programs import PROGRAM_LOADERS, Declined, ProgramRun
 from argosy.txn.sequences.windows import SequenceWindows
 from argosy.txn.watch.limits import WatchLimits
+lazy from argosy.runtime.memory.timestamp_caches import limit_timestamp_caches
 
 FIRST_NODE = 1
 FIRST_RANGE = 1

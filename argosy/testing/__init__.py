@@ -56,6 +56,9 @@ from argosy.testing.async_cluster import AsyncSimulatedCluster
 from argosy.testing.checkers.history import Violation
 from argosy.testing.controls import NodeLabels
 from argosy.testing.sync_cluster import SimulatedCluster, open_sync_cluster
+lazy from argosy.testing.asyncio_cluster import run_under_asyncio
+lazy from argosy.testing.controls import ReadyCluster
+lazy from argosy.testing.trio_cluster import open_async_cluster, run_with_virtual_clock
 
 __all__ = ["AsyncSimulatedCluster", "SimulatedCluster", "Violation", "cluster", "run"]
 
@@ -81,9 +84,6 @@ def cluster(
                 "`async with` on a simulated cluster works only under trio, because asyncio needs a simulated event "
                 'loop; call argosy.testing.run(main, library="asyncio") from a function that is not async'
             )
-        from argosy.testing.controls import ReadyCluster
-        from argosy.testing.trio_cluster import open_async_cluster
-
         return open_async_cluster(ReadyCluster(nodes, seed, labels))
 
     return DatabaseContext(lambda: open_sync_cluster(nodes, seed, labels), asynchronous)
@@ -110,11 +110,7 @@ def run[T](
     if running_library() is not None:
         raise RuntimeError("argosy.testing.run starts its own event loop; call it from a function that is not async")
     if library == "asyncio":
-        from argosy.testing.asyncio_cluster import run_under_asyncio
-
         return run_under_asyncio(main, nodes, seed, labels)
-    from argosy.testing.trio_cluster import run_with_virtual_clock
-
     try:
         return run_with_virtual_clock(main, nodes, seed, labels)
     except RuntimeError as error:

@@ -8,12 +8,12 @@ import errno
 import fcntl
 import os
 import signal
-import subprocess
 import sys
 from collections.abc import Sequence
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
+lazy import subprocess
 
 from argosy.node.base import green
 from argosy.node.base.imports import REPLACED_MESSAGE, is_package_replaced

@@ -146,7 +146,7 @@ class _GatherState:
         return error
 
 
-_SUSPENDED: Any = object()  # The result of an instruction that completes later.
+_SUSPENDED: Any = sentinel("_SUSPENDED")  # The result of an instruction that completes later.
 
 
 class CoroutineRunner:

@@ -4,14 +4,13 @@ import os
 from collections.abc import Callable
 from typing import IO
 from weakref import finalize
+lazy import tempfile
 
 from argosy.node.base.errors import NodeError
 
 
 def open_temporary_file() -> IO[bytes]:
     """Open a file that only this user can read. It has no name, so it vanishes even if the process is killed."""
-    import tempfile  # Most programs never spill.
-
     return tempfile.TemporaryFile(buffering=0, prefix="argosy-")
 
 

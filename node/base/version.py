@@ -21,3 +21,6 @@ def find_version() -> str:
         return metadata.version("argosy")
     except metadata.PackageNotFoundError:
         return UNKNOWN_VERSION
+
+
+__version__ = find_version()

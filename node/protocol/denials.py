@@ -1,12 +1,12 @@
 """The reply that no client retries: for a lack of permission, or after an internal error."""
 
 from argosy.node.base.codec import Message, UInt
-from argosy.node.base.containment import (
+from argosy.node.base.errors import InternalError, PermissionDenied
+from argosy.node.protocol.tags import Tag
+lazy from argosy.node.base.containment import (
     contain,
     is_storage_failure,
 )
-from argosy.node.base.errors import InternalError, PermissionDenied
-from argosy.node.protocol.tags import Tag
 
 
 class LeaseIdDenied(PermissionDenied):
@@ -47,6 +47,8 @@ def internal_error_reply(place: str, error: BaseException) -> Denied:
     if isinstance(error, InternalError):  # The node that met the bug has counted it.
         return Denied("", str(error), is_internal=True)
     contain(place, error)
+    if isinstance(error, ImportError):  # Its message names the remedy, and no value.
+        return Denied("", str(error), is_internal=True)
     is_shortage = isinstance(error, MemoryError)
     advice = "the node is out of memory; try again later" if is_shortage else "report this bug with the node's log"
     reason = f"internal error in {place} ({type(error).__name__}); {advice}"

@@ -8,12 +8,12 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from argosy.node.base.coroutine import Coro, DoneCallback
-from argosy.node.base.footprint import Footprint
 from argosy.node.protocol.access import Authority
 from argosy.node.protocol.events import Effects, LogRecord, RecoveredLog
 from argosy.node.protocol.messages import Incarnations
 from argosy.node.protocol.state_machine import Request, StateMachine, StateView
 from argosy.node.protocol.versions import VersionGate
+lazy from argosy.node.base.footprint import Footprint
 
 # The result of a read that needed no request: its timestamp, or 0 if it took none, and the key's value.
 DirectRead = tuple[int, bytes | None]

@@ -4,7 +4,6 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass
-from types import MappingProxyType
 from typing import Final
 
 from argosy.node.base.codec import replace_fields
@@ -23,7 +22,7 @@ from argosy.node.protocol.timing import (
 Shares = dict[tuple[str, int], float]  # seconds, by cause and node
 SLOW_REPLY_SECONDS: Final = 0.1  # A cause that delays a reply this long also explains the timeouts before it.
 # The recorders of the present thread or task. The key is the `run` method of a runner, which its handles share.
-RECORDERS: ContextVar[Mapping[object, "Recorder"]] = ContextVar("recorders", default=MappingProxyType({}))
+RECORDERS: ContextVar[Mapping[object, "Recorder"]] = ContextVar("recorders", default=frozendict())
 
 
 @dataclass(slots=True)

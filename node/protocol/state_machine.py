@@ -8,15 +8,13 @@ that key. No prefix may be a proper prefix of another.
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from struct import Struct
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
 from argosy.node.base.codec import Dispatchable, FastStruct
 from argosy.node.base.coroutine import Coro
-from argosy.node.base.footprint import Footprint
 from argosy.node.raft.messages import Configuration
-
-if TYPE_CHECKING:
-    from argosy.node.protocol.recorder import Recorder
+lazy from argosy.node.base.footprint import Footprint
+lazy from argosy.node.protocol.recorder import Recorder
 
 BLOCK_ROWS: Final = 128
 CUT_BYTES: Final = 4_400  # of a value that is cut. They hold a header with the longest key.

@@ -3,8 +3,6 @@
 Vote requests that support forbids never get here, because `accept_message` in node/raft/core.py drops them.
 """
 
-from typing import TYPE_CHECKING
-
 from argosy.node.raft.follower import check_may_campaign
 from argosy.node.raft.leader import become_leader
 from argosy.node.raft.lease import campaign_interval, has_quorum_support, is_fortifying, is_sole_voter
@@ -12,9 +10,7 @@ from argosy.node.raft.membership import all_members, is_voter
 from argosy.node.raft.messages import Campaign, TimeoutNow, VoteReply, VoteRequest
 from argosy.node.raft.quiescence import probe_leader
 from argosy.node.raft.quorum import vote_result
-
-if TYPE_CHECKING:
-    from argosy.node.raft.core import Raft
+lazy from argosy.node.raft.core import Raft
 
 
 def on_election_timeout(raft: "Raft") -> None:

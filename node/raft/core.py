@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from math import inf
 from typing import Any, Final
 
-from argosy.node.raft import candidate, follower, leader, leader_tick, lease, quiescence
+from argosy.node.raft import candidate, follower, leader, lease, quiescence
 from argosy.node.raft import messages as m
 from argosy.node.raft.config import RaftSettings
 from argosy.node.raft.leader import step_down
@@ -41,6 +41,7 @@ from argosy.node.raft.messages import (
 )
 from argosy.node.raft.progress import LeaderState
 from argosy.node.raft.quiescence import contact_follower
+lazy from argosy.node.raft import leader_tick
 
 _new_tuple: Final[Any] = tuple.__new__  # This builds a HardState in half the time of its constructor.
 

@@ -1,7 +1,6 @@
 """A leader's periodic checks: loss of support, transfer timeout, check quorum and disk stall."""
 
 from math import inf
-from typing import TYPE_CHECKING
 
 from argosy.node.raft.candidate import campaign
 from argosy.node.raft.config import REPEAT_PASSES
@@ -10,9 +9,7 @@ from argosy.node.raft.lease import has_quorum_support
 from argosy.node.raft.progress import REPLICATE, LeaderState, Progress
 from argosy.node.raft.quiescence import has_confirmed_log, maybe_become_steady, maybe_quiesce
 from argosy.node.raft.quorum import quorum_value
-
-if TYPE_CHECKING:
-    from argosy.node.raft.core import Raft
+lazy from argosy.node.raft.core import Raft
 
 
 def on_leader_tick(raft: "Raft", leader: LeaderState) -> None:

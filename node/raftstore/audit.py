@@ -6,8 +6,8 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from argosy.node.base.coroutine import Coro, Sleep
-from argosy.node.base.terminal import escape_control_chars
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound, NotLeader, Refused
+lazy from argosy.node.base.terminal import escape_control_chars
 
 # Log parsers depend on these names.
 ADMIN_ACTION: Final = "admin action"

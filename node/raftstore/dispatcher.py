@@ -24,12 +24,12 @@ from argosy.node.protocol.requests import CommandRequest, QueryRequest, ServiceR
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.lease import is_sole_voter
 from argosy.node.raftstore.proxy import ProxyRequest, serve_proxy_request
-from argosy.node.replica.admin import handle_admin_request
 from argosy.node.replica.follower_reads import FollowerReads
 from argosy.node.replica.proposal_batch import BatchWindow
 from argosy.node.replica.replica import Replica
 from argosy.node.waves.pacing import IN_FLIGHT, OFF, Waves
 from argosy.node.waves.saturation import SaturationMeter
+lazy from argosy.node.replica.admin import handle_admin_request
 
 if TYPE_CHECKING:
     from argosy.node.raftstore.store import Store

@@ -7,18 +7,16 @@ IO1 and IO2). A request waits before any of its checks, so for correctness it ha
 from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from argosy.node.base.config import REQUEST_TIMEOUT_SECONDS
 from argosy.node.base.coroutine import Coro, Signal, Sleep, Wait
-from argosy.node.base.footprint import NO_FOOTPRINT, Footprint
 from argosy.node.protocol.messages import OVERLOADED
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.messages import COMMAND, Entry
 from argosy.node.replica.replica import Replica
-
-if TYPE_CHECKING:
-    from argosy.node.raftstore.store import Store
+lazy from argosy.node.base.footprint import NO_FOOTPRINT, Footprint
+lazy from argosy.node.raftstore.store import Store
 
 # Each fetch reveals the next level of a tree. Work runs after this many even if its pages were evicted again.
 FETCHES_MAX: Final = 10

@@ -9,11 +9,10 @@ A replica that differs from a majority is quarantined. If there is no majority, 
 """
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import Any, Final, cast
 
 from argosy.node.base.coroutine import Coro, Gather, Send, Sleep
 from argosy.node.base.errors import CorruptionError
-from argosy.node.base.footprint import Footprint, ScanWindow
 from argosy.node.protocol.events import DigestComputed
 from argosy.node.protocol.messages import Busy, Done, GroupNotFound
 from argosy.node.protocol.scrub_messages import (
@@ -32,9 +31,8 @@ from argosy.node.raft.quorum import has_quorum
 from argosy.node.replica.replica import Replica
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
 from argosy.node.storage.state.digests import SEGMENT_BYTES_MAX, SEGMENT_ROWS_MAX
-
-if TYPE_CHECKING:
-    from argosy.node.raftstore.store import Store
+lazy from argosy.node.base.footprint import Footprint, ScanWindow
+lazy from argosy.node.raftstore.store import Store
 
 FIRST_PASS_SECONDS: Final = 5.0  # The delay between a node's start and its first pass over its rows.
 FIRST_PASS_POLL_SECONDS: Final = 0.05

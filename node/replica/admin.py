@@ -3,7 +3,7 @@
 The placement driver sends these requests (ranges/placement/). They do not go through the state machine.
 """
 
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from argosy.node.protocol.messages import (
     ChangeMembers,
@@ -16,10 +16,8 @@ from argosy.node.protocol.messages import (
     TransferLeader,
 )
 from argosy.node.raft.messages import ChangeMembership, Role
-
-if TYPE_CHECKING:
-    from argosy.node.protocol.state_machine import Request
-    from argosy.node.replica.replica import Replica
+lazy from argosy.node.protocol.state_machine import Request
+lazy from argosy.node.replica.replica import Replica
 
 
 def handle_admin_request(replica: "Replica", request: "Request") -> Any:

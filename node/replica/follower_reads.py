@@ -32,7 +32,6 @@ from dataclasses import dataclass
 from typing import Any, cast
 
 from argosy.node.base.config import KEYS_SCANNED_PER_STEP
-from argosy.node.base.containment import contain
 from argosy.node.base.coroutine import Coro, Send, Sleep, Spawn
 from argosy.node.protocol.messages import ReadIndexGrant
 from argosy.node.protocol.requests import FollowerReadRequest
@@ -40,6 +39,7 @@ from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.messages import ProbeLeader
 from argosy.node.replica.context import StoreContext
 from argosy.node.replica.replica import Replica
+lazy from argosy.node.base.containment import contain
 
 READS_PER_BATCH_MAX = 256  # The number of queries that share one request for a grant.
 # The timeout for the leader's grant, and again for applying its index. After it, the client is sent to the leader.

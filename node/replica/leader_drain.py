@@ -6,7 +6,6 @@ tries to transfer each group at most once in LEADER_DRAIN_RETRY_SECONDS.
 
 from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import islice
-from typing import TYPE_CHECKING
 
 from argosy.node.base.config import (
     DISK_SPACE_POLL_SECONDS,
@@ -19,9 +18,7 @@ from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.raft.messages import Role
 from argosy.node.replica.context import PeerConnections, StoreContext
 from argosy.node.storage.disk.space import DiskSpaceMonitor
-
-if TYPE_CHECKING:
-    from argosy.node.replica.replica import Replica
+lazy from argosy.node.replica.replica import Replica
 
 TRANSFERS_PER_CHECK_MAX = 100
 HAND_OVER_SECONDS = 2.0  # The longest wait for the new leaders, which may be stopping too.

@@ -1,13 +1,9 @@
 """The interface through which a node's owner learns of changes to its replicas, for example to log them."""
 
-from typing import TYPE_CHECKING
-
 from mypy_extensions import mypyc_attr
 
 from argosy.node.raft.messages import Configuration, EntryId
-
-if TYPE_CHECKING:
-    from argosy.node.replica.replica import Replica
+lazy from argosy.node.replica.replica import Replica
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)

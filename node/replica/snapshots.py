@@ -37,10 +37,10 @@ from argosy.node.raft.progress import Progress, ProgressState
 from argosy.node.replica.context import PeerConnections, StoreContext
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID, ReplicaManager, initial_replica_state, initialized_replicas
 from argosy.node.replica.replica import Replica
-from argosy.node.replica.snapshot_pacing import BURST_BYTES_MIN, FIRST_BURST_BYTES, Bursts, decode_position
 from argosy.node.storage.disk.space import disk_monitor_of
 from argosy.node.storage.state.chunk_file import ChunkFile
-from argosy.node.storage.state.compressed_chunks import plain_chunk_size
+lazy from argosy.node.replica.snapshot_pacing import BURST_BYTES_MIN, FIRST_BURST_BYTES, Bursts, decode_position
+lazy from argosy.node.storage.state.compressed_chunks import plain_chunk_size
 
 
 class _Lane(NamedTuple):

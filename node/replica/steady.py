@@ -15,12 +15,12 @@ from argosy.node.protocol.raft_codec import APPEND, APPEND_REPLY, RaftRow
 from argosy.node.raft.core import Raft
 from argosy.node.raft.follower import accept_entries
 from argosy.node.raft.leader import broadcast_targets, can_stream, take_append
-from argosy.node.raft.leader_tick import on_pass
 from argosy.node.raft.lease import SupportTable, current_support_epoch
 from argosy.node.raft.messages import Append
 from argosy.node.raft.progress import LeaderState
 from argosy.node.replica.context import StoreContext
 from argosy.node.replica.replica import Replica
+lazy from argosy.node.raft.leader_tick import on_pass
 
 # The limits of the pass in one step. It goes on in the next step, so that it cannot delay the renewal of support.
 PASS_GROUPS_MAX: Final = 256

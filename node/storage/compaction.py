@@ -8,13 +8,13 @@ thus holds a valid combination of old and new files.
 import fcntl
 import logging
 import os
-import shutil
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from stat import S_IMODE
 from typing import Any, Final, NamedTuple
+lazy import shutil
 
 import lmdb
 
@@ -36,12 +36,12 @@ from argosy.node.storage.disk.lmdb_environment import (
     open_environment,
 )
 from argosy.node.storage.disk.space import LmdbUsage, ballast_bytes, low_space_reason, no_room_reason
-from argosy.node.storage.integrity.inspection import Inspection, inspect_state, open_data_file
-from argosy.node.storage.integrity.repair import writer_lock
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.log.wal import WAL_FILE, WriteAheadLog
 from argosy.node.storage.state.format import ROWS_TREE, TREES, corruption_error, decode_replica_states
 from argosy.node.storage.state.verify import StateVerifier
+lazy from argosy.node.storage.integrity.inspection import Inspection, inspect_state, open_data_file
+lazy from argosy.node.storage.integrity.repair import writer_lock
 
 WORK_DIRECTORY: Final = "compacting"
 SMALL_WAL_BYTES: Final = 128 << 10  # The WAL grows again under load.

@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterable
 from typing import Final
 
 from argosy.node.base.errors import NodeError
-from argosy.node.transport.address import is_loopback
+lazy from argosy.node.transport.address import is_loopback
 
 ANY_ACCOUNT: Final = -1
 _NETLINK_SOCK_DIAG: Final = 4

@@ -21,8 +21,8 @@ from typing import Final
 
 from argosy.node.base.files import give_to_owner
 from argosy.node.base.pinned_path import as_path
-from argosy.node.transport.address import format_address
 from argosy.node.transport.sockets import BACKLOG, Listener, Poller, Socket
+lazy from argosy.node.transport.address import format_address
 
 SOCKET_FILE: Final = "node.sock"
 SOCKET_MODE: Final = 0o600

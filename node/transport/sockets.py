@@ -12,8 +12,8 @@ from mypy_extensions import mypyc_attr
 
 from argosy.node.base.errors import AddressError
 from argosy.node.base.fork import fork_registry
-from argosy.node.transport.address import format_address, is_loopback, parse_address
 from argosy.node.transport.readiness import FAILED, READ, new_readiness
+lazy from argosy.node.transport.address import format_address, is_loopback, parse_address
 
 BACKLOG: Final = 1024
 REMOTE_ADVICE = "configure TLS, or allow insecure connections explicitly"

@@ -14,8 +14,12 @@ from pathlib import Path
 from stat import S_ISREG
 from typing import Any
 
+lazy from cryptography import x509
+lazy from cryptography.hazmat.primitives.serialization import Encoding
+
 from argosy.node.base.errors import Malformed, NodeError
 from argosy.node.base.permissions import NAMELESS, NODE_CERTIFICATE, is_user_name
+lazy from argosy.node.transport.certificates import parse_peer_certificate
 
 READ_BYTES_MAX = 256 << 10  # The limit of one read of decrypted bytes.
 _DIFFERENT_CA_MESSAGE = (
@@ -104,9 +108,6 @@ def file_signature(paths: Iterable[Path]) -> tuple[tuple[int, int], ...]:
 
 
 def _require_node_certificate(path: Path) -> None:
-    from cryptography import x509
-    from cryptography.hazmat.primitives.serialization import Encoding
-
     try:
         der = x509.load_pem_x509_certificate(path.read_bytes()).public_bytes(Encoding.DER)
     except (OSError, ValueError) as error:
@@ -120,8 +121,6 @@ def _require_node_certificate(path: Path) -> None:
 
 def _allows_serving(certificate: bytes) -> bool:
     """Return whether a certificate in DER is that of a node."""
-    from cryptography import x509  # The import takes 0.1 s, and most processes never need it.
-
     try:
         usage = x509.load_der_x509_certificate(certificate).extensions.get_extension_for_class(x509.ExtendedKeyUsage)
     except x509.ExtensionNotFound, ValueError:
@@ -131,10 +130,6 @@ def _allows_serving(certificate: bytes) -> bool:
 
 def certificate_identity(certificate: bytes) -> tuple[str, str]:
     """Return the user and the key id of a verified certificate in DER. The user may be NODE_CERTIFICATE or NAMELESS."""
-    from cryptography import x509
-
-    from argosy.node.transport.certificates import parse_peer_certificate
-
     key_id = parse_peer_certificate(certificate).key_id
     if _allows_serving(certificate):
         return NODE_CERTIFICATE, key_id
@@ -262,8 +257,6 @@ class TlsPipe:
 
     def peer_key_id(self) -> str:
         """Return the id of the key in the peer's certificate, or an empty string if it has presented none."""
-        from argosy.node.transport.certificates import parse_peer_certificate
-
         der = self.peer_certificate()
         return "" if der is None else parse_peer_certificate(der).key_id
 

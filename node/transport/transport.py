@@ -32,26 +32,7 @@ from argosy.node.protocol.events import (
     SendBacklog,
 )
 from argosy.node.protocol.messages import OVERLOADED
-from argosy.node.transport.accounts import account_refusal
-from argosy.node.transport.address import is_ip_literal
-from argosy.node.transport.connection import TRUST_CHECK_SECONDS, Connection, distrusted
-from argosy.node.transport.descriptor_limits import descriptor_budget
-from argosy.node.transport.frame import encode_frame
-from argosy.node.transport.handshake import (
-    ALREADY_CONNECTED_MESSAGE,
-    NOT_A_NODE_MESSAGE,
-    STARTING_MESSAGE,
-    allowed_kinds,
-    check_handshake,
-    decode_hello,
-    encode_hello,
-    is_misdirected,
-    negotiate,
-    prefer_new_connection,
-)
 from argosy.node.transport.heartbeat import reason_to_close
-from argosy.node.transport.input_budget import InputBudget
-from argosy.node.transport.large_messages import LargeMessageQueue
 from argosy.node.transport.local_socket import LocalListener, connect_local, describe_peer
 from argosy.node.transport.readiness import READ, WRITE
 from argosy.node.transport.sockets import (
@@ -65,6 +46,25 @@ from argosy.node.transport.sockets import (
     resolve_blocking,
     start_connect,
 )
+lazy from argosy.node.transport.accounts import account_refusal
+lazy from argosy.node.transport.address import is_ip_literal
+lazy from argosy.node.transport.connection import TRUST_CHECK_SECONDS, Connection, distrusted
+lazy from argosy.node.transport.descriptor_limits import descriptor_budget
+lazy from argosy.node.transport.frame import encode_frame
+lazy from argosy.node.transport.handshake import (
+    ALREADY_CONNECTED_MESSAGE,
+    NOT_A_NODE_MESSAGE,
+    STARTING_MESSAGE,
+    allowed_kinds,
+    check_handshake,
+    decode_hello,
+    encode_hello,
+    is_misdirected,
+    negotiate,
+    prefer_new_connection,
+)
+lazy from argosy.node.transport.input_budget import InputBudget
+lazy from argosy.node.transport.large_messages import LargeMessageQueue
 
 if TYPE_CHECKING:  # A process without TLS does not load OpenSSL.
     from argosy.node.transport.tls import TlsContexts

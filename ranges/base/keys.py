@@ -9,7 +9,6 @@ from collections.abc import Iterable, Sequence
 from struct import Struct
 from typing import Final
 
-from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.base.sql_layout import (
     CATALOG_END,
@@ -21,6 +20,7 @@ from argosy.ranges.base.sql_layout import (
     part_key,
 )
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
+lazy from argosy.node.base.terminal import escape_control_chars
 
 SYSTEM_SPACE: Final = b"\x01"
 USER_SPACE: Final = b"\x10"

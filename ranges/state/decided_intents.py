@@ -1,12 +1,10 @@
 """The intents that a leader knows to be committed, until it proposes their resolution (rules X7 and X8)."""
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from argosy.node.base.coroutine import Signal
 from argosy.node.protocol.state_machine import Proposal, Request
-
-if TYPE_CHECKING:
-    from argosy.ranges.state.state_machine import RangeStateMachine
+lazy from argosy.ranges.state.state_machine import RangeStateMachine
 
 
 class Decision(NamedTuple):

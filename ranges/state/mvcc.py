@@ -50,8 +50,6 @@ from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.blocks import BlockCache, RangeBlocks
 from argosy.ranges.state.endings import EndedView, Ending, ending_txn_id
 from argosy.ranges.state.large_txns import REMEMBERED_TXNS_MAX, CommitBound
-from argosy.ranges.state.observer import WriteObserver
-from argosy.ranges.state.span_cache import CachedSpan, SpanCache
 from argosy.ranges.state.statistics import NEVER, RangeStatistics
 from argosy.ranges.state.version_rows import (
     ATTACHED,
@@ -65,6 +63,8 @@ from argosy.ranges.state.version_rows import (
     version_value,
     with_lease,
 )
+lazy from argosy.ranges.state.observer import WriteObserver
+lazy from argosy.ranges.state.span_cache import CachedSpan, SpanCache
 
 # Transaction id, start_ts, priority, commit_ts, flags, length of the primary key, and number of write keys. The primary
 # key, the length-prefixed write keys and the value follow.

@@ -5,15 +5,13 @@ leadership before it calls them.
 """
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
-from argosy.node.base.footprint import Footprint
 from argosy.node.protocol.requests import CommandRequest, QueryRequest
 from argosy.node.protocol.state_machine import Answer, ApplyResult, GrantReadIndex, Proposal, Request, Wait
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
-
-if TYPE_CHECKING:
-    from argosy.ranges.state.state_machine import RangeStateMachine
+lazy from argosy.node.base.footprint import Footprint
+lazy from argosy.ranges.state.state_machine import RangeStateMachine
 
 
 class RangeCommand(CommandRequest):

@@ -14,9 +14,7 @@ from typing import Any, Final, NamedTuple
 from mypy_extensions import mypyc_attr
 
 from argosy.node.base.codec import decode_trusted
-from argosy.node.base.containment import contain
 from argosy.node.base.coroutine import Coro, Sleep
-from argosy.node.base.footprint import Footprint
 from argosy.node.protocol.state_machine import (
     Answer,
     ApplyResult,
@@ -45,14 +43,16 @@ from argosy.ranges.base.messages import EpochNotMatch, Intent, RangeNotReady
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state.blocks import BlockCache, RangeBlocks
 from argosy.ranges.state.endings import unpack_endings
-from argosy.ranges.state.footprints import row_footprint
 from argosy.ranges.state.large_txns import NO_AGENT, LargeTxnAgent
 from argosy.ranges.state.mvcc import MvccStorage
-from argosy.ranges.state.owed_reads import OwedReads
 from argosy.ranges.state.requests import AllowedWhileFrozen, RangeCommand, RangeQuery
 from argosy.ranges.state.split_finder import KeyedRequest, LoadDivision, LoadSplitKeyFinder, SplitKeyFinder
 from argosy.ranges.state.statistics import EMPTY_SUMMARY, SUMMARY_FORMAT, RangeStatistics, RangeSummary, unpack_summary
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
+lazy from argosy.node.base.containment import contain
+lazy from argosy.node.base.footprint import Footprint
+lazy from argosy.ranges.state.footprints import row_footprint
+lazy from argosy.ranges.state.owed_reads import OwedReads
 
 _RANGE_STATE_FORMAT = Struct(">QQQQQQQQHH")
 

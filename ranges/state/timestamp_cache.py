@@ -14,8 +14,8 @@ from argosy.ranges.base.keys import HEAVY_KEY_BYTES, PINNABLE_END, PINNABLE_STAR
 from argosy.ranges.base.timestamp import LOGICAL_MAX
 from argosy.ranges.state.decided_intents import DecidedIntents
 from argosy.ranges.state.large_txns import Liveness
-from argosy.ranges.state.observer import WriteGate
-from argosy.ranges.state.owed_reads import OwedReads
+lazy from argosy.ranges.state.observer import WriteGate
+lazy from argosy.ranges.state.owed_reads import OwedReads
 
 COLLIDED_KEYS_MAX: Final = 64
 

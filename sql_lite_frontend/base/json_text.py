@@ -10,10 +10,10 @@ import re
 import sys
 from decimal import Decimal, DecimalException
 
-from argosy.node.base.nesting import is_too_deep
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import allow_pause, paced
 from argosy.sql.base.rows import Value
+lazy from argosy.node.base.nesting import is_too_deep
 
 DEPTH_MAX = 100
 EXPONENT_MAX = 1_000  # A number is written without an exponent, so this bounds its length.

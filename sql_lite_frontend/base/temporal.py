@@ -11,6 +11,7 @@ from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.infinity import Infinity
 from argosy.sql.base.interval import DAY_MICROS, SECOND_MICROS
+lazy from argosy.sql.base.zone_files import load_zone
 
 __dir__ = hide_date_classes(globals())
 
@@ -91,8 +92,6 @@ def find_zone(name: str) -> tzinfo:
         return timezone(timedelta(hours=hours))
     if (offset := _OFFSET.fullmatch(name)) and int(offset[2]) < 16:
         return timezone(int(offset[1] + "1") * timedelta(hours=int(offset[2]), minutes=int(offset[3] or 0)))
-    from argosy.sql.base.zone_files import load_zone
-
     for spelling in (name, name.title()):
         try:
             return load_zone(spelling)

@@ -4,10 +4,9 @@ A column or an expression has a storage type and, if there is more to say, a *de
 or an enum. What a type does is defined in sql_lite_frontend/base/datatypes/.
 """
 
-from typing import TYPE_CHECKING, ClassVar, NamedTuple, Protocol
+from typing import ClassVar, NamedTuple, Protocol
 
-if TYPE_CHECKING:
-    from argosy.sql.base.datatypes.definition import DataType
+lazy from argosy.sql.base.datatypes.definition import DataType
 
 STORAGE_TYPES: dict[str, "Type"] = {}  # by the name that descriptors and pushed programs hold
 

@@ -3,10 +3,10 @@
 import codecs
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.records import Record
 from argosy.sql.parser.utility.postgres_ast import ALL_COLUMNS as ALL_COLUMNS
 from argosy.sql.parser.utility.postgres_ast import COLUMN_OPTIONS as COLUMN_OPTIONS
 from argosy.sql.parser.utility.postgres_ast import TEXT_OPTIONS as TEXT_OPTIONS
@@ -17,8 +17,7 @@ ESCAPED_LETTERS = {b"b": b"\b", b"f": b"\f", b"n": b"\n", b"r": b"\r", b"t": b"\
 HEADER_VALUES = {"true": "on", "on": "on", "1": "on", "false": "", "off": "", "0": "", "match": "match"}
 
 
-@dataclass(frozen=True, slots=True)
-class CopyOptions:
+class CopyOptions(Record):
     """The format of a file. `header` is empty, `on` or `match`."""
 
     is_csv: bool

@@ -10,28 +10,14 @@ from argosy.sql.base.datatypes.user_types import nested_types
 from argosy.sql.base.rows import Row
 from argosy.sql.base.session_use import NO_USE, SessionUse, combined, have_conflict, use_of_draw
 from argosy.sql.base.types import Type, TypeInfo, TypesWithArrays
-from argosy.sql.executor.aggregation import build_aggregation
 from argosy.sql.executor.executable import CompiledInitPlan, Executable
-from argosy.sql.executor.join import build_filtering_join, build_hash_join
-from argosy.sql.executor.key_sources.operator import build_key_source_scan
 from argosy.sql.executor.locks import ROW_MODES, FirstRow
-from argosy.sql.executor.materialize import build_adaptive_scan, build_materialize, fallback_scan
 from argosy.sql.executor.operators import (
     OperatorFactory,
     build_limit,
     compile_map,
 )
-from argosy.sql.executor.pushed.operators import build_merge, build_partial_scan, build_pushed_scan, build_reduced_scan
-from argosy.sql.executor.pushed.translation import push_aggregation, push_join, push_scan, push_top, sorted_scan
 from argosy.sql.executor.query.alternation import Alternation
-from argosy.sql.executor.query.distinct import HashDistinct, build_distinct_on, build_set_operation
-from argosy.sql.executor.query.filters import build_filter
-from argosy.sql.executor.query.join_fallback import build_bounded_lookups
-from argosy.sql.executor.query.lookup_join import build_lookup_join
-from argosy.sql.executor.query.ordered import build_merge_append, build_ordered_groups, build_sort
-from argosy.sql.executor.query.recursion import build_recursive, build_series, build_work_table
-from argosy.sql.executor.query.row_locks import build_lock
-from argosy.sql.executor.query.sets import build_lateral, build_project_set
 from argosy.sql.executor.query.single_rows import input_for
 from argosy.sql.executor.scan import (
     PointPlan,
@@ -41,9 +27,6 @@ from argosy.sql.executor.scan import (
     build_values,
     compile_bulk_values,
 )
-from argosy.sql.executor.subquery import build_apply, deferred_errors
-from argosy.sql.executor.system.scan import build_system_scan
-from argosy.sql.executor.window.operator import build_window
 from argosy.sql.executor.writes.merge import MergePlan
 from argosy.sql.executor.writes.statement import WritePlan
 from argosy.sql.expression.nodes import Expression, Parameter, split_conjuncts, walk
@@ -52,26 +35,48 @@ from argosy.sql.optimizer.estimates.rows import Estimator
 from argosy.sql.optimizer.optimizer import optimize
 from argosy.sql.optimizer.search.operators import alternatives
 from argosy.sql.optimizer.search.paths import Search
-from argosy.sql.optimizer.subquery_guards import guard_subqueries
 from argosy.sql.optimizer.verification.fields import verify_statement
-from argosy.sql.optimizer.verification.writing_calls import verify_writing_calls
 from argosy.sql.parser import ast
 from argosy.sql.parser.statement import Planned
 from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner import effects, plan
 from argosy.sql.planner.binding.coercion import to_inner_result, to_result
 from argosy.sql.planner.context import PlanContext, RoutineBinder, StatementPlan, Tables
-from argosy.sql.planner.dml import DmlPlanner
 from argosy.sql.planner.fixed_values import FixedValues
-from argosy.sql.planner.merge import MergePlanner
 from argosy.sql.planner.query.outputs import with_result_types
 from argosy.sql.planner.select import plan_query
-from argosy.sql.planner.stored.defaults import used_sequences
-from argosy.sql.planner.with_writes import plan_with_writes
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.routines import Trigger
 from argosy.sql.storage.statistics.model import TableStatistics
 from argosy.txn.client.transaction import KvTransaction
+lazy from argosy.sql.executor.aggregation import build_aggregation
+lazy from argosy.sql.executor.join import build_filtering_join, build_hash_join
+lazy from argosy.sql.executor.key_sources.operator import build_key_source_scan
+lazy from argosy.sql.executor.materialize import build_adaptive_scan, build_materialize, fallback_scan
+lazy from argosy.sql.executor.pushed.operators import (
+    build_merge,
+    build_partial_scan,
+    build_pushed_scan,
+    build_reduced_scan,
+)
+lazy from argosy.sql.executor.pushed.translation import push_aggregation, push_join, push_scan, push_top, sorted_scan
+lazy from argosy.sql.executor.query.distinct import HashDistinct, build_distinct_on, build_set_operation
+lazy from argosy.sql.executor.query.filters import build_filter
+lazy from argosy.sql.executor.query.join_fallback import build_bounded_lookups
+lazy from argosy.sql.executor.query.lookup_join import build_lookup_join
+lazy from argosy.sql.executor.query.ordered import build_merge_append, build_ordered_groups, build_sort
+lazy from argosy.sql.executor.query.recursion import build_recursive, build_series, build_work_table
+lazy from argosy.sql.executor.query.row_locks import build_lock
+lazy from argosy.sql.executor.query.sets import build_lateral, build_project_set
+lazy from argosy.sql.executor.subquery import build_apply, deferred_errors
+lazy from argosy.sql.executor.system.scan import build_system_scan
+lazy from argosy.sql.executor.window.operator import build_window
+lazy from argosy.sql.optimizer.subquery_guards import guard_subqueries
+lazy from argosy.sql.optimizer.verification.writing_calls import verify_writing_calls
+lazy from argosy.sql.planner.dml import DmlPlanner
+lazy from argosy.sql.planner.merge import MergePlanner
+lazy from argosy.sql.planner.stored.defaults import used_sequences
+lazy from argosy.sql.planner.with_writes import plan_with_writes
 
 
 def prepare(

@@ -20,19 +20,19 @@ from argosy.sql.executor.scan import (
     PointPlan,
     SpanEvaluator,
 )
-from argosy.sql.executor.subquery import LazySubquery, collect_result, evaluate_subquery
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.undo import Effect
-from argosy.sql.executor.writes.command import Command
 from argosy.sql.executor.writes.merge import MergePlan
-from argosy.sql.executor.writes.queue import EventRunner
-from argosy.sql.executor.writes.records import Outcome
 from argosy.sql.executor.writes.statement import WritePlan
 from argosy.sql.expression.compiler import ParamRows
 from argosy.sql.functions.environment import Environment
 from argosy.sql.optimizer.estimates.knowledge import value_class, with_environment
 from argosy.sql.planner import plan
 from argosy.sql.storage.transaction import SqlTransaction
+lazy from argosy.sql.executor.subquery import LazySubquery, collect_result, evaluate_subquery
+lazy from argosy.sql.executor.writes.command import Command
+lazy from argosy.sql.executor.writes.queue import EventRunner
+lazy from argosy.sql.executor.writes.records import Outcome
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.qualified import is_temporary
-from argosy.sql.executor.restart import Restart, StaleSnapshot
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.catalog_dependency import TableHandle, dependency_of
 from argosy.sql.storage.key_encoding import (
@@ -24,13 +23,14 @@ from argosy.sql.storage.key_encoding import (
     writers_key,
 )
 from argosy.sql.storage.transaction import SqlTransaction
-from argosy.txn.client.locks.barriers import raise_barrier, wants_barrier
-from argosy.txn.client.locks.held import BULK_KEYS_MIN, locks_of
-from argosy.txn.client.locks.records import Acquired
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention import modes
 from argosy.txn.contention.modes import Mode, Modes
-from argosy.txn.contention.room import NO_ROOM_MESSAGE
+lazy from argosy.sql.executor.restart import Restart, StaleSnapshot
+lazy from argosy.txn.client.locks.barriers import raise_barrier, wants_barrier
+lazy from argosy.txn.client.locks.held import BULK_KEYS_MIN, locks_of
+lazy from argosy.txn.client.locks.records import Acquired
+lazy from argosy.txn.contention.room import NO_ROOM_MESSAGE
 
 if TYPE_CHECKING:
     from argosy.sql.executor.transaction_state import TransactionState

@@ -8,7 +8,7 @@ The functions of a node are generated once, when the plan is compiled, and are s
 """
 
 from collections.abc import Callable, Hashable, Iterator, Sequence
-from typing import TYPE_CHECKING, Protocol, cast
+from typing import Protocol, cast
 
 from argosy.node.base.codec import FastStruct, field, replace_fields
 from argosy.node.base.coroutine import Coro
@@ -18,20 +18,18 @@ from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.memory import Reservation, estimate_row_bytes
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.executor.lock_portions import Portions
-from argosy.sql.executor.query.interleaving import Read, ReadKind, all_of, interleave, perform
-from argosy.sql.executor.spill.spool import CACHED_BLOCKS, Partitions, SpillFile, Spool
 from argosy.sql.executor.spill.workspace import BATCH_BYTES, FIRST_SLICE_ROWS, SLICE_GROWTH_MAX, Workspace
 from argosy.sql.expression.compiler import BatchFunction, compile_filter, compile_projection, compile_scalar
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.planner import plan
-from argosy.sql.storage.buckets import Buckets
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.transaction import ScanPage
-
-if TYPE_CHECKING:
-    from argosy.sql.executor.materialize import MaterializedRows
-    from argosy.sql.executor.transaction_state import TransactionState
-    from argosy.txn.client.reads.metering import ReadMeter
+lazy from argosy.sql.executor.materialize import MaterializedRows
+lazy from argosy.sql.executor.query.interleaving import Read, ReadKind, all_of, interleave, perform
+lazy from argosy.sql.executor.spill.spool import CACHED_BLOCKS, Partitions, SpillFile, Spool
+lazy from argosy.sql.executor.transaction_state import TransactionState
+lazy from argosy.sql.storage.buckets import Buckets
+lazy from argosy.txn.client.reads.metering import ReadMeter
 
 StoredRow = tuple[bytes, bytes | None]  # a key, and its value if it has one
 HashTable = tuple[dict[Row, Rows], Reservation]

@@ -10,15 +10,15 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.trees import find_nodes, rewrite
 from argosy.sql.planner.context import Tables
-from argosy.sql.planner.query.locking import locked_names
-from argosy.sql.planner.stored.sequences import ROW_KEY_SUFFIX
-from argosy.sql.planner.stored.views import parse_view_query, relation_literals
 from argosy.sql.storage.catalog import Column, Schema, Sequence, Table
-from argosy.sql.storage.mirror.change_log import own_writes
 from argosy.sql.storage.mirror.sections import PRIVILEGES
 from argosy.sql.storage.privileges import Access, FindRecord, database_id_of, record_key
 from argosy.txn.access import privileges as p
 from argosy.txn.access.privileges import Record
+lazy from argosy.sql.planner.query.locking import locked_names
+lazy from argosy.sql.planner.stored.sequences import ROW_KEY_SUFFIX
+lazy from argosy.sql.planner.stored.views import parse_view_query, relation_literals
+lazy from argosy.sql.storage.mirror.change_log import own_writes
 
 
 class _ChangedRecord(Record):

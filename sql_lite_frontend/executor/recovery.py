@@ -1,14 +1,11 @@
 """The only place in which a statement goes on after an evaluation has failed (docs/internals/effects.md)."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.undo import ON_ROLLBACK
 from argosy.sql.planner import effects
-
-if TYPE_CHECKING:
-    from argosy.sql.executor.transaction_state import TransactionState
+lazy from argosy.sql.executor.transaction_state import TransactionState
 
 ErrorTest = Callable[[SqlError], bool]
 # The SQLSTATEs, or their classes, that are about the transaction or the server and not about a value.

@@ -25,7 +25,6 @@ from argosy.sql.base.limits import (
 )
 from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.types import Type
-from argosy.sql.executor.index_pages import in_full_key_order
 from argosy.sql.executor.operators import ExecutionContext, MapOperator, Operator, OperatorFactory, compile_row_count
 from argosy.sql.executor.recovery import Recovery
 from argosy.sql.executor.spill.workspace import Workspace
@@ -43,13 +42,14 @@ from argosy.sql.expression.nodes import (
 )
 from argosy.sql.planner import effects, plan
 from argosy.sql.planner.stored.host_data import value_check, widen_range
-from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, is_key_too_long
 from argosy.sql.storage.key_encoding import ENCODERS, MAX_BYTE, encode_value, prefix_end
-from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN, stored_key, widen_to_groups
-from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
-from argosy.sql.storage.row_encoding import RowLayout
-from argosy.txn.client.reads.read_ahead import PAGES_AHEAD_MAX
 from argosy.txn.client.transaction import ScanPage
+lazy from argosy.sql.executor.index_pages import in_full_key_order
+lazy from argosy.sql.storage.index_entries import IndexEncoder, entry_layout, is_key_too_long
+lazy from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN, stored_key, widen_to_groups
+lazy from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
+lazy from argosy.sql.storage.row_encoding import RowLayout
+lazy from argosy.txn.client.reads.read_ahead import PAGES_AHEAD_MAX
 
 PAGE_BYTES = 2 << 20  # the memory of a full page of stored rows
 FIRST_LOOKUP_KEYS = 32

@@ -1,14 +1,14 @@
 """The state of a SQL session that outlasts its transactions, and the features that take part in them."""
 
 from collections.abc import Callable, Hashable, Iterator, Mapping
-from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
+from typing import Any, Final, NamedTuple, Protocol
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.placement.protocol.access import AccessRules
 from argosy.sql.base.datatypes.pg_types import text_encoder
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import SETTINGS, TRANSACTION_SETTINGS, Settings, checked_value
 from argosy.sql.base.stacks import Stack
@@ -21,18 +21,15 @@ from argosy.sql.storage.descriptors import Namespace
 from argosy.sql.storage.notifications import NotificationOutbox
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.transaction import KvTransaction
-
-if TYPE_CHECKING:
-    from argosy.sql.executor.stored_code import CodeRunner
-    from argosy.sql.executor.transaction_state import Checkpoint, TransactionState
+lazy from argosy.sql.executor.stored_code import CodeRunner
+lazy from argosy.sql.executor.transaction_state import Checkpoint, TransactionState
 
 GENERATIONS_MAX = 8  # Transactions that set the same values share their generations of the settings.
 AT_COMMIT: Final = "="  # the prefix in `Modes.settings` of a value that outlasts the commit. No name starts with it.
 LAST_SEQUENCE: Final = "last sequence"
 
 
-@dataclass(frozen=True, slots=True)
-class Modes:
+class Modes(Record):
     """The effects of SET LOCAL, SET TRANSACTION and SET CONSTRAINTS. The mappings are replaced, never changed.
 
     `deferred_constraints` says whether a constraint is deferred, by name. The empty name stands for all others.

@@ -29,7 +29,7 @@ from argosy.sql.functions.environment import Environment
 from argosy.sql.planner import effects, plan
 from argosy.sql.planner.fixed_values import NotReached
 
-_UNNEEDED = object()
+_UNNEEDED = sentinel("_UNNEEDED")
 COPIED_VALUES_MAX = 1 << 16  # A plain set is faster to search, but it is built without a pause and has no reservation.
 
 

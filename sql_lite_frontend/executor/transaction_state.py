@@ -13,9 +13,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import SAVEPOINTS_MAX, WRITE_OVERHEAD_BYTES
 from argosy.sql.base.memory import RESERVATION_BYTES_MIN, HeldMemory
 from argosy.sql.base.system.qualified import PUBLIC_PATH, SearchPath, is_temporary
-from argosy.sql.executor.generation.restarts import after_restart
 from argosy.sql.executor.lifetimes import StatementState, TransactionScope
-from argosy.sql.executor.restart import Restart, StaleSnapshot
 from argosy.sql.executor.session_state import Modes, Savepoint, SessionState
 from argosy.sql.executor.spill.stored_rows import KeptRows
 from argosy.sql.executor.spill.workspace import Workspace
@@ -28,11 +26,13 @@ from argosy.sql.parser import ast
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.catalog_dependency import CatalogDependency
 from argosy.sql.storage.counters import Counter
-from argosy.sql.storage.draws import Guard
-from argosy.sql.storage.namespaces import RELATIONS, Group, find_name, read_path
 from argosy.sql.storage.notifications import NotificationOutbox
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.protocol.errors import Aborted
+lazy from argosy.sql.executor.generation.restarts import after_restart
+lazy from argosy.sql.executor.restart import Restart, StaleSnapshot
+lazy from argosy.sql.storage.draws import Guard
+lazy from argosy.sql.storage.namespaces import RELATIONS, Group, find_name, read_path
 
 _READ_COMMITTED = ("read committed", "read uncommitted")
 

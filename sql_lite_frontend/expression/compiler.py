@@ -27,9 +27,9 @@ from argosy.sql.expression.nodes import (
     referenced_fields,
     walk,
 )
-from argosy.sql.expression.parts import as_part, in_parts, is_wide
-from argosy.sql.expression.value_lists import InSet as InSet
-from argosy.sql.expression.value_lists import as_value_list
+lazy from argosy.sql.expression.parts import as_part, in_parts, is_wide
+lazy from argosy.sql.expression.value_lists import InSet as InSet
+lazy from argosy.sql.expression.value_lists import as_value_list
 
 ParamRows = Sequence[Row]  # one tuple of parameters per execution
 BatchFunction = Callable[[Rows, Sequence[Value]], Value]

@@ -6,10 +6,10 @@ from itertools import islice
 from typing import NamedTuple
 
 from argosy.sql.base.datatypes.definition import DataType
-from argosy.sql.base.identity import is_same_value
 from argosy.sql.base.pausing import allow_pause, paced
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
+lazy from argosy.sql.base.identity import is_same_value
 
 REPEATED_NODES_MAX = 1_000  # Copies of a larger operand would multiply with each level of nested NULLIF or IN.
 

@@ -1,15 +1,14 @@
 """The run-time functions for comparisons with ANY or ALL, and for IN with a subquery of several columns."""
 
 from collections.abc import Collection
-from dataclasses import dataclass
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.expression.compiler import unwrap_subquery_result
 
 
-@dataclass(frozen=True, slots=True)
-class Extremes:
+class Extremes(Record):
     """The least and the greatest non-NULL value of a subquery, or None if it has none, and whether it has a NULL."""
 
     least: Value
@@ -34,8 +33,7 @@ def compare_any(value: Value, operator: str, result: Extremes | SqlError) -> boo
     return True if holds else None if extremes.has_null else False
 
 
-@dataclass(frozen=True, slots=True)
-class InRows:
+class InRows(Record):
     """The result of an IN subquery of several columns: its rows without a NULL, and those with one."""
 
     complete: Collection[Row]

@@ -1,24 +1,22 @@
 """Long IN lists of parameters. The binder makes them an OR of equalities, which would be slow to evaluate."""
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
 
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Value
 from argosy.sql.expression.nodes import Constant, Expression, Operation, Parameter, is_volatile
 
 LIST_VALUES_MIN = 32  # A shorter OR is as fast as a set that must be built first.
 
 
-@dataclass(frozen=True, slots=True)
-class InSet:
+class InSet(Record):
     """The values of an IN subquery or list that are not NULL, and whether there is also a NULL."""
 
     values: Collection[Value]
     has_null: bool
 
 
-@dataclass(frozen=True, slots=True)
-class ValueList:
+class ValueList(Record):
     """`tested IN (…)` for the parameters at `positions` and some constants."""
 
     tested: Expression

@@ -22,9 +22,9 @@ from argosy.sql.functions.accumulators import ArrayCollector, Collector, ordered
 from argosy.sql.functions.accumulators import Count as Count
 from argosy.sql.functions.arithmetic import decimal_quotient
 from argosy.sql.functions.library.json_values import assemble
-from argosy.sql.functions.limits import check_length, check_text_length
 from argosy.sql.functions.registry import Aggregate, by_name
 from argosy.sql.functions.statistics import PERCENTILES, REGRESSIONS, Regression, median, mode
+lazy from argosy.sql.functions.limits import check_length, check_text_length
 
 
 class Sum(Count):

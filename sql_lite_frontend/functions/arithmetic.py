@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from decimal import ROUND_HALF_UP, Decimal, DecimalException
+lazy from math import fmod
 
 from argosy.node.base.decimals import new_context
 from argosy.sql.base.datatypes.builtin.dynamic import to_any
@@ -92,8 +93,6 @@ def decimal_quotient(left: Decimal | int, right: Decimal | int) -> Decimal:
 def _fmod(left: float, right: float) -> float:
     if right == 0:
         raise ZeroDivisionError
-    from math import fmod
-
     return fmod(left, right)
 
 

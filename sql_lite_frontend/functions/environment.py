@@ -10,8 +10,9 @@ from datetime import UTC, tzinfo
 from typing import NamedTuple
 from uuid import UUID
 
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Row, Value
-from argosy.sql.functions.limits import check_length
+lazy from argosy.sql.functions.limits import check_length
 
 
 def no_offset(seconds: float) -> int:
@@ -48,8 +49,7 @@ class Environment:
     local_offset: Callable[[float], int] | None = None  # that of the host, for a session without a zone of its own
 
 
-@dataclass(frozen=True, slots=True)
-class Sources:
+class Sources(Record):
     """A clock in seconds since the Unix epoch, and a function that returns a given number of random bytes.
 
     `local_offset` returns the seconds by which the host's time zone is ahead of UTC at a time.

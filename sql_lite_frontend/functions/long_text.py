@@ -9,7 +9,7 @@ from typing import AnyStr, Literal
 
 from argosy.sql.base import unicode
 from argosy.sql.base.pausing import allow_pause, paced
-from argosy.sql.functions.limits import check_length
+lazy from argosy.sql.functions.limits import check_length
 
 SHORT_CHARS = 256  # A factor of this size in the running time is harmless.
 NAIVE_POSITIONS = 2_048  # At the last 2,000 positions, CPython does not switch to its linear search.

@@ -14,6 +14,7 @@ from typing import Literal
 from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.sql.base.datatypes.pg_types import PgType, named_type
 from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.functions.accumulators import Count
@@ -80,8 +81,7 @@ in_postgres = partial(Function, (Dialect.POSTGRES,))
 in_both = partial(Function, tuple(Dialect))
 
 
-@dataclass(frozen=True, slots=True)
-class Overload:
+class Overload(Record):
     """One signature of a function, in PostgreSQL's types and in storage types."""
 
     function: Function

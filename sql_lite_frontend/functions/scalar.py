@@ -24,8 +24,8 @@ from argosy.sql.base.values import (
     scale_of,
 )
 from argosy.sql.functions import date_time, long_text
-from argosy.sql.functions.limits import check_length, check_text_length
 from argosy.sql.functions.registry import Function, in_argosy, in_both, in_postgres
+lazy from argosy.sql.functions.limits import check_length, check_text_length
 
 ROUND_PLACES_MAX = 300
 

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from argosy.sql.base.lexical import quote_identifier, quote_unless_plain
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Row
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.index_entries import format_key
@@ -68,8 +69,7 @@ class Finding:
     examples: list[str] = field(default_factory=list)
 
 
-@dataclass(frozen=True, slots=True)
-class Unchecked:
+class Unchecked(Record):
     """A table whose check ended early."""
 
     database: str
@@ -77,8 +77,7 @@ class Unchecked:
     problem: str
 
 
-@dataclass(frozen=True, slots=True)
-class OutdatedIndex:
+class OutdatedIndex(Record):
     """An index that queries avoid, with the state that the shell shows for it. That alone is no damage."""
 
     database: str

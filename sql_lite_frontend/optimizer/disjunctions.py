@@ -9,9 +9,9 @@ from dataclasses import replace
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field, Operation, conjoin, split_conjuncts
-from argosy.sql.optimizer.conditions import equality_operands
 from argosy.sql.optimizer.visitor import transform_up
 from argosy.sql.planner import effects, plan
+lazy from argosy.sql.optimizer.conditions import equality_operands
 
 Branches = list[list[Expression]]  # the conjuncts of each operand of an OR
 

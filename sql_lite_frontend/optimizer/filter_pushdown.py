@@ -12,12 +12,12 @@ from argosy.sql.base.types import INEXACT_TYPES, Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, conjoin, split_conjuncts
-from argosy.sql.optimizer.conditions import equality_operands, split_movable
 from argosy.sql.optimizer.constant_propagation import implied_for_matches
 from argosy.sql.optimizer.projection_merge import trivial_outputs
 from argosy.sql.optimizer.visitor import is_bound_by, original_value, transform_up
 from argosy.sql.planner import effects, plan
-from argosy.sql.planner.stored.indexes import bind_index_expressions
+lazy from argosy.sql.optimizer.conditions import equality_operands, split_movable
+lazy from argosy.sql.planner.stored.indexes import bind_index_expressions
 
 COPIED_KEYS_MAX = 64  # A condition with more uses of computed group keys stays, or each grouping could multiply it.
 TRUE = Constant(True, Type.BOOLEAN)

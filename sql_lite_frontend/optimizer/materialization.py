@@ -5,11 +5,11 @@ from dataclasses import replace
 from argosy.sql.base.limits import FEW_LOOKUPS
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Parameter, conjoin, split_conjuncts
-from argosy.sql.optimizer.conditions import equality_operands
 from argosy.sql.optimizer.estimates import cost
 from argosy.sql.optimizer.search.paths import Search
 from argosy.sql.optimizer.visitor import map_children
 from argosy.sql.planner import effects, plan
+lazy from argosy.sql.optimizer.conditions import equality_operands
 
 OuterParams = frozenset[int]  # positions of the parameters that hold columns of an outer row
 

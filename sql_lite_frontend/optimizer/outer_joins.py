@@ -5,9 +5,9 @@ from dataclasses import replace
 
 from argosy.sql.base.pausing import allow_pause
 from argosy.sql.expression.nodes import Expression, Field, Operation, split_conjuncts
-from argosy.sql.optimizer.conditions import fixed_values, split_join_keys
 from argosy.sql.optimizer.visitor import map_children
 from argosy.sql.planner import effects, plan
+lazy from argosy.sql.optimizer.conditions import fixed_values, split_join_keys
 
 _STRICT_OPERATORS = frozenset(("=", "<>", "<", "<=", ">", ">=", "not"))
 

@@ -12,13 +12,13 @@ from typing import NamedTuple
 
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter, conjoin, split_conjuncts
-from argosy.sql.optimizer.conditions import equality, split_join_keys
 from argosy.sql.optimizer.filter_pushdown import Conjuncts, fold, push_filters
-from argosy.sql.optimizer.late_outputs import LateOutputs, lift_outputs, take_late_outputs, with_late_outputs
 from argosy.sql.optimizer.outer_joins import is_unique, non_null_fields
 from argosy.sql.optimizer.projection_merge import trivial_outputs
 from argosy.sql.optimizer.visitor import is_bound_by, map_children
 from argosy.sql.planner import effects, plan
+lazy from argosy.sql.optimizer.conditions import equality, split_join_keys
+lazy from argosy.sql.optimizer.late_outputs import LateOutputs, lift_outputs, take_late_outputs, with_late_outputs
 
 JOINED_MAX = 16  # of the subqueries of one filter. Each join makes the plan deeper.
 

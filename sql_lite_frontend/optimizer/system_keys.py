@@ -14,10 +14,10 @@ from argosy.sql.base.system.keys import TABLE_KEYS, Key
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, split_conjuncts
-from argosy.sql.optimizer.conditions import equality_operands, split_movable
 from argosy.sql.optimizer.visitor import map_children, transform_up
 from argosy.sql.planner import effects, plan
 from argosy.sql.planner.binding.session import call_session
+lazy from argosy.sql.optimizer.conditions import equality_operands, split_movable
 
 NO_KEY = max(Key) + 1
 # The patterns that match one name only. psql writes each name as such a regular expression.

@@ -5,11 +5,10 @@ session are defined in sql_lite_frontend/parser/utility/session_ast.py.
 """
 
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING
 
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.dialect import Dialect
-from argosy.sql.base.identity import is_same_value
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.qualified import bare_name, schema_of, written_name
 from argosy.sql.base.types import Type
@@ -25,9 +24,8 @@ from argosy.sql.parser.utility.session_ast import SetTransaction as SetTransacti
 from argosy.sql.parser.utility.session_ast import ShowSetting as ShowSetting
 from argosy.sql.parser.utility.session_ast import SubtransactionStmt as SubtransactionStmt
 from argosy.sql.parser.utility.session_ast import TransactionStmt as TransactionStmt
-
-if TYPE_CHECKING:
-    from argosy.sql.parser.statement import Statement
+lazy from argosy.sql.base.identity import is_same_value
+lazy from argosy.sql.parser.statement import Statement
 
 STORED = "."  # the schema of a call in a stored text, where the search path has no say
 FIELD_OF = "field of"  # the call for `(value).name`, in which the name may be a `Star`
@@ -79,24 +77,21 @@ class Variable(Column):
     conflict: str = "error"
 
 
-@dataclass(frozen=True, slots=True)
-class Star:
+class Star(Record):
     """A wildcard: `*` or `table.*`."""
 
     table: str
     location: int = -1
 
 
-@dataclass(frozen=True, slots=True)
-class WholeRow:
+class WholeRow(Record):
     """A row where it is converted to JSON: `table.*`, the expressions of ROW, or a name that may be a table's."""
 
     reference: Star | Column | tuple["Expression", ...]
     location: int = -1
 
 
-@dataclass(frozen=True, slots=True)
-class ResolvedColumn:
+class ResolvedColumn(Record):
     """A column from the expansion of `*`. It is already resolved, because its name may be ambiguous.
 
     `field` is a `Field`, which belongs to a higher layer.
@@ -106,8 +101,7 @@ class ResolvedColumn:
     location: int = -1
 
 
-@dataclass(frozen=True, slots=True)
-class Cast:
+class Cast(Record):
     """`CAST(… AS type)`. `bytea` is true if the type is spelled BYTEA, which decodes text instead of copying it."""
 
     argument: "Expression"
@@ -118,8 +112,7 @@ class Cast:
     dialect: Dialect = Dialect.ARGOSY
 
 
-@dataclass(frozen=True, slots=True)
-class FrameBound:
+class FrameBound(Record):
     """A bound of a window frame. `direction` is -1 for PRECEDING, 0 for CURRENT ROW and 1 for FOLLOWING.
 
     PRECEDING or FOLLOWING without an `offset` is UNBOUNDED.
@@ -129,8 +122,7 @@ class FrameBound:
     offset: "Expression | None" = None
 
 
-@dataclass(frozen=True, slots=True)
-class Frame:
+class Frame(Record):
     """A window frame. `unit` is `rows`, `range` or `groups`. `exclude` is `current row`, `group`, `ties` or empty."""
 
     unit: str
@@ -139,8 +131,7 @@ class Frame:
     exclude: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class ParsedStatement:
+class ParsedStatement(Record):
     """A statement and all parameters in its text, in order, including those that it never evaluates."""
 
     statement: "Statement"
@@ -170,8 +161,7 @@ class AnyNull(Call):
     __slots__ = ()
 
 
-@dataclass(frozen=True, slots=True)
-class Subquery:
+class Subquery(Record):
     """A subquery in an expression. `kind` is `scalar`, `exists`, `in`, `any` or `array`.
 
     `test` is the left operand of IN, which may be a tuple of expressions, or of `operator ANY`. If a row value is
@@ -187,8 +177,7 @@ class Subquery:
     dialect: Dialect = Dialect.ARGOSY
 
 
-@dataclass(frozen=True, slots=True)
-class Window:
+class Window(Record):
     """A window, which may build on the one that the WINDOW clause names `base`."""
 
     base: str
@@ -198,8 +187,7 @@ class Window:
     location: int = -1
 
 
-@dataclass(frozen=True, slots=True)
-class WindowCall:
+class WindowCall(Record):
     """A function call with OVER."""
 
     call: Call
@@ -207,8 +195,7 @@ class WindowCall:
     location: int = -1
 
 
-@dataclass(frozen=True, slots=True)
-class Default:
+class Default(Record):
     """DEFAULT as a value in INSERT or SET."""
 
     location: int = -1
@@ -219,8 +206,7 @@ Expression = (
 )
 
 
-@dataclass(frozen=True, slots=True)
-class TableName:
+class TableName(Record):
     """A table reference. `alias` qualifies its columns and defaults to the table name.
 
     `name` has the form of a stored name. `schema` is empty if the search path still has to supply one.
@@ -243,8 +229,7 @@ class TableName:
         return replace(self, name=stored, schema=schema_of(stored))
 
 
-@dataclass(frozen=True, slots=True)
-class SystemTable:
+class SystemTable(Record):
     """A table of `pg_catalog` or `information_schema` in FROM. Only PostgreSQL's dialect has these."""
 
     schema: str
@@ -288,8 +273,7 @@ class WorkTable:
     location: int = -1
 
 
-@dataclass(frozen=True, slots=True)
-class TableFunction:
+class TableFunction(Record):
     """A function in FROM."""
 
     call: Call
@@ -299,8 +283,7 @@ class TableFunction:
     ordinality: bool = False  # whether a last column numbers the rows
 
 
-@dataclass(frozen=True, slots=True)
-class JoinedTable:
+class JoinedTable(Record):
     """Joins in parentheses. An `alias` hides the names of the tables inside."""
 
     source: "FromItem"
@@ -313,8 +296,7 @@ class JoinedTable:
 FromItem = TableName | SystemTable | DerivedTable | WorkTable | TableFunction | JoinedTable
 
 
-@dataclass(frozen=True, slots=True)
-class Join:
+class Join(Record):
     """A join with the preceding FROM items, on `condition`, on the `using` columns or on all common ones."""
 
     kind: str  # "inner", "left", "right" or "full"
@@ -325,16 +307,14 @@ class Join:
     dialect: Dialect = Dialect.ARGOSY
 
 
-@dataclass(frozen=True, slots=True)
-class SelectItem:
+class SelectItem(Record):
     """An item of a select list or of RETURNING."""
 
     expression: Expression
     alias: str
 
 
-@dataclass(frozen=True, slots=True)
-class OrderByItem:
+class OrderByItem(Record):
     """An item of ORDER BY."""
 
     expression: Expression
@@ -343,8 +323,7 @@ class OrderByItem:
     dialect: Dialect = Dialect.ARGOSY
 
 
-@dataclass(frozen=True, slots=True)
-class LockClause:
+class LockClause(Record):
     """FOR UPDATE or a variant, with the `mode` in lower case, and the aliases after OF.
 
     `policy` is `wait`, `nowait` or `skip`.
@@ -355,8 +334,7 @@ class LockClause:
     policy: str
 
 
-@dataclass(frozen=True, slots=True)
-class LockTables:
+class LockTables(Record):
     """A LOCK TABLE statement, with the `mode` in lower case."""
 
     tables: tuple[TableName, ...]
@@ -364,8 +342,7 @@ class LockTables:
     nowait: bool
 
 
-@dataclass(frozen=True, slots=True)
-class Select:
+class Select(Record):
     """A single SELECT."""
 
     outputs: tuple[SelectItem, ...]
@@ -385,8 +362,7 @@ class Select:
     locks: tuple[LockClause, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class Values:
+class Values(Record):
     """A VALUES list used as a query."""
 
     rows: tuple[tuple[Expression, ...], ...]
@@ -397,8 +373,7 @@ class Values:
     dialect: Dialect = Dialect.ARGOSY
 
 
-@dataclass(frozen=True, slots=True)
-class SetOperation:
+class SetOperation(Record):
     """A `union`, `intersect` or `except` of several queries, from left to right. `all` keeps duplicates."""
 
     operator: str
@@ -411,8 +386,7 @@ class SetOperation:
     dialect: Dialect = Dialect.ARGOSY
 
 
-@dataclass(frozen=True, slots=True)
-class RecursiveQuery:
+class RecursiveQuery(Record):
     """A recursive WITH query: the union of `anchor` and of `steps`, each of which reads the latest rows."""
 
     name: str
@@ -430,8 +404,7 @@ class RecursiveQuery:
 Query = Select | Values | SetOperation | RecursiveQuery
 
 
-@dataclass(frozen=True, slots=True)
-class OnConflict:
+class OnConflict(Record):
     """An ON CONFLICT clause. `target` and `constraint` may be empty, and `assignments` is None for DO NOTHING.
 
     `target` holds columns and expressions, and `predicate` is the WHERE that selects a partial index.
@@ -445,8 +418,7 @@ class OnConflict:
     predicate: Expression | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class Insert:
+class Insert(Record):
     """An INSERT of `rows` or of the result of `query`.
 
     Empty `columns` means all columns in table order, and None means DEFAULT VALUES. `alternative` is the `replace` or
@@ -464,8 +436,7 @@ class Insert:
     dialect: Dialect = Dialect.ARGOSY
 
 
-@dataclass(frozen=True, slots=True)
-class Update:
+class Update(Record):
     """An UPDATE statement. `others` is a query that has its FROM clause."""
 
     table: TableName
@@ -476,8 +447,7 @@ class Update:
     dialect: Dialect = Dialect.ARGOSY
 
 
-@dataclass(frozen=True, slots=True)
-class Delete:
+class Delete(Record):
     """A DELETE statement. `others` is a query whose FROM clause is its USING clause."""
 
     table: TableName
@@ -486,8 +456,7 @@ class Delete:
     others: Select | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class MergeClause:
+class MergeClause(Record):
     """A WHEN clause of MERGE. Its `action` names the target, and is None for DO NOTHING."""
 
     is_matched: bool
@@ -495,8 +464,7 @@ class MergeClause:
     action: Insert | Update | Delete | None
 
 
-@dataclass(frozen=True, slots=True)
-class Merge:
+class Merge(Record):
     """A MERGE statement. `others` is a query whose FROM clause is its USING clause."""
 
     table: TableName
@@ -508,8 +476,7 @@ class Merge:
 Write = Insert | Update | Delete | Merge
 
 
-@dataclass(frozen=True, slots=True)
-class WithWrites:
+class WithWrites(Record):
     """A query or a write whose WITH clause has other writes. A `WorkTable` of the same name reads their RETURNING."""
 
     writes: tuple[tuple[str, Insert | Update | Delete], ...]
@@ -522,8 +489,7 @@ SequenceOptions = tuple[tuple[str, Value], ...]
 SQLITE_SEQUENCE = "sqlite_sequence"
 
 
-@dataclass(frozen=True, slots=True)
-class ColumnDef:
+class ColumnDef(Record):
     """A column definition.
 
     `generation` is empty, `serial`, `autoincrement`, the `always` or `by default` of an identity, or `expression` for
@@ -545,8 +511,7 @@ class ColumnDef:
     collation: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class ForeignKeyDef:
+class ForeignKeyDef(Record):
     """A foreign key. The name and `parent_columns` may be empty, and the actions are in lower case."""
 
     name: str
@@ -573,8 +538,7 @@ class IndexDef:
     bucket_count: int = 0
 
 
-@dataclass(frozen=True, slots=True)
-class CheckDef:
+class CheckDef(Record):
     """A CHECK constraint. The name may be empty, and `text` includes the enclosing parentheses."""
 
     name: str
@@ -583,8 +547,7 @@ class CheckDef:
     location: int = -1
 
 
-@dataclass(frozen=True, slots=True)
-class CreateTable:
+class CreateTable(Record):
     """A CREATE TABLE statement."""
 
     table: TableName
@@ -599,8 +562,7 @@ class CreateTable:
     bucket_count: int = 0  # of the primary key, which may be hidden
 
 
-@dataclass(frozen=True, slots=True)
-class CreateSequence:
+class CreateSequence(Record):
     """A CREATE SEQUENCE statement."""
 
     name: TableName
@@ -608,8 +570,7 @@ class CreateSequence:
     if_not_exists: bool
 
 
-@dataclass(frozen=True, slots=True)
-class AlterSequence:
+class AlterSequence(Record):
     """An ALTER SEQUENCE statement."""
 
     name: TableName
@@ -617,8 +578,7 @@ class AlterSequence:
     if_exists: bool
 
 
-@dataclass(frozen=True, slots=True)
-class DropSequence:
+class DropSequence(Record):
     """A DROP SEQUENCE statement."""
 
     names: tuple[TableName, ...]
@@ -626,8 +586,7 @@ class DropSequence:
     cascade: bool
 
 
-@dataclass(frozen=True, slots=True)
-class Explain:
+class Explain(Record):
     """An EXPLAIN statement. With `analyze`, the inner statement is also executed."""
 
     statement: "Statement"
@@ -635,16 +594,14 @@ class Explain:
     as_json: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class Show:
+class Show(Record):
     """A SHOW statement. `subject` holds its words, such as `tables` or `create table`; `table` restricts it."""
 
     subject: str
     table: TableName | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class ForeignKeyCheck:
+class ForeignKeyCheck(Record):
     """A PRAGMA foreign_key_check, of all tables if `table` is None."""
 
     table: TableName | None

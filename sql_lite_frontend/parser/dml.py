@@ -7,10 +7,10 @@ from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 from argosy.sql.parser.conversion import Token
-from argosy.sql.parser.ddl import StoredExpressionParser
 from argosy.sql.parser.expression import check_args, exp, location_of, parse_identifier, parse_table_name, unsupported
-from argosy.sql.parser.query.lowering import subquery_columns
 from argosy.sql.parser.select import QueryParser
+lazy from argosy.sql.parser.ddl import StoredExpressionParser
+lazy from argosy.sql.parser.query.lowering import subquery_columns
 
 Assignment = tuple[ast.Column, ast.Expression]
 

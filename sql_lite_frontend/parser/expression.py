@@ -23,7 +23,7 @@ from argosy.sql.parser.conversion import (
     unsupported,
 )
 from argosy.sql.parser.query.budget import ExpressionBudget, expression_too_deep
-from argosy.sql.parser.query.lowering import filtered
+lazy from argosy.sql.parser.query.lowering import filtered
 
 __all__ = [
     "COMPARISONS",

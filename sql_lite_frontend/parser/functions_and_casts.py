@@ -11,7 +11,7 @@ from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.parser.conversion import check_args, exp, location_of, unsupported
-from argosy.sql.parser.query.lowering import (
+lazy from argosy.sql.parser.query.lowering import (
     INTERVAL_ARGUMENTS,
     OPERATOR_NAMES,
     check_collation,

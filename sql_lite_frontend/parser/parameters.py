@@ -8,6 +8,7 @@ from typing import Any
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser import ast
@@ -18,8 +19,7 @@ from argosy.sql.parser.utility.postgres_ast import Listen, Maintenance, Notify
 Parameters = Sequence[Value] | Mapping[str, Value]
 
 
-@dataclass(frozen=True, slots=True)
-class ParameterSpec:
+class ParameterSpec(Record):
     """The number of parameters of a statement, and the positions of the named ones."""
 
     count: int
@@ -122,8 +122,7 @@ class CachedStatement:
         return self.param_spec.to_positional(params)
 
 
-@dataclass(frozen=True, slots=True)
-class PackedList:
+class PackedList(Record):
     """A statement in which one array stands for the parameters at `positions` of another."""
 
     parsed: CachedStatement

@@ -30,14 +30,14 @@ from argosy.sql.parser.expression import (
     node_name,
     unsupported,
 )
-from argosy.sql.parser.schema.show import parse_show
 from argosy.sql.parser.schema.statements import SCHEMA_KEYWORDS, parse_schema_change
 from argosy.sql.parser.select import QueryParser
 from argosy.sql.parser.statement import Statement
-from argosy.sql.parser.tokens import TokenReader
 from argosy.sql.parser.utility.control import CONTROL_KEYWORDS, parse_control
 from argosy.sql.parser.utility.sequence import parse_sequence_statement
 from argosy.sql.parser.utility.table_definition import parse_create_table
+lazy from argosy.sql.parser.schema.show import parse_show
+lazy from argosy.sql.parser.tokens import TokenReader
 
 # These follow the imports above, which explain the problem if sqlglot is missing or compiled.
 # isort: split

@@ -23,7 +23,7 @@ from argosy.sql.parser.expression import (
 )
 from argosy.sql.parser.query.budget import QueryBudget
 from argosy.sql.parser.query.expressions import QueryExpressionParser
-from argosy.sql.parser.query.lowering import with_locks
+lazy from argosy.sql.parser.query.lowering import with_locks
 
 SET_OPERATORS: dict[type, str] = {exp.Union: "union", exp.Intersect: "intersect", exp.Except: "except"}
 TRAILING_CLAUSES = ("order", "limit", "offset")

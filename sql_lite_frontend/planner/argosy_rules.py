@@ -18,8 +18,14 @@ from argosy.sql.planner.binding.coercion import (
     strict,
     unify_types,
 )
-from argosy.sql.planner.binding.formulas import join_operands
-from argosy.sql.planner.binding.own_order import (
+from argosy.sql.planner.binding.registry import Arguments, Registry
+from argosy.sql.planner.binding.rules import DialectRules, Pair
+from argosy.sql.planner.binding.site import Site
+from argosy.sql.planner.query.aggregates import AggregateBinder
+from argosy.sql.planner.query.generators import plan_series
+from argosy.sql.storage.catalog import Column
+lazy from argosy.sql.planner.binding.formulas import join_operands
+lazy from argosy.sql.planner.binding.own_order import (
     ORDERINGS,
     from_type_order,
     in_type_order,
@@ -28,13 +34,7 @@ from argosy.sql.planner.binding.own_order import (
     with_canonical_addresses,
     with_typed_literals,
 )
-from argosy.sql.planner.binding.registry import Arguments, Registry
-from argosy.sql.planner.binding.rules import DialectRules, Pair
-from argosy.sql.planner.binding.site import Site
-from argosy.sql.planner.columns import coerce_to_column
-from argosy.sql.planner.query.aggregates import AggregateBinder
-from argosy.sql.planner.query.generators import plan_series
-from argosy.sql.storage.catalog import Column
+lazy from argosy.sql.planner.columns import coerce_to_column
 
 _MODULES = (builtin, argosy_operations, clock, json_forms, session)
 

@@ -15,18 +15,18 @@ from argosy.sql.expression.nodes import Constant, Expression, Field, FunctionVal
 from argosy.sql.functions.aggregate import AGGREGATES
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.argosy_operations import COMPARISONS
-from argosy.sql.planner.binding.chains import bind_chain
 from argosy.sql.planner.binding.clock import EnvironmentSource
 from argosy.sql.planner.binding.coercion import (
     bind_parameter,
     require_boolean,
 )
 from argosy.sql.planner.binding.composites import bind_table_row
-from argosy.sql.planner.binding.relation_names import require_no_relation_names, with_relation_names
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site, UnboundCallError
-from argosy.sql.planner.binding.whole_rows import bind_whole_row
 from argosy.sql.storage.catalog import Table
+lazy from argosy.sql.planner.binding.chains import bind_chain
+lazy from argosy.sql.planner.binding.relation_names import require_no_relation_names, with_relation_names
+lazy from argosy.sql.planner.binding.whole_rows import bind_whole_row
 
 BindHook = Callable[[ast.Expression], Expression | None]
 CHOICES = frozenset(("case", "coalesce", "ifnull", "iif", "and", "or"))  # These calls may skip arguments.

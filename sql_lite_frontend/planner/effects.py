@@ -9,7 +9,6 @@ from collections.abc import Iterator
 from argosy.sql.base.session_use import NO_USE, POSITION_READS, SETTING, SessionUse, combined, use_of_call
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
-from argosy.sql.expression.formulas import Formula
 from argosy.sql.expression.nodes import (
     Constant,
     Expression,
@@ -22,6 +21,7 @@ from argosy.sql.expression.nodes import (
     WritingSubqueryRun,
 )
 from argosy.sql.planner import plan
+lazy from argosy.sql.expression.formulas import Formula
 
 # These are volatile only because they show what other calls have done.
 _SESSION_READS = frozenset(("currval", "lastval", "current_setting"))

@@ -4,12 +4,12 @@ from collections.abc import Callable, Container
 from dataclasses import replace
 from functools import partial
 
-from argosy.sql.base.identity import is_same_value
 from argosy.sql.base.rows import Value
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field, Operation, Parameter, Slot
 from argosy.sql.functions.environment import Environment, FixedValue
 from argosy.sql.planner.binding.session import call_session
+lazy from argosy.sql.base.identity import is_same_value
 
 
 class NotReached(Exception):

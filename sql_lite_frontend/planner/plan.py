@@ -12,6 +12,7 @@ from typing import Literal
 from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
 from argosy.sql.base.memory import estimate_row_bytes
 from argosy.sql.base.pausing import allow_pause
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.session_use import NO_USE, SessionUse
 from argosy.sql.base.types import Type, TypeInfo
@@ -30,8 +31,7 @@ PREFIX = "prefix of"  # the lower bound from a LIKE pattern that is not constant
 PREFIX_END = "end of prefix of"  # its upper bound, whose NULL means that there is none
 
 
-@dataclass(frozen=True, slots=True)
-class Bound:
+class Bound(Record):
     """A lower or upper bound of a span, on the column that follows the equality columns.
 
     `further` has inclusive bounds on the next columns for the rows that equal `value`, as in `(a, b) >= (1, 2)`.
@@ -55,8 +55,7 @@ def is_single(values: Sequence[Expression]) -> bool:
     return len(values) == 1 and not is_subquery_values(values[0])
 
 
-@dataclass(frozen=True, slots=True)
-class Span:
+class Span(Record):
     """The parts of an index to read: the allowed values of each leading column, and bounds on the next column."""
 
     equal: tuple[tuple[Expression, ...], ...] = ()
@@ -84,8 +83,7 @@ class Span:
         return any(NULL in values for values in self.equal)
 
 
-@dataclass(frozen=True, slots=True)
-class TermTest:
+class TermTest(Record):
     """The condition `key operator operand` on the key at `offset` of a GIN index. The operand uses no field."""
 
     offset: int
@@ -93,8 +91,7 @@ class TermTest:
     operand: Expression
 
 
-@dataclass(frozen=True, slots=True)
-class InvertedLookup:
+class InvertedLookup(Record):
     """A search of a GIN index for the primary keys of the rows that may satisfy all `conjuncts`."""
 
     index: Index
@@ -118,7 +115,7 @@ class Scan:
     alias: str
     fields: tuple[Field, ...]
     index: Index
-    span: Span = Span()
+    span: Span = Span()  # noqa: RUF009  (it is immutable)
     condition: Expression | None = None
     reverse: bool = False
     limit_hint: Expression | None = None
@@ -187,16 +184,14 @@ def table_fields(table: Table, alias: str = "", nullable: bool = False) -> tuple
     )
 
 
-@dataclass(frozen=True, slots=True)
-class SystemKeySource:
+class SystemKeySource(Record):
     """A query for the values that matter in a column of a system table. It may give them in arrays or IN sets."""
 
     column: str
     query: "Node"
 
 
-@dataclass(frozen=True, slots=True)
-class SystemScan:
+class SystemScan(Record):
     """The rows of a system table in which the columns `keys` equal `values`.
 
     `environment` is the parameter through which the scan reaches the session. `key_sources` only save work, since a
@@ -217,8 +212,7 @@ class SystemScan:
         return f"scan {self.schema}.{self.name}{columns and f' by {columns}'}{pairs and f' where {pairs}'}"
 
 
-@dataclass(frozen=True, slots=True)
-class Values:
+class Values(Record):
     """The rows of a VALUES list."""
 
     fields: tuple[Field, ...]
@@ -240,8 +234,7 @@ class PassThrough:
         return self.source.fields
 
 
-@dataclass(frozen=True, slots=True)
-class Filter(PassThrough):
+class Filter(PassThrough, Record):
     """The source rows for which `condition` is true."""
 
     source: "Node"
@@ -322,8 +315,7 @@ class Aggregate:
     distinct_keys: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class GroupBy:
+class GroupBy(Record):
     """An aggregation with one row per group: the keys, then the aggregates. Without keys it has exactly one row.
 
     With an `order`, the source is sorted by those keys, and their groups are emitted as soon as they are complete.
@@ -336,8 +328,7 @@ class GroupBy:
     order: "tuple[SortKey, ...]" = ()
 
 
-@dataclass(frozen=True, slots=True)
-class Project:
+class Project(Record):
     """A projection, which evaluates `expressions` for each source row."""
 
     source: "Node"
@@ -345,8 +336,7 @@ class Project:
     fields: tuple[Field, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Distinct(PassThrough):
+class Distinct(PassThrough, Record):
     """The source rows without duplicates, in order of first appearance if they fit in memory.
 
     With an `order`, the source is sorted by those keys, and so is the output.
@@ -356,8 +346,7 @@ class Distinct(PassThrough):
     order: "tuple[SortKey, ...]" = ()
 
 
-@dataclass(frozen=True, slots=True)
-class Apply:
+class Apply(Record):
     """A correlated subquery, whose result is appended to each source row as `result_field`.
 
     The plan `query` receives `arguments`, which are evaluated on the source row, as the parameters at `positions`.
@@ -378,8 +367,7 @@ class Apply:
         return (*self.source.fields, self.result_field)
 
 
-@dataclass(frozen=True, slots=True)
-class Materialize(PassThrough):
+class Materialize(PassThrough, Record):
     """A cached scan inside a correlated subquery, which produces the rows whose `keys` equal `values`.
 
     `values` may depend on the outer row, but `source` does not, so it is read once for all outer rows. `condition` is
@@ -392,8 +380,7 @@ class Materialize(PassThrough):
     condition: Expression | None
 
 
-@dataclass(frozen=True, slots=True)
-class AdaptiveScan(PassThrough):
+class AdaptiveScan(PassThrough, Record):
     """A scan by key inside a correlated subquery. After `probes_max` outer rows, `cached` produces its rows instead."""
 
     source: Scan
@@ -401,8 +388,7 @@ class AdaptiveScan(PassThrough):
     probes_max: int
 
 
-@dataclass(frozen=True, slots=True)
-class InitPlan:
+class InitPlan(Record):
     """An uncorrelated subquery, whose result becomes the statement's parameter at `position`."""
 
     name: str
@@ -430,8 +416,7 @@ class SetOperation:
     order: "tuple[SortKey, ...]" = ()
 
 
-@dataclass(frozen=True, slots=True)
-class SortKey:
+class SortKey(Record):
     """One key of a sort."""
 
     field: Field
@@ -439,8 +424,7 @@ class SortKey:
     nulls_first: bool
 
 
-@dataclass(frozen=True, slots=True)
-class Sort(PassThrough):
+class Sort(PassThrough, Record):
     """A sort. If `limit_hint` is set, only that many leading rows are needed.
 
     The source is already sorted by the first `presorted` keys.
@@ -452,8 +436,7 @@ class Sort(PassThrough):
     presorted: int = 0
 
 
-@dataclass(frozen=True, slots=True)
-class Limit(PassThrough):
+class Limit(PassThrough, Record):
     """LIMIT and OFFSET. A limit that is None or evaluates to NULL means no limit."""
 
     source: "Node"
@@ -461,8 +444,7 @@ class Limit(PassThrough):
     offset: Expression | None
 
 
-@dataclass(frozen=True, slots=True)
-class LockTarget:
+class LockTarget(Record):
     """A table whose rows a query locks, with the fields of its primary key. The rest is as in `ast.LockClause`."""
 
     table: Table
@@ -471,8 +453,7 @@ class LockTarget:
     policy: str
 
 
-@dataclass(frozen=True, slots=True)
-class Lock(PassThrough):
+class Lock(PassThrough, Record):
     """The source rows, once they are locked. The `limit` and `offset` of the query bound their number."""
 
     source: "Node"
@@ -483,16 +464,14 @@ class Lock(PassThrough):
     may_stop_early: bool = False  # whether a limit further up may leave rows unread
 
 
-@dataclass(frozen=True, slots=True)
-class DistinctOn(PassThrough):
+class DistinctOn(PassThrough, Record):
     """The first of each run of source rows with equal `keys`."""
 
     source: "Node"
     keys: tuple[Field, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class FrameBound:
+class FrameBound(Record):
     """A bound of a window frame, as in `ast.FrameBound`.
 
     For ROWS and GROUPS, `offset` holds the offset. For RANGE it holds the row's sort key plus or minus the offset, and
@@ -504,8 +483,7 @@ class FrameBound:
     key: Field | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class Frame:
+class Frame(Record):
     """A window frame, as in `ast.Frame`."""
 
     unit: str
@@ -514,8 +492,7 @@ class Frame:
     exclude: str
 
 
-@dataclass(frozen=True, slots=True)
-class WindowCall:
+class WindowCall(Record):
     """A call of a window function with `arguments`, or of `aggregate`."""
 
     name: str
@@ -524,8 +501,7 @@ class WindowCall:
     aggregate: Aggregate | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class Window:
+class Window(Record):
     """Window calls, whose `results` are appended to each row. The source is sorted by `partition`, then by `order`."""
 
     source: "Node"
@@ -581,8 +557,7 @@ class LazyWorkTable(WorkTable):
     __slots__ = ()
 
 
-@dataclass(frozen=True, slots=True)
-class Series:
+class Series(Record):
     """The values from `start` to `stop`. `successor` computes the next from `successor_fields`: a value and `step`."""
 
     fields: tuple[Field, ...]
@@ -613,8 +588,7 @@ class SetCall:
         return f"{self.name}({', '.join(map(str, self.arguments))})"
 
 
-@dataclass(frozen=True, slots=True)
-class ProjectSet:
+class ProjectSet(Record):
     """Each source row, combined with the first rows of all `calls`, then with their second rows, and so on.
 
     A call that has run out of rows is padded with NULLs. `ordinality`, if set, numbers the rows of each source row.
@@ -641,8 +615,7 @@ class ProjectSet:
         return (*self.source.fields, *self.results)
 
 
-@dataclass(frozen=True, slots=True)
-class Lateral:
+class Lateral(Record):
     """A join of each source row with the rows that `query` has for it. With `outer`, NULLs stand in if it has none.
 
     `query` receives `arguments`, which are evaluated on the source row, as the parameters at `positions`. If the node
@@ -662,16 +635,14 @@ class Lateral:
         return (*self.source.fields, *self.query.fields)
 
 
-@dataclass(frozen=True, slots=True)
-class CheckConstraints:
+class CheckConstraints(Record):
     """The CHECK constraints for written rows. The conditions use `fields`, the columns of a complete row."""
 
     fields: tuple[Field, ...]
     conditions: tuple[tuple[Check, Expression], ...]
 
 
-@dataclass(frozen=True, slots=True)
-class OnConflictUpdate:
+class OnConflictUpdate(Record):
     """The DO UPDATE action, which updates a conflicting row if `condition` holds.
 
     `fields` holds the columns of the existing row, followed by those of the proposed row. `row` has the layout of an
@@ -688,8 +659,7 @@ class OnConflictUpdate:
     checks: CheckConstraints | None
 
 
-@dataclass(frozen=True, slots=True)
-class OnConflict:
+class OnConflict(Record):
     """An ON CONFLICT clause on the unique indexes in `targets`. `update` is None for DO NOTHING.
 
     `alternative` is `replace` or `ignore` for INSERT OR REPLACE and INSERT OR IGNORE.
@@ -700,8 +670,7 @@ class OnConflict:
     alternative: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class Returning:
+class Returning(Record):
     """A RETURNING clause with the result column names `names`.
 
     `expressions` use `fields`, which hold the new row, or the old row for a DELETE. They end with `others`, the
@@ -728,8 +697,7 @@ class GeneratedValue:
     sets_lastval: bool = True
 
 
-@dataclass(frozen=True, slots=True)
-class Insert:
+class Insert(Record):
     """An INSERT. The source produces complete rows in table column order."""
 
     table: Table
@@ -745,8 +713,7 @@ class Insert:
         return self.table.indexes
 
 
-@dataclass(frozen=True, slots=True)
-class Update:
+class Update(Record):
     """An UPDATE. Each source row has the old values at `old_positions`, followed by the complete new row.
 
     `indexes` lists the indexes whose entries change. `old_positions` has the primary key, then their columns. If
@@ -763,8 +730,7 @@ class Update:
     set_positions: tuple[int, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class Delete:
+class Delete(Record):
     """A DELETE. Each source row has the values at `old_positions`: primary key, index and RETURNING columns."""
 
     table: Table
@@ -779,8 +745,7 @@ class Delete:
         return self.table.indexes
 
 
-@dataclass(frozen=True, slots=True)
-class Merge:
+class Merge(Record):
     """A MERGE. Its source has one column, which is NULL for a row that causes no change.
 
     Any other value is a tuple: a position in `actions`, followed by a source row for that write. The sources of the

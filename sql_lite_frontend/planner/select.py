@@ -11,20 +11,20 @@ from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import can_refer_to, spelling_of
 from argosy.sql.planner.binding.coercion import replace_with_fields
-from argosy.sql.planner.binding.relation_names import without_relation_names
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.query.aggregates import AggregateBinder
-from argosy.sql.planner.query.equal_values import by_equality
 from argosy.sql.planner.query.from_clause import FromPlanner
 from argosy.sql.planner.query.generators import plan_recursive
 from argosy.sql.planner.query.grouping_sets import GroupingSets, with_nullable_keys
-from argosy.sql.planner.query.locking import lock_targets, with_locking_subqueries
 from argosy.sql.planner.query.outputs import expand_stars, finish_query, output_field, output_names, resolve_ordinal
-from argosy.sql.planner.query.set_operations import plan_set_operation, plan_values
 from argosy.sql.planner.query.windows import WindowPlanner
 from argosy.sql.planner.sets.select_list import SetPlanner, distinct_on
 from argosy.sql.planner.subquery import ClauseBinder
+lazy from argosy.sql.planner.binding.relation_names import without_relation_names
+lazy from argosy.sql.planner.query.equal_values import by_equality
+lazy from argosy.sql.planner.query.locking import lock_targets, with_locking_subqueries
+lazy from argosy.sql.planner.query.set_operations import plan_set_operation, plan_values
 
 
 def plan_query(context: PlanContext, query: ast.Query, outer_scope: OuterScope | None) -> QueryPlan:

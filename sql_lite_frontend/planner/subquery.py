@@ -35,7 +35,6 @@ from argosy.sql.expression.nodes import (
     substitute,
     walk,
 )
-from argosy.sql.expression.quantified import compare_any, row_in_subquery
 from argosy.sql.parser import ast
 from argosy.sql.planner import effects, plan
 from argosy.sql.planner.binder import Binder, BindHook, Scope, can_refer_to
@@ -43,6 +42,7 @@ from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.session import call_session
 from argosy.sql.planner.binding.site import Site, UnboundCallError
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryScope
+lazy from argosy.sql.expression.quantified import compare_any, row_in_subquery
 
 APPLY_CHAIN_MAX = 64  # More subqueries form a tree, because planning and execution recurse along the plan.
 

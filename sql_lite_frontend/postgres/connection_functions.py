@@ -1,7 +1,7 @@
 """The SQL functions that use a connection's settings, take its advisory locks, signal other sessions, or sleep."""
 
 from datetime import timedelta
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.sql.base.errors import SqlError
@@ -14,9 +14,7 @@ from argosy.sql.executor.undo import Effect
 from argosy.sql.postgres.advisory import Key
 from argosy.sql.postgres.errors import Notice
 from argosy.sql.postgres.signals import SIGNALS, SIGNALS_MAX
-
-if TYPE_CHECKING:
-    from argosy.sql.postgres.state import PostgresState
+lazy from argosy.sql.postgres.state import PostgresState
 
 VOID = ""
 SLEEP_SECONDS_MAX = 1e9

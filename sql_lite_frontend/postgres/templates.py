@@ -20,6 +20,7 @@ from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.datatypes.pg_types import text_decoder
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import LONG_STATEMENT_CHARS, STATEMENT_CACHE_SIZE
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.transaction_state import TransactionState
@@ -54,8 +55,7 @@ _TYPES = {
 }
 
 
-@dataclass(frozen=True, slots=True)
-class TemplatePlan:
+class TemplatePlan(Record):
     """A template under one catalog version. `prepared` is None if it is unusable. `quoted` lists what to decode."""
 
     version: bytes | None

@@ -3,10 +3,9 @@
 The checker trusts no type and no nullability of an operation. It derives both from the operands.
 """
 
-from dataclasses import dataclass
-
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES
 from argosy.sql.base.limits import COLUMNS_MAX
+from argosy.sql.base.records import Record
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.expression.formulas import NAME_PREFIX, Formula
 from argosy.sql.expression.nodes import Expression, Field, Operation, Parameter, referenced_fields
@@ -44,8 +43,7 @@ AGGREGATE_INPUTS = {
 }
 
 
-@dataclass(frozen=True, slots=True)
-class CheckedProgram:
+class CheckedProgram(Record):
     """The expressions of a valid program. Their parameters are its arguments.
 
     `outputs` are the columns of a projection, or the keys of an aggregation. `aggregates` holds names and inputs.

@@ -18,6 +18,8 @@ from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.functions import exact
 from argosy.sql.functions.arithmetic import ARITHMETIC
 from argosy.sql.functions.builtin import OVERLOADS
+lazy from argosy.sql.functions.pg_library.arithmetic import PROGRAM_OPERATORS
+lazy from argosy.sql.functions.pg_library.fields import truncate, truncate_at_offset
 
 MEMBER = "member"  # IN, whose operands are a list and a value
 TRUNCATION = "pg date_trunc"  # PostgreSQL's `date_trunc`
@@ -48,15 +50,11 @@ def program_name(operation: Operation) -> str:
 
 
 def _postgres_arithmetic(name: str, types: tuple[Type, ...]) -> Iterator[tuple[Type, Callable[..., Value]]]:
-    from argosy.sql.functions.pg_library.arithmetic import PROGRAM_OPERATORS
-
     if name in PROGRAM_OPERATORS and types == (PROGRAM_OPERATORS[name][0],) * 2:
         yield PROGRAM_OPERATORS[name]
 
 
 def _postgres_truncation(types: tuple[Type, ...]) -> Iterator[tuple[Type, Callable[..., Value]]]:
-    from argosy.sql.functions.pg_library.fields import truncate, truncate_at_offset
-
     if types == (Type.TEXT, Type.TIMESTAMP):
         yield Type.TIMESTAMP, truncate
     elif types == (Type.INTEGER, Type.TEXT, Type.TIMESTAMPTZ):

@@ -1,7 +1,6 @@
 """Parameter rows for `executemany`, validated column by column and split where a column's type changes."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from itertools import chain, groupby, islice
 from math import isfinite
 from operator import is_not
@@ -12,6 +11,7 @@ from argosy.node.base.decimals import call_in_own_context
 from argosy.sql.base.datatypes.parameters import check_parameter
 from argosy.sql.base.datatypes.registry import SQL_TYPES
 from argosy.sql.base.memory import estimate_batch_bytes
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
@@ -31,8 +31,7 @@ PYTHON_TYPES = {kind: each for each, kind in SQL_TYPES.items()}
 RowReader = Callable[[Iterable[Parameters]], Coro[int]]
 
 
-@dataclass(frozen=True, slots=True)
-class ParameterBatch:
+class ParameterBatch(Record):
     """Consecutive parameter rows that have the same types and can therefore share one plan."""
 
     param_types: tuple[TypeInfo, ...]
@@ -67,8 +66,7 @@ class StoredRows:
         yield from map(self._file.read, self.spilled)
 
 
-@dataclass(frozen=True, slots=True)
-class _SpilledBatches:
+class _SpilledBatches(Record):
     """Batches that are decoded again for each iteration."""
 
     rows: StoredRows

@@ -25,7 +25,6 @@ from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.privileges import may_write_directly
 from argosy.sql.executor.scan import InMemoryScan
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.executor.writes.command import Command
 from argosy.sql.expression.compiler import compile_scalar
 from argosy.sql.expression.nodes import Constant, Parameter
 from argosy.sql.parser import ast
@@ -33,11 +32,12 @@ from argosy.sql.parser.statement import Statement
 from argosy.sql.planner.binding.coercion import adapt_literal, assignment_cast
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
-from argosy.sql.planner.insert_rows import target_positions
 from argosy.sql.session.result import Result
 from argosy.sql.storage.catalog import Column, Schema, Table
 from argosy.txn.access.privileges import INSERT
 from argosy.txn.client.transaction import KvTransaction
+lazy from argosy.sql.executor.writes.command import Command
+lazy from argosy.sql.planner.insert_rows import target_positions
 
 
 def _is_literal_insert(statement: Statement | None) -> TypeGuard[ast.Insert]:

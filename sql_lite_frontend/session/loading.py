@@ -11,18 +11,18 @@ from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.changes import CreateIndex
 from argosy.sql.session.resources import EngineResources
-from argosy.sql.statements.privileges.tracking import keeping_records
-from argosy.sql.statements.schema.context import SchemaContext
-from argosy.sql.statements.schema.storage import empty_table
-from argosy.sql.statements.table import ProgressCallback, purge_dropped
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.key_encoding import prefix_end
 from argosy.sql.storage.login_settings import require_room
-from argosy.sql.storage.unpublished.leases import revoke_leases
 from argosy.sql.storage.unpublished.storage import UnpublishedStorage
 from argosy.txn.access.privileges import DELETE, INSERT
-from argosy.txn.client.revalidation import ALL_KEYS
 from argosy.txn.protocol.errors import OPERATION_ERRORS, PermissionDenied
+lazy from argosy.sql.statements.privileges.tracking import keeping_records
+lazy from argosy.sql.statements.schema.context import SchemaContext
+lazy from argosy.sql.statements.schema.storage import empty_table
+lazy from argosy.sql.statements.table import ProgressCallback, purge_dropped
+lazy from argosy.sql.storage.unpublished.leases import revoke_leases
+lazy from argosy.txn.client.revalidation import ALL_KEYS
 
 type Body[T] = Callable[[TransactionState], Coro[T]]
 

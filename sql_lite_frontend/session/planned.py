@@ -16,16 +16,12 @@ from argosy.sql.executor.lock_portions import Portions
 from argosy.sql.executor.locks import lock_and_read, reading_at
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, PacedScan, StoredRow
 from argosy.sql.executor.scan import InMemoryScan
-from argosy.sql.executor.stored_code import require_detached
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.undo import Effect
-from argosy.sql.executor.writes.command import Command
-from argosy.sql.executor.writes.events import EventQueue, TableEvents
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.plan import PreparedPlan
-from argosy.sql.session.executemany import ParameterBatch
 from argosy.sql.session.literal_insert import insert_literals
 from argosy.sql.session.planning import (
     bulk_plan,
@@ -37,11 +33,15 @@ from argosy.sql.session.planning import (
 )
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
-from argosy.sql.statements.definition.sqlite_sequence import write_sqlite_sequence
 from argosy.sql.storage.catalog import PlanKey, Schema
 from argosy.sql.storage.key_encoding import table_key
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.transaction import KvTransaction
+lazy from argosy.sql.executor.stored_code import require_detached
+lazy from argosy.sql.executor.writes.command import Command
+lazy from argosy.sql.executor.writes.events import EventQueue, TableEvents
+lazy from argosy.sql.session.executemany import ParameterBatch
+lazy from argosy.sql.statements.definition.sqlite_sequence import write_sqlite_sequence
 
 
 def execute_planned(

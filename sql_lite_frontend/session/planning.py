@@ -41,11 +41,12 @@ from argosy.sql.planner.context import Tables
 from argosy.sql.planner.plan import PreparedPlan, estimate_bytes
 from argosy.sql.planner.routines.calls import load_binder
 from argosy.sql.planner.routines.functions import load_functions, stored_names
-from argosy.sql.planner.stored.enums import resolve_types
-from argosy.sql.planner.stored.paths import find_uses, uses_in, with_names
-from argosy.sql.planner.stored.views import expand_views, load_views, parse_view_query
-from argosy.sql.statements.schema.spelling import with_stored_names
 from argosy.sql.storage.catalog import PlanKey, Schema, View
+lazy from argosy.sql.executor.system.origins import compile_with_origins
+lazy from argosy.sql.planner.stored.enums import resolve_types
+lazy from argosy.sql.planner.stored.paths import find_uses, uses_in, with_names
+lazy from argosy.sql.planner.stored.views import expand_views, load_views, parse_view_query
+lazy from argosy.sql.statements.schema.spelling import with_stored_names
 
 PLANNED_STATEMENTS = ast.Query | ast.Write | ast.WithWrites
 VARIANTS_MAX = 16  # plans of one statement
@@ -158,8 +159,6 @@ def _build_plan(
 def _compile(prepared: PreparedPlan, dialect: Dialect) -> Executable:
     if not rules_of(dialect).reports_column_origins:
         return compile_plan(prepared)
-    from argosy.sql.executor.system.origins import compile_with_origins
-
     return compile_with_origins(prepared)
 
 

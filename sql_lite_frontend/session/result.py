@@ -22,7 +22,7 @@ from argosy.txn.protocol.errors import (
     PermissionDenied,
     Unavailable,
 )
-from argosy.txn.protocol.key_names import name_key
+lazy from argosy.txn.protocol.key_names import name_key
 
 _RETRY_HINT = "nothing was written; retry the transaction"
 

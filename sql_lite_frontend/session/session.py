@@ -20,7 +20,6 @@ from argosy.sql.executor.session_state import SessionState
 from argosy.sql.executor.transaction_state import NO_WORK, TransactionState
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement, Kind, Parameters
-from argosy.sql.session.executemany import RowReader, read_parameters
 from argosy.sql.session.loading import (
     Body,
     StorageAttempts,
@@ -28,18 +27,19 @@ from argosy.sql.session.loading import (
     prepare_load,
 )
 from argosy.sql.session.planned import execute_batches, execute_planned
-from argosy.sql.session.point_query import find_point_query
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, translate_errors
 from argosy.sql.session.routines.runner import Runner
-from argosy.sql.session.temporary import require_writable_targets
 from argosy.sql.session.transactions.machine import IDLE, Transactions
 from argosy.sql.session.transactions.records import ARGOSY_RULES, Rules, Work
 from argosy.sql.session.utility import execute_utility
-from argosy.sql.statements.settings import execute_setting
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.protocol.errors import ArgosyError
 from argosy.txn.protocol.replies import ReadResponse
+lazy from argosy.sql.session.executemany import RowReader, read_parameters
+lazy from argosy.sql.session.point_query import find_point_query
+lazy from argosy.sql.session.temporary import require_writable_targets
+lazy from argosy.sql.statements.settings import execute_setting
 
 Check = Callable[[Result], None]
 AsWritten = Callable[[], CachedStatement]

@@ -2,12 +2,12 @@
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.executor.locks import lock_storage
-from argosy.sql.executor.restart import OpenCursors, Restart, StaleSnapshot
 from argosy.sql.executor.transaction_state import Checkpoint, TransactionState
 from argosy.sql.executor.undo import ON_RESTART, ON_ROLLBACK
 from argosy.sql.session.loading import Body
 from argosy.sql.storage.catalog_dependency import TableChanged
-from argosy.txn.client.revalidation import next_snapshot
+lazy from argosy.sql.executor.restart import OpenCursors, Restart, StaleSnapshot
+lazy from argosy.txn.client.revalidation import next_snapshot
 
 
 def run_statement[T](body: Body[T], state: TransactionState) -> Coro[T]:

@@ -6,7 +6,6 @@ from typing import Any
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.errors import SqlError
-from argosy.sql.executor.generation.restarts import lock_restarted_counters
 from argosy.sql.executor.locks import (
     TABLE_MODES,
     is_lockable,
@@ -21,21 +20,23 @@ from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.schema import privileges
 from argosy.sql.parser.schema.changes import CreateIndex, CreateTableAs
 from argosy.sql.parser.utility.postgres_ast import Listen, Maintenance, Notify
-from argosy.sql.session.explain import execute_explain
 from argosy.sql.session.loading import schema_context
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
-from argosy.sql.session.schema_changes import change_schema
-from argosy.sql.statements.definition.foreign_keys import ORPHAN_COLUMNS, find_orphans, set_constraints
-from argosy.sql.statements.maintenance import maintain
-from argosy.sql.statements.schema.requirements import require_storable_writes
-from argosy.sql.statements.schema.spelling import respelled_text
-from argosy.sql.statements.schema.writers import lock_changed_tables, protect_retry
-from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, table_prefix
-from argosy.sql.storage.unpublished.leases import allow_on_full_disk
 from argosy.txn.access.privileges import DELETE, INSERT, MAINTAIN, SELECT, TRUNCATE, UPDATE
+lazy from argosy.sql.executor.generation.restarts import lock_restarted_counters
+lazy from argosy.sql.session.explain import execute_explain
+lazy from argosy.sql.session.schema_changes import change_schema
+lazy from argosy.sql.statements.definition.foreign_keys import ORPHAN_COLUMNS, find_orphans, set_constraints
+lazy from argosy.sql.statements.maintenance import maintain
+lazy from argosy.sql.statements.privileges import grants, owners, roles
+lazy from argosy.sql.statements.schema.requirements import require_storable_writes
+lazy from argosy.sql.statements.schema.spelling import respelled_text
+lazy from argosy.sql.statements.schema.writers import lock_changed_tables, protect_retry
+lazy from argosy.sql.statements.show import SHOW_COLUMNS, execute_show
+lazy from argosy.sql.storage.unpublished.leases import allow_on_full_disk
 
 
 def execute_utility(
@@ -74,8 +75,6 @@ def execute_utility(
 
 
 def _change_privileges(parsed: CachedStatement, engine: EngineResources, state: TransactionState) -> Coro[Result]:
-    from argosy.sql.statements.privileges import grants, owners, roles
-
     context = replace(schema_context(state, engine), dialect=parsed.dialect)
     match statement := parsed.statement:
         case privileges.WithOwner():

@@ -6,15 +6,13 @@ the roles of another server, so it may go on after a failure that gives no role 
 
 import re
 from importlib.util import find_spec
-from typing import TYPE_CHECKING
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.shell.console.splitter import content_start
 from argosy.sql.storage.login_settings import RELEASED_BEHAVIOR
-
-if TYPE_CHECKING:
-    from argosy.sql.postgres.direct import DirectSession
+lazy from argosy.sql.postgres.direct import DirectSession
+lazy from argosy.sql.postgres.engine import PostgresEngine
 
 SKIPPED_NOTICE = "Owners and privileges that cannot be applied here, such as those of unknown roles, are skipped."
 _NAME = r'(?:"(?:[^"]|"")+"|[\w$]+)'
@@ -50,9 +48,6 @@ def open_postgres_session(engine: SqlEngine, name: str) -> "DirectSession":
     if find_spec("pgparse") is None:
         hint = "run pip install '.[postgres]' in a clone of Argosy"
         raise SqlError(_NOT_SUPPORTED, "this statement needs the `postgres` extra", hint=hint)
-    from argosy.sql.postgres.direct import DirectSession
-    from argosy.sql.postgres.engine import PostgresEngine
-
     other = PostgresEngine(engine.database.router, engine.database_id)
     other.database.context, other.workspace = engine.database.context, engine.workspace
     return DirectSession(other, name, RELEASED_BEHAVIOR)

@@ -1,7 +1,5 @@
 """The commands that describe the connection, the database, and its tables, indexes and functions."""
 
-from typing import TYPE_CHECKING
-
 from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.base.dialect import Dialect
@@ -22,9 +20,7 @@ from argosy.sql.storage.databases import DEFAULT_DATABASE_ID, created_databases,
 from argosy.sql.storage.descriptors import Check, ForeignKey, View
 from argosy.sql.storage.terms import is_unbuilt
 from argosy.txn.protocol.errors import PermissionDenied
-
-if TYPE_CHECKING:
-    from argosy.sql.shell.shell import Shell
+lazy from argosy.sql.shell.shell import Shell
 
 COLUMN_HEADERS = ("column", "type", "null", "default", "key")
 CHECK_HEADERS = ("check", "condition")

@@ -6,16 +6,16 @@ This module holds the command table, the help and the small commands. The larger
 
 import re
 from collections.abc import Callable
-from dataclasses import dataclass
 from difflib import get_close_matches
 from itertools import islice
 from pathlib import Path
 from shutil import get_terminal_size
 from textwrap import wrap
-from typing import TYPE_CHECKING, TextIO
+from typing import TextIO
 
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Rows
 from argosy.sql.shell import describe, script
 from argosy.sql.shell.console.arguments import split_word
@@ -27,9 +27,7 @@ from argosy.sql.shell.editor import edit_text
 from argosy.sql.shell.psql_copy import syntax
 from argosy.sql.shell.psql_copy.command import copy_rows
 from argosy.sql.shell.transfer import exporter, importer
-
-if TYPE_CHECKING:
-    from argosy.sql.shell.shell import Shell
+lazy from argosy.sql.shell.shell import Shell
 
 SCRIPT_DEPTH_MAX = 8  # The maximum nesting of included scripts.
 USAGE_WIDTH = 42
@@ -49,8 +47,7 @@ DUMPED_DATABASE = re.compile(r"""-reuse-previous=on "dbname='(.*)'"\Z""")
 TOGGLE_VALUES = {"": None, "on": True, "off": False}
 
 
-@dataclass(frozen=True, slots=True)
-class MetaCommand:
+class MetaCommand(Record):
     """A meta-command's argument syntax, one-line help and handler."""
 
     usage: str

@@ -5,13 +5,11 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 from io import TextIOWrapper, UnsupportedOperation
-from typing import TYPE_CHECKING, TextIO
+from typing import TextIO
 
 from argosy.sql.shell.console.splitter import COPY_END, CopyData, read_lines, split_statements
 from argosy.sql.shell.foreign_dumps.adapter import DumpAdapter
-
-if TYPE_CHECKING:
-    from argosy.sql.shell.shell import Shell
+lazy from argosy.sql.shell.shell import Shell
 
 
 def run_script(shell: "Shell", script: TextIO | str, source: str = "", keep_going: bool = False) -> bool:

@@ -3,15 +3,15 @@
 import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import nullcontext, suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import chain, islice
-from typing import TYPE_CHECKING
 
 from argosy.node.base.clock import Clock
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import NodeError
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.executor.transaction_state import NO_WORK
 from argosy.sql.parser import ast
@@ -27,17 +27,17 @@ from argosy.sql.shell.administration import (
 )
 from argosy.sql.shell.cancellation import Canceller, Runner
 from argosy.sql.shell.catalog_cache import CatalogCache
-from argosy.sql.shell.console.errors import ShellError, format_error
 from argosy.sql.shell.console.formats import FORMATTERS, format_row_count
 from argosy.sql.shell.console.pager import Screen
 from argosy.sql.shell.console.progress import lazy_progress
 from argosy.sql.shell.console.splitter import Statement, content_start, is_command
-from argosy.sql.shell.transfer.context import TransferContext
 from argosy.txn.protocol.errors import ArgosyError
-from argosy.txn.tracing.trace import Trace
-
-if TYPE_CHECKING:
-    from argosy.sql.postgres.direct import DirectSession
+lazy from argosy.sql.postgres.direct import DirectSession
+lazy from argosy.sql.shell.console.errors import ShellError, format_error
+lazy from argosy.sql.shell.psql_copy.command import copy_rows
+lazy from argosy.sql.shell.psql_copy.postgres import copy_in_postgres
+lazy from argosy.sql.shell.transfer.context import TransferContext
+lazy from argosy.txn.tracing.trace import Trace
 
 MODES_WITH_ROW_COUNT = ("table", "line", "markdown")  # On a terminal, these formats are followed by a row count.
 COPY_KEYWORD = re.compile(r"(?:\\copy|(?i:COPY))\b")
@@ -50,8 +50,7 @@ CANCELLED_DDL_HINTS = {
 }
 
 
-@dataclass(frozen=True, slots=True)
-class ConnectionInfo:
+class ConnectionInfo(Record):
     """The data directory or the addresses that the user gave, the client certificate's directory and the database."""
 
     target: str = ""
@@ -234,12 +233,8 @@ class Shell:
         argument = statement.text[keyword.end() :]
         argument = argument.rstrip("; \t") if is_meta else strip_comments(argument)
         if self.postgres is None:
-            from argosy.sql.shell.psql_copy.command import copy_rows
-
             copy_rows(self.transfer_context(), argument.strip(), statement.data, is_meta)
             return
-        from argosy.sql.shell.psql_copy.postgres import copy_in_postgres
-
         try:
             copy_in_postgres(self.postgres, self.transfer_context(), argument.strip(), statement.data, is_meta)
         finally:

@@ -32,12 +32,13 @@ Only the first transaction concerns open writers. In a pessimistic session, it w
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from math import inf
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.system.qualified import sibling_name
 from argosy.sql.executor.locks import is_lockable, lock_storage
@@ -74,8 +75,7 @@ BACKFILL_BATCH_ROWS = 2_000
 BACKFILL_BATCH_TERMS = 8_000  # A batch of a GIN index ends with the row that reaches this many entries.
 
 
-@dataclass(frozen=True, slots=True)
-class Backfill:
+class Backfill(Record):
     """The identity of an index that still has to be backfilled."""
 
     name: str
@@ -84,8 +84,7 @@ class Backfill:
     is_pinned: bool
 
 
-@dataclass(frozen=True, slots=True)
-class BackfillBatch:
+class BackfillBatch(Record):
     """The index entries of one batch, the total number of rows done, and the next start key (None at the end)."""
 
     entries: dict[bytes, bytes | None]

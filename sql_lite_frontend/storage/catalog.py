@@ -18,7 +18,6 @@ from argosy.sql.base.datatypes.builtin.enums import EnumType
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import PLAN_CACHE_SIZE
 from argosy.sql.base.system.qualified import bare_name
-from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table, encode_table
 from argosy.sql.storage.descriptors import Check, Column, ForeignKey, Index, Reference, Sequence, Table, View
 from argosy.sql.storage.key_encoding import (
     ENUMS_PREFIX,
@@ -40,6 +39,7 @@ from argosy.sql.storage.privileges import Access
 from argosy.sql.storage.routines import Overloads, Routine
 from argosy.txn.client.context import Revalidation
 from argosy.txn.client.transaction import KvTransaction, Row, ScanPage
+lazy from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table, encode_table
 
 __all__ = ["Check", "Column", "ForeignKey", "Index", "Sequence", "Table", "View", "decode_table", "encode_table"]
 

@@ -16,7 +16,6 @@ from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.ranges.base.sql_layout import CATALOG_END
 from argosy.sql.base.datatypes.keys import encode_integer
 from argosy.sql.storage.catalog import Schema, SchemaCache, Table, VersionReader, decode_table
-from argosy.sql.storage.compatibility import as_enforced, keeps_reads_valid, keeps_writes_valid, without_records
 from argosy.sql.storage.key_encoding import (
     CHANGE_LOG_KEY,
     PRIMARY_INDEX_ID,
@@ -27,15 +26,16 @@ from argosy.sql.storage.key_encoding import (
     table_key,
     view_key,
 )
-from argosy.sql.storage.mirror.change_log import log_change, own_writes
 from argosy.sql.storage.mirror.refresh import Overlay
 from argosy.sql.storage.mirror.sections import Kind, Section, Terms
 from argosy.sql.storage.privileges import Access
 from argosy.txn.client.attempt.state import TxnState
-from argosy.txn.client.errors import conflict_error
 from argosy.txn.client.reads.pinned import PinnedKey
 from argosy.txn.client.transaction import KvTransaction, ScanPage
 from argosy.txn.protocol.errors import Aborted
+lazy from argosy.sql.storage.compatibility import as_enforced, keeps_reads_valid, keeps_writes_valid, without_records
+lazy from argosy.sql.storage.mirror.change_log import log_change, own_writes
+lazy from argosy.txn.client.errors import conflict_error
 
 ROWS_PER_DESCRIPTOR = 200  # Decoding a descriptor takes about as long as scanning this many rows.
 Simplifier = Callable[[Table, Table], Table]  # returns the newer descriptor without changes that are harmless here

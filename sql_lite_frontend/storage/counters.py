@@ -17,16 +17,16 @@ from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.values import INTEGER_MAX
-from argosy.sql.storage.descriptor_encoding import decode_table
 from argosy.sql.storage.descriptors import Sequence, Table
-from argosy.sql.storage.draws import Guard, draw, read_position
 from argosy.sql.storage.key_encoding import VERSION_KEY, row_counter_key, sequence_counter_key, sequence_key, table_key
 from argosy.txn.client.commit.committer import TxnIdGenerator
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
-from argosy.txn.sequences.messages import DRAWN_VALUES_MAX, DrawValues
 from argosy.txn.sequences.model import Position, Progression
+lazy from argosy.sql.storage.descriptor_encoding import decode_table
+lazy from argosy.sql.storage.draws import Guard, draw, read_position
+lazy from argosy.txn.sequences.messages import DRAWN_VALUES_MAX, DrawValues
 
 EXACT_RESERVATIONS = 16  # An engine's first reservations from a counter take no more values than are needed.
 SPARE_VALUES_MIN, SPARE_VALUES_MAX = 16, 1_024

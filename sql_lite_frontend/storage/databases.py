@@ -25,15 +25,15 @@ from argosy.sql.base.datatypes.keys import encode_integer
 from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.system.qualified import TEMPORARY_PREFIX
 from argosy.sql.storage import key_encoding as keys
-from argosy.sql.storage.catalog_writes import Rng, allocate_id, mark_dropped
-from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table, encode_descriptor, encode_table
 from argosy.sql.storage.descriptors import Sequence, Table
-from argosy.sql.storage.draws import read_position
-from argosy.sql.storage.relocation import relocated
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.keyspace import Keyspace, RedirectingKeyspace
 from argosy.txn.client.transaction import KvTransaction, Row
+lazy from argosy.sql.storage.catalog_writes import Rng, allocate_id, mark_dropped
+lazy from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table, encode_descriptor, encode_table
+lazy from argosy.sql.storage.draws import read_position
+lazy from argosy.sql.storage.relocation import relocated
 
 DEFAULT_NAMES = ("argosy", "postgres")  # These names always mean the default database.
 EMPTY_TEMPLATES = ("template0", "template1")

@@ -21,12 +21,12 @@ from argosy.sql.base.limits import NAME_BYTES_MAX
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.types import Type, TypeInfo
-from argosy.sql.storage.buckets import Buckets
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_keys, encode_tuple, index_prefix, row_counter_key
-from argosy.sql.storage.padding import padded_positions
 from argosy.sql.storage.routines import Trigger
-from argosy.sql.storage.row_encoding import OlderRows, RowLayout, row_layout
-from argosy.sql.storage.wide_numerics import wide_columns
+lazy from argosy.sql.storage.buckets import Buckets
+lazy from argosy.sql.storage.padding import padded_positions
+lazy from argosy.sql.storage.row_encoding import OlderRows, RowLayout, row_layout
+lazy from argosy.sql.storage.wide_numerics import wide_columns
 
 # In `Index.columns`, the position of the index's first expression. It is above every column position.
 FIRST_EXPRESSION = 1 << 12

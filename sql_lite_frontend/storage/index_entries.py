@@ -23,7 +23,6 @@ from argosy.sql.base.datatypes.user_types import map_fields
 from argosy.sql.base.memory import estimate_row_bytes
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.expression.nodes import Field
-from argosy.sql.parser.stored import as_written_key
 from argosy.sql.storage.catalog import Index, Table
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION
 from argosy.sql.storage.key_encoding import encode_tuple
@@ -32,6 +31,7 @@ from argosy.sql.storage.padding import padded_positions
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder, compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout, row_layout
 from argosy.sql.storage.wide_numerics import wide_columns
+lazy from argosy.sql.parser.stored import as_written_key
 
 SHOWN_CHARS_MAX = 40  # characters of a value that an error message shows
 

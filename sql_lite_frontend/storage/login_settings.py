@@ -12,7 +12,7 @@ from argosy.sql.storage.databases import catalog_prefix
 from argosy.sql.storage.key_encoding import DATABASE_SETTINGS_KEY, POSTGRES_DEFAULTS_KEY, SIZE_LIMIT_KEY
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.size_limits.enforcement import SizeLimit, decode_limit
+lazy from argosy.txn.size_limits.enforcement import SizeLimit, decode_limit
 
 DATABASE_SETTINGS_MAX = 50
 

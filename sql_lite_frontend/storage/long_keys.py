@@ -14,8 +14,8 @@ from hashlib import blake2b
 
 from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.config import KEY_BYTES_MAX, LEGACY_KEY_BYTES_MAX
-from argosy.sql.storage.buckets import Buckets
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_value, prefix_end, storage_prefix_of
+lazy from argosy.sql.storage.buckets import Buckets
 
 DIGEST_BYTES = 16  # It is stored in hexadecimal, so that it has no zero bytes.
 HEAD_SIZE = LEGACY_KEY_BYTES_MAX - 2 * DIGEST_BYTES - 4

@@ -8,11 +8,11 @@ from typing import SupportsIndex
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.spans import Span
 from argosy.sql.storage.unpublished.storage import UnpublishedStorage
-from argosy.txn.client.reads.earlier_writes import EarlierWrites
-from argosy.txn.client.reads.spans import scan_pages, scan_separately
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.spill.runs import RunFile
 from argosy.txn.client.transaction import KvTransaction, ScanPage
+lazy from argosy.txn.client.reads.earlier_writes import EarlierWrites
+lazy from argosy.txn.client.reads.spans import scan_pages, scan_separately
 
 
 class SqlTransaction(KvTransaction):

@@ -18,7 +18,6 @@ from zlib import crc32
 
 from msgspec import inspect
 
-import argosy.runtime.preload  # noqa: F401 - importing it defines every message class
 from argosy.node.base import codec
 from argosy.node.base.errors import DiskError, Malformed
 from argosy.node.protocol import raft_codec
@@ -32,6 +31,7 @@ from argosy.node.storage.state.compressed_chunks import compress_chunk
 from argosy.node.storage.state.writer_process import decode_chunk, encode_chunk
 from argosy.node.transport import frame, handshake
 from argosy.ranges.base import keys
+from argosy.runtime.preload import load_node
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Field
 from argosy.sql.storage.key_encoding import encode_tuple, prefix_end
@@ -103,6 +103,7 @@ def _feed_in_parts(rng: Random, stream: bytes) -> list[tuple[int, Any]]:
 
 @cache
 def _message_classes() -> list[type]:
+    load_node()
     classes, pending = set(), [codec.Message]
     while pending:
         subclasses = pending.pop().__subclasses__()

@@ -18,7 +18,7 @@ import pytest
 import argosy
 
 PACKAGES = ("node", "ranges", "txn", "sql", "api", "backup", "runtime", "dbapi", "gateway", "testing")
-IMPORT = re.compile(r"\nfrom argosy\.([\w.]+) import (\([^)]*\)|[^#\n]*)")
+IMPORT = re.compile(r"\n(?:lazy )?from argosy\.([\w.]+) import (\([^)]*\)|[^#\n]*)")
 
 
 def resolve(target: str):
@@ -111,8 +111,9 @@ class _Interception(ast.NodeTransformer):
 
 def set_global(patch: pytest.MonkeyPatch, target: str, value: object) -> None:
     """Replace a global in the module that defines it, and in all that import it."""
-    for module in holders_of(target):
-        patch.setattr(module, target.partition(":")[2], value)
+    name = target.partition(":")[2]
+    for module in reversed(holders_of(target)):  # An importer that is lazy must get the original first.
+        patch.setattr(module, name, value)
 
 
 @cache

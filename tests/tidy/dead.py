@@ -49,6 +49,7 @@ OUTSIDE = {
     **dict.fromkeys(("_selector", "_clock_resolution", "_process_events", "_write_to_self"), "asyncio's loop uses it"),
     **dict.fromkeys(("client_calls", "node_calls"), "`argosy bench cost` prints all fields by name"),
     "connection_made": "asyncio calls it",
+    "create_module": "the import system calls it",
     "connection_lost": "asyncio calls it",
     "data_received": "asyncio calls it",
     "executor": "asyncio passes it",

@@ -9,7 +9,7 @@ from argosy.node.base.codec import Message
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
-from argosy.txn.protocol.validation import require
+lazy from argosy.txn.protocol.validation import require
 
 GatewayName = Literal["pg", "etcd"]
 SECRET_BYTES: Final = 4

@@ -1,13 +1,9 @@
 """The cluster version, for clients that encode stored bytes themselves or choose between requests."""
 
-from typing import TYPE_CHECKING
-
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.placement.protocol.upgrade import GetClusterVersion, UpgradeStatus
 from argosy.txn.protocol.errors import QUORUM_HINT, Unavailable
-
-if TYPE_CHECKING:
-    from argosy.txn.client.database import KvDatabase
+lazy from argosy.txn.client.database import KvDatabase
 
 RECHECK_SECONDS = 10.0
 

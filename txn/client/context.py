@@ -2,17 +2,15 @@
 
 from collections.abc import Callable
 from math import inf
-from typing import IO, TYPE_CHECKING, NamedTuple
+from typing import IO, NamedTuple
 
 from argosy.node.base.clock import wall_time
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.scratch import open_temporary_file
 from argosy.node.protocol.versions import CLUSTER_VERSIONS
 from argosy.txn.protocol.config import TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX
-
-if TYPE_CHECKING:
-    from argosy.txn.client.attempt.state import TxnState
-    from argosy.txn.client.transaction import KvTransaction
+lazy from argosy.txn.client.attempt.state import TxnState
+lazy from argosy.txn.client.transaction import KvTransaction
 
 
 def _do_nothing() -> None:

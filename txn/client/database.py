@@ -15,27 +15,27 @@ from argosy.node.base.coroutine import Coro, Gather, Send
 from argosy.ranges.base.config import READ_KEYS_MAX
 from argosy.ranges.base.keys import USER_SPACE, total_weight
 from argosy.ranges.routing.router import LOOKUP_PREFETCH_RANGES, MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
-from argosy.txn.client.attempt.snapshot import SendQuery
-from argosy.txn.client.attempt.state import TxnState
 from argosy.txn.client.commit.autocommit import AutocommitWriter, check_version
 from argosy.txn.client.commit.committer import TxnCommitter, TxnIdGenerator
-from argosy.txn.client.commit.outcome import find_outcome, resolve_unknown
 from argosy.txn.client.context import DEFAULT_LIMITS, ConnectionContext
-from argosy.txn.client.errors import read_error
 from argosy.txn.client.keyspace import Keyspace, check_value
 from argosy.txn.client.reads.holds import HoldClient
 from argosy.txn.client.reads.replica_selector import ReplicaSelector
 from argosy.txn.client.reads.snapshot_time import SnapshotTimestamps
 from argosy.txn.client.retries.hints import ContentionHints
-from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction, Row
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 from argosy.txn.protocol.counters import check_addition
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, QUORUM_HINT, Aborted, BadInput, OutcomeUnknown, Unavailable
 from argosy.txn.protocol.replies import BelowSafePoint, Committed, ReadResponse, VersionedResponse
-from argosy.txn.requests.get import GetRequest
-from argosy.txn.requests.put import Put
 from argosy.txn.requests.read import ReadRequest
+lazy from argosy.txn.client.attempt.snapshot import SendQuery
+lazy from argosy.txn.client.attempt.state import TxnState
+lazy from argosy.txn.client.commit.outcome import find_outcome, resolve_unknown
+lazy from argosy.txn.client.errors import read_error
+lazy from argosy.txn.client.retries.loop import RetryLoop
+lazy from argosy.txn.requests.get import GetRequest
+lazy from argosy.txn.requests.put import Put
 
 BULK_BATCH_BYTES = 256 << 10  # keys and values per message of a bulk load
 BULK_BATCH_ROWS = 2_000  # rows per message of a bulk load

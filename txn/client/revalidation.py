@@ -1,6 +1,6 @@
 """The moves of a transaction to a newer snapshot (rules C8, N7 and N9)."""
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from argosy.node.base.coroutine import Coro, Gather
 from argosy.txn.client.attempt.reads import ReadSet
@@ -8,9 +8,7 @@ from argosy.txn.client.attempt.state import TxnState
 from argosy.txn.client.commit.commit_set import for_reads
 from argosy.txn.client.locks.committing import validate_locks
 from argosy.txn.client.spill.reads import listed_keys, unlisted_spans
-
-if TYPE_CHECKING:
-    from argosy.txn.client.transaction import KvTransaction
+lazy from argosy.txn.client.transaction import KvTransaction
 
 ALL_KEYS: Final = (b"",)  # as the prefixes for `next_snapshot`
 CONCURRENT_CHECKS: Final = 16

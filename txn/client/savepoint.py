@@ -1,14 +1,12 @@
 """Savepoints in a transaction's write buffer."""
 
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from argosy.node.base.codec import FastStruct, field
+lazy from argosy.txn.client.spill.writes import SavedWrites
 
-if TYPE_CHECKING:
-    from argosy.txn.client.spill.writes import SavedWrites
-
-_ABSENT: Any = object()
+_ABSENT: Any = sentinel("_ABSENT")
 
 
 class UndoLog(FastStruct, eq=False, kw_only=True):

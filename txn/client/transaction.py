@@ -11,24 +11,24 @@ from typing import TYPE_CHECKING, Final, SupportsIndex
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_BYTES_MAX
 from argosy.ranges.base.keys import USER_SPACE
-from argosy.txn.client.attempt.state import TxnState
 from argosy.txn.client.commit.committer import TxnCommitter
-from argosy.txn.client.commit.run import commit
 from argosy.txn.client.context import CommitGuard, CommitHook
 from argosy.txn.client.keyspace import Keyspace, check_value, checked_size
-from argosy.txn.client.locks.committing import defer_locked_reads
-from argosy.txn.client.reads.count import SpanCount
-from argosy.txn.client.reads.earlier_writes import EarlierWrites
-from argosy.txn.client.reads.read_ahead import scan_of
-from argosy.txn.client.revalidation import ALL_KEYS, move_to_present, next_snapshot
-from argosy.txn.client.savepoint import Savepoint, SavepointFollower
-from argosy.txn.client.spill.writes import PagedWrites
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
 from argosy.txn.protocol.counters import check_addition
 from argosy.txn.protocol.errors import BadInput
 from argosy.txn.protocol.replies import ScanResponse
 from argosy.txn.requests.read import ReadRequest
-from argosy.txn.requests.versioned import VersionedRead
+lazy from argosy.txn.client.attempt.state import TxnState
+lazy from argosy.txn.client.commit.run import commit
+lazy from argosy.txn.client.locks.committing import defer_locked_reads
+lazy from argosy.txn.client.reads.count import SpanCount
+lazy from argosy.txn.client.reads.earlier_writes import EarlierWrites
+lazy from argosy.txn.client.reads.read_ahead import scan_of
+lazy from argosy.txn.client.revalidation import ALL_KEYS, move_to_present, next_snapshot
+lazy from argosy.txn.client.savepoint import Savepoint, SavepointFollower
+lazy from argosy.txn.client.spill.writes import PagedWrites
+lazy from argosy.txn.requests.versioned import VersionedRead
 
 if TYPE_CHECKING:
     from argosy.txn.client.database import KvDatabase

@@ -7,7 +7,6 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.store import Store
 from argosy.ranges.state.state_machine import LeaderObserver, RangeStateMachine
-from argosy.txn.contention import service
 from argosy.txn.contention.lock_messages import (
     ClaimPrefix,
     ListLocks,
@@ -21,8 +20,9 @@ from argosy.txn.contention.lock_messages import (
     UnlockKeys,
 )
 from argosy.txn.contention.messages import AwaitTurn, EndTurn, GetContendedKeys, GetRival
-from argosy.txn.contention.room import LockLimits
-from argosy.txn.contention.service import LockService
+lazy from argosy.txn.contention import service
+lazy from argosy.txn.contention.room import LockLimits
+lazy from argosy.txn.contention.service import LockService
 
 
 class LockEndpoint(LeaderObserver):

@@ -12,7 +12,7 @@ from argosy.ranges.base.keys import is_valid_bound
 from argosy.txn.contention.messages import POLL_SECONDS
 from argosy.txn.contention.modes import KEY_MODES, PREFIX_MODES, Modes
 from argosy.txn.protocol.config import CHECK_KEYS_MAX
-from argosy.txn.protocol.validation import are_valid_keys, are_valid_spans, is_valid_txn_id, require
+lazy from argosy.txn.protocol.validation import are_valid_keys, are_valid_spans, is_valid_txn_id, require
 
 LOCK_SECONDS: Final = 5.0  # A node drops the locks of an owner that has not renewed them for this long.
 BLOCKERS_MAX: Final = 64  # in one reply or report

@@ -8,7 +8,7 @@ from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
 from argosy.ranges.base.keys import is_valid_key
 from argosy.txn.protocol.replies import ReadResponse
-from argosy.txn.protocol.validation import is_valid_txn_id, require
+lazy from argosy.txn.protocol.validation import is_valid_txn_id, require
 
 POLL_SECONDS: Final = 0.5  # A request waits this long at most. Its sender must then ask again, which shows it is alive.
 TURN_SECONDS_MIN: Final = 0.25

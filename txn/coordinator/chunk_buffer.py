@@ -8,9 +8,9 @@ from typing import Any, cast
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.node.protocol.messages import Busy, Done, Refused
 from argosy.node.protocol.state_machine import Request
-from argosy.txn.coordinator.commit_state import CommitState, new_commit_state
 from argosy.txn.protocol.commit_request import CommitChunk, CommitRequest
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, WRITE_SET_KEY_BYTES_MAX
+lazy from argosy.txn.coordinator.commit_state import CommitState, new_commit_state
 
 BUFFER_BYTES_MAX = 256 << 20  # per node, for commits that are still arriving or are in progress
 CHUNK_EXPIRY_SECONDS = 20.0  # how long to wait for the next chunk or for the commit request

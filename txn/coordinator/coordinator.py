@@ -26,13 +26,10 @@ from argosy.node.protocol.messages import Done, NotLeader
 from argosy.node.protocol.state_machine import Request
 from argosy.ranges.base.keys import ATTACHMENT_PREFIX, key_weight
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.routing.fanout import Resume, batch_timeout, for_keys, for_spans
 from argosy.ranges.routing.range_cache import KeyRoute
 from argosy.ranges.routing.retry import RETRY_DELAY_SECONDS_MIN
 from argosy.ranges.routing.router import MOVED, ROUTING_ERRORS, RPC_TIMEOUT_SECONDS, Router
 from argosy.txn.coordinator.chunk_buffer import ChunkBuffer
-from argosy.txn.coordinator.commit_state import CommitState, PrewriteItems, new_commit_state, write_key, write_size
-from argosy.txn.coordinator.dependencies import assign_dependencies, check_dependencies
 from argosy.txn.coordinator.intent_resolver import (
     QUERY_INTENT_CONCURRENCY,
     RESOLVE_TIMEOUT_SECONDS,
@@ -66,7 +63,10 @@ from argosy.txn.protocol.replies import (
 )
 from argosy.txn.requests.locked_commit import LockedCommitRequest
 from argosy.txn.requests.read import CheckTxnStatus, ReadRequest, Refresh
-from argosy.txn.requests.resolve import PutTxnRecord
+lazy from argosy.ranges.routing.fanout import Resume, batch_timeout, for_keys, for_spans
+lazy from argosy.txn.coordinator.commit_state import CommitState, PrewriteItems, new_commit_state, write_key, write_size
+lazy from argosy.txn.coordinator.dependencies import assign_dependencies, check_dependencies
+lazy from argosy.txn.requests.resolve import PutTxnRecord
 
 if TYPE_CHECKING:
     from argosy.txn.coordinator.ending import TxnEnder

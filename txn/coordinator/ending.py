@@ -17,10 +17,10 @@ from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router
 from argosy.ranges.state.decided_intents import DecidedIntents, Decision
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.txn.coordinator.commit_state import CommitState
 from argosy.txn.coordinator.intent_resolver import FinalizedTxn, IntentResolver
-from argosy.txn.protocol.validation import are_valid_keys, require
-from argosy.txn.requests.resolve import WAITING_KEYS_MAX, ResolveIntents
+lazy from argosy.txn.coordinator.commit_state import CommitState
+lazy from argosy.txn.protocol.validation import are_valid_keys, require
+lazy from argosy.txn.requests.resolve import WAITING_KEYS_MAX, ResolveIntents
 
 HOLD_SECONDS: Final = 0.2  # how long resolutions wait for another entry of their range
 ENDINGS_MAX: Final = 16  # per message. Each can have half a MiB of keys.

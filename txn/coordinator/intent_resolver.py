@@ -24,10 +24,8 @@ from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.node.protocol.messages import Done
 from argosy.ranges.base.messages import Intent
-from argosy.ranges.routing.fanout import KEY_COST_BYTES, batch_timeout, for_keys
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router
 from argosy.txn.coordinator.large_resolver import LargeTxnResolver
-from argosy.txn.evaluation.entry_bytes import TOO_MANY_BYTES
 from argosy.txn.protocol.config import (
     INTENT_SCAN_KEYS_MAX,
     TXN_LIVENESS_SECONDS,
@@ -44,7 +42,9 @@ from argosy.txn.protocol.replies import (
     TxnStatusResponse,
 )
 from argosy.txn.requests.read import CheckTxnStatus, QueryIntent, ScanIntents
-from argosy.txn.requests.resolve import PutTxnRecord, ResolveIntents, RollbackKey
+lazy from argosy.ranges.routing.fanout import KEY_COST_BYTES, batch_timeout, for_keys
+lazy from argosy.txn.evaluation.entry_bytes import TOO_MANY_BYTES
+lazy from argosy.txn.requests.resolve import PutTxnRecord, ResolveIntents, RollbackKey
 
 STATUS_TIMEOUT_SECONDS = 15.0  # for determining one transaction's status; a waiter then starts over
 RESOLVE_TIMEOUT_SECONDS = 5.0  # for one request of the resolver; longer than an election

@@ -11,8 +11,8 @@ from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router
 from argosy.ranges.state.large_txns import NEVER, CommitBound, LargeTxnAgent
 from argosy.txn.protocol.config import HEARTBEAT_SECONDS, SEAL_SECONDS_MAX
 from argosy.txn.protocol.replies import StartTsTooOld
-from argosy.txn.requests.large import AwaitLargeTxn, EndLargeTxn, FindIntents, IntentKeys, LargeTxnStatus, PushTxn
-from argosy.txn.requests.resolve import PutTxnRecord
+lazy from argosy.txn.requests.large import AwaitLargeTxn, EndLargeTxn, FindIntents, IntentKeys, LargeTxnStatus, PushTxn
+lazy from argosy.txn.requests.resolve import PutTxnRecord
 
 CALL_SECONDS: Final = 5.0  # for one request; longer than an election
 WAIT_SECONDS: Final = 1.0  # of one query for the outcome

@@ -24,14 +24,14 @@ from argosy.ranges.base.messages import Intent
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.decided_intents import Decision
 from argosy.ranges.state.mvcc import decode_intent
-from argosy.ranges.state.observer import KeyWrite
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
-from argosy.txn.evaluation.pauses import wait_for_pauses
-from argosy.txn.evaluation.sorted_writes import keys_of, keys_to_admit
 from argosy.txn.protocol.config import LOCKED_WRITE_SECONDS, RESOLVED_KEYS_MAX, WAIT_DIE_GRACE_SECONDS
 from argosy.txn.protocol.replies import Locked, OnePhaseRejected, StartTsTooOld, TimestampPushed
 from argosy.txn.protocol.writes import TxnWrite
+lazy from argosy.ranges.state.observer import KeyWrite
+lazy from argosy.txn.evaluation.pauses import wait_for_pauses
+lazy from argosy.txn.evaluation.sorted_writes import keys_of, keys_to_admit
 
 
 @dataclass(frozen=True)

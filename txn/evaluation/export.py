@@ -25,6 +25,7 @@ from argosy.ranges.state.version_rows import (
     version_lease,
     version_value,
 )
+lazy from argosy.txn.evaluation.stored import scan_stored
 
 Version = tuple[bytes, int, bytes | None]  # The range key, the commit timestamp, and the value or None for a deletion.
 _OLDEST_SUFFIX: Final = int.from_bytes(version_suffix(0), "big")
@@ -52,8 +53,6 @@ class ExportPage:
 
     def _read_in_bulk(self, first: bytes, last: bytes) -> bool:
         """Fill a page of a full backup from the disk. Returns False, and changes nothing, if that is not possible."""
-        from argosy.txn.evaluation.stored import scan_stored  # It loads LMDB, which a client does not need.
-
         stored = scan_stored(self._mvcc, first, last, self._read_ts, SCAN_ROWS_MAX, SCAN_BYTES_MAX)
         if stored is None or stored.has_kept:
             return False

@@ -11,8 +11,8 @@ from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
 from argosy.txn.evaluation.admission import PUT, admit_key
-from argosy.txn.evaluation.intents import locked_result
 from argosy.txn.protocol.replies import Committed, StartTsTooOld, TimestampPushed, TxnAborted
+lazy from argosy.txn.evaluation.intents import locked_result
 
 
 def admit_put(

@@ -27,14 +27,14 @@ from argosy.ranges.base.keys import (
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import MvccStorage, decode_intent
-from argosy.ranges.state.owed_reads import OwedReads
-from argosy.ranges.state.span_cache import RUN_KEYS_MIN, UNCHANGED_KEYS_MIN, CachedSpan
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.version_rows import (
     TOMBSTONE,
     VALUE_BY_KIND,
 )
 from argosy.txn.protocol.replies import BelowSafePoint, ReadResponse
+lazy from argosy.ranges.state.owed_reads import OwedReads
+lazy from argosy.ranges.state.span_cache import RUN_KEYS_MIN, UNCHANGED_KEYS_MIN, CachedSpan
 
 HEAD_ROWS: Final = 64  # A forward scan reads in bulk once it has found this many rows, if it may return many more.
 Values = tuple[bytes | None, ...]

@@ -13,10 +13,10 @@ from argosy.ranges.base.keys import encode_key
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.statistics import RangeSummary
 from argosy.txn.gc.history import HistoryMonitor
-from argosy.txn.gc.survey import Survey, random_prefix
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS, Retention
 from argosy.txn.protocol.replies import GcResponse, SurveyBegun
-from argosy.txn.requests.gc import BeginSurvey, EndSurvey, ForgetEndings, GcCommand, RemoveGarbage
+lazy from argosy.txn.gc.survey import Survey, random_prefix
+lazy from argosy.txn.requests.gc import BeginSurvey, EndSurvey, ForgetEndings, GcCommand, RemoveGarbage
 
 CHECK_SECONDS: Final = 5.0  # between two looks at the summaries, unless the safe point rises
 SMALL_RANGE_BYTES: Final = 1 << 20  # A range up to this size is scanned for any garbage, and for nothing else.

@@ -29,11 +29,11 @@ from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClu
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.config import GC_BATCH_ROWS
-from argosy.txn.protocol.drop_markers import DROP_MARKER_PREFIX, PREFIX_END, counter_key, is_storage, prefix_span
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 from argosy.txn.protocol.replies import GcResponse
-from argosy.txn.requests.clear import ClearSpan
-from argosy.txn.sql_catalog.owners import read_owners
+lazy from argosy.txn.protocol.drop_markers import DROP_MARKER_PREFIX, PREFIX_END, counter_key, is_storage, prefix_span
+lazy from argosy.txn.requests.clear import ClearSpan
+lazy from argosy.txn.sql_catalog.owners import read_owners
 
 LEASE_PREFIX: Final = part_key(CatalogPart.LEASES)
 ROWS_PER_TRANSACTION: Final = 500

@@ -8,8 +8,8 @@ from argosy.node.raftstore.store import Store
 from argosy.ranges.base.keys import decode_key
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.config import KEEP_EVERYTHING_SECONDS, Retention
-from argosy.txn.protocol.key_names import SHOWN_CHARACTERS_MAX
-from argosy.txn.protocol.key_notation import KeyNotation, space_of
+lazy from argosy.txn.protocol.key_names import SHOWN_CHARACTERS_MAX
+lazy from argosy.txn.protocol.key_notation import KeyNotation, space_of
 
 WARNED_BYTES_MIN: Final = 64 << 20
 WARNED_TIMES_LIVE: Final = 8

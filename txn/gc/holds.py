@@ -12,12 +12,12 @@ from typing import Final, NamedTuple
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import Malformed
-from argosy.node.base.stalls import Stall, decode_stall
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 from argosy.txn.protocol.holds import ListedHold
+lazy from argosy.node.base.stalls import Stall, decode_stall
 
 HOLDS_START: Final = b"backup/hold/"
 HOLDS_END: Final = b"backup/hold0"

@@ -18,8 +18,8 @@ from argosy.ranges.routing.router import Router
 from argosy.txn.coordinator.intent_resolver import RESOLVE_TIMEOUT_SECONDS, IntentResolver
 from argosy.txn.protocol.config import GC_BATCH_ROWS
 from argosy.txn.protocol.replies import GcResponse, ScanIntentsResponse
-from argosy.txn.requests.gc import CollectGarbage, FindGarbage, RaiseMinStartTs, RaiseSafePoint, RaiseWriteFloor
 from argosy.txn.requests.read import ScanIntents
+lazy from argosy.txn.requests.gc import CollectGarbage, FindGarbage, RaiseMinStartTs, RaiseSafePoint, RaiseWriteFloor
 
 INTENT_BATCH_SIZE = 64  # intents that are fetched and resolved at once
 RESOLVE_ROUNDS_MAX = 8  # attempts at one position whose intents remain unresolved

@@ -14,7 +14,6 @@ from argosy.ranges.base.keys import COORDINATION_SPACE, count_fitting
 from argosy.ranges.routing.retry import RPC_TIMEOUT_SECONDS_MAX
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.leases.naming.sweep import UNPACED_KEYS_MAX, Sweep
 from argosy.txn.leases.pacer import Pacer
 from argosy.txn.leases.records import (
     ATTACHMENTS_END,
@@ -30,7 +29,8 @@ from argosy.txn.leases.records import (
 from argosy.txn.protocol.errors import PermissionDenied
 from argosy.txn.protocol.lease_names import is_window
 from argosy.txn.requests.read import ReadRequest
-from argosy.txn.requests.versioned import ReadLeases
+lazy from argosy.txn.leases.naming.sweep import UNPACED_KEYS_MAX, Sweep
+lazy from argosy.txn.requests.versioned import ReadLeases
 
 ATOMIC_CLEANUP_KEYS_MAX: Final = 10_000
 PAGE_ROWS: Final = 1_000

@@ -15,8 +15,6 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.leases.checkpoints import WALL_SECONDS_MIN, LeaseClocks, unpack_checkpoint
 from argosy.txn.leases.cleanup import Lane, clean_up
 from argosy.txn.leases.legacy.conversion import Converter
-from argosy.txn.leases.naming.ending import end_leases, is_worth_an_ending
-from argosy.txn.leases.naming.sweep import KeysLeft
 from argosy.txn.leases.records import (
     CONVERSION_KEY,
     LEASES_PER_MESSAGE_MAX,
@@ -26,12 +24,14 @@ from argosy.txn.leases.records import (
     record_id,
     record_range_key,
 )
-from argosy.txn.leases.requests import ExpireLeases, StoreDeadlines, send_to
 from argosy.txn.leases.table import LeaseCounters, LeaseEntry, LeaseTable, stored_record
 from argosy.txn.leases.window_ids import DATED_IDS, DISTANT_SECONDS, has_date
 from argosy.txn.protocol.config import TTL_SECONDS_MIN
 from argosy.txn.protocol.errors import OPERATION_ERRORS
 from argosy.txn.protocol.lease_names import is_window
+lazy from argosy.txn.leases.naming.ending import end_leases, is_worth_an_ending
+lazy from argosy.txn.leases.naming.sweep import KeysLeft
+lazy from argosy.txn.leases.requests import ExpireLeases, StoreDeadlines, send_to
 
 SCAN_PAGE_KEYS: Final = 1_000  # records that a new leader reads in one step
 # The shortest sleep of a reaper. Leases that become due within it share one step and one log entry.

@@ -24,9 +24,9 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.gc.dropped_tables import LEASE_PREFIX
 from argosy.txn.placement.messages import KeptSplits
-from argosy.txn.protocol.drop_markers import PREFIX_END, is_storage
-from argosy.txn.protocol.key_notation import leading_ids
-from argosy.txn.sql_catalog.owners import read_owners
+lazy from argosy.txn.protocol.drop_markers import PREFIX_END, is_storage
+lazy from argosy.txn.protocol.key_notation import leading_ids
+lazy from argosy.txn.sql_catalog.owners import read_owners
 
 SPLITS_START: Final = b"splits/"
 SPLITS_END: Final = b"splits0"

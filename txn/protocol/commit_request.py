@@ -13,7 +13,7 @@ from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.txn.protocol.config import COMMIT_SECONDS_MAX, TRANSACTION_BYTES_MAX
 from argosy.txn.protocol.counters import CarriesAdds
-from argosy.txn.protocol.validation import (
+lazy from argosy.txn.protocol.validation import (
     are_non_negative,
     are_valid_keys,
     are_valid_spans,

@@ -8,7 +8,7 @@ from argosy.node.base.codec import AppendedFields
 from argosy.node.protocol.versions import FIRST_VERSION, SAFE_DEFAULTS_VERSION
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.txn.protocol.errors import BadInput, BadType, NotACounter, OutOfBounds
-from argosy.txn.protocol.validation import are_valid_keys, require
+lazy from argosy.txn.protocol.validation import are_valid_keys, require
 
 COUNTER_MIN: Final = -(1 << 63)
 COUNTER_MAX: Final = (1 << 63) - 1

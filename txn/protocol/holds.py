@@ -10,7 +10,7 @@ from argosy.node.base.codec import Message
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
-from argosy.txn.protocol.validation import are_non_negative, require
+lazy from argosy.txn.protocol.validation import are_non_negative, require
 
 HOLDS_MAX: Final = 1_024
 HOLDS_PER_USER_MAX: Final = 128  # for a user who is not an admin

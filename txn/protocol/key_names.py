@@ -1,6 +1,7 @@
 """The names that errors give to keys, in the terms in which a program has used them."""
 
 from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE, USER_SPACE
+lazy from argosy.txn.protocol.key_notation import KeyNotation
 
 MAPPINGS = USER_SPACE + b"\xfe\x20"  # argosy/api/mapping/rows.py defines this format, which never changes.
 SHOWN_CHARACTERS_MAX = 300
@@ -11,8 +12,6 @@ def name_key(range_key: bytes) -> str:
     if range_key.startswith(COORDINATION_SPACE) and (phrase := _name_recipe(range_key[1:])):
         return phrase
     if range_key.startswith((MAPPINGS, ETCD_SPACE)):
-        from argosy.txn.protocol.key_notation import KeyNotation  # It is slow to import.
-
         text = KeyNotation().format(range_key)
         return f"key {text[:SHOWN_CHARACTERS_MAX]}{'...' if text[SHOWN_CHARACTERS_MAX:] else ''}"
     return f"key {range_key[1:]!r}"

@@ -5,8 +5,8 @@ from typing import Final
 
 from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.keys import ATTACHMENT_PREFIX, LEASE_RECORD_PREFIX
-from argosy.ranges.state.observer import KeyWrite
 from argosy.ranges.state.version_rows import LEASE_ID_BYTES
+lazy from argosy.ranges.state.observer import KeyWrite
 
 # Writes name no lease unless one of them lies between ATTACHMENT_PREFIX and this key.
 LEASE_ROWS_END: Final = after_prefix(LEASE_RECORD_PREFIX)

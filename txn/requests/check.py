@@ -10,11 +10,11 @@ from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import decode_intent
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN
 from argosy.txn.protocol.config import CHECK_KEYS_MAX
 from argosy.txn.protocol.replies import CHANGED, PRESENT, BelowSafePoint, KeysChecked
-from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, require
 from argosy.txn.requests.shapes import PointRead
+lazy from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN
+lazy from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, require
 
 MUST_EXIST: Final = TIMESTAMP_MAX  # the `since_ts` of a dependency that may change, but must keep a value
 

@@ -5,7 +5,7 @@ stays small, the request parks after a slice and continues in a later step, so o
 """
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 from argosy.node.base.codec import Message
 from argosy.node.base.config import KEYS_SCANNED_PER_STEP
@@ -21,9 +21,8 @@ from argosy.txn.protocol.programs import PROGRAM_LOADERS, Declined, ProgramRun
 from argosy.txn.protocol.replies import BelowSafePoint, ComputeResponse
 from argosy.txn.protocol.validation import are_non_negative, are_valid_spans, require
 from argosy.txn.requests.shapes import ReadsSpan, SnapshotQuery
-
-if TYPE_CHECKING:
-    from argosy.txn.evaluation.values import ValueScan
+lazy from argosy.txn.evaluation.blocks import SliceReader
+lazy from argosy.txn.evaluation.values import ValueScan
 
 _NEXT_STEP = Wait("next slice", None, 0.0)
 
@@ -121,8 +120,6 @@ class ComputeRequest(ReadsSpan, SnapshotQuery, KeyedRequest, Message, frozen=Tru
 
     def _scan(self, machine: RangeStateMachine, request: Request, progress: _Progress) -> tuple["ValueScan", bytes]:
         """Scan the next slice, and return it with the end of the part that it covers."""
-        from argosy.txn.evaluation.blocks import SliceReader  # It loads LMDB, which a client does not need.
-
         run, last = progress.run, min(self.end, machine.end)
         rows_max = min(run.rows_max, SCAN_ROWS_MAX)
         limit, bytes_max = min(self.limit or rows_max, rows_max), min(run.bytes_max, SCAN_BYTES_MAX)

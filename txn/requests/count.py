@@ -4,7 +4,7 @@ A count follows rules R1 to R4 as a scan does, but its rows stay on the node. On
 It skips the spans that earlier counts have covered, unless they were written since.
 """
 
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 from argosy.node.base.codec import Message
 from argosy.node.base.permissions import Permission
@@ -18,9 +18,8 @@ from argosy.txn.protocol.validation import are_valid_keys, are_valid_spans, requ
 from argosy.txn.requests.compute import check_writes
 from argosy.txn.requests.read import ScanRequest
 from argosy.txn.requests.shapes import ReadsSpan, SnapshotQuery
-
-if TYPE_CHECKING:
-    from argosy.txn.evaluation.values import ValueScan
+lazy from argosy.txn.evaluation.blocks import count_span
+lazy from argosy.txn.evaluation.values import ValueScan
 
 
 class CountRequest(ReadsSpan, SnapshotQuery, KeyedRequest, Message, frozen=True, tag=Tag.COUNT_REQUEST):
@@ -77,8 +76,6 @@ class CountRequest(ReadsSpan, SnapshotQuery, KeyedRequest, Message, frozen=True,
         return ScanRequest(self.start, self.end, self.read_ts, 0, 0, False)
 
     def _count(self, machine: RangeStateMachine, request: Request) -> tuple[CountResponse, "ValueScan"]:
-        from argosy.txn.evaluation.blocks import count_span  # It loads LMDB, which a client does not need.
-
         read_ts, last = self.read_ts or request.ts, min(self.end, machine.end)
         count, scan = count_span(machine, self.start, last, read_ts)
         request.keys_scanned = scan.keys_scanned

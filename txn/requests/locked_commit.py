@@ -4,7 +4,6 @@ from collections.abc import Mapping, Sequence
 from typing import ClassVar
 
 from argosy.node.base.codec import Message, encode
-from argosy.node.base.footprint import Footprint
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
@@ -15,15 +14,16 @@ from argosy.ranges.state.requests import RangeCommand
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
-from argosy.txn.evaluation import intents
-from argosy.txn.evaluation.admission import ONE_PHASE_COMMIT, PREWRITE, Admitted, admit_transaction, wait_or_die
-from argosy.txn.evaluation.sorted_writes import keys_of
 from argosy.txn.protocol.commit_request import CommitRequest
 from argosy.txn.protocol.lease_names import leases_named_by
 from argosy.txn.protocol.replies import Committed, KeysChecked, OnePhaseRejected
-from argosy.txn.protocol.validation import are_valid_keys, is_valid_txn_id, require
 from argosy.txn.requests.check import MUST_EXIST, CheckKeys, dependency_holds
 from argosy.txn.requests.write import OnePhaseCommit, Prewrite, batch_intents
+lazy from argosy.node.base.footprint import Footprint
+lazy from argosy.txn.evaluation import intents
+lazy from argosy.txn.evaluation.admission import ONE_PHASE_COMMIT, PREWRITE, Admitted, admit_transaction, wait_or_die
+lazy from argosy.txn.evaluation.sorted_writes import keys_of
+lazy from argosy.txn.protocol.validation import are_valid_keys, is_valid_txn_id, require
 
 
 class LockedCommit(RangeCommand, KeyedRequest, Message, frozen=True, tag=Tag.LOCKED_COMMIT):

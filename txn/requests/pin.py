@@ -12,8 +12,8 @@ from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.evaluation.read import evaluate_read
 from argosy.txn.protocol.replies import BelowSafePoint, ReadResponse
-from argosy.txn.protocol.validation import require
 from argosy.txn.requests.shapes import AtKey, SnapshotQuery
+lazy from argosy.txn.protocol.validation import require
 
 
 class Pin(Message, frozen=True, tag=Tag.PIN):

@@ -4,7 +4,6 @@ from collections.abc import Iterator, Sequence
 from typing import ClassVar
 
 from argosy.node.base.codec import Message, encode
-from argosy.node.base.footprint import Footprint
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
 from argosy.node.protocol.tags import Tag
@@ -15,6 +14,7 @@ from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.txn.evaluation.put import admit_put, apply_put, apply_puts
 from argosy.txn.protocol.replies import Committed, StartTsTooOld
 from argosy.txn.requests.shapes import KeyWrite
+lazy from argosy.node.base.footprint import Footprint
 
 
 class Put(KeyWrite, Message, frozen=True, tag=Tag.PUT):

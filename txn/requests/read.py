@@ -8,7 +8,6 @@ act on the answer only through the log. The replica confirms its leadership, by 
 from typing import ClassVar
 
 from argosy.node.base.codec import Message
-from argosy.node.base.footprint import NO_FOOTPRINT, Footprint, ScanWindow
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, Request, Wait, whole_size
@@ -20,7 +19,6 @@ from argosy.ranges.state.mvcc import RefreshResult, decode_intent, intent_start_
 from argosy.ranges.state.requests import RangeQuery, RangeWide
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.txn.evaluation.admission import wait_or_die
 from argosy.txn.evaluation.read import ScanResult, evaluate_read, read_values, scan_span
 from argosy.txn.protocol.config import INTENT_SCAN_KEYS_MAX, REFRESH_SPAN_KEYS_MAX, TXN_LIVENESS_SECONDS_MAX
 from argosy.txn.protocol.replies import (
@@ -34,9 +32,17 @@ from argosy.txn.protocol.replies import (
     StartTsTooOld,
     TxnStatusResponse,
 )
-from argosy.txn.protocol.validation import are_non_negative, are_valid_keys, are_valid_spans, is_valid_txn_id, require
 from argosy.txn.requests.shapes import SHORT_READ_KEYS_MAX, AtKey, PointRead, SnapshotQuery
 from argosy.txn.requests.write import refresh_read_set
+lazy from argosy.node.base.footprint import NO_FOOTPRINT, Footprint, ScanWindow
+lazy from argosy.txn.evaluation.admission import wait_or_die
+lazy from argosy.txn.protocol.validation import (
+    are_non_negative,
+    are_valid_keys,
+    are_valid_spans,
+    is_valid_txn_id,
+    require,
+)
 
 
 class ReadRequest(PointRead, Message, frozen=True, tag=Tag.READ_REQUEST):

@@ -6,11 +6,11 @@ A mixin must precede `RangeCommand` or `RangeQuery` in the bases.
 
 from collections.abc import Sequence
 
-from argosy.node.base.footprint import Footprint
 from argosy.node.base.permissions import KeyAccess
 from argosy.ranges.state.requests import RangeCommand, RangeQuery
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
+lazy from argosy.node.base.footprint import Footprint
 
 SHORT_READ_KEYS_MAX = 64  # A read of up to this many keys is answered regardless of the step's scan budget.
 

@@ -15,9 +15,9 @@ from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.config import HEAD_BYTES_MAX, SKIMMED_BYTES_MAX
 from argosy.txn.protocol.replies import KeyLeases, ReadResponse, ScanResponse, VersionedResponse
-from argosy.txn.protocol.validation import are_valid_keys, require
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.shapes import WrappingQuery
+lazy from argosy.txn.protocol.validation import are_valid_keys, require
 
 PROBE_BYTES_MAX = 64 << 10
 PROBE_VALUE_BYTES = 4_096  # A value that was cut is longer than this.

@@ -11,7 +11,6 @@ from sys import maxsize
 from typing import Any, ClassVar
 
 from argosy.node.base.codec import Message, encode
-from argosy.node.base.footprint import Footprint
 from argosy.node.base.permissions import KeyAccess, Permission
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
@@ -30,14 +29,8 @@ from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine, pack_entry_header
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.ranges.state.version_rows import KEPT
-from argosy.txn.evaluation import intents
-from argosy.txn.evaluation.adds import evaluate_adds
-from argosy.txn.evaluation.admission import EXACT_TRIAL, ONE_PHASE_COMMIT, Admitted, admit_transaction
-from argosy.txn.evaluation.intents import locked_result
-from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN, keys_of, keys_to_check
 from argosy.txn.protocol.counters import CarriesAdds
 from argosy.txn.protocol.lease_names import LEASE_ROWS_END, leases_named_by
-from argosy.txn.protocol.reclaiming import only_deletes
 from argosy.txn.protocol.replies import (
     AddRefused,
     Committed,
@@ -48,7 +41,15 @@ from argosy.txn.protocol.replies import (
     TimestampPushed,
     TxnAborted,
 )
-from argosy.txn.protocol.validation import (
+from argosy.txn.protocol.writes import IntentWrite, TxnWrite
+lazy from argosy.node.base.footprint import Footprint
+lazy from argosy.txn.evaluation import intents
+lazy from argosy.txn.evaluation.adds import evaluate_adds
+lazy from argosy.txn.evaluation.admission import EXACT_TRIAL, ONE_PHASE_COMMIT, Admitted, admit_transaction
+lazy from argosy.txn.evaluation.intents import locked_result
+lazy from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN, keys_of, keys_to_check
+lazy from argosy.txn.protocol.reclaiming import only_deletes
+lazy from argosy.txn.protocol.validation import (
     are_non_negative,
     are_valid_keys,
     are_valid_spans,
@@ -56,7 +57,6 @@ from argosy.txn.protocol.validation import (
     is_valid_txn_id,
     require,
 )
-from argosy.txn.protocol.writes import IntentWrite, TxnWrite
 
 # -- One-phase commit ------------------------------------------------------------------------------------------------
 

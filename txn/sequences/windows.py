@@ -17,8 +17,8 @@ from argosy.ranges.routing.router import Router
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, VersionMismatch
-from argosy.txn.sequences.messages import DrawnValues, DrawValues
 from argosy.txn.sequences.model import Position
+lazy from argosy.txn.sequences.messages import DrawnValues, DrawValues
 
 VALUES_AHEAD: Final = 32  # as in PostgreSQL
 REPLIES_MAX: Final = 1_024  # A draw that is repeated after this many others skips its first values.

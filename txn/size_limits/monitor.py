@@ -11,7 +11,7 @@ from argosy.ranges.placement.protocol.messages import FullDatabase
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import ArgosyError
-from argosy.txn.size_limits.enforcement import FullTables, find_full_databases
+lazy from argosy.txn.size_limits.enforcement import FullTables, find_full_databases
 
 MEASURE_SECONDS: Final = 10.0
 

@@ -1,17 +1,16 @@
 """The trace of the calls in one `with` block."""
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import TYPE_CHECKING, Self
+from typing import Self
+
+lazy from opentelemetry.trace import Tracer
 
 from argosy.node.protocol.recorder import RECORDERS, Recorder, by_cause
 from argosy.ranges.routing.router import Router
 from argosy.txn.tracing.recording import ClientRecorder, TracedRequest
 from argosy.txn.tracing.waterfall import draw, summarize
-
-if TYPE_CHECKING:
-    from opentelemetry.trace import Tracer
-
-    from argosy.txn.tracing.spans import BlockSpan
+lazy from argosy.txn.tracing import spans
+lazy from argosy.txn.tracing.spans import BlockSpan
 
 _Entry = tuple[object, ClientRecorder]  # the `run` method of a runner, and the recorder of one of its traces
 
@@ -71,8 +70,6 @@ class Trace:
         if self._run is None:
             raise RuntimeError("a trace can be entered only once; call db.trace() again")
         if self._tracer is not None:
-            from argosy.txn.tracing import spans
-
             self._span = spans.BlockSpan(self._tracer, self._recorder, self._name)
         _update_recorders((self._run, self._recorder))
         self._run = None

@@ -9,7 +9,7 @@ from argosy.node.raftstore.store import Store
 from argosy.ranges.base.messages import Intent
 from argosy.txn.protocol.config import Retention
 from argosy.txn.watch.limits import WatchCounters, WatchLimits
-from argosy.txn.watch.service import WatchService
+lazy from argosy.txn.watch.service import WatchService
 
 
 class WatchEndpoint:

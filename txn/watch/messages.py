@@ -15,8 +15,8 @@ from argosy.ranges.base.messages import EpochNotMatch, RangeNotReady
 from argosy.ranges.state.requests import RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.replies import BelowSafePoint
-from argosy.txn.protocol.validation import require
 from argosy.txn.watch.limits import NODE_REQUESTS_MAX, POLL_ADDS_MAX, SUBSCRIPTION_ID_BYTES
+lazy from argosy.txn.protocol.validation import require
 
 # The commit timestamp, range key, value, previous value and transaction id. Rows sort by their first two fields.
 ChangeRow = tuple[int, bytes, bytes | None, bytes | None, bytes]

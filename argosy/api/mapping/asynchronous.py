@@ -2,16 +2,14 @@
 
 from collections.abc import AsyncIterator, Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, NoReturn, cast, overload
+from typing import Any, NoReturn, cast, overload
 
 from argosy.api.awaiting import calls_of_reader, checked_at_commit
 from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, RowFormat
 from argosy.api.mapping.watch import AsyncMappingWatch, prepare_watch
 from argosy.node.base.clock import Duration
 from argosy.txn.protocol.mapping_keys import Key
-
-if TYPE_CHECKING:
-    from argosy.api.asynchronous import AsyncKeyValueBase, AsyncTransaction
+lazy from argosy.api.asynchronous import AsyncKeyValueBase, AsyncTransaction
 
 
 class AsyncObjectMapping[K: Key = Any, V = Any]:

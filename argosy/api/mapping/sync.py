@@ -2,15 +2,13 @@
 
 from collections.abc import ItemsView, Iterable, Iterator, KeysView, Mapping, MutableMapping, ValuesView
 from functools import partial
-from typing import TYPE_CHECKING, Any, Self, cast, overload
+from typing import Any, Self, cast, overload
 
 from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, RowFormat
 from argosy.api.mapping.watch import MappingWatch, prepare_watch
 from argosy.node.base.clock import Duration
 from argosy.txn.protocol.mapping_keys import Key
-
-if TYPE_CHECKING:
-    from argosy.api.sync import KeyValueBase, Transaction
+lazy from argosy.api.sync import KeyValueBase, Transaction
 
 
 class ObjectMapping[K: Key = Any, V = Any](MutableMapping[K, V]):

@@ -11,6 +11,9 @@ import click
 from argosy.cli.support.options import TimeSpan, TimeSpanWithUnit
 from argosy.cli.support.variables import VariableOption
 from argosy.gateway.base.config import BackupSchedule
+lazy from argosy.backup.encryption import Passphrase, read_passphrase
+lazy from argosy.backup.manifest import BackupError
+lazy from argosy.backup.repository import bucket_of
 
 FULL_EVERY_INTERVALS: Final = 24
 FULL_EVERY_SECONDS_MAX: Final = 7 * 86_400.0
@@ -53,10 +56,6 @@ def backup_schedule(options: Mapping[str, object]) -> BackupSchedule | None:
     destination, file = options.get("backup_to"), options.get("backup_passphrase_file")
     if not isinstance(destination, str):
         return None
-    from argosy.backup.encryption import Passphrase, read_passphrase
-    from argosy.backup.manifest import BackupError
-    from argosy.backup.repository import bucket_of
-
     interval, retain, full = options["backup_every"], options["backup_retain"], options["backup_full_every"]
     assert isinstance(interval, float) and isinstance(retain, float), "click has converted the durations"
     if interval < 1:

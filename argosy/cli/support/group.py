@@ -12,8 +12,9 @@ from click.shell_completion import CompletionItem
 
 from argosy.cli.support.streams import flush, flushed_on_exit
 from argosy.node.base.errors import NodeError
-from argosy.node.base.imports import import_tree
+from argosy.node.base.imports import import_tree, promote_young_objects
 from argosy.txn.protocol.errors import OPERATION_ERRORS, OutcomeUnknown
+lazy from argosy.node.storage.disk.space import DISK_FULL_ERRNOS
 
 IMPORTED_OBJECTS = 300_000  # more than the modules of the SQL shell create
 
@@ -56,6 +57,7 @@ class CliGroup(click.Group):
             with flushed_on_exit():
                 return super().main(*arguments, **named)
         finally:
+            promote_young_objects()
             gc.set_threshold(*thresholds)
 
     def invoke(self, ctx: click.Context) -> Any:
@@ -68,8 +70,6 @@ class CliGroup(click.Group):
         except (NodeError, *OPERATION_ERRORS) as error:
             raise click.ClickException(str(error)) from error
         except OSError as error:
-            from argosy.node.storage.disk.space import DISK_FULL_ERRNOS
-
             if error.errno not in DISK_FULL_ERRNOS:
                 raise
             flush(sys.stdout)

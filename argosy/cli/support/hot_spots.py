@@ -1,16 +1,14 @@
 """The reports of hot spots in `argosy status` and `argosy ranges`."""
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING
 
 from argosy.cli.support.admin_client import AdminSession
 from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.keys import SQL_SPACE, format_range_key
 from argosy.ranges.base.messages import HOT_KEY, HotSpot
 from argosy.txn.protocol.key_notation import KeyNotation
-
-if TYPE_CHECKING:
-    from argosy.sql.storage.key_owners import KeyOwner
+lazy from argosy.sql.storage.key_notation import SqlNotation
+lazy from argosy.sql.storage.key_owners import KeyOwner, find_owners
 
 
 def describe_hot_spots(session: AdminSession, hot_spots: Sequence[HotSpot]) -> Iterator[str]:
@@ -43,9 +41,6 @@ def _with_names(session: AdminSession, hot_spots: Sequence[HotSpot]) -> "list[tu
     keys = [each.key for each in hot_spots if each.key.startswith(SQL_SPACE)]
     if not keys:
         return [(each, KeyNotation().format(each.key), None) for each in hot_spots]
-    from argosy.sql.storage.key_notation import SqlNotation
-    from argosy.sql.storage.key_owners import find_owners
-
     with session.connect() as (connection, driver):
         notation = SqlNotation(driver.run(find_owners(connection.client.router, keys)))
     return [(each, notation.format(each.key), notation.owner_of(each.key)) for each in hot_spots]

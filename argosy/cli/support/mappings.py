@@ -3,10 +3,10 @@
 from collections.abc import Callable, Iterator
 from functools import partial
 
-from argosy.api.mapping.rows import RowFormat
 from argosy.api.sync import Database
-from argosy.cli.support.notation import HEX_PREFIX
 from argosy.txn.protocol.errors import BadInput, DecodeError
+lazy from argosy.api.mapping.rows import RowFormat
+lazy from argosy.cli.support.notation import HEX_PREFIX
 
 CODECS = ("cbor", "json")
 SAMPLE_ITEMS = 20  # the values from which the codec is recognized

@@ -5,13 +5,13 @@ from collections.abc import Callable
 from fractions import Fraction
 from functools import wraps
 from math import isnan
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import click
 from click.core import ParameterSource
 
-if TYPE_CHECKING:
-    from argosy.cli.support.target import Target
+lazy from argosy.cli.support.admin_client import AdminSession
+lazy from argosy.cli.support.target import Target
 
 POSTGRES_DEFAULTS_HELP = (
     "Give the cluster's new PostgreSQL connections PostgreSQL's defaults: READ COMMITTED, writers that wait, and "
@@ -155,9 +155,6 @@ def target_options(data_help: str) -> Callable[[Callable[..., None]], Callable[.
         @click.option("--data", type=click.Path(file_okay=False), help=data_help)
         @wraps(command)
         def with_target(address: str, tls_dir: str | None, data: str | None, **options: Any) -> None:
-            # The import is late so that commands without these options do not load the client.
-            from argosy.cli.support.target import Target
-
             # --data overrides $ARGOSY_ADDRESS, which is often set for a whole session.
             explicit = click.get_current_context().get_parameter_source("address") is ParameterSource.COMMANDLINE
             if data is not None and (explicit or tls_dir is not None):
@@ -190,8 +187,6 @@ def cluster_options(command: Callable[..., None]) -> Callable[..., None]:
     @json_option
     @wraps(command)
     def with_session(target: "Target", as_json: bool, **options: Any) -> None:
-        from argosy.cli.support.admin_client import AdminSession
-
         command(AdminSession(target.address, target.tls_dir, as_json, target.data), **options)
 
     return with_session

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from functools import wraps
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 import click
 
@@ -20,10 +20,11 @@ from argosy.ranges.base.keys import BUCKET_TAG, ETCD_SPACE, MAX_KEY, MIN_KEY, US
 from argosy.txn.protocol.errors import BadInput
 from argosy.txn.protocol.key_notation import KeyNotation, parse_bytes, parse_literal, space_of
 from argosy.txn.protocol.mapping_keys import pack
-
-if TYPE_CHECKING:
-    from argosy.api.cluster_methods import RuleData
-    from argosy.sql.storage.key_owners import KeyOwner
+lazy from argosy.api.cluster_methods import RuleData
+lazy from argosy.sql.storage.key_notation import SqlNotation
+lazy from argosy.sql.storage.key_owners import KeyOwner, all_owners
+lazy from argosy.sql.storage.key_values import key_columns, parse_values
+lazy from argosy.sql.watch.lookup import index_by_name
 
 _OPTION_OF_SPACE = {"mapping": "--mapping NAME", "sql": "--table NAME", "etcd": "--etcd-prefix KEY"}
 _SQL_FIELDS = ("table", "index", "database")
@@ -142,8 +143,6 @@ class Selection:
         return sorted(set(keys))
 
     def _owner(self, session: AdminSession) -> "KeyOwner":
-        from argosy.sql.watch.lookup import index_by_name
-
         with session.connect() as (connection, driver):
             return driver.run(index_by_name(connection.core, self.database, self.table, self.index))
 
@@ -154,8 +153,6 @@ def _mapping_key(text: str) -> bytes:
 
 def _index_keys(owner: "KeyOwner", texts: Sequence[str]) -> list[bytes]:
     """Return the keys with these values. A hash-sharded index has one in each bucket."""
-    from argosy.sql.storage.key_values import key_columns, parse_values
-
     buckets = [BUCKET_TAG + bytes((each,)) for each in range(owner.source.bucket_count)] or [b""]
     values = [parse_values(each, key_columns(owner.table, owner.source)) for each in texts] or [b""]
     return [owner.prefix + bucket + each for bucket in buckets for each in values]
@@ -166,9 +163,6 @@ def _input_notation(session: AdminSession, texts: Sequence[str]) -> KeyNotation:
     labels = [each.removeprefix("sql:") for each in texts if space_of(each) == "sql"]
     if not labels:
         return KeyNotation()
-    from argosy.sql.storage.key_notation import SqlNotation
-    from argosy.sql.storage.key_owners import all_owners
-
     if all(each[0].isdigit() for each in labels if each):
         return SqlNotation()
     with session.connect() as (connection, driver):

@@ -30,7 +30,7 @@ TICK_SECONDS: Final = 0.01  # of CPU time, so an idle process gets no signals
 SHARED_SECONDS: Final = 1.0  # The core counts as shared for this long after it has passed from one user to another.
 SWITCH_SECONDS: Final = 0.001  # After each system call, the event loop waits this long for a thread to yield.
 RE_TICKS: Final = 20  # A match that can neither pause nor run in a thread moves to a process after this many.
-_FINISHED: Final = object()
+_FINISHED: Final = sentinel("_FINISHED")
 _Step = tuple[Coro[None], object, BaseException | None]  # a coroutine, and the value or the error to resume it with
 
 

@@ -15,9 +15,7 @@ from argosy.node.base.threads import in_own_thread
 from argosy.node.drivers.blocking import OWN_THREAD_MESSAGE, NestedCall
 from argosy.node.drivers.event_loop import CLOSED_MESSAGE
 from argosy.runtime.handles.resources import Resources, close_unreachable, refuse_unsafe_forks
-
-if TYPE_CHECKING:
-    from argosy.api.asynchronous import AsyncDatabase
+lazy from argosy.api.asynchronous import AsyncDatabase
 
 ENTERED_MESSAGE = "this context manager can be entered only once; call the function that created it again"
 ASYNC_MESSAGE = (

@@ -2,7 +2,7 @@
 
 from collections import Counter, deque
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from argosy.node.base.clock import Clock, wall_time
 from argosy.node.base.coroutine import Coro
@@ -21,9 +21,8 @@ from argosy.txn.gc.collector import NodeCollector, led_ranges
 from argosy.txn.gc.dropped_tables import DroppedTableCleaner
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.leases.reaper import LeaseKeeper
-
-if TYPE_CHECKING:
-    from argosy.runtime.monitoring.collector import Collector
+lazy from argosy.runtime.monitoring import collector
+lazy from argosy.runtime.monitoring.collector import Collector
 
 EVENTS_PER_NAME_MAX: Final = 20  # The limit is per name, so that a thousand elections do not displace one move.
 
@@ -67,8 +66,6 @@ class MonitoringEndpoint:
     def start(self, now: Callable[[], float] | None = None) -> "Collector":
         """Start counting and timing requests, unless that has begun already. `now` replaces the real clock."""
         if self._collector is None:
-            from argosy.runtime.monitoring import collector
-
             self._collector = collector.Collector(self._store(), self._sources, self, now or Clock().now)
         return self._collector
 

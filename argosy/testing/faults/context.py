@@ -2,10 +2,8 @@
 
 from collections.abc import Callable
 from random import Random
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from argosy.testing.sim.cluster import SimCluster, SimNode
+lazy from argosy.testing.sim.cluster import SimCluster, SimNode
 
 
 class FaultContext:

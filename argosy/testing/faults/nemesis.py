@@ -2,13 +2,10 @@
 
 from collections.abc import Collection
 from random import Random
-from typing import TYPE_CHECKING
 
 from argosy.testing.faults.context import FaultContext
 from argosy.testing.faults.schedule import FAULT_INJECTORS, ZONE_INJECTORS, Fault
-
-if TYPE_CHECKING:
-    from argosy.testing.sim.cluster import SimCluster
+lazy from argosy.testing.sim.cluster import SimCluster
 
 
 class Nemesis:

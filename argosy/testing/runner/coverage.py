@@ -8,12 +8,12 @@ is negligible. Compiled code cannot be wrapped, and raises `CompiledCodeError`.
 import sys
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from functools import wraps
 from importlib import import_module
 from inspect import isgeneratorfunction
-from types import FunctionType
+from types import FunctionType, LazyImportType
 from typing import Any
 
 DEFAULT_PROBE_HOURS = 5.0  # simulated hours
@@ -48,8 +48,8 @@ def measure_coverage(probes: Sequence[CoverageProbe]) -> Iterator[Counter[str]]:
     by_target: dict[str, list[CoverageProbe]] = {}
     for probe in probes:
         by_target.setdefault(probe.target, []).append(probe)
-    # This module is imported lazily. Import it first, or it would keep references to the wrappers.
     import_module("argosy.testing.workloads.sql.transfers")
+    resolve_lazy_imports()
     wrappers: dict[FunctionType, object] = {}
     with ExitStack() as undo:
         for target, target_probes in by_target.items():
@@ -64,6 +64,17 @@ def measure_coverage(probes: Sequence[CoverageProbe]) -> Iterator[Counter[str]]:
                     namespace[key] = wrappers[value]
                     undo.callback(namespace.__setitem__, key, value)
         yield counts
+
+
+def resolve_lazy_imports() -> None:
+    """Bind all names that Argosy's modules import lazily. One that was bound during a patch would keep the patch."""
+    resolved: set[str] = set()
+    while names := sorted({each for each in sys.modules if each.partition(".")[0] == "argosy"} - resolved):
+        resolved.update(names)
+        for module in map(sys.modules.__getitem__, names):
+            for name in [name for name, value in vars(module).items() if type(value) is LazyImportType]:
+                with suppress(ImportError):  # An optional library is missing.
+                    getattr(module, name)
 
 
 def _resolve(target: str) -> tuple[object, str, FunctionType]:

@@ -73,6 +73,7 @@ from argosy.txn.gc.collector import CHECK_SECONDS, DEFERRED_SAFE_POINTS_MAX, led
 from argosy.txn.gc.safe_point import SafePointTracker
 from argosy.txn.gc.worker import PAGE_PAUSE_SECONDS, GcWorker
 from argosy.txn.protocol.config import INTENT_SCAN_KEYS_MAX, OPERATION_TIMEOUT_SECONDS, TXN_LIVENESS_SECONDS, Retention
+lazy from argosy.testing.sim.real_files import UNSUPPORTED_FAULTS, RealFiles
 
 CLUSTER_ID = b"simulated world."
 THINK_SECONDS = (0.15, 0.15, 0.03)  # mean time between a client's operations; short in some runs
@@ -499,8 +500,6 @@ class Simulation:
 
     def _enable_real_files(self, faults: list[Fault]) -> list[Fault]:
         """Give the nodes real files, and return the faults that work with them."""
-        from argosy.testing.sim.real_files import UNSUPPORTED_FAULTS, RealFiles
-
         self.cluster.files = RealFiles(self.world.seed)
         return [fault for fault in faults if fault.name not in UNSUPPORTED_FAULTS]
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from random import Random
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from argosy.node.base.errors import DiskError
 from argosy.node.base.terminal import format_groups
@@ -22,9 +22,7 @@ from argosy.testing.sim.disk import DISK_CAPACITY_BYTES, CorruptBytes, SimDisk
 from argosy.testing.sim.hardware import Hardware, random_hardware
 from argosy.testing.sim.raft_safety import CheckedLogStore, CheckedStateStore, RaftSafetyChecker
 from argosy.testing.sim.world import SimProcess, SimWorld
-
-if TYPE_CHECKING:
-    from argosy.testing.sim.real_files import RealFiles
+lazy from argosy.testing.sim.real_files import RealFiles
 
 SYNC_SECONDS = (0.0003, 0.002)
 FLUSH_SECONDS = (0.005, 0.1)

@@ -12,15 +12,12 @@ from dataclasses import asdict
 from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING
 
 from argosy.node.storage.disk.lmdb_environment import STATE_MAP_DIVISOR, map_size, open_environment
 from argosy.testing.sim.disk import DiskLatency
 from argosy.testing.sim.real_log_store import RealLogStore
 from argosy.testing.sim.real_state_store import RealFileStats, RealStateStore
-
-if TYPE_CHECKING:
-    from argosy.testing.sim.cluster import SimNode
+lazy from argosy.testing.sim.cluster import SimNode
 
 UNSUPPORTED_FAULTS = ("full disk", "broken disk")  # These need a simulated disk.
 TMPFS_PATH = Path("/dev/shm")  # used if it exists, because syncs are free there and no real power is cut

@@ -66,104 +66,88 @@ from argosy.testing.workloads.sets import SetWorkload
 from argosy.testing.workloads.ttl_leases import TtlLeaseWorkload
 from argosy.testing.workloads.versions import VersionWorkload
 from argosy.testing.workloads.watches import WatchWorkload
+lazy from argosy.testing.workloads.etcd import EtcdWorkload
+lazy from argosy.testing.workloads.sql.advisory import AdvisoryLockWorkload
+lazy from argosy.testing.workloads.sql.catalog import CatalogWorkload
+lazy from argosy.testing.workloads.sql.keys import SqlKeysWorkload
+lazy from argosy.testing.workloads.sql.mixed import MixedWorkload
+lazy from argosy.testing.workloads.sql.notifications import NotificationWorkload
+lazy from argosy.testing.workloads.sql.row_locks import RowLockWorkload
+lazy from argosy.testing.workloads.sql.scans import SqlScansWorkload
+lazy from argosy.testing.workloads.sql.schema import SqlSchemaWorkload
+lazy from argosy.testing.workloads.sql.shards import SqlShardsWorkload
+lazy from argosy.testing.workloads.sql.table_watches import TableWatchWorkload
+lazy from argosy.testing.workloads.sql.temporary import TemporaryTableWorkload
+lazy from argosy.testing.workloads.sql.transfers import SqlWorkload
+lazy from argosy.testing.workloads.sql.triggers import TriggerWorkload
+lazy from argosy.testing.workloads.sql.undo import SqlUndoWorkload
+lazy from argosy.testing.workloads.sql.waiting_code import WaitingCodeWorkload
 
 __all__ = ["WORKLOADS", "Workload"]
 
 
 def _create_etcd_workload(rng: Random, clock: Callable[[], float]) -> Workload:
-    from argosy.testing.workloads.etcd import EtcdWorkload
-
     return EtcdWorkload(rng, clock)
 
 
 def _create_sql_workload(rng: Random, clock: Callable[[], float]) -> Workload:
     """Import the workload on demand, because it needs a SQL parser that users of `argosy.testing` may lack."""
-    from argosy.testing.workloads.sql.transfers import SqlWorkload
-
     return SqlWorkload(rng, clock)
 
 
 def _create_sql_undo_workload(rng: Random, clock: Callable[[], float]) -> Workload:
-    from argosy.testing.workloads.sql.undo import SqlUndoWorkload
-
     return SqlUndoWorkload(rng, clock)
 
 
 def _create_sql_shards_workload(rng: Random, clock: Callable[[], float]) -> Workload:
-    from argosy.testing.workloads.sql.shards import SqlShardsWorkload
-
     return SqlShardsWorkload(rng, clock)
 
 
 def _create_sql_keys_workload(rng: Random, clock: Callable[[], float]) -> Workload:
-    from argosy.testing.workloads.sql.keys import SqlKeysWorkload
-
     return SqlKeysWorkload(rng, clock)
 
 
 def _create_sql_locks_workload(rng: Random, clock: Callable[[], float]) -> Workload:
-    from argosy.testing.workloads.sql.advisory import AdvisoryLockWorkload
-
     return AdvisoryLockWorkload(rng, clock)
 
 
 def _create_sql_triggers_workload(rng: Random, clock: Callable[[], float]) -> Workload:
-    from argosy.testing.workloads.sql.triggers import TriggerWorkload
-
     return TriggerWorkload(rng, clock)
 
 
 def _create_sql_notify_workload(rng: Random, clock: Callable[[], float]) -> Workload:
-    from argosy.testing.workloads.sql.notifications import NotificationWorkload
-
     return NotificationWorkload(rng, clock)
 
 
 def _create_sql_rows_workload(rng: Random, clock: Callable[[], float]) -> Workload:
-    from argosy.testing.workloads.sql.row_locks import RowLockWorkload
-
     return RowLockWorkload(rng, clock)
 
 
 def _create_sql_schema_workload(rng: Random, clock: Callable[[], float]) -> Workload:
-    from argosy.testing.workloads.sql.schema import SqlSchemaWorkload
-
     return SqlSchemaWorkload(rng, clock)
 
 
 def _create_sql_catalog_workload(rng: Random, clock: Callable[[], float]) -> Workload:
-    from argosy.testing.workloads.sql.catalog import CatalogWorkload
-
     return CatalogWorkload(rng, clock)
 
 
 def _create_sql_temp_workload(rng: Random, clock: Callable[[], float]) -> Workload:
-    from argosy.testing.workloads.sql.temporary import TemporaryTableWorkload
-
     return TemporaryTableWorkload(rng, clock)
 
 
 def _create_sql_mixed_workload(rng: Random, clock: Callable[[], float]) -> Workload:
-    from argosy.testing.workloads.sql.mixed import MixedWorkload
-
     return MixedWorkload(rng, clock)
 
 
 def _create_sql_watch_workload(rng: Random, clock: Callable[[], float]) -> Workload:
-    from argosy.testing.workloads.sql.table_watches import TableWatchWorkload
-
     return TableWatchWorkload(rng, clock)
 
 
 def _create_sql_code_workload(rng: Random, clock: Callable[[], float]) -> Workload:
-    from argosy.testing.workloads.sql.waiting_code import WaitingCodeWorkload
-
     return WaitingCodeWorkload(rng, clock)
 
 
 def _create_sql_scans_workload(rng: Random, clock: Callable[[], float]) -> Workload:
-    from argosy.testing.workloads.sql.scans import SqlScansWorkload
-
     return SqlScansWorkload(rng, clock)
 
 

@@ -3,7 +3,6 @@
 from collections.abc import Callable
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import USER_SPACE
@@ -14,9 +13,7 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.locks.user_keys import get_for_update
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import LockTimeout, NotACounter, OutOfBounds
-
-if TYPE_CHECKING:
-    from argosy.testing.sim.mvcc_model import MvccModel
+lazy from argosy.testing.sim.mvcc_model import MvccModel
 
 COUNTERS = 8
 LIMIT = 12  # The bounds keep most counters between 0 and this.

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Generator
 from random import Random
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import USER_SPACE
@@ -12,9 +12,7 @@ from argosy.testing.checkers.history import Outcome
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction, Row
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
-
-if TYPE_CHECKING:
-    from argosy.testing.sim.mvcc_model import MvccModel
+lazy from argosy.testing.sim.mvcc_model import MvccModel
 
 OperationFields = tuple[float, float, Outcome, int]  # the fields of an `Operation`
 

@@ -14,8 +14,11 @@ from contextlib import suppress
 from pathlib import Path
 from struct import calcsize, pack, unpack
 from typing import Any, Final
+lazy import logging
+lazy import shutil
 
 import lmdb
+lazy from lmdb.verify import VerifyError, verify
 
 from argosy.node.base.errors import RECOVERY_ADVICE, DirectoryError, DiskError
 from argosy.node.base.files import create_file, create_for_owner, make_directory, preallocate, sync_directory
@@ -159,11 +162,6 @@ def convert_format(directory: DataPath, databases: Sequence[bytes | None]) -> No
     """
     if not _has_format_3(directory / DATA_FILE):
         return
-    import logging  # The writer process needs these modules only on this rare path.
-    import shutil
-
-    from lmdb.verify import VerifyError, verify
-
     message = "converting %s from LMDB data format 3 to format 1; this happens once"
     logging.getLogger("argosy").warning(message, directory / DATA_FILE)
     copy_dir = directory / "converted"

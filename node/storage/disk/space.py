@@ -19,7 +19,7 @@ from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from struct import calcsize, unpack
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 from zlib import crc32
 
 from argosy.node.base.clock import Clock, ClockPort, boot_name
@@ -27,9 +27,7 @@ from argosy.node.base.config import DISK_SPACE_POLL_SECONDS, FREE_BYTES_MIN, NO_
 from argosy.node.base.files import preallocate, sync_data
 from argosy.node.base.pinned_path import DataPath
 from argosy.node.storage.disk.ballast import Ballast
-
-if TYPE_CHECKING:  # The writer process imports this module, and needs none of the protocol.
-    from argosy.node.protocol.requests import CommandRequest
+lazy from argosy.node.protocol.requests import CommandRequest
 
 SMALL_DISK_RESERVE_DIVISOR = 8  # On a small disk, the reserve is this fraction of its size.
 LOG_RESERVE_DIVISOR = 4  # The log store needs less, because it keeps only entries that are not flushed yet.

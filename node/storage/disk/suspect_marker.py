@@ -12,7 +12,7 @@ from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.errors import DiskError, Malformed
 from argosy.node.base.files import exists, sync_directory, write_atomic
 from argosy.node.base.pinned_path import DataPath
-from argosy.node.storage.disk.shortage import raise_if_shortage
+lazy from argosy.node.storage.disk.shortage import raise_if_shortage
 
 MARKER_FILE = "suspect"
 

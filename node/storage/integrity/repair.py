@@ -15,6 +15,7 @@ from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import Any, NamedTuple
+lazy import shutil
 
 import lmdb
 
@@ -133,8 +134,6 @@ def salvage(path: DataPath, inspection: Inspection, damage: DamagedReplicas, tar
             return [name for name in names if name.endswith(".mdb") or name == MARKER_FILE]
         return [each.name for number, each in store_directories(Path(directory)).items() if number > 1]
 
-    import shutil  # It loads the compression libraries, which an ordinary start does not need.
-
     unfinished = target.with_name(f"{target.name}.partial")
     try:
         unfinished.mkdir(mode=0o700)
@@ -200,8 +199,6 @@ def _add_digests(path: DataPath) -> None:
 
 
 def _rebuild(path: DataPath, inspection: Inspection, quarantined: dict[int, Span]) -> None:
-    import shutil
-
     directory, file = path / "rebuild", path / "data.mdb"
     problem = inspection.problem or "its rows differ from those of the other replicas"
     _log.error("%s is corrupt: %s; copying the intact rows to a new file", file, problem)

@@ -8,6 +8,7 @@ import os
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import IO, overload
+lazy import tempfile
 
 from argosy.node.base.errors import DiskError
 from argosy.node.base.pinned_path import DataPath
@@ -39,8 +40,6 @@ class ChunkFile(Sequence[bytes]):
             self._chunks.append(chunk)
 
     def _write(self, chunk: bytes) -> bool:
-        import tempfile  # Most processes never receive a large snapshot.
-
         with suppress(OSError):
             disk = os.statvfs(self._directory)
             if disk.f_bavail * disk.f_frsize >= FREE_BYTES_MIN:

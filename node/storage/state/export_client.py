@@ -7,8 +7,8 @@ ranges are balanced. The process therefore serves one export after another, unti
 import logging
 import os
 import socket
-import subprocess
 from contextlib import suppress
+lazy import subprocess
 
 from argosy.node.base.child_process import private_descriptor, start_child
 from argosy.node.base.imports import REPLACED_MESSAGE, is_package_replaced

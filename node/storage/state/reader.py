@@ -24,14 +24,6 @@ from argosy.node.storage.disk.suspect_marker import mark_suspect
 from argosy.node.storage.state.cold.quick_verify import IntactSpan, QuickVerifier
 from argosy.node.storage.state.cold.read_ahead import CHECK_BYTES, HUGE_ROW_BYTES, NOT_STARTED, ReadAhead
 from argosy.node.storage.state.compressed_rows import COMPRESSED_MARK, HEAD_BYTES, plain_size
-from argosy.node.storage.state.cut_rows import (
-    BYTES_PER_PROBE,
-    CUT_ROW_BYTES_MIN,
-    CutRow,
-    HeaderCheck,
-    is_key_intact,
-    read_cut_row,
-)
 from argosy.node.storage.state.digests import SEGMENT_BYTES_MAX
 from argosy.node.storage.state.format import (
     CHECKSUM_BYTES,
@@ -52,8 +44,16 @@ from argosy.node.storage.state.format import (
 from argosy.node.storage.state.long_keys import MARKER_BYTES, LongKeyCursor
 from argosy.node.storage.state.memtable import FEW_ROWS, SUFFIX_END, Memtable, MemtableStack
 from argosy.node.storage.state.verify import StateVerifier
+lazy from argosy.node.storage.state.cut_rows import (
+    BYTES_PER_PROBE,
+    CUT_ROW_BYTES_MIN,
+    CutRow,
+    HeaderCheck,
+    is_key_intact,
+    read_cut_row,
+)
 
-_ABSENT: Any = object()
+_ABSENT: Any = sentinel("_ABSENT")
 STEPS_BEFORE_SEEK: Final = 4  # A seek costs about as much as stepping over this many rows.
 EAGER_SEEKS_MAX: Final = 32  # Prefixes in a row that a scan leaves by a seek without trying a step first.
 LARGE_ROW_BYTES: Final = 4 << 10  # A larger row is checked as a neighbour only once per read transaction.

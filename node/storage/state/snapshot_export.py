@@ -18,6 +18,7 @@ from itertools import islice
 from operator import itemgetter
 from typing import IO
 from zlib import crc32
+lazy import tempfile
 
 from argosy.node.base.child_process import exit_with_parent
 from argosy.node.base.codec import decode_plain, encode_plain
@@ -120,8 +121,6 @@ class SnapshotExport:
 
 def _new_export_file(directory: DataPath) -> IO[bytes]:
     """Return a file without a name. A nearly full node keeps it in memory, so that it can still give replicas away."""
-    import tempfile  # Most processes never export a snapshot.
-
     disk = os.statvfs(directory)
     if not disk.f_blocks or disk.f_bavail * disk.f_frsize >= EXPORT_FREE_BYTES_MIN:
         return tempfile.TemporaryFile(dir=directory, prefix="dump-")

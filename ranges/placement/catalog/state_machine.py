@@ -13,7 +13,6 @@ from typing import Any
 from argosy.node.base.codec import decode_trusted
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send, Sleep
-from argosy.node.base.footprint import NO_FOOTPRINT, Footprint
 from argosy.node.protocol.messages import Busy, Done, DropReplica, Incarnations, Refused
 from argosy.node.protocol.state_machine import (
     Answer,
@@ -31,8 +30,6 @@ from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
 from argosy.ranges.placement.catalog.access import AccessCatalog
 from argosy.ranges.placement.catalog.heartbeats import new_descriptors, propose_update, record_range_stats, started_node
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
-from argosy.ranges.placement.catalog.restore import apply_restore_marker
-from argosy.ranges.placement.catalog.rules import RuleCatalog
 from argosy.ranges.placement.catalog.timeline import (
     AMBIGUOUS_TIME_MESSAGE,
     STORE_INTERVAL_SECONDS,
@@ -95,7 +92,12 @@ from argosy.ranges.placement.protocol.rules import PlacementRule
 from argosy.ranges.placement.protocol.timeline import GetPastTimestamp, PastTimestamp, StoreIdlePeriod
 from argosy.ranges.placement.protocol.upgrade import FinalizeUpgrade, GetClusterVersion, HoldUpgrade, PutNodeVersions
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
-from argosy.ranges.placement.scheduler.health import (
+from argosy.ranges.placement.scheduler.range_info import RangeStats
+from argosy.ranges.placement.scheduler.relays import DEFAULT_RELAY_LIMITS, assign_relays
+lazy from argosy.node.base.footprint import NO_FOOTPRINT, Footprint
+lazy from argosy.ranges.placement.catalog.restore import apply_restore_marker
+lazy from argosy.ranges.placement.catalog.rules import RuleCatalog
+lazy from argosy.ranges.placement.scheduler.health import (
     actual_placements,
     alive_nodes,
     cluster_status,
@@ -103,9 +105,7 @@ from argosy.ranges.placement.scheduler.health import (
     list_ranges,
     machine_drain_progress,
 )
-from argosy.ranges.placement.scheduler.nodes.distance import Distances
-from argosy.ranges.placement.scheduler.range_info import RangeStats
-from argosy.ranges.placement.scheduler.relays import DEFAULT_RELAY_LIMITS, assign_relays
+lazy from argosy.ranges.placement.scheduler.nodes.distance import Distances
 
 WINDOW_TOKEN = ("window",)  # parks timestamp requests until the window is extended
 NODES_CHANGED = (NotifyObserver(),)  # the effects of a command that writes node records

@@ -11,7 +11,6 @@ from collections.abc import Callable
 from typing import Any, cast
 
 from argosy.node.base.config import PD_GROUP_ID
-from argosy.node.base.containment import contain
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.node.protocol.messages import (
     ChangeMembers,
@@ -25,16 +24,11 @@ from argosy.node.protocol.messages import (
 from argosy.node.protocol.state_machine import Request
 from argosy.ranges.base.messages import HotSpot
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
-from argosy.ranges.placement.controller.admin import to_operator
-from argosy.ranges.placement.controller.consistency_check import check_group
 from argosy.ranges.placement.controller.decommission import Decommissioner
 from argosy.ranges.placement.controller.history import History, HistoryEntry
 from argosy.ranges.placement.controller.leader_context import LeaderContext
 from argosy.ranges.placement.controller.lost_ranges import handle_loss, request_creation
-from argosy.ranges.placement.controller.merge import merge_obstacle, resolve_merge, run_merge
-from argosy.ranges.placement.controller.pacing import poll_pauses, wait_for_next_round
 from argosy.ranges.placement.controller.repeats import RepeatedRequests
-from argosy.ranges.placement.controller.rules import report_rules
 from argosy.ranges.placement.metadata.format import PendingMerge
 from argosy.ranges.placement.metadata.range_index import min_next_replica_id
 from argosy.ranges.placement.protocol.admin import AdminSplit, MoveLeader, MoveReplica
@@ -56,10 +50,18 @@ from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.messages import AllocateGroup, AllocateGroupResponse, PutDescriptors
 from argosy.ranges.placement.protocol.rules import GetPlacementPlan, ListPlacementRules
 from argosy.ranges.placement.scheduler.goals import Reason
-from argosy.ranges.placement.scheduler.health import alive_nodes
-from argosy.ranges.placement.scheduler.nodes.distance import Distances
-from argosy.ranges.placement.scheduler.obstacles import obstacles
-from argosy.ranges.placement.scheduler.operators import (
+from argosy.ranges.placement.scheduler.placement_index import Placement
+from argosy.ranges.routing.router import Router
+lazy from argosy.node.base.containment import contain
+lazy from argosy.ranges.placement.controller.admin import to_operator
+lazy from argosy.ranges.placement.controller.consistency_check import check_group
+lazy from argosy.ranges.placement.controller.merge import merge_obstacle, resolve_merge, run_merge
+lazy from argosy.ranges.placement.controller.pacing import poll_pauses, wait_for_next_round
+lazy from argosy.ranges.placement.controller.rules import report_rules
+lazy from argosy.ranges.placement.scheduler.health import alive_nodes
+lazy from argosy.ranges.placement.scheduler.nodes.distance import Distances
+lazy from argosy.ranges.placement.scheduler.obstacles import obstacles
+lazy from argosy.ranges.placement.scheduler.operators import (
     ChangeReplicas,
     MergeRanges,
     MoveByLoad,
@@ -69,11 +71,9 @@ from argosy.ranges.placement.scheduler.operators import (
     SplitBySize,
     operator_groups,
 )
-from argosy.ranges.placement.scheduler.placement_index import Placement
-from argosy.ranges.placement.scheduler.policy import new_leader, schedule
-from argosy.ranges.placement.scheduler.projection import ProjectedView
-from argosy.ranges.routing.router import Router
-from argosy.ranges.state.split import FindLoadSplitKey, FindSizeSplitKey, Split, SplitKeyResponse, SplitResponse
+lazy from argosy.ranges.placement.scheduler.policy import new_leader, schedule
+lazy from argosy.ranges.placement.scheduler.projection import ProjectedView
+lazy from argosy.ranges.state.split import FindLoadSplitKey, FindSizeSplitKey, Split, SplitKeyResponse, SplitResponse
 
 
 class OperatorController:

@@ -21,8 +21,12 @@ from argosy.ranges.placement.protocol.decommission import (
     NodePlanResponse,
 )
 from argosy.ranges.placement.protocol.messages import SetNodeState
-from argosy.ranges.placement.scheduler.decommission_plan import changing_nodes, check_transition, plan_node_operation
-from argosy.ranges.placement.scheduler.health import drain_progress
+lazy from argosy.ranges.placement.scheduler.decommission_plan import (
+    changing_nodes,
+    check_transition,
+    plan_node_operation,
+)
+lazy from argosy.ranges.placement.scheduler.health import drain_progress
 
 
 class Decommissioner:

@@ -12,7 +12,6 @@ from math import exp
 from typing import Any, NamedTuple
 
 from argosy.node.base.config import PD_GROUP_ID
-from argosy.node.base.containment import contain
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.protocol.messages import Incarnations
 from argosy.node.protocol.ports import NodeIdentity
@@ -39,6 +38,7 @@ from argosy.ranges.placement.protocol.decommission import NodeRemoved, NodeSuper
 from argosy.ranges.placement.protocol.messages import NodeHeartbeat, NodeHeartbeatResponse, RangeReport
 from argosy.ranges.placement.protocol.upgrade import NodeIncompatible, NodeVersions
 from argosy.ranges.state.state_machine import RangeStateMachine
+lazy from argosy.node.base.containment import contain
 
 UpdateAddresses = Callable[[tuple[tuple[int, str], ...], tuple[tuple[int, str], ...], Incarnations], None]
 

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.conditions import RangeChange
 from argosy.ranges.placement.protocol.config import HISTORY_MAX
-from argosy.ranges.placement.scheduler.operators import MergeRanges, MoveByLoad, Operator, SplitByLoad, SplitBySize
 from argosy.ranges.placement.scheduler.placement_index import Placement
+lazy from argosy.ranges.placement.scheduler.operators import MergeRanges, MoveByLoad, Operator, SplitByLoad, SplitBySize
 
 
 @dataclass(slots=True)

@@ -24,10 +24,10 @@ from argosy.ranges.placement.protocol.lost_ranges import (
     ReplaceRange,
 )
 from argosy.ranges.placement.protocol.rules import format_labels
-from argosy.ranges.placement.scheduler.health import alive_nodes
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.state_machine import RangeState, RangeStateMachine
 from argosy.ranges.state.statistics import EMPTY_SUMMARY
+lazy from argosy.ranges.placement.scheduler.health import alive_nodes
 
 _ESSENTIAL_SPANS = {
     "system keys": (MIN_KEY, USER_SPACE),

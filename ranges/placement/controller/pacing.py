@@ -12,8 +12,8 @@ from argosy.ranges.placement.protocol.config import (
     SCHEDULE_INTERVAL_SECONDS,
 )
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
-from argosy.ranges.placement.scheduler.health import alive_nodes
 from argosy.ranges.placement.scheduler.operators import Operator
+lazy from argosy.ranges.placement.scheduler.health import alive_nodes
 
 
 def poll_pauses(total_seconds: float = inf) -> Iterator[float]:

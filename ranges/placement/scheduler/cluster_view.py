@@ -32,15 +32,15 @@ from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.ranges.placement.scheduler.goals import Reason
 from argosy.ranges.placement.scheduler.load.view import LoadView, RangeLoad
 from argosy.ranges.placement.scheduler.merge_candidates import MergeCandidates
-from argosy.ranges.placement.scheduler.nodes.condition import Condition, condition_of
 from argosy.ranges.placement.scheduler.nodes.room import Room, SpaceView, size_changes
 from argosy.ranges.placement.scheduler.nodes.sickness import SickList
 from argosy.ranges.placement.scheduler.nodes.view import NodeView
-from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MoveByLoad, Operator
 from argosy.ranges.placement.scheduler.placement_index import Placement, PlacementIndex
 from argosy.ranges.placement.scheduler.range_info import UNKNOWN_STATS, RangeInfo, RangeStats
-from argosy.ranges.placement.scheduler.teams.formation import Teams
 from argosy.ranges.placement.scheduler.topology import DEFAULT_POLICY, Policy, Topology
+lazy from argosy.ranges.placement.scheduler.nodes.condition import Condition, condition_of
+lazy from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MoveByLoad, Operator
+lazy from argosy.ranges.placement.scheduler.teams.formation import Teams
 
 
 class ClusterView:

@@ -19,8 +19,8 @@ from argosy.ranges.placement.scheduler.goals import Goal
 from argosy.ranges.placement.scheduler.operators import Operator
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.placement.scheduler.projection import ProjectedView
-from argosy.ranges.placement.scheduler.teams.steps import steps_into
 from argosy.ranges.placement.scheduler.topology import DEFAULT_POLICY, Domain
+lazy from argosy.ranges.placement.scheduler.teams.steps import steps_into
 
 IsUseful = Callable[[int, int, int], bool]  # Called with the source, the target and the size of a range.
 

@@ -7,7 +7,6 @@ from functools import lru_cache
 from itertools import starmap
 from weakref import WeakValueDictionary
 
-from argosy.sql.base.absent import missing_type, unsupported
 from argosy.sql.base.datatypes.builtin.arrays import ArrayOf, Vector, checked_receiver
 from argosy.sql.base.datatypes.builtin.enums import Enumeration
 from argosy.sql.base.datatypes.builtin.integers import OID_ALIASES
@@ -15,10 +14,11 @@ from argosy.sql.base.datatypes.definition import CatalogEntry, DataType, Reader,
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES, REGISTERED_TYPES, type_info
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
-from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.base.text_formats.encodings import UTF8, Encoding
 from argosy.sql.base.types import Type, Typed, TypeInfo
+lazy from argosy.sql.base.absent import missing_type, unsupported
+lazy from argosy.sql.base.system.names import quote_name
 
 ENUM_ARRAY_OFFSET = 1 << 29  # from the OID of an enum type to that of its array type
 DEFAULT_COLLATION, C_COLLATION = 100, 950

@@ -8,9 +8,9 @@ import re
 from functools import cache
 from typing import NamedTuple
 
-from argosy.sql.base.system.catalog_tables import CATALOG_TABLES
-from argosy.sql.base.system.catalog_views import CATALOG_VIEWS
-from argosy.sql.base.system.standard_views import STANDARD_VIEWS
+lazy from argosy.sql.base.system.catalog_tables import CATALOG_TABLES
+lazy from argosy.sql.base.system.catalog_views import CATALOG_VIEWS
+lazy from argosy.sql.base.system.standard_views import STANDARD_VIEWS
 
 PG_CATALOG, INFORMATION_SCHEMA, PUBLIC = "pg_catalog", "information_schema", "public"
 PUBLIC_COMMENT = "standard public schema"

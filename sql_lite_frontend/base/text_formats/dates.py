@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from datetime import UTC, time, timedelta, timezone, tzinfo
 from functools import lru_cache
 from typing import cast
+lazy from zoneinfo import available_timezones
 
 from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.sql.base import temporal
@@ -12,7 +13,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.infinity import INFINITIES, Infinity
 from argosy.sql.base.interval import Interval, parse_interval
 from argosy.sql.base.text_formats.numbers import SPACE, invalid_input
-from argosy.sql.base.text_formats.zones import find_abbreviation
+lazy from argosy.sql.base.text_formats.zones import find_abbreviation
 
 __dir__ = hide_date_classes(globals())
 
@@ -93,8 +94,6 @@ def find_zone(name: str) -> tzinfo:
 
 @lru_cache(1)
 def _zone_spellings() -> dict[str, str]:
-    from zoneinfo import available_timezones
-
     return {each.lower(): each for each in available_timezones()}
 
 

@@ -11,6 +11,8 @@ from pathlib import Path
 from zlib import crc32
 from zoneinfo import TZPATH, available_timezones
 
+lazy import tzdata
+
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import paced
 from argosy.sql.base.text_formats.dates import find_zone
@@ -87,6 +89,4 @@ def coarse_database_version() -> str:
     for folder in TZPATH:
         with suppress(OSError), Path(folder, "tzdata.zi").open(encoding="utf-8") as source:
             return source.readline().removeprefix("# version").strip()
-    import tzdata
-
     return str(tzdata.IANA_VERSION)

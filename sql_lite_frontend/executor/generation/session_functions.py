@@ -6,7 +6,6 @@ A statement that calls them runs on a stack, on which they wait for their reques
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cached_property, partial
-from typing import TYPE_CHECKING
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SEPARATOR, SqlError
@@ -15,22 +14,20 @@ from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.session_use import use_of_call
 from argosy.sql.base.settings import SETTINGS, checked_value, find_setting
 from argosy.sql.base.system.qualified import PUBLIC_PATH, qualified_name
-from argosy.sql.executor.generation.keys import require_sequence
 from argosy.sql.executor.privileges import is_limited, limited_access
 from argosy.sql.executor.session_state import AT_COMMIT, LAST_SEQUENCE
-from argosy.sql.executor.subquery import LazySubquery
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.undo import Effect
 from argosy.sql.functions.session import SESSION_FUNCTIONS
 from argosy.sql.planner.plan import NO_PLAN, PreparedPlan
-from argosy.sql.planner.stored.defaults import name_in_public, object_name
 from argosy.sql.storage.catalog import Schema, Sequence
 from argosy.sql.storage.counters import Counter, sequence_counter
 from argosy.txn.access.privileges import SELECT, UPDATE, USAGE
-
-if TYPE_CHECKING:
-    from argosy.sql.executor.system.context import StatementContext
-    from argosy.sql.planner.routines.functions import Function
+lazy from argosy.sql.executor.generation.keys import require_sequence
+lazy from argosy.sql.executor.subquery import LazySubquery
+lazy from argosy.sql.executor.system.context import StatementContext
+lazy from argosy.sql.planner.routines.functions import Function
+lazy from argosy.sql.planner.stored.defaults import name_in_public, object_name
 
 SINGLE_DRAWS = 4  # A statement draws this many values of a sequence one by one, before it draws ahead.
 _UNSTEADY = frozenset(("set_config", "currval", "lastval"))
@@ -129,8 +126,6 @@ class SessionCalls:
     @cached_property
     def system(self) -> "StatementContext":
         """The context of PostgreSQL's system tables and functions."""
-        from argosy.sql.executor.system.context import StatementContext
-
         return StatementContext(self._schema, self._state, self._stack, self._path, self._as_altered)
 
     def _call(self, name: str, *arguments: Value) -> Value:

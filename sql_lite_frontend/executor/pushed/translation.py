@@ -1,7 +1,7 @@
 """The choice of what a scan or an aggregation pushes down, and its translation into a program."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import takewhile
 from math import prod
 
@@ -9,14 +9,13 @@ from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.fractions import Numeric
 from argosy.sql.base.datatypes.builtin.uuid import Uuid
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.functions.aggregate import PLANNED_AGGREGATES
 from argosy.sql.planner import effects, plan
-from argosy.sql.pushdown.checker import check_program, version_of
-from argosy.sql.pushdown.operations import LIKE_FUNCTIONS, MEMBER, TRUNCATION, build_operation, program_name
 from argosy.sql.pushdown.program import (
     ARGUMENT,
     COLUMN,
@@ -31,12 +30,15 @@ from argosy.sql.pushdown.program import (
     Slot,
     encode_program,
 )
-from argosy.sql.pushdown.values import DECIMAL_TYPES, STRING_TYPES
 from argosy.sql.storage.index_entries import entry_layout
 from argosy.sql.storage.padding import can_have_padding
 from argosy.sql.storage.wide_numerics import is_wide, zero_of
 from argosy.txn.protocol.config import PROGRAM_BYTES_MAX
 from argosy.txn.protocol.programs import Declined
+lazy from argosy.sql.functions.pg_library.fields import fixed_offset, truncate, truncate_at_offset, truncate_in
+lazy from argosy.sql.pushdown.checker import check_program, version_of
+lazy from argosy.sql.pushdown.operations import LIKE_FUNCTIONS, MEMBER, TRUNCATION, build_operation, program_name
+lazy from argosy.sql.pushdown.values import DECIMAL_TYPES, STRING_TYPES
 
 # The partial aggregates from which each aggregate is computed.
 PARTIAL_AGGREGATES = {name: each.pushdown for name, each in PLANNED_AGGREGATES.items() if each.pushdown}
@@ -46,8 +48,7 @@ _JOIN_KEY_TYPES = (Type.INTEGER, Type.TEXT, Type.BLOB, Type.DATE, Uuid.storage)
 Partial = tuple[str, Expression | None]  # the name and the input of a partial aggregate
 
 
-@dataclass(frozen=True, slots=True)
-class Pushdown:
+class Pushdown(Record):
     """An encoded program for a scan.
 
     `arguments` has the expression of each slot, which uses no field. For an IN list it is a constant tuple. The rows
@@ -244,8 +245,6 @@ def _portable(call: Operation) -> Operation:
     """Return PostgreSQL's `date_trunc` in the form that a program has, and any other operation as it is."""
     if call.name != "date_trunc":
         return call
-    from argosy.sql.functions.pg_library.fields import fixed_offset, truncate, truncate_at_offset, truncate_in
-
     if call.function is truncate_in:  # Nodes may differ in the rules of a zone, so they get only fixed offsets.
         offset = Operation("offset", call.arguments[:1], Type.INTEGER, False, fixed_offset)
         return replace(call, name=TRUNCATION, arguments=(offset, *call.arguments[1:]), function=truncate_at_offset)

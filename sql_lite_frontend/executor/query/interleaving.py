@@ -7,12 +7,10 @@ time, and they alternate only at reads.
 
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from itertools import islice
-from typing import TYPE_CHECKING, NamedTuple, cast
+from typing import NamedTuple, cast
 
 from argosy.node.base.coroutine import Coro, Gather
-
-if TYPE_CHECKING:
-    from argosy.txn.client.reads.metering import ReadMeter
+lazy from argosy.txn.client.reads.metering import ReadMeter
 
 
 class ReadKind(NamedTuple):

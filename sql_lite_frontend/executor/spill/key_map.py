@@ -5,7 +5,7 @@ from operator import length_hint
 
 from argosy.txn.client.context import MemoryLimits
 from argosy.txn.client.spill.runs import END, Changes, RunFile, RunSet
-from argosy.txn.client.spill.writes import SpilledWrites, spill
+lazy from argosy.txn.client.spill.writes import SpilledWrites, spill
 
 
 class KeyMap:

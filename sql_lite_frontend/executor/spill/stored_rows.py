@@ -4,9 +4,9 @@ from collections.abc import Iterator
 
 from argosy.node.base.codec import FastStruct
 from argosy.sql.base.rows import Row, Rows
-from argosy.sql.executor.spill.codec import BlockCodec
 from argosy.txn.client.context import MemoryLimits
 from argosy.txn.client.spill.runs import RunFile
+lazy from argosy.sql.executor.spill.codec import BlockCodec
 
 
 class StoredRows:

@@ -9,16 +9,16 @@ from math import inf
 
 from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.sql.executor.spill.workspace import Workspace
-from argosy.sql.executor.statistics.summary import summarize
 from argosy.sql.storage.descriptors import Table
 from argosy.sql.storage.key_encoding import statistics_key
 from argosy.sql.storage.statistics.model import TableStatistics
 from argosy.sql.storage.statistics.records import StatisticsRecord, decode_record, encode_record, put_record
-from argosy.sql.storage.statistics.sampling import COUNTING, QUICK, SMALL_TABLE_KEYS, THOROUGH, TableSampler
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.sampling import Sample, confirm_intents
 from argosy.txn.protocol.errors import OPERATION_ERRORS
+lazy from argosy.sql.executor.statistics.summary import summarize
+lazy from argosy.sql.storage.statistics.sampling import COUNTING, QUICK, SMALL_TABLE_KEYS, THOROUGH, TableSampler
+lazy from argosy.txn.client.sampling import Sample, confirm_intents
 
 TABLES_MAX = 4_096
 PATIENCE_SECONDS = 1.0  # for each request of a refresh, and for another statement's first sample

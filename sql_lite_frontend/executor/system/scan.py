@@ -16,12 +16,11 @@ from argosy.sql.expression.nodes import ImplicitField
 from argosy.sql.expression.value_lists import InSet
 from argosy.sql.planner import effects, plan
 from argosy.sql.storage.index_entries import tuple_getter
+lazy from argosy.sql.system.rows.tables import ROW_SOURCES, find_rows
 
 
 def build_system_scan(node: plan.SystemScan, build: Callable[[plan.Node], OperatorFactory]) -> OperatorFactory:
     """Return the operator factory for a SystemScan node. `build` compiles the queries of its key sources."""
-    from argosy.sql.system.rows.tables import ROW_SOURCES, find_rows  # Most programs never need these modules.
-
     relation = system_relations()[node.schema, node.name]
     environment = compile_scalar(node.environment)
     values = [compile_scalar(each) for each in node.values]

@@ -11,11 +11,17 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.session_state import SessionState
 from argosy.sql.executor.statistics.cache import PATIENCE_SECONDS, RETRY_SECONDS
-from argosy.sql.executor.validity.comparison import IndexVerification, Progress, RowComparison
-from argosy.sql.executor.validity.steps import Step, claimed_step, forget_differing_rows, next_step, unchecked_indexes
 from argosy.sql.storage.descriptors import Table
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import OPERATION_ERRORS
+lazy from argosy.sql.executor.validity.comparison import IndexVerification, Progress, RowComparison
+lazy from argosy.sql.executor.validity.steps import (
+    Step,
+    claimed_step,
+    forget_differing_rows,
+    next_step,
+    unchecked_indexes,
+)
 
 FIRST_STEPS = 96  # These finish a small table at once, and let a short run make progress on a large one.
 LATER_STEPS = 4

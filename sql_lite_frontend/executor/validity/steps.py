@@ -8,12 +8,12 @@ from typing import NamedTuple
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
-from argosy.sql.executor.validity.comparison import EntryComparison, Progress, RowComparison
 from argosy.sql.planner.stored.host_data import Validity, has_other_data, host_data, validity_of, with_record
 from argosy.sql.storage.catalog import Index, Schema, Table
-from argosy.sql.storage.catalog_writes import put_table
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, VERSION_KEY, check_progress_key
 from argosy.txn.client.transaction import KvTransaction
+lazy from argosy.sql.executor.validity.comparison import EntryComparison, Progress, RowComparison
+lazy from argosy.sql.storage.catalog_writes import put_table
 
 
 class Step(NamedTuple):

@@ -25,7 +25,7 @@ from argosy.sql.functions.arithmetic import decimal_quotient
 from argosy.sql.planner import plan
 
 # A function yields this between two results when it has worked for long, so that the operator can pause.
-BUSY = object()
+BUSY = sentinel("BUSY")
 EXACT = new_context(MAX_PREC, exponent_max=MAX_EMAX)
 
 

@@ -4,18 +4,17 @@ Neither bound of a frame ever moves backwards from one row to the next, so all f
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
 from itertools import chain, count, islice, repeat
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.expression.nodes import Field
 from argosy.sql.functions.windows import Extent, IndexedRows
 from argosy.sql.planner import plan
 
 
-@dataclass(frozen=True, slots=True)
-class Partition:
+class Partition(Record):
     """The rows of one partition in window order. `positions` locates each field in a row."""
 
     rows: IndexedRows

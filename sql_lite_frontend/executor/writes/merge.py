@@ -10,12 +10,12 @@ from argosy.sql.base.rows import Rows
 from argosy.sql.base.session_use import SessionUse, combined
 from argosy.sql.executor.operators import ExecutionContext, OperatorFactory
 from argosy.sql.executor.spill.key_map import KeyMap
-from argosy.sql.executor.writes.change import RowChange
-from argosy.sql.executor.writes.command import Command
 from argosy.sql.executor.writes.operation import RowOperation
-from argosy.sql.executor.writes.records import Outcome
 from argosy.sql.executor.writes.statement import WritePlan
 from argosy.sql.planner import plan
+lazy from argosy.sql.executor.writes.change import RowChange
+lazy from argosy.sql.executor.writes.command import Command
+lazy from argosy.sql.executor.writes.records import Outcome
 
 TRIGGER_ORDER = ("INSERT", "UPDATE", "DELETE")  # of BEFORE statement triggers, whatever the order of the clauses
 

@@ -12,22 +12,22 @@ from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.session_use import SessionUse, combined, have_conflict
 from argosy.sql.base.system.qualified import bare_name
 from argosy.sql.executor.locks import announce_write, lock_current, locks_writes
-from argosy.sql.executor.references.links import NO_LINKS, table_links
-from argosy.sql.executor.writes.change import RowChange
-from argosy.sql.executor.writes.command import Command
-from argosy.sql.executor.writes.events import TableEvents
-from argosy.sql.executor.writes.records import Batch
-from argosy.sql.executor.writes.store import RowStore
-from argosy.sql.executor.writes.triggers import (
+from argosy.txn.contention.modes import NO_KEY_UPDATE, UPDATE, Mode
+lazy from argosy.sql.executor.references.links import NO_LINKS, table_links
+lazy from argosy.sql.executor.writes.change import RowChange
+lazy from argosy.sql.executor.writes.command import Command
+lazy from argosy.sql.executor.writes.events import TableEvents
+lazy from argosy.sql.executor.writes.records import Batch
+lazy from argosy.sql.executor.writes.store import RowStore
+lazy from argosy.sql.executor.writes.triggers import (
     NO_TRIGGERS,
     Triggers,
     choose_triggers,
     fire_before_row,
     fire_for_statement,
 )
-from argosy.sql.executor.writes.verification import require_matching_entries, require_same_zones
-from argosy.sql.storage.index_entries import split_by_terms
-from argosy.txn.contention.modes import NO_KEY_UPDATE, UPDATE, Mode
+lazy from argosy.sql.executor.writes.verification import require_matching_entries, require_same_zones
+lazy from argosy.sql.storage.index_entries import split_by_terms
 
 BATCH_ROWS_MAX = maxsize  # Tests set it to 1, which must change no result.
 

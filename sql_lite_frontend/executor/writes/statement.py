@@ -7,18 +7,18 @@ from argosy.sql.base.memory import HeldMemory
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.session_use import NO_USE, SessionUse, use_of_draw
 from argosy.sql.base.types import Type
-from argosy.sql.executor.generation.keys import KeyGenerator, retire_keys
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, all_rows
 from argosy.sql.executor.spill.key_map import KeyMap
-from argosy.sql.executor.writes.change import RowChange
-from argosy.sql.executor.writes.command import Command
 from argosy.sql.executor.writes.operation import RowOperation
-from argosy.sql.executor.writes.queue import EventRunner
-from argosy.sql.executor.writes.records import Batch, Outcome
-from argosy.sql.executor.writes.upsert import Conflicts
 from argosy.sql.expression.compiler import BatchFunction, compile_projection
 from argosy.sql.planner import effects, plan
 from argosy.sql.storage.catalog import Table
+lazy from argosy.sql.executor.generation.keys import KeyGenerator, retire_keys
+lazy from argosy.sql.executor.writes.change import RowChange
+lazy from argosy.sql.executor.writes.command import Command
+lazy from argosy.sql.executor.writes.queue import EventRunner
+lazy from argosy.sql.executor.writes.records import Batch, Outcome
+lazy from argosy.sql.executor.writes.upsert import Conflicts
 
 # Writes source rows, given the keys of the rows written so far and the parameters. Returns the input of RETURNING.
 BatchWriter = Callable[[RowOperation, Rows, KeyMap | None, Sequence[Value]], Coro[Rows]]

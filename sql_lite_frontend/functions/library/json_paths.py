@@ -14,7 +14,7 @@ from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.rows import Value
 from argosy.sql.base.values import PATTERN_CACHE_SIZE
 
-MISSING: Value = object()
+MISSING: Value = sentinel("MISSING")
 APPEND = 1 << 63  # the index after the last element, written `[#]`
 Step = str | int
 Path = Sequence[Step]

@@ -20,8 +20,8 @@ from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.functions.library import json_paths
 from argosy.sql.functions.library.json_paths import MISSING, Path, TextStep, follow, sqlite_path, text_array
-from argosy.sql.functions.limits import check_text_length
 from argosy.sql.functions.registry import Function, in_argosy, in_both
+lazy from argosy.sql.functions.limits import check_text_length
 
 __dir__ = hide_date_classes(globals())
 

@@ -13,8 +13,8 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import is_in_re
 from argosy.sql.base.rows import Value
 from argosy.sql.base.values import PATTERN_CACHE_SIZE
-from argosy.sql.functions.limits import check_length
 from argosy.sql.functions.registry import in_argosy
+lazy from argosy.sql.functions.limits import check_length
 
 _POSIX_CLASSES = {
     "alnum": "a-zA-Z0-9",

@@ -14,8 +14,8 @@ from argosy.sql.base.pausing import paced, paced_sub
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.functions import long_text
-from argosy.sql.functions.limits import check_length, check_text_length
 from argosy.sql.functions.registry import in_argosy, in_both
+lazy from argosy.sql.functions.limits import check_length, check_text_length
 
 _UNICODE_ESCAPE = re.compile(r"\\(?:\\|u?([0-9a-fA-F]{4})|\+([0-9a-fA-F]{6})|U([0-9a-fA-F]{8})|)")
 _FORMAT_FIELD = re.compile(

@@ -6,12 +6,10 @@ groups. In a backtracking engine, each quantifier decides for itself.
 
 import re
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
+
+lazy from regex import Match, Pattern
 
 from argosy.sql.base.pausing import allow_pause, paced
-
-if TYPE_CHECKING:
-    from regex import Match, Pattern
 
 BRACKETS = r"\[\^?\]?(?>\[:\w+:\]|\\.|[^\]\\])*+\]"
 _ESCAPE = r"\\(?:x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8}|[0-9]{1,3}|.)"

@@ -8,13 +8,11 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING
+
+lazy from regex import Match, Pattern
 
 from argosy.sql.base.pausing import Threads, paced
 from argosy.sql.functions.pg_library.greediness import ShortestMatcher
-
-if TYPE_CHECKING:
-    from regex import Match, Pattern
 
 INLINE_WORK_MAX = 500_000  # the length of the text times that of the pattern
 INLINE_SECONDS = 0.01

@@ -10,6 +10,8 @@ from functools import cache, lru_cache, partial
 from itertools import islice
 from typing import Any
 
+lazy import regex
+
 from argosy.sql.base.cache import TextBudget
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import compile_pattern, paced, paced_sub
@@ -103,8 +105,6 @@ def _with_short_literals(tokens: list[str], is_verbose: bool) -> str:
 
 @lru_cache(PATTERN_CACHE_SIZE)
 def _compile(pattern: str, letters: str, longest: bool) -> Any:
-    import regex
-
     _TEXTS.add(pattern)
     if unknown := set(letters) - set(_FLAG_LETTERS):
         raise SqlError("22023", f'invalid regular expression option: "{min(unknown)}"')
@@ -136,8 +136,6 @@ _TEXTS: TextBudget = TextBudget(_compile.cache_clear)
 @cache
 def word_character_count() -> int:
     """Return a number that changes with the library's version of Unicode, which it does not publish."""
-    import regex
-
     return len(regex.sub(r"\W+", "", "".join(map(chr, range(ord("\U00040000"))))))
 
 

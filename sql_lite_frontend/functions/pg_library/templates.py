@@ -2,13 +2,13 @@
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
 from decimal import ROUND_HALF_UP, Decimal
 from functools import lru_cache, partial
 from math import isfinite
 
 from argosy.node.base.decimals import new_context
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.records import Record
 from argosy.sql.base.values import PATTERN_CACHE_SIZE, normalize_numeric
 from argosy.sql.functions.library.templates import TEMPLATE_CHARS_MAX, check_template, ordinal_suffix
 from argosy.sql.functions.registry import in_postgres
@@ -24,8 +24,7 @@ _ROMAN_WIDTH = 15
 _WIDE = new_context(prec=3 * TEMPLATE_CHARS_MAX, rounding=ROUND_HALF_UP)
 
 
-@dataclass(frozen=True, slots=True)
-class _Template:
+class _Template(Record):
     """A parsed template. `parts` pairs each pattern with its spelling, and an empty pattern with literal text.
 
     `whole` and `fraction` are the digit patterns before and after the point. `shift` counts those after V.

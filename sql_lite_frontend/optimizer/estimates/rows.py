@@ -6,14 +6,14 @@ from typing import NamedTuple
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, conjoin, split_conjuncts
-from argosy.sql.optimizer.conditions import fixed_values, split_join_keys
 from argosy.sql.optimizer.estimates.knowledge import Knowledge
 from argosy.sql.optimizer.estimates.selectivity import EQUALITY, LIST_VALUES, Column, Columns, Selectivity, clamp
 from argosy.sql.optimizer.filter_pushdown import fold
-from argosy.sql.optimizer.inverted import inverted_lookups, lookup_share
 from argosy.sql.planner import plan
-from argosy.sql.planner.stored.indexes import bind_index_expressions
 from argosy.sql.storage.statistics.model import ColumnStatistics
+lazy from argosy.sql.optimizer.conditions import fixed_values, split_join_keys
+lazy from argosy.sql.optimizer.inverted import inverted_lookups, lookup_share
+lazy from argosy.sql.planner.stored.indexes import bind_index_expressions
 
 UNKNOWN_ROWS = 100.0  # of a series, a recursive query or a LIMIT
 SYSTEM_ROWS = 1_000.0

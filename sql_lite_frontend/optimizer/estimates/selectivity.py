@@ -10,11 +10,11 @@ from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter
-from argosy.sql.optimizer.conditions import Comparison, KeyPair, as_comparison, like_bounds
-from argosy.sql.optimizer.estimates.distribution import equal_share, range_share
 from argosy.sql.optimizer.estimates.knowledge import Knowledge
 from argosy.sql.planner import plan
 from argosy.sql.storage.statistics.model import ColumnStatistics
+lazy from argosy.sql.optimizer.conditions import Comparison, KeyPair, as_comparison, like_bounds
+lazy from argosy.sql.optimizer.estimates.distribution import equal_share, range_share
 
 # The shares that are assumed without statistics or values. Low ones favor indexes, whose worst case is milder.
 EQUALITY = 0.01

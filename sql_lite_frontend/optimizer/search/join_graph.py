@@ -9,9 +9,9 @@ from typing import NamedTuple
 
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field, split_conjuncts
-from argosy.sql.optimizer.conditions import equality
 from argosy.sql.optimizer.constant_propagation import equated_fields
 from argosy.sql.planner import effects, plan
+lazy from argosy.sql.optimizer.conditions import equality
 
 
 def is_join_tree(node: plan.Node) -> bool:

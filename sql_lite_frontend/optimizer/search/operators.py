@@ -6,13 +6,13 @@ from dataclasses import replace
 from argosy.sql.optimizer.estimates import cost
 from argosy.sql.optimizer.estimates.cost import Cost
 from argosy.sql.optimizer.search.join_graph import is_join_tree
-from argosy.sql.optimizer.search.join_methods import written_join_path
-from argosy.sql.optimizer.search.join_order import join_paths
-from argosy.sql.optimizer.search.min_max import min_max_path
 from argosy.sql.optimizer.search.paths import Goal, OrderKey, Path, Search, sort_keys
-from argosy.sql.optimizer.search.scans import scan_paths
 from argosy.sql.optimizer.visitor import original_value
 from argosy.sql.planner import plan
+lazy from argosy.sql.optimizer.search.join_methods import written_join_path
+lazy from argosy.sql.optimizer.search.join_order import join_paths
+lazy from argosy.sql.optimizer.search.min_max import min_max_path
+lazy from argosy.sql.optimizer.search.scans import scan_paths
 
 
 def alternatives(search: Search, node: plan.Node, goal: Goal) -> Iterable[Path]:

@@ -15,7 +15,6 @@ from argosy.sql.optimizer.estimates import cost
 from argosy.sql.optimizer.estimates.cost import Cost
 from argosy.sql.optimizer.estimates.rows import Estimator
 from argosy.sql.optimizer.filter_pushdown import fold
-from argosy.sql.optimizer.inverted import inverted_lookups
 from argosy.sql.optimizer.outer_joins import non_null_fields
 from argosy.sql.optimizer.search.paths import Goal, Order, Path, Search
 from argosy.sql.optimizer.search.spans import constrain, usable_indexes
@@ -24,6 +23,7 @@ from argosy.sql.planner import effects, plan
 from argosy.sql.planner.stored.host_data import has_doubtful_order
 from argosy.sql.planner.stored.indexes import bind_index_predicate
 from argosy.sql.storage.descriptors import Index
+lazy from argosy.sql.optimizer.inverted import inverted_lookups
 
 UNION_BRANCHES_MAX = 256
 SHORT_LIST_VALUES = 8

@@ -25,12 +25,12 @@ from argosy.sql.expression.compiler import InSet, unwrap_subquery_result
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, conjoin, split_conjuncts
 from argosy.sql.optimizer.conditions import as_comparison, is_null, is_pattern_bound, like_bounds, negation
 from argosy.sql.optimizer.filter_pushdown import fold
-from argosy.sql.optimizer.implication import implies
 from argosy.sql.planner import plan
 from argosy.sql.planner.stored.host_data import is_outdated
 from argosy.sql.planner.stored.indexes import bind_index_expressions, bind_index_predicate
 from argosy.sql.storage.catalog import Index
 from argosy.sql.storage.row_encoding import FIXED_WIDTH_CODES
+lazy from argosy.sql.optimizer.implication import implies
 
 # Casts of a number to the nearest value of another type. They never reverse the order of two values.
 NEAREST_VALUE_CASTS: dict[Type, Callable[[Value], Value]] = {

@@ -9,9 +9,9 @@ from collections.abc import Iterable, Sequence
 from argosy.sql.base.pausing import paced
 from argosy.sql.base.types import Type, Typed
 from argosy.sql.expression.nodes import Expression, Field, Operation
-from argosy.sql.optimizer.verification.errors import invalid_plan
 from argosy.sql.optimizer.verification.orders import verify_input_order
 from argosy.sql.planner import plan
+lazy from argosy.sql.optimizer.verification.errors import invalid_plan
 
 Fields = tuple[Field, ...]
 SINGLE_COLUMN_KINDS = ("scalar", "in", "any", "array", "array of arrays")

@@ -9,13 +9,13 @@ from typing import NamedTuple
 
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Expression, Field, Operation, conjoin, split_conjuncts
-from argosy.sql.optimizer.conditions import fixed_values, is_null, negation
 from argosy.sql.optimizer.constant_propagation import equated_fields
 from argosy.sql.optimizer.outer_joins import non_null_fields
 from argosy.sql.optimizer.search.paths import ORDER_NODES_MAX, Order, OrderKey, Promise, order_of
-from argosy.sql.optimizer.verification.errors import invalid_plan
 from argosy.sql.optimizer.visitor import original_value
 from argosy.sql.planner import plan
+lazy from argosy.sql.optimizer.conditions import fixed_values, is_null, negation
+lazy from argosy.sql.optimizer.verification.errors import invalid_plan
 
 _OrderUser = plan.Sort | plan.GroupBy | plan.Distinct | plan.DistinctOn | plan.Window | plan.SetOperation
 _Streaming = plan.Filter | plan.Limit | plan.Lock | plan.DistinctOn | plan.Window | plan.ProjectSet | plan.Correlated

@@ -1,7 +1,6 @@
 """The translation of tables, subqueries, functions and joins in FROM."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import JOINS_MAX
@@ -11,9 +10,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.expression.casts import cast, column_type
 from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, rule, strings, unsupported
 from argosy.sql.parser.pg_query.output_names import output_name
-
-if TYPE_CHECKING:
-    from argosy.sql.parser.pg_query.translator import Translator
+lazy from argosy.sql.parser.pg_query.translator import Translator
 
 # PostgreSQL defines some system views by a function, which clients also call. Here the view defines the function.
 # Each maps to its view, and to the column that the view adds, if any.

@@ -2,14 +2,11 @@
 
 from collections.abc import Iterable
 from itertools import combinations, islice, product
-from typing import TYPE_CHECKING
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.nodes import Node, unwrap
-
-if TYPE_CHECKING:
-    from argosy.sql.parser.pg_query.translator import Translator
+lazy from argosy.sql.parser.pg_query.translator import Translator
 
 GROUPING_SETS_MAX = 64  # Each set reads the input again.
 

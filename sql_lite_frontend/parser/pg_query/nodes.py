@@ -7,14 +7,12 @@ rejected by name, so that no syntax is silently ignored.
 
 import re
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from argosy.sql.base.absent import unsupported as unsupported
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.parser import ast
-
-if TYPE_CHECKING:
-    from argosy.sql.parser.pg_query.translator import Translator
+lazy from argosy.sql.parser.pg_query.translator import Translator
 
 type Tree = Any  # any part of the JSON
 Node = dict[str, Tree]

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import RESULT_COLUMNS_MAX
@@ -16,9 +16,7 @@ from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, strings, unsupporte
 from argosy.sql.parser.pg_query.output_names import output_name
 from argosy.sql.parser.query.budget import QueryBudget
 from argosy.sql.parser.query.lowering import with_locks
-
-if TYPE_CHECKING:
-    from argosy.sql.parser.pg_query.translator import Translator
+lazy from argosy.sql.parser.pg_query.translator import Translator
 
 TRAILING_FIELDS = ("sortClause", "limitCount", "limitOffset")
 _LOCK_MODES = {

@@ -1,10 +1,10 @@
 """The entry points of the parser for PostgreSQL's dialect, and the choice of the translation for each statement."""
 
-from dataclasses import dataclass
 from itertools import islice, takewhile
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import paced
+from argosy.sql.base.records import Record
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query import dml, session
 from argosy.sql.parser.pg_query.library import parse_tree
@@ -27,8 +27,7 @@ _LEADING_WORDS = frozenset((
 ))  # fmt: skip
 
 
-@dataclass(frozen=True, slots=True)
-class PostgresStatement:
+class PostgresStatement(Record):
     """One statement of a script. `text` begins at the character `offset` of the script, and locations refer to it.
 
     `tag` is the command tag without a row count. It is empty if `statement` is `Refused`. `databases` holds

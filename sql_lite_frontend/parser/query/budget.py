@@ -16,9 +16,10 @@ from argosy.sql.base.limits import (
     QUERIES_MAX,
     QUERY_DEPTH_MAX,
 )
+from argosy.sql.base.records import Record
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
-from argosy.sql.parser.query.recursion import recursive_query
+lazy from argosy.sql.parser.query.recursion import recursive_query
 
 
 def expression_too_deep(location: int) -> SqlError:
@@ -88,8 +89,7 @@ class ExpressionBudget:
             raise SqlError("54001", f"statement has more than {self._nodes_max} expressions, counting each repetition")
 
 
-@dataclass(frozen=True, slots=True)
-class Cte:
+class Cte(Record):
     """A WITH query and the cost of one use of it: its query count, query depth and expression size.
 
     `level` is the number of expression subqueries around its definition.

@@ -13,8 +13,8 @@ from argosy.sql.parser.expression import (
     parse_identifier,
     unsupported,
 )
-from argosy.sql.parser.query.lowering import quantified, scalar_query, subquery_columns
-from argosy.sql.parser.query.row_values import compare_rows, row_in_list
+lazy from argosy.sql.parser.query.lowering import quantified, scalar_query, subquery_columns
+lazy from argosy.sql.parser.query.row_values import compare_rows, row_in_list
 
 ROW_COMPARISONS = COMPARISONS | dict.fromkeys((exp.NullSafeEQ, exp.NullSafeNEQ), "distinct_from")
 DIRECTIONS = {"PRECEDING": -1, "FOLLOWING": 1}

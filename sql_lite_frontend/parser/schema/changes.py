@@ -2,11 +2,11 @@
 
 from dataclasses import dataclass
 
+from argosy.sql.base.records import Record
 from argosy.sql.parser import ast
 
 
-@dataclass(frozen=True, slots=True)
-class SourceExpression:
+class SourceExpression(Record):
     """An expression together with its source text, which is what the catalog stores."""
 
     node: ast.Expression
@@ -14,8 +14,7 @@ class SourceExpression:
     location: int = -1
 
 
-@dataclass(frozen=True, slots=True)
-class IndexKey:
+class IndexKey(Record):
     """A column or an expression in the key of an index."""
 
     value: ast.Column | SourceExpression
@@ -34,8 +33,7 @@ class ExclusionDef(ast.IndexDef):
     predicate: SourceExpression | None
 
 
-@dataclass(frozen=True, slots=True)
-class CreateIndex:
+class CreateIndex(Record):
     """A CREATE INDEX statement. The name may be empty, and `included` holds the columns of INCLUDE.
 
     `method` and `operator_classes` are as in the descriptor of an index.
@@ -55,8 +53,7 @@ class CreateIndex:
     bucket_count: int = 0
 
 
-@dataclass(frozen=True, slots=True)
-class CreateView:
+class CreateView(Record):
     """A CREATE VIEW statement. `text` is the source text of the query, and `columns` renames its first columns."""
 
     view: ast.TableName
@@ -67,8 +64,7 @@ class CreateView:
     if_not_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class CreateTableAs:
+class CreateTableAs(Record):
     """A CREATE TABLE ... AS statement. `columns` renames the first columns of the query."""
 
     table: ast.TableName
@@ -80,8 +76,7 @@ class CreateTableAs:
     bucket_count: int = 0
 
 
-@dataclass(frozen=True, slots=True)
-class Like:
+class Like(Record):
     """LIKE in CREATE TABLE. It follows `position` of the statement's own columns. `options` holds what it includes."""
 
     source: ast.TableName
@@ -89,16 +84,14 @@ class Like:
     options: frozenset[str]
 
 
-@dataclass(frozen=True, slots=True)
-class CreateTableLike:
+class CreateTableLike(Record):
     """A CREATE TABLE statement with LIKE. `definition` holds its other elements."""
 
     definition: ast.CreateTable
     likes: tuple[Like, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Drop:
+class Drop(Record):
     """A DROP statement. `kind` is `table`, `view` or `index`."""
 
     kind: str
@@ -107,8 +100,7 @@ class Drop:
     cascade: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class Truncate:
+class Truncate(Record):
     """A TRUNCATE statement."""
 
     tables: tuple[ast.TableName, ...]
@@ -116,8 +108,7 @@ class Truncate:
     cascade: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class Reindex:
+class Reindex(Record):
     """A REINDEX statement. `kind` is `index`, `table`, `schema`, `database` or `system`.
 
     In SQLite's form, `kind` is empty, and `target` names a table, an index or a collation. `name` is that of a schema
@@ -129,8 +120,7 @@ class Reindex:
     name: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class Comment:
+class Comment(Record):
     """A COMMENT ON statement. For a `column` or a `constraint`, `target` is its table and `member` is its name."""
 
     kind: str
@@ -148,8 +138,7 @@ class Add:
     not_valid: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class AdoptIndex:
+class AdoptIndex(Record):
     """ADD CONSTRAINT ... USING INDEX. `name` is that of the new constraint."""
 
     index: ast.Column
@@ -157,8 +146,7 @@ class AdoptIndex:
     is_primary: bool
 
 
-@dataclass(frozen=True, slots=True)
-class SetDeferrable:
+class SetDeferrable(Record):
     """ALTER CONSTRAINT, which changes when a foreign key is checked."""
 
     constraint: ast.Column
@@ -166,8 +154,7 @@ class SetDeferrable:
     initially_deferred: bool
 
 
-@dataclass(frozen=True, slots=True)
-class SetTriggers:
+class SetTriggers(Record):
     """DISABLE TRIGGER or ENABLE TRIGGER, for one `name` or for all. `firing` is as in a `Trigger`."""
 
     firing: str
@@ -175,8 +162,7 @@ class SetTriggers:
     includes_foreign_keys: bool
 
 
-@dataclass(frozen=True, slots=True)
-class DropMember:
+class DropMember(Record):
     """DROP COLUMN or DROP CONSTRAINT. `kind` is `column` or `constraint`. An empty name stands for the primary key."""
 
     kind: str
@@ -185,31 +171,27 @@ class DropMember:
     cascade: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class Validate:
+class Validate(Record):
     """VALIDATE CONSTRAINT."""
 
     constraint: ast.Column
 
 
-@dataclass(frozen=True, slots=True)
-class SetDefault:
+class SetDefault(Record):
     """SET DEFAULT, or DROP DEFAULT if `default` is None."""
 
     column: ast.Column
     default: SourceExpression | None
 
 
-@dataclass(frozen=True, slots=True)
-class SetNotNull:
+class SetNotNull(Record):
     """SET NOT NULL or DROP NOT NULL."""
 
     column: ast.Column
     not_null: bool
 
 
-@dataclass(frozen=True, slots=True)
-class SetType:
+class SetType(Record):
     """SET DATA TYPE. `definition` holds the new type, and `using` computes the new values."""
 
     column: ast.Column
@@ -217,8 +199,7 @@ class SetType:
     using: ast.Expression | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class SetIdentity:
+class SetIdentity(Record):
     """A change of a column's identity. `action` is `add`, `set` or `drop`, and `kind` is empty if it stays."""
 
     column: ast.Column
@@ -228,8 +209,7 @@ class SetIdentity:
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class Rename:
+class Rename(Record):
     """RENAME of a `column` or a `constraint`, or of the statement's target if `member` is None."""
 
     kind: str
@@ -237,15 +217,13 @@ class Rename:
     name: ast.Column
 
 
-@dataclass(frozen=True, slots=True)
-class SetBucketCount:
+class SetBucketCount(Record):
     """SET (bucket_count = n) on an index or on the primary key of a table, or RESET if `count` is 0."""
 
     count: int
 
 
-@dataclass(frozen=True, slots=True)
-class SetRowSecurity:
+class SetRowSecurity(Record):
     """ENABLE or DISABLE ROW LEVEL SECURITY."""
 
     is_enabled: bool
@@ -257,8 +235,7 @@ Action = (
 )  # fmt: skip
 
 
-@dataclass(frozen=True, slots=True)
-class Alter:
+class Alter(Record):
     """An ALTER statement. `kind` is `table`, `view` or `index`. Actions without any effect are left out."""
 
     kind: str
@@ -267,8 +244,7 @@ class Alter:
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class NoChange:
+class NoChange(Record):
     """A statement, usually with IF EXISTS or IF NOT EXISTS, that never has anything to do."""
 
     notice: str

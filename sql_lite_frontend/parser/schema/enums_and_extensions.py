@@ -1,14 +1,12 @@
 """The AST of the statements on enum types and extensions, and the two that Argosy's dialect needs for dumps."""
 
-from dataclasses import dataclass
-
+from argosy.sql.base.records import Record
 from argosy.sql.parser import ast
-from argosy.sql.parser.schema.alter_table import read_cascade
-from argosy.sql.parser.tokens import TokenReader
+lazy from argosy.sql.parser.schema.alter_table import read_cascade
+lazy from argosy.sql.parser.tokens import TokenReader
 
 
-@dataclass(frozen=True, slots=True)
-class CreateEnum:
+class CreateEnum(Record):
     """CREATE TYPE ... AS ENUM."""
 
     name: str
@@ -17,8 +15,7 @@ class CreateEnum:
     comment: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class CreateType:
+class CreateType(Record):
     """CREATE TYPE ... AS (...), or CREATE DOMAIN, whose only field has the base type, NOT NULL and the default."""
 
     name: str
@@ -29,8 +26,7 @@ class CreateType:
     comment: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class AddLabel:
+class AddLabel(Record):
     """ADD VALUE. Without a `neighbor`, the label comes last."""
 
     label: str
@@ -39,16 +35,14 @@ class AddLabel:
     if_not_exists: bool
 
 
-@dataclass(frozen=True, slots=True)
-class RenameLabel:
+class RenameLabel(Record):
     """RENAME VALUE."""
 
     old: str
     label: str
 
 
-@dataclass(frozen=True, slots=True)
-class AttributeChange:
+class AttributeChange(Record):
     """A change of a field. ADD has no `old` name, and DROP has neither a `definition` nor a `new_name`."""
 
     old: str = ""
@@ -57,8 +51,7 @@ class AttributeChange:
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class AlterEnum:
+class AlterEnum(Record):
     """ALTER TYPE, ALTER DOMAIN or COMMENT ON TYPE. It has an `action`, a `new_name`, a `comment` or `attributes`."""
 
     name: str
@@ -69,8 +62,7 @@ class AlterEnum:
     attributes: tuple[AttributeChange, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class DropEnum:
+class DropEnum(Record):
     """DROP TYPE or DROP DOMAIN."""
 
     names: tuple[str, ...]
@@ -79,16 +71,14 @@ class DropEnum:
     is_domain: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class CreateExtension:
+class CreateExtension(Record):
     """CREATE EXTENSION."""
 
     name: str
     if_not_exists: bool
 
 
-@dataclass(frozen=True, slots=True)
-class DropExtension:
+class DropExtension(Record):
     """DROP EXTENSION."""
 
     names: tuple[str, ...]

@@ -1,13 +1,11 @@
 """The AST of the statements on schemas, and the two that Argosy's dialect has."""
 
-from dataclasses import dataclass
+from argosy.sql.base.records import Record
+lazy from argosy.sql.parser.schema.alter_table import read_cascade
+lazy from argosy.sql.parser.tokens import TokenReader
 
-from argosy.sql.parser.schema.alter_table import read_cascade
-from argosy.sql.parser.tokens import TokenReader
 
-
-@dataclass(frozen=True, slots=True)
-class CreateSchema:
+class CreateSchema(Record):
     """CREATE SCHEMA. An empty name stands for that of the session's user."""
 
     name: str
@@ -15,8 +13,7 @@ class CreateSchema:
     comment: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class DropSchema:
+class DropSchema(Record):
     """DROP SCHEMA."""
 
     names: tuple[str, ...]
@@ -24,8 +21,7 @@ class DropSchema:
     cascade: bool
 
 
-@dataclass(frozen=True, slots=True)
-class AlterSchema:
+class AlterSchema(Record):
     """ALTER SCHEMA or COMMENT ON SCHEMA. Without a new name or a comment, the schemas only have to exist."""
 
     names: tuple[str, ...]
@@ -33,8 +29,7 @@ class AlterSchema:
     comment: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class SetSchema:
+class SetSchema(Record):
     """ALTER ... SET SCHEMA. `kind` is `table`, `view`, `sequence` or `type`, and `name` is a written name."""
 
     kind: str
@@ -43,8 +38,7 @@ class SetSchema:
     if_exists: bool
 
 
-@dataclass(frozen=True, slots=True)
-class DropTemporary:
+class DropTemporary(Record):
     """The removal of the session's temporary objects by DISCARD TEMP."""
 
 

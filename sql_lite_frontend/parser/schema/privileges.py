@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass, field
 
+from argosy.sql.base.records import Record
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.changes import Alter
 from argosy.sql.parser.schema.enums_and_extensions import AlterEnum
@@ -18,8 +19,7 @@ class RoleOptions:
     password: str | None = field(default=None, repr=False)
 
 
-@dataclass(frozen=True, slots=True)
-class CreateRole:
+class CreateRole(Record):
     """CREATE ROLE, USER or GROUP."""
 
     name: str
@@ -28,8 +28,7 @@ class CreateRole:
     members: tuple[str, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class AlterRole:
+class AlterRole(Record):
     """ALTER ROLE with options or a new name."""
 
     name: str
@@ -37,8 +36,7 @@ class AlterRole:
     new_name: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class SetRoleDefault:
+class SetRoleDefault(Record):
     """ALTER ROLE ... SET. A `value` of None resets the setting, or all of them if `setting` is empty."""
 
     name: str
@@ -46,16 +44,14 @@ class SetRoleDefault:
     value: str | None
 
 
-@dataclass(frozen=True, slots=True)
-class DropRole:
+class DropRole(Record):
     """DROP ROLE."""
 
     names: tuple[str, ...]
     if_exists: bool
 
 
-@dataclass(frozen=True, slots=True)
-class GrantRole:
+class GrantRole(Record):
     """GRANT or REVOKE of a membership."""
 
     is_grant: bool
@@ -63,8 +59,7 @@ class GrantRole:
     members: tuple[str, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Grant:
+class Grant(Record):
     """GRANT or REVOKE of `privileges`, which are empty for ALL. With `for_all`, the `names` are schemas."""
 
     is_grant: bool
@@ -77,8 +72,7 @@ class Grant:
     cascade: bool
 
 
-@dataclass(frozen=True, slots=True)
-class AlterDefaultPrivileges:
+class AlterDefaultPrivileges(Record):
     """ALTER DEFAULT PRIVILEGES."""
 
     creators: tuple[str, ...]
@@ -86,32 +80,28 @@ class AlterDefaultPrivileges:
     action: Grant
 
 
-@dataclass(frozen=True, slots=True)
-class WithOwner:
+class WithOwner(Record):
     """A statement with OWNER TO or AUTHORIZATION. The rest of it runs first, and names the object."""
 
     statement: Alter | ast.AlterSequence | AlterSchema | CreateSchema | AlterFunction | AlterEnum
     owner: str
 
 
-@dataclass(frozen=True, slots=True)
-class SetDatabaseOwner:
+class SetDatabaseOwner(Record):
     """ALTER DATABASE ... OWNER TO."""
 
     name: str
     owner: str
 
 
-@dataclass(frozen=True, slots=True)
-class RenameDatabase:
+class RenameDatabase(Record):
     """ALTER DATABASE ... RENAME TO."""
 
     name: str
     new_name: str
 
 
-@dataclass(frozen=True, slots=True)
-class ReleaseOwned:
+class ReleaseOwned(Record):
     """REASSIGN OWNED, or DROP OWNED if there is no `new_owner`."""
 
     roles: tuple[str, ...]

@@ -1,12 +1,10 @@
 """The AST of the statements that define functions and triggers. Names are written names until they are resolved."""
 
-from dataclasses import dataclass
-
+from argosy.sql.base.records import Record
 from argosy.sql.parser import ast
 
 
-@dataclass(frozen=True, slots=True)
-class ParameterDef:
+class ParameterDef(Record):
     """A parameter. `mode` is its letter in `proargmodes`. `type` is SQL text, and `default` a stored text."""
 
     name: str
@@ -15,8 +13,7 @@ class ParameterDef:
     default: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class CreateFunction:
+class CreateFunction(Record):
     """CREATE FUNCTION. `result` is the text of a type, or is empty if the OUT parameters say it all.
 
     `options` has values for the fields of a `Routine`.
@@ -33,24 +30,21 @@ class CreateFunction:
     binds_names: bool = False  # The body is written as RETURN or BEGIN ATOMIC.
 
 
-@dataclass(frozen=True, slots=True)
-class Signature:
+class Signature(Record):
     """A function's name, with the texts of its input types unless the name is enough."""
 
     name: str
     types: tuple[str, ...] | None
 
 
-@dataclass(frozen=True, slots=True)
-class AlterFunction:
+class AlterFunction(Record):
     """ALTER FUNCTION or COMMENT ON FUNCTION. The `options` can also have a bare `name`, or a `schema`."""
 
     signature: Signature
     options: tuple[tuple[str, object], ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class DropFunction:
+class DropFunction(Record):
     """DROP FUNCTION."""
 
     signatures: tuple[Signature, ...]
@@ -58,8 +52,7 @@ class DropFunction:
     cascade: bool
 
 
-@dataclass(frozen=True, slots=True)
-class CreateTrigger:
+class CreateTrigger(Record):
     """CREATE TRIGGER. The fields are those of a `Trigger`, and `columns` those of UPDATE OF."""
 
     name: str
@@ -74,8 +67,7 @@ class CreateTrigger:
     replace: bool
 
 
-@dataclass(frozen=True, slots=True)
-class ChangeTrigger:
+class ChangeTrigger(Record):
     """DROP TRIGGER, or with a `new_name` ALTER TRIGGER, or with a `comment` COMMENT ON TRIGGER."""
 
     name: str

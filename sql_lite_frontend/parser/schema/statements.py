@@ -7,13 +7,13 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.parser import ast
 from argosy.sql.parser.conversion import exp
 from argosy.sql.parser.schema import changes
-from argosy.sql.parser.schema.alter_table import parse_alter, read_cascade
 from argosy.sql.parser.schema.enums_and_extensions import TypeChange, parse_create_enum, parse_drop_enum
-from argosy.sql.parser.schema.indexes import parse_create_index, read_expression
 from argosy.sql.parser.schema.namespaces import NamespaceChange, parse_create_schema, parse_drop_schema
-from argosy.sql.parser.stored import parse_postgres_query, postgres_source
-from argosy.sql.parser.tokens import TokenReader
 from argosy.sql.parser.utility.table_definition import read_bucket_count
+lazy from argosy.sql.parser.schema.alter_table import parse_alter, read_cascade
+lazy from argosy.sql.parser.schema.indexes import parse_create_index, read_expression
+lazy from argosy.sql.parser.stored import parse_postgres_query, postgres_source
+lazy from argosy.sql.parser.tokens import TokenReader
 
 SCHEMA_KEYWORDS = ("CREATE", "DROP", "ALTER", "TRUNCATE", "REINDEX", "COMMENT")
 Parsed = changes.SchemaChange | TypeChange | NamespaceChange

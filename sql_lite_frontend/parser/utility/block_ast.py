@@ -6,12 +6,10 @@ because earlier steps can create them.
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
+from argosy.sql.base.records import Record
 from argosy.sql.base.session_use import SessionUse
-
-if TYPE_CHECKING:
-    from argosy.sql.parser.statement import Statement
+lazy from argosy.sql.parser.statement import Statement
 
 Body = tuple["Step", ...]
 Names = Mapping[tuple[str, str], int]  # the slots of the variables in scope, by label and name; the label may be empty
@@ -31,24 +29,21 @@ class Sql:
     names: Names
 
 
-@dataclass(frozen=True, slots=True)
-class Dynamic:
+class Dynamic(Record):
     """EXECUTE, with the expressions for the text and for its parameters."""
 
     text: Sql
     using: tuple[Sql, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Target:
+class Target(Record):
     """A variable that gets a value, or the part of it to which `fields` lead."""
 
     slot: int
     fields: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class Run:
+class Run(Record):
     """A statement whose first row goes `into` variables. Without any, it may have rows only if it `discards` them."""
 
     source: Sql | Dynamic
@@ -57,16 +52,14 @@ class Run:
     discards: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class Assign:
+class Assign(Record):
     """An assignment."""
 
     target: Target
     value: Sql
 
 
-@dataclass(frozen=True, slots=True)
-class Declaration:
+class Declaration(Record):
     """A variable. `type` is its text or the slot of another variable, or is empty if the value decides it."""
 
     slot: int
@@ -76,8 +69,7 @@ class Declaration:
     not_null: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class Block:
+class Block(Record):
     """DECLARE ... BEGIN ... END. Each handler has the starts of the SQLSTATEs that it catches.
 
     SQLSTATE has the slot `error_slot`, and SQLERRM the next one.
@@ -90,8 +82,7 @@ class Block:
     error_slot: int = 0
 
 
-@dataclass(frozen=True, slots=True)
-class Range:
+class Range(Record):
     """The integers of a FOR loop."""
 
     first: Sql
@@ -100,8 +91,7 @@ class Range:
     reverse: bool
 
 
-@dataclass(frozen=True, slots=True)
-class Loop:
+class Loop(Record):
     """LOOP, or WHILE with its `condition`."""
 
     label: str
@@ -109,8 +99,7 @@ class Loop:
     body: Body
 
 
-@dataclass(frozen=True, slots=True)
-class For:
+class For(Record):
     """FOR over rows or integers. FOREACH is one over the rows of `unnest`."""
 
     label: str
@@ -120,16 +109,14 @@ class For:
     is_foreach: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class Jump:
+class Jump(Record):
     """EXIT or CONTINUE. Without a label, it concerns the innermost loop."""
 
     exits: bool
     label: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class Return:
+class Return(Record):
     """RETURN, or RETURN NEXT. `slot` is set if the value is only a variable."""
 
     value: Sql | None
@@ -137,22 +124,19 @@ class Return:
     slot: int | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class ReturnQuery:
+class ReturnQuery(Record):
     """RETURN QUERY, or the last statement of a function in SQL."""
 
     source: Sql | Dynamic
 
 
-@dataclass(frozen=True, slots=True)
-class If:
+class If(Record):
     """IF or CASE, as the conditions and the bodies of its branches. ELSE has no condition."""
 
     branches: tuple[tuple[Sql | None, Body], ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Raise:
+class Raise(Record):
     """RAISE. The values of `arguments` go between the `parts` of the message. An empty `level` raises again.
 
     `condition` is the name or the SQLSTATE that was given in place of a message.
@@ -165,8 +149,7 @@ class Raise:
     options: tuple[tuple[str, Sql], ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class Diagnostics:
+class Diagnostics(Record):
     """GET DIAGNOSTICS or GET STACKED DIAGNOSTICS, with the name of the item for each target."""
 
     items: tuple[tuple[Target, str], ...]

@@ -5,9 +5,9 @@ from collections.abc import Callable
 from argosy.sql.base.settings import SETTINGS
 from argosy.sql.parser import ast
 from argosy.sql.parser.statement import Statement
-from argosy.sql.parser.tokens import TokenReader
 from argosy.sql.parser.utility.postgres_ast import MaintainedTable, Maintenance
 from argosy.sql.parser.utility.session_ast import TABLE_LOCK_MODES
+lazy from argosy.sql.parser.tokens import TokenReader
 
 ISOLATION_LEVELS = ("SERIALIZABLE", "REPEATABLE READ", "READ COMMITTED", "READ UNCOMMITTED")
 SETTING_PHRASES = {

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.records import Record
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser import ast
 
@@ -17,8 +18,7 @@ COLUMN_OPTIONS = ("force_quote", "force_not_null", "force_null")
 ALL_COLUMNS = ("",)  # Stands for `*`, since no column has an empty name.
 
 
-@dataclass(frozen=True, slots=True)
-class DeclareCursor:
+class DeclareCursor(Record):
     """A DECLARE CURSOR statement. `scroll` is None unless it says SCROLL or NO SCROLL."""
 
     name: str
@@ -41,15 +41,13 @@ class Fetch:
     move: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class CloseCursor:
+class CloseCursor(Record):
     """A CLOSE statement. An empty name means ALL."""
 
     name: str
 
 
-@dataclass(frozen=True, slots=True)
-class Prepare:
+class Prepare(Record):
     """A PREPARE statement. The parameters of `statement` belong to it, and `tag` is its command tag."""
 
     name: str
@@ -59,30 +57,26 @@ class Prepare:
     tag: str
 
 
-@dataclass(frozen=True, slots=True)
-class Execute:
+class Execute(Record):
     """An EXECUTE statement, with an expression for each parameter."""
 
     name: str
     arguments: tuple[ast.Expression, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Deallocate:
+class Deallocate(Record):
     """A DEALLOCATE statement. An empty name means ALL."""
 
     name: str
 
 
-@dataclass(frozen=True, slots=True)
-class Discard:
+class Discard(Record):
     """A DISCARD statement. `target` is `all`, `plans`, `sequences` or `temp`."""
 
     target: str
 
 
-@dataclass(frozen=True, slots=True)
-class Copy:
+class Copy(Record):
     """A COPY FROM STDIN or TO STDOUT, of either `table` or `query`.
 
     `options` has the form that `build_options` in sql_lite_frontend/copying/options.py takes, but its `format` may
@@ -96,8 +90,7 @@ class Copy:
     options: Mapping[str, str | tuple[str, ...]]
 
 
-@dataclass(frozen=True, slots=True)
-class CreateDatabase:
+class CreateDatabase(Record):
     """A CREATE DATABASE statement. `has_c_ctype` is None unless it names a locale or an LC_CTYPE."""
 
     name: str
@@ -106,8 +99,7 @@ class CreateDatabase:
     owner: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class AlterDatabase:
+class AlterDatabase(Record):
     """ALTER DATABASE ... SET, or RESET if `value` is None. An empty `setting` stands for all."""
 
     name: str
@@ -115,40 +107,35 @@ class AlterDatabase:
     value: str | None
 
 
-@dataclass(frozen=True, slots=True)
-class DropDatabase:
+class DropDatabase(Record):
     """A DROP DATABASE statement."""
 
     name: str
     if_exists: bool
 
 
-@dataclass(frozen=True, slots=True)
-class Notify:
+class Notify(Record):
     """A NOTIFY statement."""
 
     channel: str
     payload: str
 
 
-@dataclass(frozen=True, slots=True)
-class Listen:
+class Listen(Record):
     """A LISTEN statement, or UNLISTEN unless it `listens`. An empty channel stands for `*`."""
 
     channel: str
     listens: bool
 
 
-@dataclass(frozen=True, slots=True)
-class MaintainedTable:
+class MaintainedTable(Record):
     """A table in ANALYZE or VACUUM. Its `columns` are only checked, because a sample has whole rows."""
 
     name: ast.TableName
     columns: tuple[ast.Column, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Maintenance:
+class Maintenance(Record):
     """ANALYZE, VACUUM or CHECKPOINT, which has an effect only if it `analyzes`. Its `tables` must exist.
 
     `refuses_blocks` is true if it cannot run in a transaction block.
@@ -159,8 +146,7 @@ class Maintenance:
     analyzes: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class Refused:
+class Refused(Record):
     """A statement that is valid syntax but could not be translated. Executing or describing it raises `error`.
 
     The error is deferred so that the statements before it in a script run first, as they do in PostgreSQL.

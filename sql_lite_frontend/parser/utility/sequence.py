@@ -5,7 +5,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
 from argosy.sql.parser import ast
-from argosy.sql.parser.tokens import TokenReader
+lazy from argosy.sql.parser.tokens import TokenReader
 
 # Maps the phrases that a number follows to their options. Longer phrases come first.
 NUMBER_OPTIONS = {

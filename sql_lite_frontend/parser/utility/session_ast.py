@@ -1,6 +1,6 @@
 """The AST of the statements that control a transaction or a session. Other modules use it through `ast`."""
 
-from dataclasses import dataclass
+from argosy.sql.base.records import Record
 
 # In the order in which PostgreSQL numbers them.
 TABLE_LOCK_MODES = (
@@ -9,8 +9,7 @@ TABLE_LOCK_MODES = (
 )  # fmt: skip
 
 
-@dataclass(frozen=True, slots=True)
-class TransactionStmt:
+class TransactionStmt(Record):
     """A transaction control statement. `action` is `begin`, `commit` or `rollback`.
 
     `read_only`, `isolation` and `deferrable` are the modes of BEGIN, if it has them. `chain` is true for AND CHAIN.
@@ -23,29 +22,25 @@ class TransactionStmt:
     deferrable: bool | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class Savepoint:
+class Savepoint(Record):
     """A SAVEPOINT statement."""
 
     name: str
 
 
-@dataclass(frozen=True, slots=True)
-class Release:
+class Release(Record):
     """A RELEASE SAVEPOINT statement."""
 
     name: str
 
 
-@dataclass(frozen=True, slots=True)
-class RollbackTo:
+class RollbackTo(Record):
     """A ROLLBACK TO SAVEPOINT statement."""
 
     name: str
 
 
-@dataclass(frozen=True, slots=True)
-class SetTransaction:
+class SetTransaction(Record):
     """A SET TRANSACTION statement, with the modes that it has. SET SESSION CHARACTERISTICS is `for_session`.
 
     `snapshot` is the text of SET TRANSACTION SNAPSHOT, which has no other modes.
@@ -58,16 +53,14 @@ class SetTransaction:
     snapshot: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class SetConstraints:
+class SetConstraints(Record):
     """A SET CONSTRAINTS statement. Empty `names` means ALL."""
 
     names: tuple[str, ...]
     deferred: bool
 
 
-@dataclass(frozen=True, slots=True)
-class Set:
+class Set(Record):
     """A SET statement. `value` is None for DEFAULT, and `local` is true for SET LOCAL."""
 
     name: str
@@ -76,23 +69,20 @@ class Set:
     location: int = -1
 
 
-@dataclass(frozen=True, slots=True)
-class Reset:
+class Reset(Record):
     """A RESET statement. An empty name means ALL."""
 
     name: str
     location: int = -1
 
 
-@dataclass(frozen=True, slots=True)
-class ShowSetting:
+class ShowSetting(Record):
     """A SHOW statement for a setting."""
 
     name: str
 
 
-@dataclass(frozen=True, slots=True)
-class Pragma:
+class Pragma(Record):
     """A PRAGMA statement, which shows the setting if `value` is None."""
 
     name: str

@@ -7,14 +7,14 @@ from dataclasses import replace
 
 from argosy.sql.base.datatypes.builtin.integers import SMALLINT
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.sharding import BUCKET_COUNT, parse_bucket_count
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
-from argosy.sql.parser.ddl import convert_stored_expression
 from argosy.sql.parser.functions_and_casts import parse_column_type
-from argosy.sql.parser.query.lowering import check_collation
-from argosy.sql.parser.tokens import TokenReader
 from argosy.sql.parser.utility.sequence import read_sequence_options
+lazy from argosy.sql.base.sharding import BUCKET_COUNT, parse_bucket_count
+lazy from argosy.sql.parser.ddl import convert_stored_expression
+lazy from argosy.sql.parser.query.lowering import check_collation
+lazy from argosy.sql.parser.tokens import TokenReader
 
 Columns = tuple[ast.Column, ...]
 TABLE_CONSTRAINT_WORDS = ("CONSTRAINT", "PRIMARY KEY", "UNIQUE", "CHECK", "FOREIGN KEY")

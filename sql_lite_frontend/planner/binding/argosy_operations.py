@@ -33,10 +33,11 @@ from argosy.sql.planner.binding.coercion import (
     to_result,
     unify_types,
 )
-from argosy.sql.planner.binding.overloads import bind_overload
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
+lazy from argosy.node.base.version import __version__
+lazy from argosy.sql.planner.binding.overloads import bind_overload
 
 _NUMBER = tuple(in_argosy("number", "float8", "float8", float).overloads())
 COMPARISONS = ("=", "<>", "<", "<=", ">", ">=")
@@ -192,9 +193,7 @@ def _quote(args: Arguments, site: Site) -> Expression:
 
 def _version(args: Arguments, _: Site) -> Expression | None:
     """Bind `version`, which names the release that runs the statement."""
-    from argosy.node.base.version import find_version
-
-    return None if args else Constant(f"Argosy {find_version()}", Type.TEXT)
+    return None if args else Constant(f"Argosy {__version__}", Type.TEXT)
 
 
 def _typeof(args: Arguments, site: Site) -> Expression:

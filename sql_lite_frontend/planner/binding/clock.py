@@ -20,12 +20,12 @@ from argosy.sql.base.types import NUMBER_TYPES, TEMPORAL_TYPES, Type, TypeInfo
 from argosy.sql.base.values import micros_to_timestamp
 from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.functions import environment as sources
-from argosy.sql.functions.library import sqlite_dates
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.argosy_operations import bind_call, bind_overloaded
 from argosy.sql.planner.binding.coercion import assignment_cast, cast, fit_declared, strict, to_result
 from argosy.sql.planner.binding.registry import Arguments, Form, FormBinder, form
 from argosy.sql.planner.binding.site import Site
+lazy from argosy.sql.functions.library import sqlite_dates
 
 # Returns the parameter that holds the `Environment`, or raises 42P17 in an expression that must be immutable.
 EnvironmentSource = Callable[[], Expression]

@@ -22,10 +22,10 @@ from argosy.sql.functions import exact
 from argosy.sql.functions.accumulators import with_sort_keys
 from argosy.sql.functions.date_time import to_sqlite_text, truncate_to_date
 from argosy.sql.parser import ast
-from argosy.sql.planner.binding.chains import with_computed_start
-from argosy.sql.planner.binding.formulas import with_computed_parts
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site, UntypedParameter
+lazy from argosy.sql.planner.binding.chains import with_computed_start
+lazy from argosy.sql.planner.binding.formulas import with_computed_parts
 
 # The sources of dates and times that are text in SQLite, where TEXT columns commonly hold them.
 _SQLITE_TIME_SOURCES = ("now", "moment")

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from operator import itemgetter
-from typing import TYPE_CHECKING, TypeGuard
+from typing import TypeGuard
 
 from argosy.sql.base.datatypes.builtin.fractions import value_type
 from argosy.sql.base.datatypes.builtin.records import RECORD, RowValue
@@ -15,9 +15,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Field, ImplicitField, Operation, RowMarker
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.coercion import to_client_type
-
-if TYPE_CHECKING:
-    from argosy.sql.planner.binder import Binder, Scope
+lazy from argosy.sql.planner.binder import Binder, Scope
 
 # The names of the AST's calls for `ROW(…)` and for `(value).name`, in which the name may be a `Star`.
 ROW, FIELD_OF = "row of", ast.FIELD_OF

@@ -10,9 +10,9 @@ from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.functions.builtin import OVERLOADS
 from argosy.sql.functions.library import json_paths, json_values
 from argosy.sql.planner.binding.coercion import cast, strict, to_result
-from argosy.sql.planner.binding.overloads import bind_overload
 from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.site import Site
+lazy from argosy.sql.planner.binding.overloads import bind_overload
 
 
 def _merge_documents(value: Expression) -> Expression:

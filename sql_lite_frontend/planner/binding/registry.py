@@ -6,10 +6,10 @@ shell's list of functions and its completion all read the registry.
 """
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 
 from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.records import Record
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.functions import aggregate, session, windows
 from argosy.sql.functions.registry import Function, by_name, overloads_by_name
@@ -21,8 +21,7 @@ FormBinder = Callable[[Arguments, Site], Expression | None]
 SetBinder = Callable[[Arguments, Site], SetCall]
 
 
-@dataclass(frozen=True, slots=True)
-class Form:
+class Form(Record):
     """A function or an operator with type rules of its own. `volatile`, `internal` and `since` are as in a `Function`.
 
     The arguments of `bind` may still be UNKNOWN or NULL. If it returns None, the later forms with that name are tried,

@@ -1,11 +1,11 @@
 """The names of regclass values. A row stores only the OID, so each use of a column looks up the present name."""
 
-from dataclasses import dataclass
 from functools import partial
 
 from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.datatypes.user_types import composite_of, has_regclass, map_fields
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import JSON_TYPES, Type, Typed, TypeInfo
 from argosy.sql.expression.nodes import Expression, Operation, walk
@@ -15,8 +15,7 @@ from argosy.sql.planner.binding.session import call_system_function
 from argosy.sql.planner.binding.site import Site
 
 
-@dataclass(frozen=True, slots=True)
-class _Namer:
+class _Namer(Record):
     """A function that gives names to the regclass parts of a value."""
 
     kind: Typed

@@ -6,7 +6,6 @@ The nodes of the syntax tree carry a `Dialect`, and `rules_of` returns its rules
 from abc import ABC, abstractmethod
 from collections.abc import Container, Sequence
 from functools import cache
-from typing import TYPE_CHECKING
 
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.types import TypeInfo
@@ -15,11 +14,11 @@ from argosy.sql.parser import ast
 from argosy.sql.planner.binding.registry import Registry
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.storage.catalog import Column
-
-if TYPE_CHECKING:
-    from argosy.sql.planner.binder import Binder
-    from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan
-    from argosy.sql.planner.query.aggregates import AggregateBinder
+lazy from argosy.sql.planner.argosy_rules import ArgosyRules
+lazy from argosy.sql.planner.binder import Binder
+lazy from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan
+lazy from argosy.sql.planner.pg_rules.rules import PostgresRules
+lazy from argosy.sql.planner.query.aggregates import AggregateBinder
 
 Pair = tuple[Expression, Expression]
 
@@ -116,9 +115,5 @@ def rules_of(dialect: Dialect) -> DialectRules:
     PostgreSQL's dialect should not load it.
     """
     if dialect is Dialect.POSTGRES:
-        from argosy.sql.planner.pg_rules.rules import PostgresRules
-
         return PostgresRules()
-    from argosy.sql.planner.argosy_rules import ArgosyRules
-
     return ArgosyRules()

@@ -6,6 +6,7 @@ from datetime import UTC
 from operator import attrgetter
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.records import Record
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Operation, Parameter
 
@@ -16,8 +17,7 @@ class UnboundCallError(SqlError):
     """The error for a call that fits no built-in function. A caller with the catalog tries the stored functions."""
 
 
-@dataclass(frozen=True, slots=True)
-class Site:
+class Site(Record):
     """The name and the location of a function, an operator or a clause.
 
     `source` returns the parameter that holds the `Environment`. It is None in an expression that must be immutable.

@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 from argosy.sql.base import json_text
 from argosy.sql.base.dialect import Dialect
@@ -12,9 +11,7 @@ from argosy.sql.expression.nodes import Constant, Expression, ImplicitField, Ope
 from argosy.sql.functions.limits import check_text_length
 from argosy.sql.parser import ast
 from argosy.sql.planner.binding.composites import ROW, column_of, is_expansion, unless_padding
-
-if TYPE_CHECKING:
-    from argosy.sql.planner.binder import Binder
+lazy from argosy.sql.planner.binder import Binder
 
 
 def bind_whole_row(node: ast.WholeRow, binder: "Binder") -> Expression:

@@ -15,9 +15,9 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.utility.trees import without_locations
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import assignment_cast, cast, ordered_input, strict
-from argosy.sql.planner.binding.own_order import from_type_order, in_type_order, ordered_type
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.subquery import ClauseBinder
+lazy from argosy.sql.planner.binding.own_order import from_type_order, in_type_order, ordered_type
 
 
 def _is_ordered_by_element(node: ast.Call) -> bool:

@@ -13,12 +13,12 @@ from argosy.sql.planner.binder import Scope
 from argosy.sql.planner.binding.coercion import bind_comparison
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope, Tables
-from argosy.sql.planner.query.joins import Relation, common_columns, make_nullable, merge_columns
 from argosy.sql.planner.query.outputs import apply_column_aliases
-from argosy.sql.planner.query.with_queries import plan_with_query
-from argosy.sql.planner.sets.lateral import LateralScope, is_lateral
 from argosy.sql.planner.subquery import ClauseBinder
-from argosy.sql.planner.system.tables import system_scan
+lazy from argosy.sql.planner.query.joins import Relation, common_columns, make_nullable, merge_columns
+lazy from argosy.sql.planner.query.with_queries import plan_with_query
+lazy from argosy.sql.planner.sets.lateral import LateralScope, is_lateral
+lazy from argosy.sql.planner.system.tables import system_scan
 
 
 def table_scan(name: ast.TableName, tables: Tables, nullable: bool = False) -> plan.Scan:

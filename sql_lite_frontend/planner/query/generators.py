@@ -10,13 +10,13 @@ from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.argosy_operations import bind_call
 from argosy.sql.planner.binding.coercion import cast, unify_types
-from argosy.sql.planner.binding.own_order import ordered_type
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.context import Iteration, OuterScope, PlanContext, QueryPlan, QueryScope
-from argosy.sql.planner.query.equal_values import row_equality_key
 from argosy.sql.planner.query.outputs import apply_column_aliases
-from argosy.sql.planner.query.set_operations import apply_order_and_limit, balanced_union, unify_operands
 from argosy.sql.planner.subquery import ClauseBinder
+lazy from argosy.sql.planner.binding.own_order import ordered_type
+lazy from argosy.sql.planner.query.equal_values import row_equality_key
+lazy from argosy.sql.planner.query.set_operations import apply_order_and_limit, balanced_union, unify_operands
 
 TYPE_ROUNDS_MAX = 4  # times that the recursive parts are planned before the column types must have settled
 

@@ -11,8 +11,8 @@ from argosy.sql.parser import ast
 from argosy.sql.planner import effects, plan
 from argosy.sql.planner.binding.rules import DialectRules
 from argosy.sql.planner.context import PlanContext
-from argosy.sql.planner.query.equal_values import by_equality
-from argosy.sql.planner.query.set_operations import balanced_union
+lazy from argosy.sql.planner.query.equal_values import by_equality
+lazy from argosy.sql.planner.query.set_operations import balanced_union
 
 
 class GroupingSets:

@@ -1,10 +1,11 @@
 """The columns of a join: NULL padding, and the merged columns of USING and NATURAL."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from argosy.sql.base.datatypes.builtin.text import Char
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.records import Record
 from argosy.sql.expression.nodes import Field, ImplicitField
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
@@ -16,8 +17,7 @@ from argosy.sql.planner.binding.site import Site
 FieldPair = tuple[Field, Field]
 
 
-@dataclass(frozen=True, slots=True)
-class Relation:
+class Relation(Record):
     """A planned part of FROM. `fields` has its columns in the order of `*`, and those in `hidden` need a qualifier."""
 
     root: plan.Node

@@ -8,7 +8,6 @@ from argosy.sql.base.lexical import find_spelling
 from argosy.sql.base.limits import RESULT_COLUMNS_MAX
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
-from argosy.sql.expression.formulas import has_formula
 from argosy.sql.expression.nodes import Expression, Field, ImplicitField, Operation
 from argosy.sql.functions.builtin import INTERNAL_FUNCTIONS
 from argosy.sql.parser import ast
@@ -21,11 +20,12 @@ from argosy.sql.planner.binding.coercion import (
     unknown_as_text,
 )
 from argosy.sql.planner.binding.composites import fields_of, is_expansion
-from argosy.sql.planner.binding.formulas import can_join
 from argosy.sql.planner.binding.rules import DialectRules, rules_of
 from argosy.sql.planner.context import PlanContext, QueryPlan
-from argosy.sql.planner.query.equal_values import distinct_rows
 from argosy.sql.planner.subquery import ClauseBinder
+lazy from argosy.sql.expression.formulas import has_formula
+lazy from argosy.sql.planner.binding.formulas import can_join
+lazy from argosy.sql.planner.query.equal_values import distinct_rows
 
 ValueRows = tuple[tuple[ast.Expression, ...], ...]
 

@@ -20,7 +20,6 @@ from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC
 from argosy.sql.base.types import Type, Typed, TypeInfo
 from argosy.sql.expression.nodes import Expression, Field, Operation, StoredCall, TableCall
 from argosy.sql.functions.environment import Environment
-from argosy.sql.functions.pg_library.overloads import UNKNOWN, best_candidates, best_overloads
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Binder
@@ -33,6 +32,9 @@ from argosy.sql.planner.routines.functions import ANY_RECORD, TRIGGER, Function,
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.routines import INPUT_MODES, Trigger
 from argosy.txn.client.transaction import KvTransaction
+lazy from argosy.sql.functions.pg_library.overloads import UNKNOWN, best_candidates, best_overloads
+lazy from argosy.sql.planner.pg_rules.casts import coerce_to_declared, type_of
+lazy from argosy.sql.planner.pg_rules.resolution import bind_postgres_call, call_error
 
 # PostgreSQL declares these for any type, so a stored function for the very types of a call fits better.
 _TAKE_ANY_TYPE = frozenset((
@@ -150,8 +152,6 @@ class CallBinder:
 
     def hides_builtin(self, node: ast.Call, args: Sequence[Expression]) -> bool:
         """Return whether PostgreSQL would call a stored function, even if a built-in one fits the arguments too."""
-        from argosy.sql.planner.pg_rules.casts import type_of
-
         builtin, actual = rules_of(Dialect.POSTGRES).functions, tuple(map(type_of, args))
         matches = filter(None, (_match(each, [""] * len(args)) for each in self._named(node)))
         stored = best_candidates(node.name, [(each, _wanted(each)) for each in matches], actual)
@@ -229,10 +229,6 @@ class CallBinder:
         self, node: ast.Call, named: list[Function], binder: Binder, context: PlanContext, row: TypeInfo | None = None
     ) -> tuple[Function | None, Expression]:
         """Return the function that fits, unless it is built in, and the call. `row` is a column definition list."""
-        # These modules are loaded only with PostgreSQL's dialect.
-        from argosy.sql.planner.pg_rules.casts import type_of
-        from argosy.sql.planner.pg_rules.resolution import bind_postgres_call, call_error
-
         site, (names, nodes) = binder.site(node.name, node.location), _split_names(node)
         args = tuple(
             to_client_type(each) if each.type in (Type.ANY, Type.EXACT_REAL) else each
@@ -310,9 +306,6 @@ def _arguments(
     function: Function, positions: Sequence[int], args: Sequence[Expression], binder: Binder, site: Site
 ) -> list[Expression]:
     """Return a value of the right type for each input parameter."""
-    from argosy.sql.planner.pg_rules.casts import coerce_to_declared
-    from argosy.sql.planner.pg_rules.resolution import bind_postgres_call
-
     values = []
     for at, (own, kind) in enumerate(zip(function.routine.parameters, function.types, strict=True)):
         if own.mode not in INPUT_MODES:

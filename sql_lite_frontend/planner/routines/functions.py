@@ -13,26 +13,26 @@ from argosy.sql.base.datatypes.user_types import record_type
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.session_use import READS_SETTINGS, SEQUENCE_READS, SETTING, UNKNOWN_USE, SessionUse, combined
-from argosy.sql.base.system.extensions import EXTENSION_FUNCTIONS
-from argosy.sql.base.system.names import parse_name, quote_name
 from argosy.sql.base.system.qualified import SearchPath, bare_name, written_name
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
-from argosy.sql.parser.stored import parse_postgres_expression, parse_stored_program, postgres_source
 from argosy.sql.parser.utility.block_ast import Program
 from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.binding.rules import rules_of
-from argosy.sql.planner.stored.enums import load_types, references_in, resolve_enums, resolve_types, resolved_type
-from argosy.sql.planner.stored.expressions import parse_stored_expression
-from argosy.sql.planner.stored.paths import find_uses, uses_in, with_names
-from argosy.sql.planner.stored.views import parse_view_query
 from argosy.sql.storage.catalog import Schema, View
 from argosy.sql.storage.catalog_dependency import dependency_of
 from argosy.sql.storage.key_encoding import extension_key
 from argosy.sql.storage.mirror.sections import OVERLOADS, VIEWS
-from argosy.sql.storage.namespaces import RELATIONS, find_name
 from argosy.sql.storage.routines import Routine, Trigger
 from argosy.txn.client.transaction import KvTransaction
+lazy from argosy.sql.base.system.extensions import EXTENSION_FUNCTIONS
+lazy from argosy.sql.base.system.names import parse_name, quote_name
+lazy from argosy.sql.parser.stored import parse_postgres_expression, parse_stored_program, postgres_source
+lazy from argosy.sql.planner.stored.enums import load_types, references_in, resolve_enums, resolve_types, resolved_type
+lazy from argosy.sql.planner.stored.expressions import parse_stored_expression
+lazy from argosy.sql.planner.stored.paths import find_uses, uses_in, with_names
+lazy from argosy.sql.planner.stored.views import parse_view_query
+lazy from argosy.sql.storage.namespaces import RELATIONS, find_name
 
 TRIGGER, VOID, ANY_RECORD = (TYPES_BY_NAME[each] for each in ("trigger", "void", "record"))
 _LIKE = re.compile(r"(.*?)(?<!\s)\s*+%\s*(type|rowtype)\s*(\[\s*\])?", re.IGNORECASE | re.DOTALL)

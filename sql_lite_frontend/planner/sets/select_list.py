@@ -13,6 +13,7 @@ from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site, UnboundCallError
 from argosy.sql.planner.query.outputs import output_field
 from argosy.sql.planner.subquery import ClauseBinder
+lazy from argosy.sql.planner.sets.records import as_record
 
 
 class SetPlanner:
@@ -49,8 +50,6 @@ class SetPlanner:
                     raise misplaced(clause.binder.site(each.name, each.location))
         if (call := clause.bind_rows(node, in_from=False)) is None:
             return None
-        from argosy.sql.planner.sets.records import as_record  # It needs the rules that have such functions.
-
         key = call.name, call.arguments
         if key not in self._values:
             below = max((self.levels.get(each, 0) for each in nodes.referenced_fields(*call.arguments)), default=0)

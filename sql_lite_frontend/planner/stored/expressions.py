@@ -6,8 +6,8 @@ from functools import lru_cache
 from argosy.sql.expression.nodes import Field
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import parse
-from argosy.sql.parser.stored import parse_postgres_expression, postgres_source
 from argosy.sql.planner.binder import Binder, Scope, no_hook
+lazy from argosy.sql.parser.stored import parse_postgres_expression, postgres_source
 
 PARSE_CACHE_SIZE = 512
 # The text before a stored expression of Argosy's dialect when it is parsed. The locations in its AST include it.

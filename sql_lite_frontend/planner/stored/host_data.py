@@ -30,21 +30,22 @@ from argosy.sql.base.arrays import Array
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows, Value
-from argosy.sql.base.text_formats.zone_versions import (
-    coarse_database_version,
-    coarse_zone_version,
-    database_version,
-    zone_version,
-)
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Constant, Expression, Operation, split_conjuncts, walk
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.plan import table_fields
-from argosy.sql.planner.stored.expressions import parse_stored_expression
-from argosy.sql.planner.stored.indexes import bind_index_expressions, bind_index_predicate, compile_entries
-from argosy.sql.planner.stored.long_decimals import may_be_long
 from argosy.sql.storage.descriptors import Index, Table
+lazy from argosy.sql.base.text_formats.zone_versions import (
+    coarse_database_version,
+    coarse_zone_version,
+    database_version,
+    zone_version,
+)
+lazy from argosy.sql.functions.pg_library.patterns import word_character_count
+lazy from argosy.sql.planner.stored.expressions import parse_stored_expression
+lazy from argosy.sql.planner.stored.indexes import bind_index_expressions, bind_index_predicate, compile_entries
+lazy from argosy.sql.planner.stored.long_decimals import may_be_long
 
 _LOWER_CASE: Final = "lower case 14"
 _LETTERS: Final = "letters 14"
@@ -125,8 +126,6 @@ def _pattern_version(index: Index) -> str:
     calls = find_nodes(tuple(map(parse_stored_expression, texts)), ast.Call)
     if not any(each.dialect is Dialect.POSTGRES for each in calls):
         return f"re {unicodedata.unidata_version}"
-    from argosy.sql.functions.pg_library.patterns import word_character_count
-
     return f"regex {word_character_count()}"
 
 

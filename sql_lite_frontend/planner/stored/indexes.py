@@ -20,7 +20,7 @@ from argosy.sql.planner.stored.expressions import allows_formula, index_binder, 
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Index, Table
 from argosy.sql.storage.index_entries import tuple_getter
 from argosy.sql.storage.padding import lengths_of, padded_positions, without_lengths
-from argosy.sql.storage.terms import value_terms
+lazy from argosy.sql.storage.terms import value_terms
 
 
 def bind_index_expressions(index: Index, fields: Sequence[Field]) -> tuple[Expression, ...]:

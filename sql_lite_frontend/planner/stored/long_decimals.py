@@ -13,6 +13,7 @@ from argosy.sql.base.values import INTEGER_MAX, SHORT_DIGITS, scale_of
 from argosy.sql.expression.compiler import COMPARISON_OPS
 from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, walk
 from argosy.sql.storage.wide_numerics import is_wide
+lazy from argosy.sql.functions.json_path.functions import has_arithmetic
 
 _CHOICES = ("abs", "case", "coalesce", "greatest", "least", "nullif")  # They return the digits of an argument.
 _COMPARISONS = (*COMPARISON_OPS, "distinct_from", "in", "is_null")  # They ignore zeros at the end.
@@ -54,8 +55,6 @@ def _computes_in_path(call: Expression) -> bool:
         return False
     if call.arguments[0].type is not Type.JSONB:  # `@@` also searches texts.
         return False
-    from argosy.sql.functions.json_path.functions import has_arithmetic
-
     path = call.arguments[1]
     return not isinstance(path, Constant) or has_arithmetic(path.value or "")
 

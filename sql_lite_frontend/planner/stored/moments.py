@@ -13,6 +13,9 @@ from argosy.sql.base.types import Type, Typed
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Operation
 from argosy.sql.parser.stored import embed_postgres, postgres_source
+lazy from argosy.sql.base.datatypes.pg_types import data_type
+lazy from argosy.sql.parser.pg_query.schema.tokens import tokens_of
+lazy from argosy.sql.planner.pg_rules.date_order import has_dates
 
 
 def with_offsets(text: str, bound: Expression, zone: tzinfo) -> str:
@@ -21,8 +24,6 @@ def with_offsets(text: str, bound: Expression, zone: tzinfo) -> str:
     literals = {literal: each for each in _parts(bound) if (literal := _zoned_literal(each))} if source else None
     if not source or not literals:
         return text
-    from argosy.sql.parser.pg_query.schema.tokens import tokens_of
-
     for start, end, word, _ in reversed(tokens_of(source)):
         if word.startswith("'") and (quoted := source[start + 1 : end - 1].replace("''", "'")) in literals:
             source = source[:start] + standard_literal(quoted, literals[quoted], zone) + source[end:]
@@ -31,8 +32,6 @@ def with_offsets(text: str, bound: Expression, zone: tzinfo) -> str:
 
 def standard_literal(text: str, target: Typed, zone: tzinfo) -> str:
     """Return a quoted literal that every session reads as a session with this zone reads `text`."""
-    from argosy.sql.base.datatypes.pg_types import data_type
-
     kind = data_type(target)
     return quote_text(kind.writer(zone)(kind.reader(zone)(text)))
 
@@ -46,8 +45,6 @@ def _parts(value: Expression) -> Iterator[Expression]:
 
 
 def _zoned_literal(value: Expression) -> str | None:
-    from argosy.sql.planner.pg_rules.date_order import has_dates
-
     if isinstance(value, Operation) and value.name == f"to_{value.declared or value.type}" and has_dates(value):
         operand = value.arguments[-1]
         if isinstance(operand, Constant) and operand.type is Type.TEXT:

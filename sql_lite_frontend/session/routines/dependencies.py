@@ -21,6 +21,7 @@ from argosy.sql.statements.routines.functions import drop_function
 from argosy.sql.statements.schema.context import CASCADE_HINT, SchemaContext
 from argosy.sql.storage.namespaces import RELATIONS
 from argosy.sql.storage.routines import INPUT_MODES
+lazy from argosy.sql.planner.routines.variables import with_parameters
 
 _DROPS = changes.Drop | ast.DropSequence | enums_and_extensions.DropEnum | namespaces.DropSchema | routines.DropFunction
 _ALTERS = (
@@ -65,8 +66,6 @@ def _broken(context: SchemaContext) -> Coro[list[Function]]:
 
 
 def _plan(context: SchemaContext, function: Function) -> Coro[None]:
-    from argosy.sql.planner.routines.variables import with_parameters  # It needs PostgreSQL's dialect.
-
     parameters = zip(function.routine.parameters, function.types, strict=True)
     inputs = [value_type(base_type(kind)) for own, kind in parameters if own.mode in INPUT_MODES]
     for sql in statements_of(function.program):

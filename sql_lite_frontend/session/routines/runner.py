@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 from itertools import chain
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.arrays import Array
@@ -19,19 +19,17 @@ from argosy.sql.base.system.qualified import bare_name, schema_of
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.generation.session_functions import SessionCalls
 from argosy.sql.executor.session_state import AT_COMMIT
-from argosy.sql.executor.stored_code import Firing
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.parser.utility.block_ast import Program
 from argosy.sql.planner.routines.functions import VOID, Function, condition_of, load_functions
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
-from argosy.sql.session.routines.nesting import new_spool
 from argosy.sql.storage.catalog import Schema, Table
 from argosy.sql.storage.routines import INPUT_MODES, Routine, Trigger
 from argosy.txn.client.transaction import KvTransaction
-
-if TYPE_CHECKING:
-    from argosy.sql.session.routines.interpreter import Interpreter
+lazy from argosy.sql.executor.stored_code import Firing
+lazy from argosy.sql.session.routines.interpreter import Interpreter
+lazy from argosy.sql.session.routines.nesting import new_spool
 
 DEPTH_MAX = 24
 CONTEXT_LINES_MAX = 8
@@ -121,8 +119,6 @@ class Runner:
     def _interpreter(
         self, program: Program, schema: Schema, state: TransactionState, is_volatile: bool = True
     ) -> "Interpreter":
-        from argosy.sql.session.routines.interpreter import Interpreter
-
         return Interpreter(program, self._engine, schema, state, is_volatile, self.do)
 
     def do(self, program: Program, state: TransactionState) -> Coro[Result]:

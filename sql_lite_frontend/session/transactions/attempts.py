@@ -12,15 +12,15 @@ from argosy.sql.executor.undo import ON_COMMIT, ON_RESTART, Effects, Position
 from argosy.sql.planner.stored.host_data import without_own_checks
 from argosy.sql.session.loading import StorageAttempts, reclaim
 from argosy.sql.session.statement_runs import run_statement
-from argosy.sql.session.transactions.commit import audited_commit, prepare_commit
 from argosy.sql.session.transactions.records import Client, Work
 from argosy.sql.storage.catalog import SchemaCache
 from argosy.sql.storage.catalog_dependency import CatalogDependency
-from argosy.sql.storage.key_names import describe_key
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.retries.loop import RetryLoop
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, Deadlock, PermissionDenied, Unavailable
+lazy from argosy.sql.session.transactions.commit import audited_commit, prepare_commit
+lazy from argosy.sql.storage.key_names import describe_key
 
 
 class Failure(NamedTuple):

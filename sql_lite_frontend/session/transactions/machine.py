@@ -6,7 +6,6 @@ from argosy.node.base.codec import FastStruct
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.dates import datetime, hide_date_classes
 from argosy.sql.base.errors import HeldError, SqlError
-from argosy.sql.base.text_formats.points_in_time import read_point_in_time
 from argosy.sql.executor.session_state import SessionState
 from argosy.sql.executor.transaction_state import NO_WORK, TransactionState
 from argosy.sql.executor.undo import ON_ROLLBACK, ONLY_LOCKS, Effect, Position
@@ -15,11 +14,8 @@ from argosy.sql.session.loading import reclaim
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import cause_of, sql_error
 from argosy.sql.session.transactions.attempts import Failure, Transaction
-from argosy.sql.session.transactions.commit import after_commit
 from argosy.sql.session.transactions.records import Cancellation, Client, Rules, Usage, Work
 from argosy.sql.storage.key_encoding import VERSION_KEY
-from argosy.sql.storage.key_names import describe_key
-from argosy.txn.client.reads.past import Snapshot, open_snapshot
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import (
     Aborted,
@@ -28,6 +24,10 @@ from argosy.txn.protocol.errors import (
     HistoryCollected,
     LockTimeout,
 )
+lazy from argosy.sql.base.text_formats.points_in_time import read_point_in_time
+lazy from argosy.sql.session.transactions.commit import after_commit
+lazy from argosy.sql.storage.key_names import describe_key
+lazy from argosy.txn.client.reads.past import Snapshot, open_snapshot
 
 __dir__ = hide_date_classes(globals())
 

@@ -5,12 +5,16 @@ so that results stream. Control characters are escaped in all formats, except in
 """
 
 import base64
-import html
 import json
 import re
 from collections.abc import Callable, Container, Iterator, Sequence
 from decimal import Decimal
 from io import StringIO
+lazy import html
+
+lazy from rich.console import Console
+lazy from rich.table import Table
+lazy from rich.text import Text
 
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.datatypes.registry import to_text
@@ -55,10 +59,6 @@ def format_table(columns: Sequence[str], batches: Iterator[Rows], terminal: bool
 
 
 def _render_table(columns: Sequence[str], rows: Rows, terminal: bool) -> str:
-    from rich.console import Console  # Scripts that print other formats start faster without rich.
-    from rich.table import Table
-    from rich.text import Text
-
     table = Table()
     for name, values in zip(columns, zip(*rows, strict=True) if rows else [()] * len(columns), strict=True):
         is_numeric = any(type(each) in NUMBERS for each in values) and all(

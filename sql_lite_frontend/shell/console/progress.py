@@ -2,14 +2,13 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
-from typing import TYPE_CHECKING
+
+lazy from rich.console import Console
+lazy from rich.progress import BarColumn, Progress, TaskProgressColumn, TextColumn, TimeRemainingColumn
 
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.shell.console.formats import format_row_count
 from argosy.sql.shell.console.pager import Screen
-
-if TYPE_CHECKING:  # Only a terminal needs rich.
-    from rich.progress import Progress
 
 
 class ProgressBar:
@@ -38,9 +37,6 @@ def progress_bar(screen: Screen, title: str, total: int | None) -> Iterator[Prog
     if not screen.err.isatty():
         yield ProgressBar(screen, None)
         return
-    from rich.console import Console
-    from rich.progress import BarColumn, Progress, TaskProgressColumn, TextColumn, TimeRemainingColumn
-
     estimates = (TaskProgressColumn(), TimeRemainingColumn()) if total else ()
     columns = (TextColumn("{task.description}"), BarColumn(), TextColumn("{task.fields[what]}"), *estimates)
     with Progress(*columns, console=Console(file=screen.err, highlight=False), transient=True) as progress:

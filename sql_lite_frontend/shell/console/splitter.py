@@ -14,13 +14,14 @@ either, even if the COPY or the trigger fails.
 
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from io import StringIO
 from typing import NamedTuple, TextIO
 
 from argosy.sql.base.errors import SqlError, count_line_breaks
 from argosy.sql.base.lexical import BRACKETED_NAME, DOLLAR_QUOTE, ESCAPE_STRING_START
 from argosy.sql.base.limits import STATEMENT_BYTES_MAX, statement_too_long
+from argosy.sql.base.records import Record
 
 TOKEN_PATTERN = re.compile(rf"""['"`]|--|/\*|;|\\g(?!\w)|{ESCAPE_STRING_START}|{DOLLAR_QUOTE}|{BRACKETED_NAME}""")
 ESCAPE_STRING = "E'"
@@ -55,8 +56,7 @@ class CopyData(NamedTuple):
     first_line: int
 
 
-@dataclass(frozen=True, slots=True)
-class Statement:
+class Statement(Record):
     """A statement without its terminator, or a command, and the number of its first line.
 
     If `error` is set, the input cannot be run and `text` is empty. `data` must be read before the next statement is.

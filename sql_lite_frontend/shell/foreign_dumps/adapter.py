@@ -5,10 +5,10 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 
 from argosy.sql.base.errors import SqlError
-from argosy.sql.copying.options import codec_name
 from argosy.sql.shell.console.splitter import Statement, content_start, is_command
 from argosy.sql.shell.foreign_dumps.enums_and_domains import DOMAIN_NOTICE, ScriptTypes
 from argosy.sql.shell.foreign_dumps.skipped import skip_notice
+lazy from argosy.sql.copying.options import codec_name
 
 SQLITE_DUMP_START = ["PRAGMA foreign_keys=OFF", "BEGIN TRANSACTION"]
 _RESTRICT = re.compile(r"\\(un)?restrict\s+(\w+)\Z")

@@ -3,21 +3,21 @@
 An enum type is stored, under its spelling in Argosy's dialect. A domain column gets the domain's type and constraints.
 """
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import accumulate
 
 from argosy.sql.base.datatypes.builtin.enums import ENUM_SPELLING
+from argosy.sql.base.records import Record
 from argosy.sql.parser.conversion import SCHEMA_NAMES
 from argosy.sql.parser.parser import token_reader
-from argosy.sql.parser.tokens import TokenReader
 from argosy.sql.parser.utility.table_definition import COLUMN_CONSTRAINT_WORDS
-from argosy.sql.statements.sql_text import format_literal
+lazy from argosy.sql.parser.tokens import TokenReader
+lazy from argosy.sql.statements.sql_text import format_literal
 
 DOMAIN_NOTICE = "Columns of a domain get its type and constraints. The domain itself is not stored."
 
 
-@dataclass(frozen=True, slots=True)
-class Definition:
+class Definition(Record):
     """A type and the column clauses that go with it. `clauses` is split at each place for the column's name."""
 
     base: str

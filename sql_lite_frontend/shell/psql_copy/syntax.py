@@ -2,9 +2,9 @@
 
 import re
 from collections import deque
-from dataclasses import dataclass
 from typing import Any
 
+from argosy.sql.base.records import Record
 from argosy.sql.copying.options import (
     ALL_COLUMNS,
     COLUMN_OPTIONS,
@@ -23,8 +23,7 @@ TOKEN = re.compile(r"""[eE]'(?>[^'\\]|\\.|'')*+'|'(?>[^']|'')*+'|"(?>[^"]|"")*+"
 QUERY_TOKEN = re.compile(r"""'[^']*'|"[^"]*"|/\*.*?\*/|[()]""")
 
 
-@dataclass(frozen=True, slots=True)
-class Copy:
+class Copy(Record):
     """A parsed command, which has either a `table` or a `query`. `file` is None for standard input or output."""
 
     table: str

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from itertools import chain
 
 from argosy.sql.base.lexical import quote_identifier
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Rows
 from argosy.sql.copying.decoder import RowDecoder
 from argosy.sql.session.result import translate_errors
@@ -18,8 +19,7 @@ BATCH_KEYS_MAX = 10_000  # This many rows and index entries fit a transaction ev
 BATCH_CHARS_MAX = 8 << 20
 
 
-@dataclass(frozen=True, slots=True)
-class Target:
+class Target(Record):
     """A table and the columns that the data has."""
 
     table: Table

@@ -8,7 +8,7 @@ from argosy.sql.base.rows import Value
 # Markers for quoted CSV fields that would be NULL without their quotes. Decoding never produces these surrogates.
 EMPTY_TEXT = "\ud800"
 QUOTED_NULL = "\ud801"
-MISSING = object()  # The value of a key that a JSON object lacks.
+MISSING = sentinel("MISSING")  # The value of a key that a JSON object lacks.
 SHOWN_CHARS_MAX = 40  # The maximum length of a value in a message.
 
 

@@ -1,11 +1,11 @@
 """The parts of the shell that `.import` and `.export` use."""
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from typing import Any
 
 from argosy.node.base.clock import Clock
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Rows
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import Session, SqlEngine
@@ -13,8 +13,7 @@ from argosy.sql.shell.console.pager import Screen
 from argosy.sql.storage.catalog import Table
 
 
-@dataclass(frozen=True, slots=True)
-class TransferContext:
+class TransferContext(Record):
     """The session, output and callbacks that the shell passes to one import or export."""
 
     engine: SqlEngine

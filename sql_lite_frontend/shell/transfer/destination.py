@@ -1,12 +1,12 @@
 """The table of an import: the file's columns are matched to an existing table, or a new table is created for them."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from pathlib import Path
 
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.limits import COLUMNS_MAX
+from argosy.sql.base.records import Record
 from argosy.sql.base.types import Type
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.transfer.columns.formats import ColumnFormat, FormatChooser
@@ -20,8 +20,7 @@ from argosy.sql.storage.catalog import Table
 NOTES_MAX = 5  # The maximum number of columns whose TEXT type is explained.
 
 
-@dataclass(frozen=True, slots=True)
-class FileColumn:
+class FileColumn(Record):
     """A column of the file that is imported: its position, its name in the table, and how it is read."""
 
     position: int

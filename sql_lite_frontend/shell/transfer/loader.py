@@ -6,13 +6,13 @@ repeatedly until a single row fails.
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from itertools import groupby
 from pathlib import Path
 
 from argosy.node.base.errors import NodeError
 from argosy.sql.base.errors import SQLSTATE_NAMES, SqlError
 from argosy.sql.base.lexical import quote_identifier
+from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Rows
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import format_row_count
@@ -28,8 +28,7 @@ ROW_ERROR_CLASSES = ("21", "22", "23", "54")  # The SQLSTATE classes of errors t
 REPORTED_REJECTS_MAX = 20  # Further rejected rows are only counted.
 
 
-@dataclass(frozen=True, slots=True)
-class Destination:
+class Destination(Record):
     """The table of an import, and a converter for each column that the file fills.
 
     If `key_offset` is not None, the key is not in the file, and is the line number plus this offset.

@@ -36,6 +36,7 @@ from argosy.sql.storage.catalog import Column, Index, Table
 from argosy.sql.storage.descriptors import Reference
 from argosy.sql.storage.padding import can_have_padding
 from argosy.sql.storage.wide_numerics import is_wide
+lazy from argosy.sql.functions.pg_library.conversions import find_conversion
 
 
 def set_types(context: SchemaContext, table: Table, actions: Sequence[SetType]) -> Coro[None]:
@@ -185,8 +186,6 @@ def _with_converted_default(context: SchemaContext, old: Column, new: Column, lo
 
 def _special_default(context: SchemaContext, old: Column, new: Column) -> Value:
     """Return a constant default in the new type if that needs the time zone or a configuration's name, or else None."""
-    from argosy.sql.functions.pg_library.conversions import find_conversion
-
     conversion, value = find_conversion(pg_type_of(old), pg_type_of(new)), column_default(old).value
     if conversion is None or conversion.function is None or value is None:
         return None

@@ -27,7 +27,7 @@ from argosy.sql.storage.descriptors import Column, Table
 from argosy.sql.storage.namespaces import INDEXES, RELATIONS, ROUTINES, TYPES
 
 # The field that names what a statement creates.
-_CREATED = {
+_CREATED: dict[type, str] = {
     ast.CreateTable: "table",
     changes.CreateTableAs: "table",
     changes.CreateView: "view",

@@ -20,6 +20,7 @@ from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.source_text import replace_whole_names
 from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, encode_value, row_type_use_key
 from argosy.sql.storage.namespaces import RELATIONS, ROUTINES
+lazy from argosy.sql.system.builtins import functions
 
 BOUND_MARK = "/* BEGIN ATOMIC */ "
 BOUND_BODIES_KEY = row_type_use_key(CATALOG_TABLE_ID)  # It is present once a function has had such a body.
@@ -64,6 +65,4 @@ def _existing_name(context: SchemaContext, use: Use) -> Coro[str]:
 
 
 def _is_built_in(name: str) -> bool:
-    from argosy.sql.system.builtins import functions  # It loads PostgreSQL's dialect.
-
     return any(each.name == name for each in functions().values())

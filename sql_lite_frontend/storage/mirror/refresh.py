@@ -5,11 +5,11 @@ from typing import NamedTuple, cast
 
 from argosy.node.base.coroutine import Coro
 from argosy.sql.storage.key_encoding import prefix_end
-from argosy.sql.storage.mirror.change_log import read_log
 from argosy.sql.storage.mirror.sections import Kind, Section
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.catalog_log import Change, keys_between
+lazy from argosy.sql.storage.mirror.change_log import read_log
+lazy from argosy.txn.protocol.catalog_log import Change, keys_between
 
 
 class _Committed(NamedTuple):

@@ -8,10 +8,10 @@ from typing import Generic, NamedTuple, TypeVar
 from argosy.sql.base.datatypes.builtin.enums import EnumType
 from argosy.sql.base.datatypes.user_types import TypeDescriptor
 from argosy.sql.storage import key_encoding as keys
-from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table
 from argosy.sql.storage.descriptors import Namespace, Sequence, View
 from argosy.sql.storage.routines import Overloads
 from argosy.txn.access.privileges import Record, decode_record
+lazy from argosy.sql.storage.descriptor_encoding import decode_descriptor, decode_table
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)

@@ -10,14 +10,14 @@ from argosy.node.base.errors import Malformed
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.types import STORAGE_TYPES, Type
 from argosy.sql.expression.nodes import Field
-from argosy.sql.storage.descriptor_encoding import decode_table
 from argosy.sql.storage.descriptors import Table
 from argosy.sql.storage.key_encoding import statistics_key, table_key
-from argosy.sql.storage.row_decoder import RowDecoder, compile_decoder, encode_constant
-from argosy.sql.storage.row_encoding import RowLayout, row_layout
 from argosy.sql.storage.statistics.model import ColumnStatistics, TableStatistics
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.transaction import KvTransaction
+lazy from argosy.sql.storage.descriptor_encoding import decode_table
+lazy from argosy.sql.storage.row_decoder import RowDecoder, compile_decoder, encode_constant
+lazy from argosy.sql.storage.row_encoding import RowLayout, row_layout
 
 TERMS = -1  # the `number` of the subject that stands for the terms of a GIN index
 

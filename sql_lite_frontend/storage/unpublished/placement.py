@@ -9,6 +9,7 @@ from argosy.sql.storage.descriptors import Table
 from argosy.sql.storage.privileges import database_id_of
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Unavailable
+lazy from argosy.txn.placement.messages import GetStoragePlacement, StoragePlacement
 
 POLL_SECONDS: Final = 0.05
 WAIT_SECONDS_MAX: Final = 30.0  # A rule that cannot be met must not prevent schema changes.
@@ -26,8 +27,6 @@ class Placement(NamedTuple):
 def find_placement(transaction: KvTransaction, table: Table, prefix: bytes) -> Coro[Placement]:
     """Return the placement of the storage with `prefix`, which is to belong to `table`. Raises Unavailable."""
     database = transaction.database
-    from argosy.txn.placement.messages import GetStoragePlacement, StoragePlacement
-
     request = GetStoragePlacement(database_id_of(transaction), table.id, prefix)
     reply = yield from database.router.call_pd(request, database.timeout)
     if not isinstance(reply, StoragePlacement):

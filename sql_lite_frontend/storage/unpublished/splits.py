@@ -9,6 +9,7 @@ from argosy.ranges.base.keys import BUCKET_BYTES, BUCKET_TAG
 from argosy.sql.storage.descriptors import Index, Table
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import PermissionDenied
+lazy from argosy.txn.placement.messages import GetKeptSplits, KeptSplits, SplitUnpublished
 
 POLL_SECONDS: Final = 0.1
 WAIT_SECONDS_MAX: Final = 15.0  # for each split; one that cannot be made must not prevent schema changes
@@ -20,8 +21,6 @@ Warn = Callable[[str], None]
 def find_splits(transaction: KvTransaction, prefix: bytes, warn: Warn) -> Coro[Collection[bytes]]:
     """Return the keys of the kept splits in published storage."""
     database = transaction.database
-    from argosy.txn.placement.messages import GetKeptSplits, KeptSplits
-
     reply = yield from database.router.call_pd(GetKeptSplits(prefix), database.timeout)
     if isinstance(reply, KeptSplits):
         return reply.keys
@@ -65,8 +64,6 @@ def make_splits(transaction: KvTransaction, keys: Collection[bytes], warn: Warn)
 
 
 def _request_split(transaction: KvTransaction, key: bytes) -> Coro[object]:
-    from argosy.txn.placement.messages import SplitUnpublished
-
     transaction.state.activity.note()
     try:
         return (yield from transaction.database.router.call_pd(SplitUnpublished(key), WAIT_SECONDS_MAX))

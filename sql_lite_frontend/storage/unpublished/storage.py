@@ -10,14 +10,14 @@ from argosy.ranges.base.config import SCAN_ROWS_MAX
 from argosy.sql.storage.descriptors import Table
 from argosy.sql.storage.key_encoding import ordered_prefix_of, table_prefix
 from argosy.sql.storage.unpublished.buffer import Changes, LoadBuffer
-from argosy.sql.storage.unpublished.leases import REVOKED_MESSAGE, end_leases, holds_leases, take_leases
-from argosy.sql.storage.unpublished.placement import find_placement, wait_until_placed
-from argosy.sql.storage.unpublished.spilling import revert, write_in_batches
-from argosy.sql.storage.unpublished.splits import carried_splits, find_splits, make_splits
-from argosy.txn.client.locks.barriers import raise_barrier
 from argosy.txn.client.savepoint import Savepoint, UndoLog
 from argosy.txn.client.transaction import KvTransaction, ScanPage
 from argosy.txn.protocol.errors import Aborted, BadInput, OutcomeUnknown
+lazy from argosy.sql.storage.unpublished.leases import REVOKED_MESSAGE, end_leases, holds_leases, take_leases
+lazy from argosy.sql.storage.unpublished.placement import find_placement, wait_until_placed
+lazy from argosy.sql.storage.unpublished.spilling import revert, write_in_batches
+lazy from argosy.sql.storage.unpublished.splits import carried_splits, find_splits, make_splits
+lazy from argosy.txn.client.locks.barriers import raise_barrier
 
 
 class LoadLimits(NamedTuple):

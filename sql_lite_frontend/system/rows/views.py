@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 from datetime import UTC
+lazy from zoneinfo import ZoneInfo, available_timezones
 
 from argosy.node.base.dates import datetime, hide_date_classes
 from argosy.sql.base.arrays import Array
@@ -137,8 +138,6 @@ def _cursors(context: SystemContext) -> Iterable[Row]:
 
 
 def _time_zones(context: SystemContext) -> Iterator[Row]:
-    from zoneinfo import ZoneInfo, available_timezones
-
     now = datetime.fromtimestamp(context.now(), UTC)
     for name in sorted(available_timezones()):
         local = now.astimezone(ZoneInfo(name))

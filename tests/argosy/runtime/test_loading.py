@@ -1,18 +1,37 @@
-"""An open loads the node and the key-value API, and no other release follows. Each program runs in a new process."""
+"""A node loads its code soon after the open, and no other release follows. Each program runs in a new process."""
 
 import re
 
 import pytest
 
+import argosy
 from tests.argosy.import_support import ROOT, run_python
 
 # Beside the extras, this names what only another kind of open needs.
 LOADED_LATER = re.compile(
-    r"argosy\.(sql\.|backup\.|txn\.tracing\.|api.coordination.table_watch|node.transport.tls"
-    r"|runtime\.(async_entry|handles.memory|join|legacy|shared|tls_requirement))"
+    r"argosy\.(sql\.|backup\.|txn\.tracing\.|api.coordination.table_watch|node.transport.tls|node.base.version|loading"
+    r"|dbapi.aio|runtime\.(aio|async_entry|handles.memory|join|legacy|offline|shared))"
 )
+# `finish_short_run` lets the node's five seconds pass, and waits until it has loaded its code.
 PROLOGUE = """
-import os, sys, threading, argosy
+import os, sys, threading, time, argosy
+from argosy.runtime import preload
+may_load, has_loaded, load_later = threading.Event(), threading.Event(), preload.load_node_later
+
+def load_on_demand(loop):
+    steps = load_later(loop)
+    pause = next(steps)
+    while not may_load.is_set():
+        yield preload.Sleep(0.01)
+    while (step := next(steps)) != pause:
+        yield step
+    has_loaded.set()
+
+def finish_short_run():
+    may_load.set()
+    has_loaded.wait()
+
+preload.load_node_later = load_on_demand
 path = {path!r}
 db = argosy.open(path)
 db.put("key", "value")
@@ -31,8 +50,9 @@ def run(tmp_path):
     return run_program
 
 
-def test_open_loads_every_request(run):
+def test_node_loads_every_request(run):
     code = """
+finish_short_run()
 from argosy.node.base.codec import message_tags
 from argosy.node.protocol.tags import Tag
 print(*[name for name, tag in vars(Tag).items() if name.isupper() and tag not in message_tags()])"""
@@ -40,15 +60,54 @@ print(*[name for name, tag in vars(Tag).items() if name.isupper() and tag not in
     assert run(code) == ["LOG_REWRITE", "DATA_DIR_CHANGE", *recovery_files.split()]
 
 
-def test_functions_import_only_extras_or_what_is_loaded(run):
-    code = """
+@pytest.mark.parametrize("statement", ["pass", "import argosy.dbapi"])
+def test_only_extras_stay_unloaded(run, statement):
+    code = f"""
+{statement}
+finish_short_run()
 import pathlib, re
-for each in [module for name, module in sys.modules.items() if name.startswith("argosy.")]:
+for each in [module for name, module in sys.modules.items() if name.partition(".")[0] == "argosy"]:
     source = pathlib.Path(each.__file__).read_text("utf-8") if each.__file__.endswith(".py") else ""
-    for module, name in re.findall(r"  from (argosy\\S+) import (\\w*)", source.partition("def ")[2]):
-        if module not in sys.modules or name and not hasattr(sys.modules[module], name):
-            print(f"{module}.{name}")"""
-    assert [each for each in run(code) if not LOADED_LATER.match(each)] == []
+    for module, name in re.findall(r"(?:  |lazy )from (argosy\\S+) import [(\\s]*(\\w*)", source):
+        if module not in sys.modules or name not in dir(sys.modules[module]):
+            print(f"{{module}}.{{name}}")
+print(*{{"pgparse", "regex", "ssl", "trio"}} & sys.modules.keys())"""
+    missing = run(code)
+    assert [each for each in missing if not LOADED_LATER.match(each)] == []
+    assert statement == "pass" or not any(
+        each.startswith(("argosy.sql.statements", "argosy.sql.optim")) for each in missing
+    )
+
+
+def test_short_run_loads_neither_the_scheduler_nor_the_network_nor_recovery_nor_etcd(run):
+    unneeded = r"scheduler.policy|transport.(connection|handshake)|placement.recovery|etcd|txn.recipes|api.async"
+    assert [each for each in run("db.close(); print(*sys.modules)") if re.search(unneeded, each)] == []
+
+
+def test_short_run_whose_files_are_replaced_says_so_and_loses_nothing(run, tmp_path):
+    code = """
+import logging
+logging.disable()
+os.unlink(argosy.__path__[0])
+for call in lambda: db.count(), lambda: (finish_short_run(), db.put("late", "")):
+    try:
+        call()
+    except (ImportError, argosy.ArgosyError) as error:
+        print(str(error).endswith("restart this program"))
+os._exit(sys.stdout.flush() or 0)"""
+    assert run(code) == ["True", "True"]
+    with argosy.open(tmp_path / "data") as db:
+        assert list(db.scan()) == [(b"key", b"value")]
+
+
+def test_module_that_a_patch_has_dropped_is_not_loaded_twice(run):
+    code = """
+from unittest import mock
+with mock.patch.dict(sys.modules):
+    from argosy.txn.recipes.queue import QueueItem
+import argosy.txn.recipes.queue as again
+print(again.QueueItem is QueueItem, again.__spec__.origin == again.__file__, db.queue("q").put("x") is not None)"""
+    assert run(code) == ["True", "True", "True"]
 
 
 @pytest.mark.sampled(every=2)
@@ -57,6 +116,7 @@ def test_program_survives_a_removal_or_an_upgrade(run, change):
     code = f"""
 import logging
 logging.basicConfig(stream=sys.stdout)
+finish_short_run()
 marker = argosy.node.base.imports.__file__
 os.unlink(argosy.__path__[0])
 {change}
@@ -105,10 +165,11 @@ except errors.Malformed as error:
     assert re.fullmatch(r"TransferLeader\(.*\ncannot load .* restart this program\n", run_python("-c", code).stdout)
 
 
-def test_open_loads_the_node_although_all_imports_are_lazy(tmp_path):
+def test_node_is_loaded_although_all_imports_are_lazy(tmp_path):
     code = """
 import os, sys, argosy
 db = argosy.open(sys.argv[1])
+argosy.runtime.preload.load_node()
 argosy.node.base.imports.is_package_replaced = lambda: True
 db.run(lambda tx: tx.put("b", "1"))
 print(db.add("n", 1), sys.get_lazy_imports(), flush=True)

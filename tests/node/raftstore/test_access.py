@@ -6,7 +6,6 @@ from typing import Any
 import pytest
 
 import argosy
-import argosy.runtime.preload  # This import defines every message class.
 from argosy.node.base import codec
 from argosy.node.base.codec import encode
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send
@@ -25,6 +24,7 @@ from argosy.ranges.placement.protocol.messages import (
     SetSettings,
 )
 from argosy.runtime import remote
+from argosy.runtime.preload import load_node
 
 CLIENT_REQUESTS = {
     *(
@@ -163,6 +163,7 @@ JOIN = JoinCluster(bytes(16), "127.0.0.1:1", (), CLUSTER_VERSIONS)
 
 def test_every_request_is_assigned_to_clients_or_to_nodes() -> None:
     """A new request belongs in `NODE_REQUESTS`, or else in `CLIENT_REQUESTS`, with a declared `permission`."""
+    load_node()
     message_classes = [each for each in codec._message_classes if not each.__module__.startswith("tests")]
     requests = {each.__name__ for each in message_classes if each.kind is not None}
     assert {each.__name__ for each in message_classes if each.permission != "node"} & requests == CLIENT_REQUESTS

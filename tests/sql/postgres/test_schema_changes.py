@@ -76,6 +76,7 @@ def test_a_stored_expression_names_the_extra_that_it_needs(pg, run, monkeypatch)
     parse_stored_expression.cache_clear()
     for name in ("script", "library"):
         monkeypatch.delitem(sys.modules, f"argosy.sql.parser.pg_query.{name}")
+        monkeypatch.delattr(sys.modules["argosy.sql.parser.pg_query"], name)
     monkeypatch.setitem(sys.modules, "pgparse", None)
     assert run("SELECT * FROM t") == []
     with pytest.raises(SqlError, match="`postgres` extra"):

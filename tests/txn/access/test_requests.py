@@ -4,7 +4,6 @@ from types import SimpleNamespace
 
 import pytest
 
-import argosy.runtime.preload  # noqa: F401  (defines every message class)
 from argosy.api.mapping.rows import RowFormat
 from argosy.node.base import codec
 from argosy.node.base.permissions import DIRECTORY_OWNER, NAMELESS, NODE_CERTIFICATE
@@ -19,6 +18,7 @@ from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE, LOCK_MARKS, 
 from argosy.ranges.base.messages import Intent
 from argosy.ranges.placement.protocol.access import AccessRules, Grant, SetAccessRules, SqlRole, User
 from argosy.ranges.placement.protocol.rules import PlacementRule
+from argosy.runtime.preload import load_node
 from argosy.txn.access.authority import NodeAuthority
 from argosy.txn.access.grants import DatabaseGrants
 from argosy.txn.access.privileges import DATABASE, PUBLIC_SCHEMA, Record
@@ -31,6 +31,7 @@ from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.sequences.messages import COUNTERS_PREFIX
 from tests.txn.access.support import ROLES, RULES
 
+load_node()  # This defines every message class.
 CLASSES = {each.__name__: each for each in codec._message_classes if not each.__module__.startswith("tests")}
 ID, KEY, SECRET = bytes(16), USER_SPACE + b"app/k", USER_SPACE + b"secret"
 LEASE = RULES.find("app_writer").number << LEASE_OWNER_SHIFT | 7

@@ -7,10 +7,10 @@ from typing import NamedTuple
 from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.keys import MAX_KEY
 from argosy.txn.client.context import MemoryLimits
-from argosy.txn.client.reads.position import ReadPosition
 from argosy.txn.client.spill.reads import KeySpans, spill_reads
 from argosy.txn.client.spill.spans import coalesce_spans, condense_keys
 from argosy.txn.protocol.config import SPANS_MAX
+lazy from argosy.txn.client.reads.position import ReadPosition
 
 
 class ReadSet(NamedTuple):

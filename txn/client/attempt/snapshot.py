@@ -10,19 +10,19 @@ from argosy.ranges.base.config import READ_KEYS_MAX, SCAN_ROWS_MAX
 from argosy.ranges.base.keys import key_weight, total_weight
 from argosy.ranges.base.messages import EpochNotMatch
 from argosy.ranges.base.timestamp import LOGICAL_MAX
-from argosy.ranges.routing.fanout import for_keys, send_to_leaders
 from argosy.ranges.routing.range_cache import KeyRoute, key_before
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
-from argosy.txn.client.errors import read_error
-from argosy.txn.client.reads import read_ahead
 from argosy.txn.client.reads.activity import Activity
 from argosy.txn.client.reads.holds import HoldClient
-from argosy.txn.client.reads.read_ahead import PagedRead, ReadAhead, scan_of
 from argosy.txn.client.reads.replica_selector import ReplicaSelector
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, SNAPSHOT_TOO_OLD_MESSAGE, Aborted, Unavailable
 from argosy.txn.protocol.replies import READ_RESPONSES, BelowSafePoint, ReadResponse, ScanResponse, VersionedResponse
 from argosy.txn.requests.read import ReadRequest, ScanRequest
 from argosy.txn.requests.versioned import VersionedRead
+lazy from argosy.ranges.routing.fanout import for_keys, send_to_leaders
+lazy from argosy.txn.client.errors import read_error
+lazy from argosy.txn.client.reads import read_ahead
+lazy from argosy.txn.client.reads.read_ahead import PagedRead, ReadAhead, scan_of
 
 OPEN_SCANS_MAX: Final = 4  # scans of one transaction that read ahead at the same time
 

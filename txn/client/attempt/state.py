@@ -15,13 +15,13 @@ from argosy.txn.client.context import DEFAULT_LIMITS, MemoryLimits
 from argosy.txn.client.keyspace import Keyspace, checked_size
 from argosy.txn.client.locks.locker import Locker
 from argosy.txn.client.reads.holds import HoldClient
-from argosy.txn.client.reads.position import ReadPosition
 from argosy.txn.client.reads.replica_selector import ReplicaSelector
 from argosy.txn.client.spill.runs import Changes
-from argosy.txn.client.spill.writes import PagedWrites
 from argosy.txn.protocol.errors import BadInput
 from argosy.txn.protocol.replies import BelowSafePoint, ReadResponse
 from argosy.txn.requests.read import ReadRequest
+lazy from argosy.txn.client.reads.position import ReadPosition
+lazy from argosy.txn.client.spill.writes import PagedWrites
 
 if TYPE_CHECKING:
     from argosy.txn.client.locks.held import HeldLocks

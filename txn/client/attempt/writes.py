@@ -5,14 +5,14 @@ from typing import Final
 
 from sortedcontainers import SortedDict
 
-from argosy.txn.client.attempt.adds import PendingAdd
 from argosy.txn.client.context import MemoryLimits
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.spill.runs import Changes, RunFile, RunSet
-from argosy.txn.client.spill.writes import SpilledWrites, spill
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
 from argosy.txn.protocol.counters import REFUSED_VALUE_BYTES, Addition
 from argosy.txn.protocol.errors import BadInput
+lazy from argosy.txn.client.attempt.adds import PendingAdd
+lazy from argosy.txn.client.spill.writes import SpilledWrites, spill
 
 UNKNOWN_SUM: Final = b""
 

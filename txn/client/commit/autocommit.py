@@ -7,9 +7,6 @@ from argosy.node.base.coroutine import Coro, Send
 from argosy.node.protocol.disk_messages import DiskFull
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS, Router, SendResult
 from argosy.txn.client.commit.committer import TxnIdGenerator
-from argosy.txn.client.commit.outcome import resolve_unknown
-from argosy.txn.client.commit.submission import Failed, Next, Submission, failed_by
-from argosy.txn.client.errors import contention_error, is_last_chance
 from argosy.txn.protocol.counters import COUNTER_MAX, Addition, as_integer
 from argosy.txn.protocol.errors import (
     NO_TIMESTAMP_MESSAGE,
@@ -31,8 +28,11 @@ from argosy.txn.protocol.replies import (
     StartTsTooOld,
     TxnAborted,
 )
-from argosy.txn.requests.conditional import Add, ConditionalPut
 from argosy.txn.requests.read import ReadRequest
+lazy from argosy.txn.client.commit.outcome import resolve_unknown
+lazy from argosy.txn.client.commit.submission import Failed, Next, Submission, failed_by
+lazy from argosy.txn.client.errors import contention_error, is_last_chance
+lazy from argosy.txn.requests.conditional import Add, ConditionalPut
 
 # A write is sent under a second id if the first had an unknown outcome and turned out not to be applied (rule U3).
 CONDITIONAL_TRIES = 2

@@ -1,16 +1,14 @@
 """The waits and barriers by which a commit with dependencies gets past other writers (rules N3 and N16)."""
 
 from copy import copy
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.txn.client.locks.barriers import raise_barrier, wants_barrier
 from argosy.txn.client.locks.held import locks_of
 from argosy.txn.contention.modes import NO_KEY_UPDATE, UPDATE
 from argosy.txn.protocol.errors import Aborted, LockTimeout
-
-if TYPE_CHECKING:
-    from argosy.txn.client.transaction import KvTransaction
+lazy from argosy.txn.client.transaction import KvTransaction
 
 PAUSE_SECONDS_MAX: Final = 0.05  # between two rounds
 STARVING_SECONDS: Final = 1.0  # A commit that has kept failing for this long raises barriers, whatever its size.

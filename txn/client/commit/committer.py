@@ -7,13 +7,13 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.messages import Done
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.routing.router import Router, SendResult
-from argosy.txn.client.attempt.state import TxnState
-from argosy.txn.client.commit.commit_set import CommitSet
-from argosy.txn.client.errors import abort_error, read_error
-from argosy.txn.coordinator.commit_state import CommitState
 from argosy.txn.coordinator.coordinator import TxnCoordinator
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.protocol.replies import Locked, ReadConflict, StartTsTooOld
+lazy from argosy.txn.client.attempt.state import TxnState
+lazy from argosy.txn.client.commit.commit_set import CommitSet
+lazy from argosy.txn.client.errors import abort_error, read_error
+lazy from argosy.txn.coordinator.commit_state import CommitState
 
 AVOID_COORDINATOR_SECONDS: Final = 60.0  # how long a coordinator is avoided after it was unresponsive or too slow
 

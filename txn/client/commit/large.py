@@ -6,7 +6,7 @@ coroutine may be closed. The primary's leader resolves the intents in either cas
 
 from bisect import bisect_left
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from argosy.node.base.codec import Message
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
@@ -46,9 +46,7 @@ from argosy.txn.protocol.replies import (
 )
 from argosy.txn.requests.large import BeginLargeTxn, CommitLargeTxn, HeartbeatTxn
 from argosy.txn.requests.resolve import PutTxnRecord
-
-if TYPE_CHECKING:
-    from argosy.txn.client.transaction import KvTransaction
+lazy from argosy.txn.client.transaction import KvTransaction
 
 FIRST_SEAL_SECONDS: Final = 0.5
 COMMIT_ATTEMPTS: Final = 8

@@ -2,7 +2,7 @@
 
 from contextlib import suppress
 from math import ceil
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import PermissionDenied
@@ -14,9 +14,7 @@ from argosy.txn.contention.modes import (
     PREFIX_SHARE,
     PREFIX_SHARE_ROW_EXCLUSIVE,
 )
-
-if TYPE_CHECKING:
-    from argosy.txn.client.transaction import KvTransaction
+lazy from argosy.txn.client.transaction import KvTransaction
 
 BRIEF_WAIT_SECONDS: Final = 0.4  # So short a wait is never reported, and cannot complete a deadlock (rule N6).
 

@@ -1,7 +1,5 @@
 """The requests for a lock on a prefix that spans several ranges (rule N18)."""
 
-from typing import TYPE_CHECKING
-
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.messages import EpochNotMatch
@@ -10,9 +8,7 @@ from argosy.ranges.routing.router import MOVED, SendResult
 from argosy.txn.client.errors import read_error
 from argosy.txn.client.locks.requests import find_range, poll_range
 from argosy.txn.contention.lock_messages import ClaimPrefix, KeysLocked, LockBlocked, LockKeys
-
-if TYPE_CHECKING:
-    from argosy.txn.client.database import KvDatabase
+lazy from argosy.txn.client.database import KvDatabase
 
 
 def poll_prefix(database: "KvDatabase", message: LockKeys) -> Coro[KeysLocked | LockBlocked]:

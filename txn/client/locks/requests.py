@@ -4,7 +4,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Collection, Container, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import RequestRejected
@@ -12,12 +12,7 @@ from argosy.node.base.spans import Span, SpanSet, after_prefix
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import count_fitting, key_weight
 from argosy.ranges.base.messages import EpochNotMatch
-from argosy.ranges.routing.fanout import for_keys, for_spans
 from argosy.ranges.routing.router import MOVED, RPC_TIMEOUT_SECONDS, Router, SendResult
-from argosy.txn.client.attempt.state import TxnState
-from argosy.txn.client.errors import read_error
-from argosy.txn.client.locks.locker import Locker
-from argosy.txn.client.locks.records import Answer, Lock
 from argosy.txn.contention.lock_messages import (
     LOCK_SECONDS,
     KeysLocked,
@@ -35,9 +30,12 @@ from argosy.txn.protocol.config import CHECK_KEYS_MAX
 from argosy.txn.protocol.errors import SNAPSHOT_TOO_OLD_MESSAGE, Aborted, Deadlock, LockTimeout, Unavailable
 from argosy.txn.protocol.replies import BelowSafePoint, KeysChecked
 from argosy.txn.requests.check import CheckKeys
-
-if TYPE_CHECKING:
-    from argosy.txn.client.database import KvDatabase
+lazy from argosy.ranges.routing.fanout import for_keys, for_spans
+lazy from argosy.txn.client.attempt.state import TxnState
+lazy from argosy.txn.client.database import KvDatabase
+lazy from argosy.txn.client.errors import read_error
+lazy from argosy.txn.client.locks.locker import Locker
+lazy from argosy.txn.client.locks.records import Answer, Lock
 
 # A request may wait for the locks of the previous leader, then for a lock, and then for an intent.
 LOCK_RPC_SECONDS: Final = 3 * POLL_SECONDS + RPC_TIMEOUT_SECONDS

@@ -1,14 +1,11 @@
 """Reads of a transaction's write buffer as it was at a savepoint."""
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from argosy.txn.client.savepoint import Savepoint
 from argosy.txn.client.spill.runs import PAGE_BLOCKS, Changes, Page, RunFile, RunSet
 from argosy.txn.client.spill.writes import PagedWrites, SpilledWrites, first_keys
-
-if TYPE_CHECKING:
-    from argosy.txn.client.attempt.state import TxnState
+lazy from argosy.txn.client.attempt.state import TxnState
 
 
 class EarlierWrites(PagedWrites):

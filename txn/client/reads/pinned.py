@@ -7,9 +7,9 @@ from argosy.ranges.base.config import PIN_TIMESTAMPS
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.txn.client.attempt.state import TxnState
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.errors import read_error
 from argosy.txn.protocol.replies import BelowSafePoint
 from argosy.txn.requests.pin import Pin, PinKey
+lazy from argosy.txn.client.errors import read_error
 
 RENEWAL_MARGIN: Final = PIN_TIMESTAMPS // 4 * TIMESTAMP_STEP  # for the timestamps that other clients have taken
 

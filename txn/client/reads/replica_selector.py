@@ -14,17 +14,17 @@ from argosy.txn.protocol.replies import (
     READ_RESPONSES,
     BelowSafePoint,
 )
-from argosy.txn.requests.compute import ComputeRequest
-from argosy.txn.requests.count import CountRequest
-from argosy.txn.requests.follower_read import (
+lazy from argosy.txn.requests.compute import ComputeRequest
+lazy from argosy.txn.requests.count import CountRequest
+lazy from argosy.txn.requests.follower_read import (
     FollowerCompute,
     FollowerCount,
     FollowerQuery,
     FollowerScanSpans,
     FollowerVersionedRead,
 )
-from argosy.txn.requests.spans import ScanSpans
-from argosy.txn.requests.versioned import ProbeScan, ReadLeases, VersionedRead
+lazy from argosy.txn.requests.spans import ScanSpans
+lazy from argosy.txn.requests.versioned import ProbeScan, ReadLeases, VersionedRead
 
 AVOID_SECONDS = 2.0  # how long a range's reads go to its leader after a follower failed to answer
 AVOID_SICK_SECONDS = 10.0  # how long a node that has called itself sick gets no reads

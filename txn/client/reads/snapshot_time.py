@@ -15,8 +15,8 @@ from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_MAX, TIMESTAMP_S
 from argosy.ranges.placement.protocol.messages import STALENESS_SECONDS_MAX, GetStaleTimestamp, StaleTimestampResponse
 from argosy.ranges.placement.protocol.outage import GetKnownTimestamp, KnownTimestamp
 from argosy.ranges.routing.router import Router
-from argosy.txn.client.timestamps import fresh_timestamp
 from argosy.txn.protocol.errors import NO_TIMESTAMP_MESSAGE, BadInput, Unavailable
+lazy from argosy.txn.client.timestamps import fresh_timestamp
 
 
 class SnapshotTimestamps:

@@ -5,17 +5,16 @@ Only `Aborted` is retried, which includes an unknown outcome that turned out not
 
 import logging
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
-from argosy.txn.client.retries import turns
-from argosy.txn.client.retries.explaining import ReadTrace, function_name, noting_commit, watched_commits
-from argosy.txn.client.retries.turns import Turns
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown
+lazy from argosy.txn.client.database import KvDatabase
+lazy from argosy.txn.client.retries import turns
+lazy from argosy.txn.client.retries.explaining import ReadTrace, function_name, noting_commit, watched_commits
+lazy from argosy.txn.client.retries.turns import Turns
 
-if TYPE_CHECKING:
-    from argosy.txn.client.database import KvDatabase
 BACKOFF_SECONDS_MIN = 0.005
 BACKOFF_SECONDS_MAX = 0.5
 # After more failures than this the queue evidently does not help, as against inserts, and retries also back off.

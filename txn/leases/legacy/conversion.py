@@ -6,7 +6,6 @@ from typing import ClassVar, Final
 
 from argosy.node.base.codec import Message
 from argosy.node.base.coroutine import Coro, Send, Sleep, Spawn
-from argosy.node.base.footprint import Footprint, ScanWindow
 from argosy.node.base.permissions import Permission
 from argosy.node.protocol.messages import Done, GroupNotFound, NotLeader
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, Wait
@@ -19,14 +18,15 @@ from argosy.ranges.state.mvcc import decode_intent, intent_lease
 from argosy.ranges.state.requests import RangeCommand, RangeQuery
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.errors import read_error
-from argosy.txn.leases.legacy.commands import NameAttached
-from argosy.txn.leases.naming.batches import BATCH_KEYS, Attachment, send_batches
 from argosy.txn.leases.records import CONVERSION_KEY, CONVERTED, attachment_lease_id, is_attachable
 from argosy.txn.leases.table import table_of
 from argosy.txn.protocol.errors import OPERATION_ERRORS, Unavailable
-from argosy.txn.protocol.validation import require
 from argosy.txn.requests.shapes import AtSpanStart
+lazy from argosy.node.base.footprint import Footprint, ScanWindow
+lazy from argosy.txn.client.errors import read_error
+lazy from argosy.txn.leases.legacy.commands import NameAttached
+lazy from argosy.txn.leases.naming.batches import BATCH_KEYS, Attachment, send_batches
+lazy from argosy.txn.protocol.validation import require
 
 LEASE_NAMES_VERSION: Final = 15  # A node that has stored this cluster version writes no row without a name.
 CONVERTED_PAGES_AT_OPEN: Final = 4

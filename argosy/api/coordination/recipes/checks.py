@@ -7,6 +7,8 @@ client could then make it connect to any address.
 import socket
 from contextlib import closing
 from urllib.parse import urlsplit
+lazy import http.client
+lazy import ssl
 
 from argosy.node.base.clock import Clock, Duration, to_seconds
 from argosy.node.base.threads import new_thread
@@ -47,9 +49,6 @@ class Http(Check):
         self._target = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
 
     def _failure(self) -> str:
-        import http.client  # It loads OpenSSL.
-        import ssl
-
         connection = http.client.HTTPConnection(self._host, self._port, timeout=self.timeout)
         if self._secure:
             context = ssl.create_default_context()
@@ -140,8 +139,6 @@ class ThreadProbe(Probe):
         return self._result
 
     def _run(self) -> None:
-        import http.client
-
         try:
             self._result = self._check._failure()
         except (OSError, ValueError, http.client.HTTPException) as error:

@@ -3,13 +3,13 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from argosy.node.base.stalls import Stall, decode_stall
-from argosy.node.base.terminal import format_size
 from argosy.ranges.placement.protocol.conditions import Sickness
 from argosy.ranges.placement.protocol.config import LOW_FILL, SHED_FILL, SICK_SECONDS
 from argosy.ranges.placement.scheduler.nodes.room import Room
 from argosy.ranges.placement.scheduler.nodes.sickness import leader_share
 from argosy.ranges.placement.scheduler.nodes.view import NodeView
+lazy from argosy.node.base.stalls import Stall, decode_stall
+lazy from argosy.node.base.terminal import format_size
 
 
 @dataclass(frozen=True, slots=True)

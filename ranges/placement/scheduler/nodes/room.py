@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from math import exp, inf
-from statistics import median_low
+lazy from statistics import median_low
 
 from argosy.node.storage.disk.space import UNLIMITED_BYTES
 from argosy.ranges.placement.protocol.config import (

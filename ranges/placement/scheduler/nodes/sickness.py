@@ -2,8 +2,8 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from statistics import median_high, median_low
 from typing import NamedTuple
+lazy from statistics import median_high, median_low
 
 from argosy.node.liveness.delays import MICROSECONDS, Delay
 from argosy.ranges.placement.protocol.conditions import NodeVitals, Sickness

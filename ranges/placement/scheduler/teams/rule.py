@@ -22,8 +22,8 @@ from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.placement.scheduler.projection import ProjectedView
 from argosy.ranges.placement.scheduler.replica_balance import ByteBand, count_tolerance, move_in_team
 from argosy.ranges.placement.scheduler.teams.formation import Division, Effort, Team
-from argosy.ranges.placement.scheduler.teams.steps import steps_into
 from argosy.ranges.placement.scheduler.topology import DEPTH, Domain
+lazy from argosy.ranges.placement.scheduler.teams.steps import steps_into
 
 
 class _Slack:

@@ -5,8 +5,8 @@ from datetime import UTC, tzinfo
 from argosy.sql.base.datatypes.builtin.integers import Identifier
 from argosy.sql.base.datatypes.definition import Reader, Writer
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.system.names import parse_name
 from argosy.sql.base.text_formats.numbers import read_oid
+lazy from argosy.sql.base.system.names import parse_name
 
 SIMPLE = 3748
 ENGLISH = 13_282

@@ -1,7 +1,7 @@
 """The translation of type names, casts and collations."""
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, TypeGuard
+from typing import TypeGuard
 
 from argosy.sql.base.datatypes.builtin.enums import Enumeration
 from argosy.sql.base.datatypes.pg_types import is_builtin_type, resolve_postgres_type
@@ -13,9 +13,7 @@ from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.nodes import POSTGRES, SCHEMAS, Node, Rule, rule, strings, unsupported
 from argosy.sql.parser.query.lowering import check_collation
-
-if TYPE_CHECKING:
-    from argosy.sql.parser.pg_query.translator import Translator
+lazy from argosy.sql.parser.pg_query.translator import Translator
 
 
 def unqualified(names: list[Node], location: int) -> str:

@@ -1,7 +1,6 @@
 """The translation of function calls, aggregates, windows and sort keys."""
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.errors import SqlError
@@ -24,9 +23,7 @@ from argosy.sql.parser.pg_query.nodes import (
     unsupported,
 )
 from argosy.sql.parser.query.lowering import INTERVAL_ARGUMENTS, OPERATOR_NAMES, filtered, single_input, within_group
-
-if TYPE_CHECKING:
-    from argosy.sql.parser.pg_query.translator import Translator
+lazy from argosy.sql.parser.pg_query.translator import Translator
 
 # The names under which the AST has syntax other than a call. Quotes would make them valid function names.
 RESERVED_NAMES = frozenset(

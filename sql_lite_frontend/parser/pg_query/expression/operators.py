@@ -1,7 +1,6 @@
 """The translation of operators, conditions, CASE, row comparisons and subqueries."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import NESTED_OPERATORS_MAX, ROW_VALUES_MAX
@@ -11,9 +10,7 @@ from argosy.sql.parser.pg_query.expression.casts import unqualified
 from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, call, negated, path_as_text, rule
 from argosy.sql.parser.query.lowering import NEGATED, quantified, scalar_query, subquery_columns
 from argosy.sql.parser.query.row_values import compare_rows, row_in_list
-
-if TYPE_CHECKING:
-    from argosy.sql.parser.pg_query.translator import Translator
+lazy from argosy.sql.parser.pg_query.translator import Translator
 
 PATTERN_OPERATORS = {"~~": "like", "~~*": "ilike", "!~~": "like", "!~~*": "ilike"}
 PREFIX_OPERATORS = {"+": "+", "-": "neg", "~": "~", "@": "abs", "|/": "sqrt", "||/": "cbrt", "!!": "!!"}

@@ -1,14 +1,10 @@
 """The translation of the standard's JSON_OBJECT, JSON_ARRAY and IS JSON to function calls."""
 
-from typing import TYPE_CHECKING
-
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.expression.casts import cast
 from argosy.sql.parser.pg_query.nodes import Node, Rule, call, rule, unsupported
-
-if TYPE_CHECKING:
-    from argosy.sql.parser.pg_query.translator import Translator
+lazy from argosy.sql.parser.pg_query.translator import Translator
 
 
 def _object(translator: "Translator", fields: Node) -> ast.Expression:

@@ -3,7 +3,7 @@
 import re
 from decimal import Decimal, InvalidOperation
 from itertools import groupby
-from typing import TYPE_CHECKING, NoReturn
+from typing import NoReturn
 
 from argosy.sql.base.datatypes.builtin.bits import Bit
 from argosy.sql.base.datatypes.builtin.integers import INT4
@@ -14,9 +14,7 @@ from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN, normalize_numeric
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, Rule, call, rule
 from argosy.sql.parser.query.budget import expression_too_deep
-
-if TYPE_CHECKING:
-    from argosy.sql.parser.pg_query.translator import Translator
+lazy from argosy.sql.parser.pg_query.translator import Translator
 
 INT4_MIN, INT4_MAX = -(1 << 31), (1 << 31) - 1
 _INTEGER = re.compile(r"-?(?:[0-9]{1,19}|(?P<prefixed>0[xob][0-9a-f]{1,128}))", re.IGNORECASE)

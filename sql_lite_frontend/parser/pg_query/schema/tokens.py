@@ -3,6 +3,8 @@
 from collections.abc import Iterable
 from typing import NamedTuple
 
+lazy from argosy.sql.parser.pg_query.scanner import scan
+
 
 class Token(NamedTuple):
     """The part `text[start:end]` in lower case, with its quotes. A bracket has the `depth` of what surrounds it."""
@@ -18,8 +20,6 @@ Tokens = list[Token]
 
 def tokens_of(text: str, position: int = 0) -> Tokens:
     """Return the tokens from a position on."""
-    from argosy.sql.parser.pg_query.scanner import scan  # The other dialect imports this module, and needs no scanner.
-
     tokens, depth = Tokens(), 0
     for _, start, end in scan(text, position):
         word = text[start:end].lower()

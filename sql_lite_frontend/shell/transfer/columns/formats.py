@@ -7,8 +7,8 @@ keeps all its values, and also if they may be codes or lists.
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
 
+from argosy.sql.base.records import Record
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.transfer.batch import show
@@ -22,8 +22,7 @@ UNIT = re.compile(r"\s*-?(?:[$€£¥] ?-?[0-9][0-9.,]*|[0-9][0-9.,]*\s?[$€£�
 ORDER_WORDS = {"dmy": "day first", "mdy": "month first", "ymd": "year first"}
 
 
-@dataclass(frozen=True, slots=True)
-class ColumnFormat:
+class ColumnFormat(Record):
     """The type of a column and the way to read its text.
 
     `mark` is the decimal mark. If it is empty, each number has only one reading. `order` and `epoch` are the arguments

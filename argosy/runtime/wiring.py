@@ -11,6 +11,7 @@ from hashlib import blake2b
 
 from argosy.node.base.config import PD_GROUP_ID, NodeSettings
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
+from argosy.node.base.records import Record
 from argosy.node.protocol.ports import LogStorePort, NodeIdentity, StateStorePort, StoreHooks
 from argosy.node.protocol.state_machine import StateMachine
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionGate
@@ -65,8 +66,7 @@ def _load_sql_program(program: bytes, arguments: bytes) -> ProgramRun:
 PROGRAM_LOADERS[SQL_SPACE] = _load_sql_program
 
 
-@dataclass(frozen=True, slots=True)
-class BootstrapData:
+class BootstrapData(Record):
     """The initial state of a new cluster's first node: rows, and each group's (applied index, replica state)."""
 
     rows: tuple[CatalogRow, ...]

@@ -24,6 +24,7 @@ green.py          support for gevent
 decimals.py       decimal contexts that do not depend on the program's
 dates.py          date classes that freezegun does not replace
 intern.py         deduplication of equal values
+records.py        the base class of immutable records, such as syntax trees and plans
 imports.py        imports without the cyclic collector, and never from another release
 stalls.py         the kinds of trouble with a disk
 spans.py          sets of keys, stored as spans

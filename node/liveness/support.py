@@ -32,6 +32,7 @@ from math import inf
 from argosy.node.base.codec import Message
 from argosy.node.base.config import NodeSettings
 from argosy.node.base.pauses import MARGIN_FACTOR, PauseMeter
+from argosy.node.base.records import Record
 from argosy.node.liveness.delays import MICROSECONDS, ROUND_TRIP_WINDOW, Delay, DelayMeter
 from argosy.node.liveness.quiesced_set import QuiescedSet, checksum_of
 from argosy.node.protocol.tags import Tag
@@ -84,15 +85,13 @@ class QuiescedResponse(Message, frozen=True, tag=Tag.QUIESCED_RESPONSE):
     groups: tuple[tuple[int, int], ...]
 
 
-@dataclass(frozen=True, slots=True)
-class SupportExpired:
+class SupportExpired(Record):
     """A notice that the support from `node` expired, so quiesced leaders must check their quorum (rule Z6)."""
 
     node: int
 
 
-@dataclass(frozen=True, slots=True)
-class QuiescenceMismatch:
+class QuiescenceMismatch(Record):
     """Groups that are quiesced here but not listed by their leader's node. They must probe it (rules Z3 and Z4)."""
 
     node: int

@@ -10,6 +10,7 @@ from enum import IntEnum
 from typing import Any, NamedTuple
 
 from argosy.node.base.codec import FastStruct
+from argosy.node.base.records import Record
 from argosy.node.protocol.messages import Incarnations
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, WIRE_VERSIONS, VersionRange
 from argosy.node.raft.messages import Entry
@@ -45,8 +46,7 @@ class PeerRole(IntEnum):
     CLIENT = 2
 
 
-@dataclass(frozen=True, slots=True)
-class Hello:
+class Hello(Record):
     """The handshake message, which each side sends first.
 
     `routes` has the placement driver's members as the sender last knew them, as (node, address) pairs. `expected_node`
@@ -148,15 +148,13 @@ class StateFlushed(FastStruct):
     applied_indexes: tuple[tuple[int, int], ...]
 
 
-@dataclass(frozen=True, slots=True)
-class DiskFailed:
+class DiskFailed(Record):
     """A permanent disk failure. The node must stop, because later writes cannot be trusted after a failed sync."""
 
     reason: str
 
 
-@dataclass(frozen=True, slots=True)
-class SnapshotExported:
+class SnapshotExported(Record):
     """The result of `StateStorePort.export_snapshot`, with the rows in the chunks that `restore` takes."""
 
     export_id: int

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from argosy.node.base.coroutine import Coro, DoneCallback
+from argosy.node.base.records import Record
 from argosy.node.protocol.access import Authority
 from argosy.node.protocol.events import Effects, LogRecord, RecoveredLog
 from argosy.node.protocol.messages import Incarnations
@@ -206,8 +207,7 @@ class AddressBook(Protocol):
         ...
 
 
-@dataclass(frozen=True, slots=True)
-class NodeIdentity:
+class NodeIdentity(Record):
     """The identity of a running node.
 
     `incarnation` counts the node's starts, and is durable before it sends anything. `labels` may differ for each start.

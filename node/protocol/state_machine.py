@@ -12,6 +12,7 @@ from typing import Any, Final, Protocol
 
 from argosy.node.base.codec import Dispatchable, FastStruct
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.records import Record
 from argosy.node.raft.messages import Configuration
 lazy from argosy.node.base.footprint import Footprint
 lazy from argosy.node.protocol.recorder import Recorder
@@ -204,16 +205,14 @@ class Answer(FastStruct):
     reply: Any
 
 
-@dataclass(frozen=True, slots=True)
-class GrantReadIndex:
+class GrantReadIndex(Record):
     """The decision to grant a follower read.
 
     The replica replies with a `ReadIndexGrant` for the last index that it has handed out for applying.
     """
 
 
-@dataclass(frozen=True, slots=True)
-class StartGroup:
+class StartGroup(Record):
     """An effect of applying a split: create this node's replica of the new right-hand group.
 
     `configuration` is the encoded Raft configuration, and `machine_state` is the state machine's encoded state.
@@ -225,8 +224,7 @@ class StartGroup:
     machine_state: bytes
 
 
-@dataclass(frozen=True, slots=True)
-class StopGroup:
+class StopGroup(Record):
     """An effect of applying a merge: remove this node's replica of the absorbed group, but keep its rows.
 
     That replica must be frozen for `merge_id`, which implies that it holds everything its group ever applied.
@@ -236,13 +234,11 @@ class StopGroup:
     merge_id: int
 
 
-@dataclass(frozen=True, slots=True)
-class NotifyObserver:
+class NotifyObserver(Record):
     """An effect of a rare change that operators want to know about: call the store's `ReplicaObserver`."""
 
 
-@dataclass(frozen=True, slots=True)
-class DeferredReply:
+class DeferredReply(Record):
     """The reply of a command that has changed nothing, if it needs a large value.
 
     The replica that answers calls `read` before it applies another entry, and only if its reply budget has room.

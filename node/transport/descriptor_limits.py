@@ -5,10 +5,10 @@ the node complete a handshake when all client slots are taken, and so tell a ret
 """
 
 import resource
-from dataclasses import dataclass
 from typing import Final
 
 from argosy.node.base.config import PENDING_HANDSHAKES_MAX
+from argosy.node.base.records import Record
 
 RESERVE_MIN: Final = 80
 RESERVE_MAX: Final = 1024
@@ -16,8 +16,7 @@ HANDSHAKES_MIN: Final = 16  # These are part of the reserve.
 UNLIMITED: Final = 1 << 20
 
 
-@dataclass(frozen=True, slots=True)
-class DescriptorBudget:
+class DescriptorBudget(Record):
     """The limits that follow from a process's limit on open files."""
 
     limit: int

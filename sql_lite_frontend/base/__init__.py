@@ -15,7 +15,6 @@ lexical.py     the quoting of names and strings
 limits.py      size limits and tuning constants, and the checks that run before parsing
 native_operators.py  the ranges in which integer functions equal Python's operators
 pausing.py     pauses inside plain functions, and threads for long calls into C
-records.py     the base class of syntax trees and plans
 rows.py        the annotations for SQL values and rows
 session_use.py the settings and sequences that a part of a statement reads and changes
 settings.py    the settings of SET and PRAGMA

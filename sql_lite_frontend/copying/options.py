@@ -5,8 +5,8 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from argosy.node.base.records import Record
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.records import Record
 from argosy.sql.parser.utility.postgres_ast import ALL_COLUMNS as ALL_COLUMNS
 from argosy.sql.parser.utility.postgres_ast import COLUMN_OPTIONS as COLUMN_OPTIONS
 from argosy.sql.parser.utility.postgres_ast import TEXT_OPTIONS as TEXT_OPTIONS

@@ -5,10 +5,10 @@ from functools import partial
 from typing import Any, Final, NamedTuple, Protocol
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.records import Record
 from argosy.ranges.placement.protocol.access import AccessRules
 from argosy.sql.base.datatypes.pg_types import text_encoder
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Value
 from argosy.sql.base.settings import SETTINGS, TRANSACTION_SETTINGS, Settings, checked_value
 from argosy.sql.base.stacks import Stack

@@ -2,8 +2,8 @@
 
 from collections.abc import Collection
 
+from argosy.node.base.records import Record
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.expression.compiler import unwrap_subquery_result
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Sequence
 
-from argosy.sql.base.records import Record
+from argosy.node.base.records import Record
 from argosy.sql.base.rows import Value
 from argosy.sql.expression.nodes import Constant, Expression, Operation, Parameter, is_volatile
 

@@ -10,7 +10,7 @@ from datetime import UTC, tzinfo
 from typing import NamedTuple
 from uuid import UUID
 
-from argosy.sql.base.records import Record
+from argosy.node.base.records import Record
 from argosy.sql.base.rows import Row, Value
 lazy from argosy.sql.functions.limits import check_length
 

@@ -11,10 +11,10 @@ from functools import cached_property, partial
 from itertools import product
 from typing import Literal
 
+from argosy.node.base.records import Record
 from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.sql.base.datatypes.pg_types import PgType, named_type
 from argosy.sql.base.dialect import Dialect
-from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import Type
 from argosy.sql.functions.accumulators import Count

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from enum import Enum
 
+from argosy.node.base.records import Record
 from argosy.sql.base.lexical import quote_identifier, quote_unless_plain
-from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Row
 from argosy.sql.storage.catalog import Table
 from argosy.sql.storage.index_entries import format_key

@@ -6,9 +6,9 @@ session are defined in sql_lite_frontend/parser/utility/session_ast.py.
 
 from dataclasses import dataclass, field, replace
 
+from argosy.node.base.records import Record
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.dialect import Dialect
-from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.qualified import bare_name, schema_of, written_name
 from argosy.sql.base.types import Type

@@ -5,10 +5,10 @@ from dataclasses import dataclass, field
 from enum import IntEnum, auto
 from typing import Any
 
+from argosy.node.base.records import Record
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser import ast

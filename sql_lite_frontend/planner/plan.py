@@ -9,10 +9,10 @@ from collections.abc import Callable, Collection, Container, Iterable, Iterator,
 from dataclasses import dataclass, field, is_dataclass, replace
 from typing import Literal
 
+from argosy.node.base.records import Record
 from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
 from argosy.sql.base.memory import estimate_row_bytes
 from argosy.sql.base.pausing import allow_pause
-from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.session_use import NO_USE, SessionUse
 from argosy.sql.base.types import Type, TypeInfo

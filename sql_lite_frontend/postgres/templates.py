@@ -15,12 +15,12 @@ from datetime import tzinfo
 from decimal import Decimal
 
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.records import Record
 from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.datatypes.builtin.integers import INT4
 from argosy.sql.base.datatypes.pg_types import text_decoder
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import LONG_STATEMENT_CHARS, STATEMENT_CACHE_SIZE
-from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.transaction_state import TransactionState

@@ -3,9 +3,9 @@
 The checker trusts no type and no nullability of an operation. It derives both from the operands.
 """
 
+from argosy.node.base.records import Record
 from argosy.sql.base.datatypes.registry import PLAIN_TYPES
 from argosy.sql.base.limits import COLUMNS_MAX
-from argosy.sql.base.records import Record
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.expression.formulas import NAME_PREFIX, Formula
 from argosy.sql.expression.nodes import Expression, Field, Operation, Parameter, referenced_fields

@@ -8,10 +8,10 @@ from typing import Any
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.decimals import call_in_own_context
+from argosy.node.base.records import Record
 from argosy.sql.base.datatypes.parameters import check_parameter
 from argosy.sql.base.datatypes.registry import SQL_TYPES
 from argosy.sql.base.memory import estimate_batch_bytes
-from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN

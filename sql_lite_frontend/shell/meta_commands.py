@@ -13,9 +13,9 @@ from shutil import get_terminal_size
 from textwrap import wrap
 from typing import TextIO
 
+from argosy.node.base.records import Record
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.limits import BATCH_ROWS
-from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Rows
 from argosy.sql.shell import describe, script
 from argosy.sql.shell.console.arguments import split_word

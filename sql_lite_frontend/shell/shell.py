@@ -9,9 +9,9 @@ from itertools import chain, islice
 from argosy.node.base.clock import Clock
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import NodeError
+from argosy.node.base.records import Record
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.executor.transaction_state import NO_WORK
 from argosy.sql.parser import ast

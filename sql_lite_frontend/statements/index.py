@@ -37,8 +37,8 @@ from math import inf
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.records import Record
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Rows
 from argosy.sql.base.system.qualified import sibling_name
 from argosy.sql.executor.locks import is_lockable, lock_storage

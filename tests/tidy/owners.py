@@ -26,7 +26,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "msgspec": (
         "node/base/codec.py",
         "argosy/backup/manifest.py",
-        "sql_lite_frontend/base/records.py",
+        "node/base/records.py",
         "sql_lite_frontend/executor/spill/codec.py",
         "sql_lite_frontend/pushdown/program.py",
         "sql_lite_frontend/shell/transfer/reading/json_reader.py",

@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from typing import Final
 
+from argosy.node.base.records import Record
 from argosy.txn.protocol.config import Retention
 
 POLL_SECONDS: Final = 2.0  # A node answers a poll after this long even if it has nothing to report (rule W6).
@@ -19,8 +20,7 @@ BATCH_BYTES_MAX: Final = 256 << 20
 CHANGE_OVERHEAD_BYTES: Final = 200  # the approximate memory of a change, apart from its key and values
 
 
-@dataclass(frozen=True, slots=True)
-class WatchLimits:
+class WatchLimits(Record):
     """The limits of a node that the simulator lowers, so that short runs reach them."""
 
     reply_bytes: int = 1 << 20  # changes in one reply, which may exceed this by one change

@@ -3,12 +3,12 @@
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
 from argosy.api.sync import Database
 from argosy.node.base.errors import AddressError, DirectoryError
+from argosy.node.base.records import Record
 from argosy.node.base.terminal import escape_control_chars
 from argosy.node.drivers.blocking import BlockingDriver
 from argosy.node.storage.disk.data_dir import has_peers
@@ -18,8 +18,7 @@ from argosy.runtime.entry import open_for_command
 from argosy.txn.protocol.config import NO_COLLECTION, OPERATION_TIMEOUT_SECONDS, STORED_RETENTION
 
 
-@dataclass(frozen=True, slots=True)
-class Target:
+class Target(Record):
     """The values of --connect, --tls-dir and --data. If `data` is set, the other two are not used."""
 
     address: str

@@ -9,7 +9,7 @@ directories of their own inside the first store's: `store2`, `store3` and so on.
 import fcntl
 import os
 from contextlib import AbstractContextManager, suppress
-from dataclasses import astuple, dataclass, replace
+from dataclasses import astuple, replace
 from pathlib import Path
 from zlib import crc32
 
@@ -28,6 +28,7 @@ from argosy.node.base.files import (
 )
 from argosy.node.base.fork import fork_registry
 from argosy.node.base.pinned_path import DataPath, PinnedPath, as_path, deleted_message, is_replaced, pinned
+from argosy.node.base.records import Record
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, FIRST_VERSION, incompatibility
 from argosy.node.storage.disk.ballast import Ballast
 from argosy.node.storage.disk.space import DISK_FULL_ERRNOS, low_space_reason
@@ -53,8 +54,7 @@ _NODE_MARKER_FILES = frozenset({"identity", "journal.id"})
 _FRESH_DIR_FILES = frozenset({"lock", "node.sock", "identity.new", "state", "state.id", "state.id.new", "lost+found"})
 
 
-@dataclass(frozen=True, slots=True)
-class StoredIdentity:
+class StoredIdentity(Record):
     """The contents of the identity file.
 
     - `cluster` is the 16-byte cluster id, and is empty until the node has joined.

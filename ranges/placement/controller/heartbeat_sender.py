@@ -6,13 +6,13 @@ accesses the store through `LocalReplicas`.
 """
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
 from itertools import islice
 from math import exp
 from typing import Any, NamedTuple
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.base.records import Record
 from argosy.node.protocol.messages import Incarnations
 from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.versions import VersionGate
@@ -59,8 +59,7 @@ class ReplicaStats(NamedTuple):
     work: tuple[int, int] = (0, 0)
 
 
-@dataclass(frozen=True, slots=True)
-class LocalReplica:
+class LocalReplica(Record):
     """The data needed to report a local replica.
 
     `descriptor` is None for the placement driver and for a replica that is waiting for its first snapshot.

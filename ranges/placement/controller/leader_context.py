@@ -1,18 +1,17 @@
 """The context in which the placement driver's leader sends requests. It sends none after its term has ended."""
 
-from dataclasses import dataclass
 from typing import Any
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import LOCAL_NODE, Coro, Send
+from argosy.node.base.records import Record
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.protocol.config import COMMAND_TIMEOUT_SECONDS
 from argosy.ranges.placement.scheduler.placement_index import Placement
 from argosy.ranges.routing.router import Router
 
 
-@dataclass(frozen=True, slots=True)
-class LeaderContext:
+class LeaderContext(Record):
     """The catalog, term and router of one leadership of the placement driver."""
 
     catalog: ClusterCatalog

@@ -5,10 +5,10 @@ fixed-length or escaped bytes, so that no prefix starts with another one. Every 
 """
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from hashlib import sha256
 
 from argosy.node.base.codec import decode, decode_plain, encode, encode_plain
+from argosy.node.base.records import Record
 from argosy.node.base.spans import after_prefix
 from argosy.node.protocol.state_machine import StateView
 from argosy.node.protocol.tags import Tag
@@ -50,8 +50,7 @@ _IDLE_PERIOD_PREFIX = b"\x00h"
 CatalogRow = tuple[bytes, bytes, bytes]
 
 
-@dataclass(frozen=True, slots=True)
-class NodeRecord:
+class NodeRecord(Record):
     """A node's catalog entry: its latest incarnation, administrative state, address and labels."""
 
     node: int
@@ -65,8 +64,7 @@ class NodeRecord:
         return next((value for key, value in self.labels if key == name), "")
 
 
-@dataclass(frozen=True, slots=True)
-class NextIds:
+class NextIds(Record):
     """The next ids to allocate. Ids are never reused."""
 
     node: int
@@ -74,8 +72,7 @@ class NextIds:
     merge_id: int = 1
 
 
-@dataclass(frozen=True, slots=True)
-class PendingMerge:
+class PendingMerge(Record):
     """A merge of the group `right` into the group `left` whose outcome the catalog does not know yet."""
 
     merge_id: int
@@ -83,8 +80,7 @@ class PendingMerge:
     right: int
 
 
-@dataclass(frozen=True, slots=True)
-class GcBounds:
+class GcBounds(Record):
     """The timestamps for which a pass of garbage collection has begun, and for which one has ended (rule F5)."""
 
     min_start_ts: int = 0

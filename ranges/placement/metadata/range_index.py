@@ -6,24 +6,23 @@ returns the rows that the caller must change.
 """
 
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from sortedcontainers import SortedDict
 
 from argosy.node.base.intern import Interner
+from argosy.node.base.records import Record
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
 
 
-@dataclass(frozen=True, slots=True)
-class RangeEntry:
+class RangeEntry(Record):
     """A descriptor, with its group's next free replica id at that time."""
 
     descriptor: RangeDescriptor
     next_replica_id: int
 
 
-@dataclass(frozen=True, slots=True)
-class IndexUpdate:
+class IndexUpdate(Record):
     """The entries that an update removed and wrote."""
 
     removed: tuple[RangeEntry, ...]

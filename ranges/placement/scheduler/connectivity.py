@@ -4,14 +4,12 @@ A node cannot tell a broken link from a stopped peer. The placement driver can, 
 still arrive, through a third node if necessary.
 """
 
-from dataclasses import dataclass
-
+from argosy.node.base.records import Record
 from argosy.ranges.placement.protocol.config import BROKEN_LINK_SECONDS
 from argosy.ranges.placement.protocol.messages import NodeHeartbeat
 
 
-@dataclass(frozen=True, slots=True)
-class _LastHeartbeat:
+class _LastHeartbeat(Record):
     """The last heartbeat of a node. `steady_since` is the start of its current unbroken series of heartbeats."""
 
     incarnation: int

@@ -1,16 +1,15 @@
 """The choice of the nodes that fetch their timestamps through a relay, and of their relays."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from itertools import groupby
 
+from argosy.node.base.records import Record
 from argosy.ranges.placement.protocol.config import RELAY_WEIGHT
 from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.placement.scheduler.nodes.view import NodeView
 
 
-@dataclass(frozen=True, slots=True)
-class RelayLimits:
+class RelayLimits(Record):
     """The number of nodes that the oracle serves without relays, and the size of a relay's pool, including itself."""
 
     direct_nodes: int = 128

@@ -5,11 +5,11 @@ from dataclasses import replace
 from itertools import takewhile
 from math import prod
 
+from argosy.node.base.records import Record
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.fractions import Numeric
 from argosy.sql.base.datatypes.builtin.uuid import Uuid
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes

@@ -6,8 +6,8 @@ Neither bound of a frame ever moves backwards from one row to the next, so all f
 from collections.abc import Callable, Iterator, Sequence
 from itertools import chain, count, islice, repeat
 
+from argosy.node.base.records import Record
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.expression.nodes import Field
 from argosy.sql.functions.windows import Extent, IndexedRows

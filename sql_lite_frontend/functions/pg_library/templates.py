@@ -7,8 +7,8 @@ from functools import lru_cache, partial
 from math import isfinite
 
 from argosy.node.base.decimals import new_context
+from argosy.node.base.records import Record
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.records import Record
 from argosy.sql.base.values import PATTERN_CACHE_SIZE, normalize_numeric
 from argosy.sql.functions.library.templates import TEMPLATE_CHARS_MAX, check_template, ordinal_suffix
 from argosy.sql.functions.registry import in_postgres

@@ -2,9 +2,9 @@
 
 from itertools import islice, takewhile
 
+from argosy.node.base.records import Record
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import paced
-from argosy.sql.base.records import Record
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query import dml, session
 from argosy.sql.parser.pg_query.library import parse_tree

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
+from argosy.node.base.records import Record
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import (
     CHAIN_OPERATORS_MAX,
@@ -16,7 +17,6 @@ from argosy.sql.base.limits import (
     QUERIES_MAX,
     QUERY_DEPTH_MAX,
 )
-from argosy.sql.base.records import Record
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 lazy from argosy.sql.parser.query.recursion import recursive_query

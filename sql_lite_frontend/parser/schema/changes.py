@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from argosy.sql.base.records import Record
+from argosy.node.base.records import Record
 from argosy.sql.parser import ast
 
 

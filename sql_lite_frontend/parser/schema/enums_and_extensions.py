@@ -1,6 +1,6 @@
 """The AST of the statements on enum types and extensions, and the two that Argosy's dialect needs for dumps."""
 
-from argosy.sql.base.records import Record
+from argosy.node.base.records import Record
 from argosy.sql.parser import ast
 lazy from argosy.sql.parser.schema.alter_table import read_cascade
 lazy from argosy.sql.parser.tokens import TokenReader

@@ -1,6 +1,6 @@
 """The AST of the statements on schemas, and the two that Argosy's dialect has."""
 
-from argosy.sql.base.records import Record
+from argosy.node.base.records import Record
 lazy from argosy.sql.parser.schema.alter_table import read_cascade
 lazy from argosy.sql.parser.tokens import TokenReader
 

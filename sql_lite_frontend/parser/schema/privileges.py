@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, field
 
-from argosy.sql.base.records import Record
+from argosy.node.base.records import Record
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.changes import Alter
 from argosy.sql.parser.schema.enums_and_extensions import AlterEnum

@@ -1,6 +1,6 @@
 """The AST of the statements that define functions and triggers. Names are written names until they are resolved."""
 
-from argosy.sql.base.records import Record
+from argosy.node.base.records import Record
 from argosy.sql.parser import ast
 
 

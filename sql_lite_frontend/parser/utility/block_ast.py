@@ -7,7 +7,7 @@ because earlier steps can create them.
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from argosy.sql.base.records import Record
+from argosy.node.base.records import Record
 from argosy.sql.base.session_use import SessionUse
 lazy from argosy.sql.parser.statement import Statement
 

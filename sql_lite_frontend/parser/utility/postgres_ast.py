@@ -6,8 +6,8 @@ Transaction control, savepoints, SET, RESET and SHOW use the classes of session_
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from argosy.node.base.records import Record
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.records import Record
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser import ast
 

@@ -1,6 +1,6 @@
 """The AST of the statements that control a transaction or a session. Other modules use it through `ast`."""
 
-from argosy.sql.base.records import Record
+from argosy.node.base.records import Record
 
 # In the order in which PostgreSQL numbers them.
 TABLE_LOCK_MODES = (

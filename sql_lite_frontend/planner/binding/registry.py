@@ -7,9 +7,9 @@ shell's list of functions and its completion all read the registry.
 
 from collections.abc import Callable, Sequence
 
+from argosy.node.base.records import Record
 from argosy.node.protocol.versions import FIRST_VERSION
 from argosy.sql.base.dialect import Dialect
-from argosy.sql.base.records import Record
 from argosy.sql.expression.nodes import Expression
 from argosy.sql.functions import aggregate, session, windows
 from argosy.sql.functions.registry import Function, by_name, overloads_by_name

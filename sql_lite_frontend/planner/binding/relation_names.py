@@ -2,10 +2,10 @@
 
 from functools import partial
 
+from argosy.node.base.records import Record
 from argosy.sql.base.arrays import elementwise
 from argosy.sql.base.datatypes.user_types import composite_of, has_regclass, map_fields
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import JSON_TYPES, Type, Typed, TypeInfo
 from argosy.sql.expression.nodes import Expression, Operation, walk

@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 from datetime import UTC
 from operator import attrgetter
 
+from argosy.node.base.records import Record
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.records import Record
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.expression.nodes import Constant, Expression, Operation, Parameter
 

@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
+from argosy.node.base.records import Record
 from argosy.sql.base.datatypes.builtin.text import Char
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.records import Record
 from argosy.sql.expression.nodes import Field, ImplicitField
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan

@@ -18,10 +18,10 @@ from dataclasses import replace
 from io import StringIO
 from typing import NamedTuple, TextIO
 
+from argosy.node.base.records import Record
 from argosy.sql.base.errors import SqlError, count_line_breaks
 from argosy.sql.base.lexical import BRACKETED_NAME, DOLLAR_QUOTE, ESCAPE_STRING_START
 from argosy.sql.base.limits import STATEMENT_BYTES_MAX, statement_too_long
-from argosy.sql.base.records import Record
 
 TOKEN_PATTERN = re.compile(rf"""['"`]|--|/\*|;|\\g(?!\w)|{ESCAPE_STRING_START}|{DOLLAR_QUOTE}|{BRACKETED_NAME}""")
 ESCAPE_STRING = "E'"

@@ -6,8 +6,8 @@ An enum type is stored, under its spelling in Argosy's dialect. A domain column 
 from dataclasses import replace
 from itertools import accumulate
 
+from argosy.node.base.records import Record
 from argosy.sql.base.datatypes.builtin.enums import ENUM_SPELLING
-from argosy.sql.base.records import Record
 from argosy.sql.parser.conversion import SCHEMA_NAMES
 from argosy.sql.parser.parser import token_reader
 from argosy.sql.parser.utility.table_definition import COLUMN_CONSTRAINT_WORDS

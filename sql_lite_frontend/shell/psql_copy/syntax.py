@@ -4,7 +4,7 @@ import re
 from collections import deque
 from typing import Any
 
-from argosy.sql.base.records import Record
+from argosy.node.base.records import Record
 from argosy.sql.copying.options import (
     ALL_COLUMNS,
     COLUMN_OPTIONS,

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import chain
 
+from argosy.node.base.records import Record
 from argosy.sql.base.lexical import quote_identifier
-from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Rows
 from argosy.sql.copying.decoder import RowDecoder
 from argosy.sql.session.result import translate_errors

@@ -5,7 +5,7 @@ from typing import Any
 
 from argosy.node.base.clock import Clock
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.records import Record
+from argosy.node.base.records import Record
 from argosy.sql.base.rows import Rows
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import Session, SqlEngine

@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 from pathlib import Path
 
+from argosy.node.base.records import Record
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.limits import COLUMNS_MAX
-from argosy.sql.base.records import Record
 from argosy.sql.base.types import Type
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.transfer.columns.formats import ColumnFormat, FormatChooser

@@ -10,9 +10,9 @@ from itertools import groupby
 from pathlib import Path
 
 from argosy.node.base.errors import NodeError
+from argosy.node.base.records import Record
 from argosy.sql.base.errors import SQLSTATE_NAMES, SqlError
 from argosy.sql.base.lexical import quote_identifier
-from argosy.sql.base.records import Record
 from argosy.sql.base.rows import Rows
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import format_row_count

@@ -1,14 +1,12 @@
 """The record of everything that the placement driver knows about a node."""
 
-from dataclasses import dataclass
-
+from argosy.node.base.records import Record
 from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.conditions import NodeVitals
 from argosy.ranges.placement.protocol.config import SUSPECT_SECONDS
 
 
-@dataclass(frozen=True, slots=True)
-class NodeView:
+class NodeView(Record):
     """A node as the scheduler sees it.
 
     `silent_seconds` is the time since its last heartbeat. `connected` is False if there is no connection to the node,

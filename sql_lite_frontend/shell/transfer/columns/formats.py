@@ -8,7 +8,7 @@ keeps all its values, and also if they may be codes or lists.
 import re
 from collections.abc import Sequence
 
-from argosy.sql.base.records import Record
+from argosy.node.base.records import Record
 from argosy.sql.base.types import NUMBER_TYPES, Type
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.transfer.batch import show

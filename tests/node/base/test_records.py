@@ -4,7 +4,7 @@ from dataclasses import fields, is_dataclass, replace
 
 import pytest
 
-from argosy.sql.base.records import Record
+from argosy.node.base.records import Record
 
 
 class Point(Record):

@@ -77,15 +77,7 @@ from os import PathLike
 from weakref import WeakValueDictionary
 
 import argosy
-from argosy.node.base.imports import import_tree
-lazy from argosy.api.asynchronous import AsyncDatabase
-lazy from argosy.api.sync import Database
-lazy from argosy.dbapi import directories
-lazy from argosy.dbapi.aio import databases
-lazy from argosy.dbapi.aio.connection import AsyncConnection, AsyncCursor, PendingConnection
-lazy from argosy.dbapi.base import ConnectionBase
-lazy from argosy.dbapi.connection import Connection, Cursor
-lazy from argosy.dbapi.errors import (
+from argosy.dbapi.errors import (
     Aborted,
     DatabaseError,
     DataError,
@@ -101,6 +93,14 @@ lazy from argosy.dbapi.errors import (
     Warning,
     translate_connect_error,
 )
+from argosy.node.base.imports import import_tree
+lazy from argosy.api.asynchronous import AsyncDatabase
+lazy from argosy.api.sync import Database
+lazy from argosy.dbapi import directories
+lazy from argosy.dbapi.aio import databases
+lazy from argosy.dbapi.aio.connection import AsyncConnection, AsyncCursor, PendingConnection
+lazy from argosy.dbapi.base import ConnectionBase
+lazy from argosy.dbapi.connection import Connection, Cursor
 lazy from argosy.dbapi.habits import Row, check_isolation_level
 lazy from argosy.dbapi.type_objects import (
     BINARY,

@@ -54,8 +54,15 @@ def load_node() -> None:
 
 def load_client(with_postgres: bool = False) -> None:
     """Load like `load_node`, but without the node."""
-    for name in _pending(_EXTRAS, _NODE, *(() if with_postgres else (_POSTGRES_DIALECT,))):
-        _load(name)
+    if not is_package_replaced():  # After an upgrade, a further connection needs no more code than the first.
+        for name in _pending(_EXTRAS, _NODE, *(() if with_postgres else (_POSTGRES_DIALECT,))):
+            _load(name)
+
+
+def load_sql() -> None:
+    """Load SQL at its first use, if the program has already loaded the rest."""
+    if _tried:
+        load_client()
 
 
 def load_node_later(loop: EventLoop) -> Coro[None]:

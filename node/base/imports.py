@@ -3,9 +3,9 @@
 import gc
 import os
 import sys
-from importlib import import_module
+from importlib import _bootstrap, import_module
 from importlib.machinery import ModuleSpec
-from types import ModuleType
+from types import FrameType, ModuleType
 from typing import Any, cast
 
 REPLACED_MESSAGE = "Argosy was upgraded, removed or made unreadable while this program ran; restart this program"
@@ -35,6 +35,19 @@ def promote_young_objects() -> None:
     if not gc.get_freeze_count():
         gc.freeze()
         gc.unfreeze()
+
+
+def blocks_imports(frame: FrameType | None) -> bool:
+    """Return whether the thread of a frame holds the global import lock, or the lock of one of Argosy's modules."""
+    while frame is not None:
+        if frame.f_globals is vars(_bootstrap):
+            function = frame.f_code.co_name
+            if function in ("_find_spec", "_get_module_lock", "cb"):
+                return True
+            if function == "_find_and_load" and frame.f_locals["name"].startswith("argosy."):
+                return True
+        frame = frame.f_back
+    return False
 
 
 def _installed_at() -> int | None:

@@ -25,6 +25,7 @@ from argosy.node.base.codec import FastStruct
 from argosy.node.base.coroutine import Coro, DoneCallback
 from argosy.node.base.errors import NodeError
 from argosy.node.base.fork import fork_registry, notice_fork, unforked
+from argosy.node.base.imports import blocks_imports
 from argosy.node.base.interrupts import (
     cancel_call,
     defer_signals,
@@ -280,11 +281,11 @@ class BlockingDriver:
             raise
 
     def _is_reentrant(self) -> bool:
-        """Return whether this thread is already inside another call of this driver."""
+        """Return whether this thread is inside another call of this driver, or an import that the loop may await."""
         frame = find_frame(sys._getframe(2))
         while frame is not None and frame.f_locals["self"] is not self:
             frame = find_frame(frame.f_back)
-        return frame is not None
+        return frame is not None or blocks_imports(sys._getframe(2))
 
     @uninterruptible
     def close(self, on_closed: Callable[[], None] = lambda: None) -> None:

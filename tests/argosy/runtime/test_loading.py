@@ -176,3 +176,55 @@ print(db.add("n", 1), sys.get_lazy_imports(), flush=True)
 os._exit(0)"""
     for count in 1, 2:
         assert run_python("-X", "lazy_imports=all", "-c", code, str(tmp_path)).stdout == f"{count} all\n"
+
+
+def test_close_that_interrupts_an_import_does_not_wait_for_the_nodes_import(run):
+    code = """
+import faulthandler, signal
+faulthandler.dump_traceback_later(20, exit=True)
+signal.signal(signal.SIGTERM, lambda *_: db.close())
+
+class Finder:
+    def find_spec(self, name, *_):
+        if name == "wave":
+            may_load.set()
+            has_loaded.wait(0.5)  # Meanwhile the node begins to wait for the import lock, which this thread holds.
+            signal.raise_signal(signal.SIGTERM)
+
+sys.meta_path.insert(0, Finder())
+import wave
+print("imported")"""
+    assert run(code) == ["imported"]
+
+
+def test_finalizer_at_exit_can_name_the_exceptions(run):
+    code = """
+from argosy import dbapi
+
+class Owner:
+    def __del__(self):
+        errors = argosy.NodeError, argosy.Aborted, dbapi.DataError
+        os.write(1, " ".join(each.__name__ for each in errors).encode())
+
+owner = Owner()"""
+    assert run(code) == ["NodeError", "Aborted", "DataError"]
+
+
+def test_client_that_turns_to_sql_survives_an_upgrade(tmp_path):
+    code = """
+import sys, argosy
+node = argosy.open(sys.argv[1], listen="127.0.0.1:0")
+address = node.nodes()[0].address
+client = argosy.connect(address)
+from argosy import dbapi
+def set_replaced(is_replaced):
+    argosy.node.base.imports._LOADED_INSTALLATION += 1 if is_replaced else -1
+set_replaced(True)
+argosy.connect(address).close()
+set_replaced(False)
+connection = dbapi.connect(client)
+set_replaced(True)
+connection.execute("CREATE TABLE t (a INT PRIMARY KEY)")
+print(connection.execute("SELECT count(*) FROM t").fetchall())"""
+    result = run_python("-c", code, str(tmp_path))
+    assert (result.stdout, result.stderr) == ("[(0,)]\n", "")

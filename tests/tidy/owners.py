@@ -24,6 +24,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "cbor2": ("node/base/codec.py",),
     "compression": ("node/base/compression.py",),
     "msgspec": (
+        "argosy/api/mapping/values.py",
         "node/base/codec.py",
         "argosy/backup/manifest.py",
         "node/base/records.py",
@@ -51,7 +52,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "hpack": ("argosy/gateway/rpc/h2_state.py",),
     "google": ("argosy/gateway/rpc/*", "argosy/gateway/etcd/schema.py"),
     "prometheus_client": ("argosy/gateway/http/metrics.py",),
-    "opentelemetry": ("txn/tracing/*", "argosy/api/cluster_methods.py"),
+    "opentelemetry": ("txn/tracing/*", "argosy/api/cluster_methods.py", "argosy/api/sync.py"),
     "click": COMMAND_LINE,
     "rich": (*COMMAND_LINE, SHELL),
     "prompt_toolkit": (SHELL,),
@@ -183,6 +184,9 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/*",
     ),
     "datetime": (
+        "argosy/api/mapping/values.py",
+        "txn/protocol/key_notation.py",
+        "txn/protocol/mapping_keys.py",
         "node/base/dates.py",
         "node/base/codec.py",
         "txn/client/reads/past.py",
@@ -225,6 +229,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "secrets": (),
     "uuid": (  # only the type; none of these modules calls its generators that use a clock or randomness
         "bench/scenarios/local/space.py",
+        "argosy/api/mapping/values.py",
         "txn/protocol/key_notation.py",
         "txn/protocol/mapping_keys.py",
         "sql_lite_frontend/base/datatypes/parameters.py",

@@ -6,6 +6,7 @@
 import ast
 import re
 from contextlib import suppress
+from datetime import UTC, date, datetime
 from typing import Final
 from uuid import UUID
 
@@ -25,6 +26,7 @@ _RESERVED: Final = re.compile(
     | mapping:({_MAPPING_NAME})\[""",
     re.VERBOSE,
 )
+_IN_UTC: Final = "tzinfo=datetime.timezone.utc"  # as `repr` writes it
 _TEXT: Final = re.compile(rf"(?P<text>.*?){TAIL}", re.DOTALL)
 
 
@@ -117,7 +119,7 @@ def parse_literal(text: str) -> Key:
     """Return the key of a mapping from its `repr`. Nothing is executed. Raises BadInput."""
     try:
         return _literal(ast.parse(text, mode="eval").body)
-    except SyntaxError, ValueError, TypeError, RecursionError, MemoryError:
+    except SyntaxError, ValueError, TypeError, OverflowError, RecursionError, MemoryError:
         raise BadInput(f"{text} is not a Python literal; write it like 7, 'pear' or ('eu', 7)") from None
 
 
@@ -127,5 +129,9 @@ def _literal(node: ast.expr) -> Key:
             return tuple(map(_literal, elements))
         case ast.Call(ast.Name("UUID"), [ast.Constant(str(digits))]):
             return UUID(digits)
+        case ast.Call(ast.Attribute(ast.Name("datetime"), "date"), numbers, []):
+            return date(*map(ast.literal_eval, numbers))
+        case ast.Call(ast.Attribute(ast.Name("datetime"), "datetime"), numbers, [zone]) if ast.unparse(zone) == _IN_UTC:
+            return datetime(*map(ast.literal_eval, numbers)).replace(tzinfo=UTC)
     value: Key = ast.literal_eval(node)  # `pack` refuses the other types.
     return value

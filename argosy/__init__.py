@@ -39,7 +39,14 @@ lazy from argosy.api.coordination.recipes.barriers import AsyncBarrier, Barrier
 lazy from argosy.api.coordination.recipes.checks import Http, Tcp
 lazy from argosy.api.coordination.recipes.elections import AsyncElection, Election
 lazy from argosy.api.coordination.recipes.locks import AsyncLock, AsyncTerm, Lock, Term
-lazy from argosy.api.coordination.recipes.queues import AsyncClaimedItem, AsyncQueue, ClaimedItem, Queue
+lazy from argosy.api.coordination.recipes.queues import (
+    AsyncClaimedItem,
+    AsyncQueue,
+    AsyncTransactionQueue,
+    ClaimedItem,
+    Queue,
+    TransactionQueue,
+)
 lazy from argosy.api.coordination.recipes.services import AsyncRegistration, Registration
 lazy from argosy.api.coordination.table_watch import AsyncTableWatch, TableWatch
 lazy from argosy.api.coordination.watch import AsyncWatch, Watch
@@ -112,6 +119,7 @@ __all__ = [
     "AsyncTableWatch",
     "AsyncTerm",
     "AsyncTransaction",
+    "AsyncTransactionQueue",
     "AsyncWatch",
     "BackupError",
     "BackupInfo",
@@ -169,6 +177,7 @@ __all__ = [
     "Trace",
     "TracedRequest",
     "Transaction",
+    "TransactionQueue",
     "Unavailable",
     "VersionMismatch",
     "Watch",

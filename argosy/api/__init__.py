@@ -2,8 +2,10 @@
 
 These classes convert arguments and hand the coroutines of `txn/client/` to a runner from `argosy/runtime/`.
 
+- `asynchronous`: `AsyncDatabase` and `AsyncTransaction`, for asyncio and trio. They define the operations.
 - `sync`: `Database` and `Transaction`.
-- `asynchronous`: `AsyncDatabase` and `AsyncTransaction`, for asyncio and trio.
+- `blocking`: binds an async method for the sync API.
+- `scans`: the position of a scan.
 - `transaction_base`: the methods that both transactions share.
 - `joining`: key-value calls in the transaction of a SQL connection.
 - `awaiting`: the errors for a missing `await` or `async`.
@@ -11,8 +13,8 @@ These classes convert arguments and hand the coroutines of `txn/client/` to a ru
 - `mapping/`: mappings of Python objects, and the encodings of their keys and values.
 - `coordination/`: leases and the other objects for coordination between processes.
 - `recipe_methods`: the methods of both databases that create locks, elections, queues and the like.
-- `backup_methods`: the methods of both databases that back up and restore.
-- `cluster_methods`: the methods of both databases that ask about the cluster.
+- `backup_methods`: the methods that back up and restore.
+- `cluster_methods`: the methods that ask about the cluster.
 - `cluster_info`: their records and requests.
 - `key_names`: the notation for the keys in a report.
 - `placement`: the same for placement rules.

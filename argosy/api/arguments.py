@@ -5,11 +5,13 @@ Strings are encoded as UTF-8. Size limits are checked later, in `txn/client/keys
 
 from collections.abc import Iterable, Iterator, Mapping
 from operator import itemgetter
+from typing import Any
 
 from argosy.node.base.spans import after_prefix
 from argosy.txn.protocol.errors import BadInput, BadType
 
 BytesOrStr = bytes | str
+UNTYPED: Any = Any  # the default type of values, which are then neither converted nor validated
 
 
 def as_bytes(value: BytesOrStr) -> bytes:

@@ -1,49 +1,53 @@
-"""The async API for asyncio and trio: `AsyncDatabase` and `AsyncTransaction`.
+"""The async API for asyncio and trio: `AsyncDatabase` and `AsyncTransaction`, whose methods the sync API binds too.
 
-The methods mirror those of `argosy/api/sync.py`. A transaction's `put`, `delete` and `add` are not async, because they
-only buffer the write.
+Keys and values are passed as bytes or str (encoded as UTF-8), and returned as bytes. Each method builds a coroutine
+from `txn/client/` and hands it to a runner, which drives either an embedded node or a connection to a cluster.
 """
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
-from typing import Any, Concatenate, cast, overload
+from typing import Any, Concatenate, TypeForm, cast, overload
 
-from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
+from argosy.api.arguments import UNTYPED, BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
 from argosy.api.awaiting import call_async, calls_of_reader, checked_at_commit
 from argosy.api.backup_methods import AsyncBackupMethods
-from argosy.api.bulk_sort import sorted_chunks
 from argosy.api.cluster_methods import AsyncClusterMethods
-from argosy.api.coordination.leases import (
+from argosy.api.recipe_methods import AsyncRecipeMethods
+from argosy.api.transaction_base import Holder, TransactionBase, guard_with
+from argosy.node.base.clock import Duration
+from argosy.ranges.base.config import KEY_BYTES_MAX
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.protocol.errors import Aborted
+lazy from argosy.api.bulk_sort import sorted_chunks
+lazy from argosy.api.coordination.leases import (
     LeaseBase,
     LeaseInfo,
     PendingLease,
     batch_writer,
     commit_add,
     commit_put,
-    keep_put,
     lease_client,
     lease_id_of,
     read_ttl,
     remove_ttl,
     set_ttl,
 )
-from argosy.api.coordination.watch import AsyncWatch, new_watch
-from argosy.api.joining import SqlConnection, join_async
-from argosy.api.mapping.asynchronous import AsyncObjectMapping
-from argosy.api.mapping.rows import RowFormat, mapping_names
-from argosy.api.mapping.values import CodecChoice
-from argosy.api.recipe_methods import AsyncRecipeMethods
-from argosy.api.runners import AsyncRunner, traced
-from argosy.api.transaction_base import Holder, TransactionBase, guard_with
-from argosy.node.base.clock import Duration
-from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.range_delete import BatchedDelete, delete_span
-from argosy.txn.client.reads.past import PointInTime, open_snapshot
-from argosy.txn.client.retries.explaining import note_commit, watched_commits
-from argosy.txn.client.retries.loop import RetryLoop
-from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.errors import Aborted
+lazy from argosy.api.coordination.recipes.queues import AsyncTransactionQueue, QueueFormat
 lazy from argosy.api.coordination.table_watch import AsyncTableWatch, new_stream
+lazy from argosy.api.coordination.watch import AsyncWatch, new_watch
+lazy from argosy.api.joining import SqlConnection, join_async
+lazy from argosy.api.mapping.asynchronous import AsyncObjectMapping
+lazy from argosy.api.mapping.formats import replace_record
+lazy from argosy.api.mapping.rows import RowFormat, mapping_names
+lazy from argosy.api.mapping.values import CodecChoice
+lazy from argosy.api.runners import AsyncRunner, traced
+lazy from argosy.api.scans import Scan
+lazy from argosy.txn.client.range_delete import BatchedDelete, delete_span
+lazy from argosy.txn.client.reads.past import PointInTime, open_snapshot
+lazy from argosy.txn.client.retries.explaining import note_commit, watched_commits
+lazy from argosy.txn.client.retries.loop import RetryLoop
+lazy from argosy.txn.recipes.queue import KvQueue
 
 Row = tuple[bytes, bytes]
 
@@ -52,30 +56,16 @@ class AsyncKeyValueBase:
     """The reads and the calls on TTLs that databases and transactions share."""
 
     _runner: AsyncRunner
+    _core: KvDatabase
     _reader: KvDatabase | KvTransaction  # serves point reads
 
     def _read_txn(self) -> KvTransaction:
         """Return the transaction whose snapshot serves a multi-key read."""
         raise NotImplementedError
 
-    async def _atomically[T](self, function: Callable[["AsyncTransaction"], Awaitable[T]]) -> T:
+    async def _atomically[T](self, function: Callable[[AsyncTransaction], Awaitable[T]]) -> T:
         """Await `function` with this transaction, or on a database with a new one that is committed and retried."""
         raise NotImplementedError
-
-    async def _write(self, key: bytes, value: bytes | None, ttl: Duration | None = None) -> None:
-        """Set a key, or delete it if `value` is None. Unlike `put`, this is awaited on a transaction too."""
-        raise NotImplementedError
-
-    @overload
-    async def get(self, key: BytesOrStr) -> bytes | None: ...
-
-    @overload
-    async def get[T](self, key: BytesOrStr, default: T) -> bytes | T: ...
-
-    async def get(self, key: BytesOrStr, default: Any = None) -> Any:
-        """Return the value of `key`, or `default` if the key does not exist."""
-        value = await self._runner.run(self._reader.get(as_bytes(key)))
-        return default if value is None else value
 
     async def get_versioned(self, key: BytesOrStr) -> tuple[bytes | None, int]:
         """Return the value of `key` and its version, or (None, 0) if the key does not exist.
@@ -98,9 +88,6 @@ class AsyncKeyValueBase:
         """Remove any TTL or lease from `key`. Returns whether the key exists."""
         return await self._runner.run(remove_ttl(self._reader, key))
 
-    async def _put_keeping(self, key: bytes, value: bytes, ttl: Duration | None) -> None:
-        await self._runner.run(keep_put(self._reader, key, value, ttl))
-
     async def get_many(self, keys: Iterable[BytesOrStr]) -> list[bytes | None]:
         """Return the values of `keys` in the same order, from one snapshot. A missing key gives None."""
         return await self._runner.run(self._reader.get_many(as_keys(keys)))
@@ -111,29 +98,16 @@ class AsyncKeyValueBase:
         end: BytesOrStr | None = None,
         *,
         prefix: BytesOrStr | None = None,
+        after: BytesOrStr | None = None,
         reverse: bool = False,
         limit: int | None = None,
     ) -> AsyncIterator[Row]:
-        """Iterate over the (key, value) pairs with `start <= key < end`, in key order or in reverse.
-
-        An `end` of None is unbounded, and `limit` caps the number of rows. `prefix` restricts the scan to keys that
-        start with it, as in `db.scan(prefix="user/")`. Rows are fetched page by page during the iteration, all from one
-        snapshot.
-        """
-        attempt, (first, last) = self._read_txn(), as_span(start, end, prefix)
-        while True:
-            page = await self._runner.run(attempt.scan_page(first, last, limit, reverse))
-            for rows in attempt.state.activity.slices(page.rows):
+        """Iterate over the (key, value) pairs with `start <= key < end`, as `Database.scan` does."""
+        scan = Scan(self._read_txn(), as_span(start, end, prefix), after, reverse, limit)
+        while not scan.done:
+            for rows in scan.accept(await self._runner.run(scan.fetch())):
                 for row in rows:
                     yield row
-            if limit is not None:
-                limit -= len(page.rows)
-            if page.resume_key is None or limit == 0:
-                return
-            if reverse:
-                last = page.resume_key
-            else:
-                first = page.resume_key
 
     async def count(
         self, start: BytesOrStr = b"", end: BytesOrStr | None = None, *, prefix: BytesOrStr | None = None
@@ -144,12 +118,11 @@ class AsyncKeyValueBase:
         """
         return await self._runner.run(self._read_txn().count(*as_span(start, end, prefix)))
 
-    def mapping(self, name: str, *, codec: CodecChoice = "cbor") -> AsyncObjectMapping:
-        """Return the mapping of Python objects called `name`. It need not be created first.
-
-        `codec` encodes the values. It is "cbor", "json", or an object with `dumps` and `loads`.
-        """
-        return AsyncObjectMapping(self, RowFormat(name, codec))
+    def mapping[V = Any](
+        self, name: str, value_type: TypeForm[V] = UNTYPED, *, codec: CodecChoice = "cbor"
+    ) -> AsyncObjectMapping[Any, V]:
+        """Return the mapping of Python objects called `name`, as `Database.mapping` does."""
+        return AsyncObjectMapping(cast("AsyncDatabase | AsyncTransaction", self), RowFormat(name, codec, value_type))
 
     async def mapping_names(self) -> list[str]:
         """Return the names of the mappings that have items, in order and from one snapshot."""
@@ -164,9 +137,9 @@ class AsyncTransaction(TransactionBase, AsyncKeyValueBase):
 
     def __init__(self, attempt: KvTransaction, runner: AsyncRunner) -> None:
         self._txn = self._reader = attempt
-        self._runner = runner
+        self._core, self._runner = attempt.database, runner
 
-    async def _atomically[T](self, function: Callable[["AsyncTransaction"], Awaitable[T]]) -> T:
+    async def _atomically[T](self, function: Callable[[AsyncTransaction], Awaitable[T]]) -> T:
         return await function(self)
 
     @overload
@@ -176,19 +149,9 @@ class AsyncTransaction(TransactionBase, AsyncKeyValueBase):
     async def get[T](self, key: BytesOrStr, default: T, *, for_update: bool = False) -> bytes | T: ...
 
     async def get(self, key: BytesOrStr, default: Any = None, *, for_update: bool = False) -> Any:
-        """Return the value of `key`, or `default` if the key does not exist.
-
-        With `for_update`, first wait for an exclusive lock on the key, which lasts until the transaction ends, and
-        return the newest value. That raises `LockTimeout` after the database's timeout, or `Deadlock`.
-        """
+        """Return the value of `key`, or `default`. With `for_update`, lock the key first, as `Transaction.get` does."""
         value = await self._runner.run(self._get_for_update(key) if for_update else self._txn.get(as_bytes(key)))
         return default if value is None else value
-
-    async def _write(self, key: bytes, value: bytes | None, ttl: Duration | None = None) -> None:
-        if value is None:
-            self.delete(key)
-        else:
-            self.put(key, value, ttl=ttl)
 
     @checked_at_commit(calls_of_reader)
     async def delete_range(
@@ -196,6 +159,12 @@ class AsyncTransaction(TransactionBase, AsyncKeyValueBase):
     ) -> int:
         """Delete the keys that `scan` would yield when the transaction commits, and return their number."""
         return await self._runner.run(delete_span(self._txn, *as_delete_span(start, end, prefix)))
+
+    def queue[V = Any](
+        self, name: str, value_type: TypeForm[V] = UNTYPED, *, codec: CodecChoice | None = None
+    ) -> AsyncTransactionQueue[V]:
+        """Return the work queue `name` as a part of this transaction. The arguments are as for a database."""
+        return AsyncTransactionQueue(KvQueue(self._core, name), QueueFormat(name, codec, value_type), self)
 
     def guard(self, holder: Holder) -> Awaitable[None]:
         """Commit only while a lock, a permit, a term or a taken queue item is held: `await tx.guard(lock)`.
@@ -223,8 +192,20 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
     async def _atomically[T](self, function: Callable[[AsyncTransaction], Awaitable[T]]) -> T:
         return await self.run(function)
 
-    async def _write(self, key: bytes, value: bytes | None, ttl: Duration | None = None) -> None:
-        await (self.delete(key) if value is None else self.put(key, value, ttl=ttl))
+    @overload
+    async def get(self, key: BytesOrStr) -> bytes | None: ...
+
+    @overload
+    async def get[T](self, key: BytesOrStr, default: T) -> bytes | T: ...
+
+    async def get(self, key: BytesOrStr, default: Any = None) -> Any:
+        """Return the value of `key`, or `default` if the key does not exist."""
+        core, key = self._core, as_bytes(key)
+        # An embedded node usually answers at once, and then needs no coroutine and no timestamp.
+        is_direct = core.router.local_node and len(key) <= KEY_BYTES_MAX
+        read = self._runner.try_read(core.keyspace.prefix + key) if is_direct else None
+        value = await self._runner.run(core.get(key)) if read is None else read[1]
+        return default if value is None else value
 
     async def put(
         self,
@@ -312,12 +293,7 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
         previous: bool = False,
         progress: bool = False,
     ) -> AsyncWatch:
-        """Watch `key`, or the span given by `prefix`, `start` and `end`: `async with db.watch(key) as watch:`.
-
-        The watch yields one `Batch` of changes for each commit timestamp above `after`, in order and exactly once.
-        `after` is the timestamp of a snapshot or of an earlier batch, and defaults to now. With `previous`, each change
-        carries the value that it replaced. With `progress`, an idle watch yields an empty batch about once a minute.
-        """
+        """Watch a key or a span, as `Database.watch` does: `async with db.watch(key) as watch:`."""
         return AsyncWatch(new_watch(self._core, key, start, end, prefix, after, previous, progress), self._runner)
 
     def watch_table(
@@ -328,14 +304,8 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
         snapshot: bool = False,
         progress: bool = False,
         database: str | None = None,
-    ) -> "AsyncTableWatch":
-        """Watch the rows of a SQL table: `async with db.watch_table("orders") as watch:`.
-
-        The watch yields a `TableBatch` of inserts, updates and deletes for each commit timestamp above `after`, also
-        through ALTER TABLE and TRUNCATE. With `snapshot`, it first inserts the rows that the table has at `after`.
-        `after` and `progress` are as for `watch`, and `database` names one of CREATE DATABASE. Raises `BadInput` if
-        the table does not exist, and after its last change if it is dropped.
-        """
+    ) -> AsyncTableWatch:
+        """Watch the rows of a SQL table, as `Database.watch_table` does, in an `async with` block."""
         return AsyncTableWatch(new_stream(self._core, table, after, snapshot, progress, database), self._runner)
 
     def lease(self, ttl: Duration, *, keep_alive: bool = True) -> PendingLease:
@@ -353,6 +323,14 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
     async def revoke_lease(self, lease: LeaseBase | int) -> bool:
         """End any client's lease and delete its keys. Returns False if it had already ended."""
         return await self._runner.run(lease_client(self._core).revoke(lease_id_of(lease)))
+
+    async def set_codec(self, name: str, codec: CodecChoice | None, *, queue: bool = False) -> None:
+        """Replace the recorded codec of a mapping, or of a `queue`. None removes the record. No item is converted.
+
+        Other connections that have already used the name notice this only when they are opened again.
+        """
+        chosen = (QueueFormat if queue else RowFormat)(name, "cbor" if codec is None else codec)
+        await self._runner.run(replace_record(self._core, chosen.record, None if codec is None else chosen.codec_name))
 
     async def outcome(self, ticket: bytes) -> int | None:
         """Return the commit timestamp of the write that raised `OutcomeUnknown` with this `ticket`.
@@ -394,20 +372,7 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
     async def snapshot(
         self, at: PointInTime | None = None, *, staleness: Duration = 0.0
     ) -> AsyncIterator[AsyncTransaction]:
-        """Open a read-only snapshot for one block: `async with db.snapshot(staleness=10) as past:`.
-
-        Pass one of these arguments, or neither to read the present:
-
-        - `at` is the `timestamp` of an earlier transaction or snapshot. It is rounded up, so a commit immediately after
-          it may be visible. The snapshot's own `timestamp` gives the exact time.
-        - `at` can also be a `datetime`, or a `timedelta` that says how long ago. The snapshot's `time` is the time that
-          was really used, which is never later. A time beyond the retention period raises `HistoryCollected`.
-        - `staleness` is a number of seconds. The snapshot includes every write that was acknowledged more than that
-          long before the call. A larger value causes less waiting, for this reader and for writers.
-
-        Reads go to the nearest replica, and to the leader only if that replica cannot answer. Raises `BadInput` if `at`
-        is in the future. A read raises `Aborted` if the snapshot has been idle beyond the retention period.
-        """
+        """Open a read-only snapshot for one block, as `Database.snapshot` does: `async with db.snapshot() as past:`."""
         attempt, time = await self._runner.run(open_snapshot(self._core, at, staleness))
         try:
             snapshot = AsyncTransaction(attempt, self._runner)
@@ -419,12 +384,7 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
     async def run[**P, T](
         self, function: Callable[Concatenate[AsyncTransaction, P], Awaitable[T]], *arguments: P.args, **named: P.kwargs
     ) -> T:
-        """Await `function(transaction, ...)`, commit the transaction, and return the function's result.
-
-        If the transaction is aborted, the function runs again from the start, so it should have no side effects outside
-        the transaction. `Unavailable` is not retried. If the commit's outcome is unknown, it is looked up as by
-        `outcome`, so `OutcomeUnknown` is raised only if the cluster stays unreachable for a second timeout.
-        """
+        """Await `function(transaction, ...)`, commit, and return its result. It is retried as by `Database.run`."""
         retries = RetryLoop(self._core, function, self._core.timeout)
         try:
             while True:
@@ -454,9 +414,10 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
 
         Others are sorted through a temporary file, so they are not written in the order given.
 
-        The load is not atomic, but every row is durable when the call returns. `rows` is consumed in chunks, and
-        `progress` is called after each chunk with the number of rows written so far. If a key is repeated, its last
-        value wins. After an exception some rows may have been written; loading the same rows again is safe.
+        The load is not atomic, but every row is durable when the call returns. `rows` is consumed in chunks and may
+        itself read from this database. `progress` is called after each chunk with the number of rows written so far. If
+        a key is repeated, its last value wins. After an exception some rows may have been written; loading the same
+        rows again is safe.
 
         With `ttl`, each key is deleted that many seconds after it was written.
         """

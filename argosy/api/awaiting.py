@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from functools import partial, wraps
 from typing import Any
 
+from argosy.api.blocking import InlineRunner
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.context import CommitGuard
 from argosy.txn.client.transaction import KvTransaction
@@ -86,8 +87,9 @@ def checked_at_commit[**P, T](
 
 
 def calls_of_reader(owner: Any, /, *_: object, **__: object) -> UnfinishedCalls | None:
-    """Return the unfinished calls of a transaction or its mapping, and None for a database or its mapping."""
-    return unfinished_calls(owner._reader) if isinstance(owner._reader, KvTransaction) else None
+    """Return the unfinished calls of an async transaction or one of its objects, and otherwise None."""
+    is_checked = isinstance(owner._reader, KvTransaction) and not isinstance(owner._runner, InlineRunner)
+    return unfinished_calls(owner._reader) if is_checked else None
 
 
 def call_async[**P, T](function: Callable[P, Awaitable[T]], /, *arguments: P.args, **named: P.kwargs) -> Awaitable[T]:

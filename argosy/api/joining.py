@@ -4,16 +4,17 @@ A connection of `argosy.dbapi` has the method `_join`, or `_join_async` and `_un
 dialect adds a function to `ADAPTERS` that gives these methods to the sessions and connections of SQLAlchemy.
 """
 
-from collections.abc import Awaitable, Callable
-from typing import NoReturn, Protocol, cast
+from collections.abc import Callable
+from typing import Any, NoReturn, Protocol, cast
 
 from argosy.api.awaiting import UnfinishedCalls, unfinished_calls
-from argosy.api.runners import AsyncRunner, Runner
+from argosy.api.blocking import InlineRunner
+from argosy.api.runners import AsyncRunner
 from argosy.api.transaction_base import TransactionBase
-from argosy.node.base.coroutine import Coro
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import BadInput, BadType
+lazy from argosy.api.asynchronous import AsyncTransaction
 
 ADAPTERS: list[Callable[[object], object | None]] = []
 
@@ -45,22 +46,12 @@ async def join_async(database: KvDatabase, connection: object) -> TransactionBas
     return transaction
 
 
-def run_in[T](tx: object, database: KvDatabase, call: Callable[[KvTransaction], Coro[T]]) -> T:
-    """Run `call` in the transaction that a `tx` argument stands for. A SQL connection runs it on its own client."""
-    transaction = tx if isinstance(tx, TransactionBase) and not tx._is_async else join(database, tx)
-    return cast(Runner, transaction._runner).run(call(transaction._txn))
-
-
-def await_in[T](tx: object, database: KvDatabase, call: Callable[[KvTransaction], Coro[T]]) -> Awaitable[T]:
-    """Do the same as `run_in` for the async API."""
-    if isinstance(tx, TransactionBase) and tx._is_async:
-        return cast(AsyncRunner, tx._runner).run(call(tx._txn))
-
-    async def join_and_call() -> T:
-        transaction = await join_async(database, tx)
-        return await cast(AsyncRunner, transaction._runner).run(call(transaction._txn))
-
-    return join_and_call()
+async def transaction_of(tx: object, database: KvDatabase, caller: AsyncRunner) -> AsyncTransaction:
+    """Return the transaction that a `tx` argument stands for, or its twin. A SQL connection has a client of its own."""
+    is_async = not isinstance(caller, InlineRunner)
+    if not (isinstance(tx, TransactionBase) and tx._is_async == is_async):
+        tx = await join_async(database, tx) if is_async else join(database, tx)
+    return cast("AsyncTransaction", tx if is_async else cast(Any, tx)._twin)
 
 
 def calls_in(tx: object) -> UnfinishedCalls:

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from argosy.api.arguments import BytesOrStr, as_bytes
-from argosy.api.mapping.rows import RowFormat
+from argosy.api.mapping.rows import mapping_prefix
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.messages import Done, Refused
 from argosy.ranges.base.keys import ETCD_SPACE, SQL_SPACE
@@ -93,7 +93,7 @@ def find_data(
     if etcd_prefix is not None:
         return prefix_rule(core.with_keyspace(ETCD_SPACE).keyspace.range_key(as_bytes(etcd_prefix)), "etcd prefix")
     if mapping is not None:
-        key = core.keyspace.range_key(RowFormat(mapping, "cbor").prefix)
+        key = core.keyspace.range_key(mapping_prefix(mapping))
         return prefix_rule(key, "mapping", mapping.encode(errors="replace"))
     return (yield from _find_tables(core, database, table))
 

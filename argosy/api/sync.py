@@ -1,55 +1,46 @@
 """The synchronous API: `Database` and `Transaction`.
 
-Keys and values are passed as bytes or str (encoded as UTF-8), and returned as bytes. Each method builds a coroutine
-from `txn/client/` and hands it to a `Runner`, which drives either an embedded node or a connection to a cluster.
-`argosy/api/asynchronous.py` has the same API for asyncio and trio.
+Most methods are bound from the async API. Those that iterate, call the program back or return another sync object are
+written here, and so is `get`, for which a coroutine would be a noticeable cost.
 """
 
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import cached_property
 from inspect import iscoroutine, isgeneratorfunction
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Concatenate, Self, cast, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Self, TypeForm, cast, overload
 
-from argosy.api.arguments import BytesOrStr, as_bytes, as_delete_span, as_keys, as_span
-from argosy.api.backup_methods import BackupMethods
-from argosy.api.cluster_methods import ClusterMethods
+lazy from opentelemetry.trace import Tracer
+
+from argosy.api.arguments import UNTYPED, BytesOrStr, as_bytes, as_span
+from argosy.api.asynchronous import AsyncDatabase, AsyncKeyValueBase, AsyncTransaction
+from argosy.api.blocking import InlineRunner, blocking, finish
+from argosy.api.cluster_methods import format_traced_key
 from argosy.api.recipe_methods import RecipeMethods
 from argosy.api.transaction_base import Holder, TransactionBase, guard_with
 from argosy.node.base.clock import Duration
-from argosy.node.base.errors import NodeError
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted
-lazy from argosy.api.asynchronous import AsyncDatabase
-lazy from argosy.api.bulk_sort import sorted_chunks
 lazy from argosy.api.coordination.leases import (
     Lease,
-    LeaseBase,
-    LeaseInfo,
-    batch_writer,
-    commit_add,
-    commit_put,
-    keep_put,
-    lease_client,
-    lease_id_of,
-    read_ttl,
-    remove_ttl,
-    set_ttl,
 )
-lazy from argosy.api.coordination.table_watch import TableWatch, new_stream
-lazy from argosy.api.coordination.watch import Watch, new_watch
+lazy from argosy.api.coordination.recipes.queues import TransactionQueue
+lazy from argosy.api.coordination.table_watch import TableWatch
+lazy from argosy.api.coordination.watch import Watch
 lazy from argosy.api.joining import SqlConnection, join
-lazy from argosy.api.mapping.rows import RowFormat, mapping_names
+lazy from argosy.api.mapping.rows import RowFormat
 lazy from argosy.api.mapping.sync import ObjectMapping
 lazy from argosy.api.mapping.values import CodecChoice
 lazy from argosy.api.runners import Runner, traced
-lazy from argosy.txn.client.range_delete import BatchedDelete, delete_span
+lazy from argosy.api.scans import Scan
 lazy from argosy.txn.client.reads.past import PointInTime, open_snapshot
 lazy from argosy.txn.client.retries.explaining import note_commit, watched_commits
 lazy from argosy.txn.client.retries.loop import RetryLoop
+lazy from argosy.txn.tracing.trace import Trace
 
 Row = tuple[bytes, bytes]
 
@@ -57,8 +48,12 @@ Row = tuple[bytes, bytes]
 class KeyValueBase:
     """The reads, the calls on TTLs and the `db[key]` syntax that databases and transactions share."""
 
+    _core: KvDatabase
     _runner: Runner
-    _reader: KvDatabase | KvTransaction  # serves point reads
+    if TYPE_CHECKING:
+
+        @property
+        def _twin(self) -> AsyncDatabase | AsyncTransaction: ...
 
     @overload
     def get(self, key: BytesOrStr) -> bytes | None: ...
@@ -70,47 +65,17 @@ class KeyValueBase:
         """Return the value of `key`, or `default` if the key does not exist."""
         raise NotImplementedError
 
-    def put(self, key: BytesOrStr, value: BytesOrStr, *, ttl: Duration | None = None) -> int | None:
-        """Set `key` to `value`."""
-        raise NotImplementedError
-
-    def delete(self, key: BytesOrStr) -> int | None:
-        """Delete `key`. A missing key is not an error."""
-        raise NotImplementedError
-
     def _read_txn(self) -> KvTransaction:
         """Return the transaction whose snapshot serves a multi-key read."""
         raise NotImplementedError
 
-    def _atomically[T](self, function: Callable[["Transaction"], T]) -> T:
-        """Call `function` with this transaction, or on a database with a new one that is committed and retried."""
-        raise NotImplementedError
-
-    def get_versioned(self, key: BytesOrStr) -> tuple[bytes | None, int]:
-        """Return the value of `key` and its version, or (None, 0) if the key does not exist.
-
-        The version is the commit timestamp of the key's last write. It is -1 for a transaction's own write.
-        """
-        return self._runner.run(self._reader.get_versioned(as_bytes(key)))
-
-    def ttl(self, key: BytesOrStr) -> float | None:
-        """Return the seconds until `key` expires, `math.inf` if it is permanent, or None if it does not exist."""
-        return self._runner.run(read_ttl(self._reader, key))
-
-    def expire(self, key: BytesOrStr, ttl: Duration) -> bool:
-        """Delete `key` after `ttl` seconds, in place of any earlier TTL or lease. Returns whether the key exists."""
-        return self._runner.run(set_ttl(self._reader, key, ttl))
-
-    def persist(self, key: BytesOrStr) -> bool:
-        """Remove any TTL or lease from `key`. Returns whether the key exists."""
-        return self._runner.run(remove_ttl(self._reader, key))
-
-    def _put_keeping(self, key: bytes, value: bytes, ttl: Duration | None) -> None:
-        self._runner.run(keep_put(self._reader, key, value, ttl))
-
-    def get_many(self, keys: Iterable[BytesOrStr]) -> list[bytes | None]:
-        """Return the values of `keys` in the same order, from one snapshot. A missing key gives None."""
-        return self._runner.run(self._reader.get_many(as_keys(keys)))
+    get_versioned = blocking(AsyncKeyValueBase.get_versioned)
+    get_many = blocking(AsyncKeyValueBase.get_many)
+    count = blocking(AsyncKeyValueBase.count)
+    ttl = blocking(AsyncKeyValueBase.ttl)
+    expire = blocking(AsyncKeyValueBase.expire)
+    persist = blocking(AsyncKeyValueBase.persist)
+    mapping_names = blocking(AsyncKeyValueBase.mapping_names)
 
     def scan(
         self,
@@ -118,46 +83,30 @@ class KeyValueBase:
         end: BytesOrStr | None = None,
         *,
         prefix: BytesOrStr | None = None,
+        after: BytesOrStr | None = None,
         reverse: bool = False,
         limit: int | None = None,
     ) -> Iterator[Row]:
         """Iterate over the (key, value) pairs with `start <= key < end`, in key order or in reverse.
 
         An `end` of None is unbounded, and `limit` caps the number of rows. `prefix` restricts the scan to keys that
-        start with it, as in `db.scan(prefix="user/")`. Rows are fetched page by page during the iteration, all from one
-        snapshot.
+        start with it, as in `db.scan(prefix="user/")`. With `after`, the scan continues behind that key, in its own
+        direction. Rows are fetched page by page during the iteration, all from one snapshot.
         """
-        attempt, (first, last) = self._read_txn(), as_span(start, end, prefix)
-        while True:
-            page = self._runner.run(attempt.scan_page(first, last, limit, reverse))
-            for rows in attempt.state.activity.slices(page.rows):
+        scan = Scan(self._read_txn(), as_span(start, end, prefix), after, reverse, limit)
+        while not scan.done:
+            for rows in scan.accept(self._runner.run(scan.fetch())):
                 yield from rows
-            if limit is not None:
-                limit -= len(page.rows)
-            if page.resume_key is None or limit == 0:
-                return
-            if reverse:
-                last = page.resume_key
-            else:
-                first = page.resume_key
 
-    def count(self, start: BytesOrStr = b"", end: BytesOrStr | None = None, *, prefix: BytesOrStr | None = None) -> int:
-        """Return the number of keys that `scan` would yield, from one snapshot.
-
-        The ranges count their own keys, so no keys or values are transferred. The time still grows with their number.
-        """
-        return self._runner.run(self._read_txn().count(*as_span(start, end, prefix)))
-
-    def mapping(self, name: str, *, codec: CodecChoice = "cbor") -> ObjectMapping:
+    def mapping[V = Any](
+        self, name: str, value_type: TypeForm[V] = UNTYPED, *, codec: CodecChoice = "cbor"
+    ) -> ObjectMapping[Any, V]:
         """Return the mapping of Python objects called `name`. It need not be created first.
 
-        `codec` encodes the values. It is "cbor", "json", or an object with `dumps` and `loads`.
+        With `value_type`, such as a dataclass, values are validated and returned as that type. `codec` encodes them.
+        It is "cbor", "json", or an object with `dumps` and `loads`, and must be the one that wrote the mapping.
         """
-        return ObjectMapping(self, RowFormat(name, codec))
-
-    def mapping_names(self) -> list[str]:
-        """Return the names of the mappings that have items, in order and from one snapshot."""
-        return self._runner.run(mapping_names(self._read_txn()))
+        return ObjectMapping(self, RowFormat(name, codec, value_type))
 
     def __getitem__(self, key: BytesOrStr) -> bytes:
         value = self.get(key)
@@ -166,10 +115,10 @@ class KeyValueBase:
         return value
 
     def __setitem__(self, key: BytesOrStr, value: BytesOrStr) -> None:
-        self.put(key, value)
+        cast("Database | Transaction", self).put(key, value)
 
     def __delitem__(self, key: BytesOrStr) -> None:
-        self.delete(key)
+        cast("Database | Transaction", self).delete(key)
 
     def __contains__(self, key: BytesOrStr) -> bool:
         return self.get(key) is not None
@@ -183,11 +132,11 @@ class Transaction(TransactionBase, KeyValueBase):
     _runner: Runner
 
     def __init__(self, attempt: KvTransaction, runner: Runner) -> None:
-        self._txn = self._reader = attempt
-        self._runner = runner
+        self._txn, self._core, self._runner = attempt, attempt.database, runner
 
-    def _atomically[T](self, function: Callable[["Transaction"], T]) -> T:
-        return function(self)
+    @cached_property
+    def _twin(self) -> AsyncTransaction:
+        return AsyncTransaction(self._txn, InlineRunner(self._runner))
 
     @overload
     def get(self, key: BytesOrStr, *, for_update: bool = False) -> bytes | None: ...
@@ -204,11 +153,13 @@ class Transaction(TransactionBase, KeyValueBase):
         value = self._runner.run(self._get_for_update(key) if for_update else self._txn.get(as_bytes(key)))
         return default if value is None else value
 
-    def delete_range(
-        self, start: BytesOrStr | None = None, end: BytesOrStr | None = None, *, prefix: BytesOrStr | None = None
-    ) -> int:
-        """Delete the keys that `scan` would yield when the transaction commits, and return their number."""
-        return self._runner.run(delete_span(self._txn, *as_delete_span(start, end, prefix)))
+    delete_range = blocking(AsyncTransaction.delete_range)
+
+    def queue[V = Any](
+        self, name: str, value_type: TypeForm[V] = UNTYPED, *, codec: CodecChoice | None = None
+    ) -> TransactionQueue[V]:
+        """Return the work queue `name` as a part of this transaction. The arguments are as for a database."""
+        return TransactionQueue(self._twin.queue(name, value_type, codec=codec))
 
     def guard(self, holder: Holder) -> None:
         """Commit only while a lock, a permit, a term or a taken queue item is held.
@@ -218,7 +169,7 @@ class Transaction(TransactionBase, KeyValueBase):
         self._runner.run(guard_with(self._txn, holder))
 
 
-class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
+class Database(KeyValueBase, RecipeMethods):
     """An open database, which any number of threads may share.
 
     A single `put` or `delete` is its own transaction. Any operation raises `Unavailable` if the cluster does not
@@ -229,9 +180,11 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
     cannot use the database while it interrupts an operation.
     """
 
+    _twin: AsyncDatabase
+
     def __init__(self, core: KvDatabase, runner: Runner) -> None:
-        self._core = self._reader = core
-        self._runner = runner
+        self._core, self._runner = core, runner
+        self._twin = AsyncDatabase(core, InlineRunner(runner))
 
     def close(self) -> None:
         """Close a database of `argosy.open` or `argosy.connect`. That of a simulated cluster ends with its cluster."""
@@ -265,9 +218,6 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
     def _read_txn(self) -> KvTransaction:
         return self._core.begin()
 
-    def _atomically[T](self, function: Callable[[Transaction], T]) -> T:
-        return self.run(function)
-
     @overload
     def get(self, key: BytesOrStr) -> bytes | None: ...
 
@@ -285,80 +235,34 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         value = self._runner.run(core.get(key)) if read is None else read[1]
         return default if value is None else value
 
-    def put(
-        self,
-        key: BytesOrStr,
-        value: BytesOrStr,
-        *,
-        if_version: int | None = None,
-        lease: LeaseBase | int | None = None,
-        ttl: Duration | None = None,
-        keep_ttl: bool = False,
-    ) -> int:
-        """Set `key` to `value`, and return the key's new version.
+    put = blocking(AsyncDatabase.put)
+    delete = blocking(AsyncDatabase.delete)
+    add = blocking(AsyncDatabase.add)
+    delete_range = blocking(AsyncDatabase.delete_range)
+    batch = blocking(AsyncDatabase.batch)
+    leases = blocking(AsyncDatabase.leases)
+    revoke_lease = blocking(AsyncDatabase.revoke_lease)
+    set_codec = blocking(AsyncDatabase.set_codec)
+    outcome = blocking(AsyncDatabase.outcome)
+    backup = blocking(AsyncDatabase.backup)
+    restore = blocking(AsyncDatabase.restore)
+    restore_copy = blocking(AsyncDatabase.restore_copy)
+    cluster_version = blocking(AsyncDatabase.cluster_version)
+    status = blocking(AsyncDatabase.status)
+    nodes = blocking(AsyncDatabase.nodes)
+    ranges = blocking(AsyncDatabase.ranges)
+    split = blocking(AsyncDatabase.split)
+    placement_rules = blocking(AsyncDatabase.placement_rules)
+    set_placement = blocking(AsyncDatabase.set_placement)
+    remove_placement = blocking(AsyncDatabase.remove_placement)
+    wait_for_placement = blocking(AsyncDatabase.wait_for_placement)
 
-        With `if_version`, raise `VersionMismatch` unless the key has that version. 0 means that it must not exist.
+    def trace(self, name: str = "", *, tracer: Tracer | None = None, keys: bool = False) -> Trace:
+        """Record the requests of this thread's calls in a block: `with db.trace() as trace:`.
 
-        With `lease`, the key is deleted when that lease ends; if it has already ended, `LeaseExpired` is raised. With
-        `ttl`, the key is deleted after that many seconds. Either lasts only until the key's next write, unless that has
-        `keep_ttl`. The two arguments then apply only if the key is new.
+        With an OpenTelemetry `tracer`, the block becomes a span called `name`. `keys` adds each request's first key.
         """
-        if lease is not None or ttl is not None or keep_ttl:
-            return self._runner.run(commit_put(self._core, key, value, lease, ttl, if_version, keep_ttl))
-        if if_version is None:
-            return self._runner.run(self._core.put(as_bytes(key), as_bytes(value)))
-        return self._runner.run(self._core.put_if(as_bytes(key), as_bytes(value), if_version))
-
-    def delete(self, key: BytesOrStr, *, if_version: int | None = None) -> int:
-        """Delete `key`, and return the version of the deletion. A missing key is not an error.
-
-        With `if_version`, raise `VersionMismatch` unless the key has that version.
-        """
-        if if_version is None:
-            return self._runner.run(self._core.delete(as_bytes(key)))
-        return self._runner.run(self._core.put_if(as_bytes(key), None, if_version))
-
-    def add(
-        self,
-        key: BytesOrStr,
-        amount: int = 1,
-        *,
-        minimum: int | None = None,
-        maximum: int | None = None,
-        ttl: Duration | None = None,
-        keep_ttl: bool = True,
-    ) -> int:
-        """Add `amount` to the counter at `key`, and return its new value.
-
-        A counter is a signed 64-bit integer in decimal, and a missing key counts as 0. Raises `NotACounter` otherwise.
-        Raises `OutOfBounds` if the new value would be below `minimum` or above `maximum`.
-
-        Adds do not conflict, unless the key has a client's lease. An existing key keeps its TTL or lease, and only a
-        new key gets `ttl`. With `keep_ttl=False` and no `ttl`, the key becomes permanent.
-        """
-        if ttl is not None or keep_ttl:
-            return self._runner.run(commit_add(self._core, key, amount, minimum, maximum, ttl))
-        return self._runner.run(self._core.add(as_bytes(key), amount, minimum, maximum))
-
-    def delete_range(
-        self,
-        start: BytesOrStr | None = None,
-        end: BytesOrStr | None = None,
-        *,
-        prefix: BytesOrStr | None = None,
-        progress: Callable[[int], None] | None = None,
-    ) -> int:
-        """Delete the keys that `scan` would yield, and return their number.
-
-        Any number of keys is deleted in batches, so the call is not atomic. After an exception, calling it again is
-        safe. `progress` is called after each batch with the number of keys deleted so far.
-        """
-        batches = BatchedDelete(self._core, *as_delete_span(start, end, prefix))
-        while not batches.done:
-            self._runner.run(batches.step())
-            if progress is not None:
-                progress(batches.deleted)
-        return batches.deleted
+        return Trace(self._core.router, self._runner.run, name, tracer, format_traced_key if keys else None)
 
     def watch(
         self,
@@ -377,7 +281,11 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         `after` is the timestamp of a snapshot or of an earlier batch, and defaults to now. With `previous`, each change
         carries the value that it replaced. With `progress`, an idle watch yields an empty batch about once a minute.
         """
-        return Watch(new_watch(self._core, key, start, end, prefix, after, previous, progress), self._runner)
+        return Watch(
+            self._twin.watch(
+                key, prefix=prefix, start=start, end=end, after=after, previous=previous, progress=progress
+            )
+        )
 
     def watch_table(
         self,
@@ -387,7 +295,7 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         snapshot: bool = False,
         progress: bool = False,
         database: str | None = None,
-    ) -> "TableWatch":
+    ) -> TableWatch:
         """Watch the rows of a SQL table: `with db.watch_table("orders") as watch:`.
 
         The watch yields a `TableBatch` of inserts, updates and deletes for each commit timestamp above `after`, also
@@ -395,7 +303,9 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         `after` and `progress` are as for `watch`, and `database` names one of CREATE DATABASE. Raises `BadInput` if
         the table does not exist, and after its last change if it is dropped.
         """
-        return TableWatch(new_stream(self._core, table, after, snapshot, progress, database), self._runner)
+        return TableWatch(
+            self._twin.watch_table(table, after=after, snapshot=snapshot, progress=progress, database=database)
+        )
 
     def lease(self, ttl: Duration, *, keep_alive: bool = True) -> Lease:
         """Grant a lease, which expires `ttl` seconds after its last renewal and then deletes the keys attached to it.
@@ -403,23 +313,7 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         It is renewed in the background until it is revoked or the database is closed, unless `keep_alive` is false.
         `with db.lease(10) as lease:` revokes it at the end of the block.
         """
-        return Lease(self._runner.run(lease_client(self._core).grant(ttl, keep_alive)), self._core, self._runner)
-
-    def leases(self) -> list[LeaseInfo]:
-        """Return the `id`, `ttl` and `remaining` seconds of the live leases of all clients."""
-        return self._runner.run(lease_client(self._core).live_leases())
-
-    def revoke_lease(self, lease: LeaseBase | int) -> bool:
-        """End any client's lease and delete its keys. Returns False if it had already ended."""
-        return self._runner.run(lease_client(self._core).revoke(lease_id_of(lease)))
-
-    def outcome(self, ticket: bytes) -> int | None:
-        """Return the commit timestamp of the write that raised `OutcomeUnknown` with this `ticket`.
-
-        None means that the write never happened and never will. Either answer is final. Raises `Unavailable` if the
-        cluster still does not respond, and `HistoryCollected` once the retention period has passed.
-        """
-        return self._runner.run(self._core.outcome(ticket))
+        return Lease(finish(self._twin.lease(ttl, keep_alive=keep_alive)._grant()))
 
     @contextmanager
     def transaction(self) -> Iterator[Transaction]:
@@ -435,7 +329,7 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
             if watched_commits:
                 note_commit(attempt)
         finally:
-            self._end(attempt)
+            self._twin._end(attempt)
 
     def join(self, connection: SqlConnection) -> Transaction:
         """Return the transaction of a SQL connection or a SQLAlchemy session, for keys, mappings and guards.
@@ -443,12 +337,6 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
         It begins if none is open, and the connection commits it or rolls it back. Savepoints cover these calls too.
         """
         return cast(Transaction, join(self._core, connection))
-
-    def _end(self, attempt: KvTransaction) -> None:
-        attempt.rollback()
-        if attempt.has_locks:
-            with suppress(NodeError):  # A closed database must not hide the application's own exception.
-                self._runner.run(attempt.release_locks())
 
     @contextmanager
     def snapshot(self, at: PointInTime | None = None, *, staleness: Duration = 0.0) -> Iterator[Transaction]:
@@ -505,36 +393,8 @@ class Database(KeyValueBase, RecipeMethods, BackupMethods, ClusterMethods):
                 except Aborted as error:
                     retry = retries.prepare_retry(attempt, error)
                 finally:
-                    self._end(attempt)
+                    self._twin._end(attempt)
                 self._runner.run(retry)
         finally:
             if retries.is_queued:
-                with suppress(NodeError):  # A closed database must not hide the function's own exception.
-                    self._runner.run(retries.leave_queues())
-
-    def batch(
-        self,
-        rows: Iterable[tuple[BytesOrStr, BytesOrStr]],
-        progress: Callable[[int], None] | None = None,
-        *,
-        ttl: Duration | None = None,
-    ) -> int:
-        """Bulk-load (key, value) pairs and return the number of rows written. Rows in key order load fastest.
-
-        Others are sorted through a temporary file, so they are not written in the order given.
-
-        The load is not atomic, but every row is durable when the call returns. `rows` is consumed in chunks and may
-        itself read from this database. `progress` is called after each chunk with the number of rows written so far. If
-        a key is repeated, its last value wins. After an exception some rows may have been written; loading the same
-        rows again is safe.
-
-        With `ttl`, each key is deleted that many seconds after it was written.
-        """
-        write = batch_writer(ttl)
-        written = 0
-        with sorted_chunks(rows) as chunks:
-            for chunk in chunks:
-                written += chunk.superseded + self._runner.run(self._core.bulk_load(chunk.rows, write))
-                if progress is not None:
-                    progress(written)
-        return written
+                self._twin._runner.spawn(retries.leave_queues())

@@ -12,7 +12,7 @@ from typing import Any
 
 import click
 
-from argosy.api.mapping.rows import MARKER, RowFormat
+from argosy.api.mapping.rows import MARKER, mapping_prefix
 from argosy.api.sync import Database, Row, Transaction
 from argosy.cli.support import notation, output
 from argosy.cli.support.mappings import CODECS, list_mappings
@@ -359,7 +359,7 @@ def watch_command(
     if (mapping := options.pop("mapping")) is not None:
         if key is not None or table is not None:
             raise InvalidArgument("give only one of KEY, --mapping and --table")
-        key, prefix, text = notation.format_key(RowFormat(mapping, "cbor").prefix), True, False
+        key, prefix, text = notation.format_key(mapping_prefix(mapping)), True, False
     if table is not None:
         if key is not None or prefix:
             raise InvalidArgument("give either --table or KEY, not both")

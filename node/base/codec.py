@@ -16,7 +16,7 @@ in this module, where the fork and signal handlers recognize it (node/base/inter
 """
 
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, timedelta
 from decimal import Decimal
 from functools import cache, lru_cache
@@ -24,6 +24,7 @@ from importlib import import_module
 from math import isfinite
 from types import UnionType
 from typing import Annotated, Any, ClassVar, Literal, Self, Union, get_args, get_origin
+lazy from zoneinfo import ZoneInfo
 
 from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.node.base.decimals import OWN_CONTEXT
@@ -402,6 +403,8 @@ OBJECT_TAG = 27
 SELF_DESCRIBED_TAG = 55_799
 _CONSTRUCTORS: dict[str, Callable[..., object]] = {
     "datetime": lambda text, fold: datetime.fromisoformat(text).replace(fold=fold),
+    "zoned": lambda text, fold, zone: datetime.fromisoformat(text).replace(fold=fold, tzinfo=ZoneInfo(zone)),
+    "tuple": lambda *elements: elements,
     "timedelta": timedelta,
     "Decimal": lambda text: Decimal(str.strip(text), OWN_CONTEXT),
 }
@@ -410,6 +413,9 @@ _CONSTRUCTORS: dict[str, Callable[..., object]] = {
 def _encode_datetime(encoder: cbor2.CBOREncoder, value: datetime) -> None:
     if value.utcoffset() is None:
         encoder.encode_semantic(OBJECT_TAG, ("datetime", value.isoformat(), value.fold))
+    elif isinstance(value.tzinfo, ZoneInfo) and value.tzinfo.key:
+        local_time = datetime.isoformat(value.replace(tzinfo=None))
+        encoder.encode_semantic(OBJECT_TAG, ("zoned", local_time, value.fold, value.tzinfo.key))
     else:
         encoder.encode_datetime(value)
 
@@ -449,6 +455,15 @@ _ENCODERS: dict[type, Callable[..., None]] = {
     timedelta: _encode_timedelta,
     Decimal: _encode_decimal,
 }
+
+
+def tag_tuples(value: object) -> object:
+    """Return a value in which the tuples will read back as such. Those in sets and in the keys of dicts do anyway."""
+    if isinstance(value, tuple):
+        return cbor2.CBORTag(OBJECT_TAG, ["tuple", *map(tag_tuples, value)])
+    if isinstance(value, list):
+        return list(map(tag_tuples, value))
+    return {key: tag_tuples(each) for key, each in value.items()} if isinstance(value, Mapping) else value
 
 
 def encode_object(value: object, is_ordinary: bool = False) -> bytes:

@@ -28,6 +28,7 @@ SQL_SPACE: Final = b"\x20"
 COORDINATION_SPACE: Final = b"\x30"
 ETCD_SPACE: Final = b"\x40"
 LOCK_MARKS: Final = COORDINATION_SPACE + b"mark/"  # Only deletes are written here (txn/client/locks/user_keys.py).
+CODEC_RECORDS: Final = COORDINATION_SPACE + b"codec/"  # txn/client/codec_records.py
 # The rows of TTL leases have these prefixes (txn/leases/records.py).
 ATTACHMENT_PREFIX: Final = COORDINATION_SPACE + b"attached/"
 LEASE_RECORD_PREFIX: Final = COORDINATION_SPACE + b"lease/"

@@ -10,9 +10,14 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 PROGRAM = """\
+from dataclasses import dataclass
 from typing import assert_type
 
 import argosy
+
+@dataclass
+class Ticket:
+    title: str
 
 def open_store(target: str) -> argosy.Database:
     return argosy.connect(target) if ":" in target else argosy.open(target)
@@ -26,6 +31,18 @@ with open_store("store") as db:
     assert_type(list(ages.scan()), list[tuple[str, int]])
     assert_type(db.ranges()[0].leader, int | None)
     ages["ada"] = "old"  # wrong
+    assert_type(db.put("key", "value", ttl=1), int)
+    db.put("key", "value", tll=1)  # wrong
+    tickets = db.mapping("tickets", Ticket)
+    assert_type(tickets.get_many([1]), list[Ticket | None])
+    assert_type(db.mapping("lists", list[Ticket])[1], list[Ticket])
+    assert_type(db.mapping("either", Ticket | int)[1], Ticket | int)
+    tickets.put(1, "title")  # wrong
+    assert_type(db.queue("jobs", Ticket).take().value, Ticket)
+    db.queue("bytes").put("text")
+    with db.transaction() as tx, db.lock("lock"):
+        assert_type(tx.count(), int)
+        tx.queue("jobs", Ticket).put(1)  # wrong
 open_store("store").close()
 
 async def main() -> None:
@@ -33,6 +50,7 @@ async def main() -> None:
         names: argosy.AsyncObjectMapping[int, str] = db.mapping("names")
         assert_type(await names.pop(1), str)
         assert_type(await db.status(), argosy.ClusterStatus)
+        assert_type(await db.mapping("tickets", Ticket).get(1), Ticket | None)
         await names.put("one", "ada")  # wrong
 """
 CHECKERS = {"mypy": ["--strict", "--follow-imports=silent"], "pyright": ["--pythonpath", sys.executable]}

@@ -16,6 +16,7 @@ EXEMPTIONS = {
         sql.functions.pg_library.patterns:word_character_count
         node.base.optional_calls:_find_preadv2""",
     "These only put off building a part of an immutable object.": """
+        api.sync:Transaction._twin
         backup.encryption:Passphrase.__init__ gateway.http.console.feed:Document.gzipped
         gateway.http.console.feed:Document.plain node.storage.state.verify:StateVerifier.has_long_keys
         ranges.placement.scheduler.topology:Topology._variants

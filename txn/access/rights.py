@@ -8,6 +8,7 @@ from typing import Final
 from argosy.node.base.permissions import KeyAccess
 from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.keys import (
+    CODEC_RECORDS,
     COORDINATION_SPACE,
     ETCD_SPACE,
     LOCK_MARKS,
@@ -144,12 +145,9 @@ def _spans_of(grant: Grant) -> list[Span]:
         return [prefix_span(SQL_SPACE), prefix_span(ADVISORY_LOCK_KEYS)]
     kinds = () if NAME_END in grant.prefix else KINDS
     spaces = [USER_SPACE, LOCK_MARKS, ETCD_SPACE, *[COORDINATION_SPACE + kind_prefix(kind) for kind in kinds]]
-    return [prefix_span(space + grant.prefix) for space in spaces] + [_mappings_span(grant.prefix)]
-
-
-def _mappings_span(name_prefix: bytes) -> Span:
-    """Return the rows of the mappings whose names have a prefix. A name is stored escaped, after two fixed bytes."""
-    return prefix_span(MAPPINGS + name_prefix.replace(b"\x01", b"\x01\x02").replace(b"\x00", b"\x01\x01"))
+    escaped = grant.prefix.replace(b"\x01", b"\x01\x02").replace(b"\x00", b"\x01\x01")  # as the names of mappings are
+    prefixes = [space + grant.prefix for space in spaces] + [MAPPINGS + escaped, CODEC_RECORDS + escaped]
+    return list(map(prefix_span, prefixes))
 
 
 def prefix_span(prefix: bytes) -> Span:

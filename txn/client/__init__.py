@@ -19,6 +19,7 @@
 - `timestamps`: the request for a fresh timestamp.
 - `admin`: admin requests to the placement driver.
 - `cluster_version`: the query for the cluster version, which gates new stored bytes.
+- `codec_records`: the rows that name the codec of a mapping or a queue.
 - `interception`: wraps a coroutine to see or replace all its requests.
 - `connection`: the I/O-free connection to a cluster.
 """

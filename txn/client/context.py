@@ -41,6 +41,7 @@ class ConnectionContext:
     - `leases` is the connection's `LeaseClient`, once it has one (`txn/leases/client.py`).
     - `watches` is likewise its `WatchHub` (`txn/watch/hub.py`).
     - `recipes` is likewise its `RecipeClient` (`txn/recipes/client.py`).
+    - `codec_checks` names the mappings and queues whose recorded codec it has checked.
     - `is_simulated` means that the simulator runs the connection, so that nothing may use the real time.
     - `cluster_version` is what the placement driver has reported at `version_known_at`, or else the floor.
     """
@@ -54,6 +55,7 @@ class ConnectionContext:
         self.leases: object = None
         self.watches: object = None
         self.recipes: object = None
+        self.codec_checks: set[tuple[str, ...]] = set()
         self.is_simulated = False
         self.cluster_version, self.version_known_at = CLUSTER_VERSIONS.lowest, -inf
 

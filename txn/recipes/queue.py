@@ -36,12 +36,17 @@ DOUBLINGS_MAX: Final = 64  # More could overflow a float.
 
 
 @dataclass(frozen=True, slots=True)
-class QueueItem:
+class QueueItem[V = bytes]:
     """An item of a queue. `deliveries` counts how often it was handed out, including this time."""
 
     id: str
-    value: bytes
+    value: V
     deliveries: int
+
+
+def value_prefix(name: str) -> bytes:
+    """Return the prefix of the rows that hold the values of a queue's items. Raises BadInput."""
+    return name_prefix(QUEUE, name) + b"value/"
 
 
 class KvQueue:
@@ -62,7 +67,7 @@ class KvQueue:
         self.name = name
         self.database = in_coordination_space(database)
         self._prefix = name_prefix(QUEUE, name)
-        self._value_prefix = self._prefix + b"value/"
+        self._value_prefix = value_prefix(name)
         self._max_deliveries = _check_max_deliveries(name, max_deliveries, dead_letter)
         self._dead_letter = None if dead_letter is None else KvQueue(database, dead_letter)
         self._backoff = _check_delay(backoff, "backoff")

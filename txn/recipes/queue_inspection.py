@@ -21,11 +21,11 @@ MOVE_BYTES: Final = 256 << 10
 
 
 @dataclass(frozen=True, slots=True)
-class QueueEntry:
+class QueueEntry[V = bytes]:
     """An item as `peek` finds it. `deliveries` counts those so far, and `due_in` is the rest of a delay in seconds."""
 
     id: str
-    value: bytes
+    value: V
     deliveries: int
     state: Literal["ready", "taken", "delayed"]
     due_in: float

@@ -7,7 +7,8 @@ from types import TracebackType
 from typing import Any, NoReturn, Self
 
 from argosy.api.arguments import BytesOrStr, as_bytes
-from argosy.api.runners import AsyncRunner, Runner
+from argosy.api.blocking import blocking, finish
+from argosy.api.runners import AsyncRunner
 from argosy.node.base.clock import Duration
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import NodeError
@@ -69,39 +70,6 @@ class LeaseBase:
     def __reduce__(self) -> NoReturn:
         raise TypeError("a lease cannot be copied or sent to another process; pass its id instead")
 
-    def _keys(self) -> Coro[list[bytes]]:
-        range_keys = yield from lease_client(self._database).keys(self.id)
-        return [key[1:] for key in range_keys if key[:1] == self._database.keyspace.prefix]
-
-
-class Lease(LeaseBase):
-    """A lease from `Database.lease`. As a context manager, it is revoked at the end of the block."""
-
-    def __init__(self, core: KvLease, database: KvDatabase, runner: Runner) -> None:
-        super().__init__(core, database)
-        self._runner = runner
-
-    def keep_alive(self) -> None:
-        """Renew the lease now, for a full TTL. Raises `LeaseExpired` if it has ended."""
-        self._runner.run(self.core.keep_alive())
-
-    def revoke(self) -> None:
-        """End the lease, and return once its keys are deleted. Revoking it again does nothing."""
-        self._runner.run(self.core.revoke())
-
-    def keys(self) -> list[bytes]:
-        """Return the keys that are attached to the lease, in key order."""
-        return self._runner.run(self._keys())
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        with suppress(*REVOKE_FAILURES):
-            self.revoke()
-
 
 class AsyncLease(LeaseBase):
     """A lease from `AsyncDatabase.lease`. As a context manager, it is revoked at the end of the block."""
@@ -125,16 +93,39 @@ class AsyncLease(LeaseBase):
 
     async def keys(self) -> list[bytes]:
         """Return the keys that are attached to the lease, in key order."""
-        return await self._runner.run(self._keys())
+        range_keys = await self._runner.run(lease_client(self._database).keys(self.id))
+        return [key[1:] for key in range_keys if key[:1] == self._database.keyspace.prefix]
 
     async def __aenter__(self) -> Self:
         return self
 
-    async def __aexit__(
+    async def __aexit__(self, *_: object) -> None:
+        with suppress(*REVOKE_FAILURES):
+            await self.revoke()
+
+
+class Lease(LeaseBase):
+    """A lease from `Database.lease`. As a context manager, it is revoked at the end of the block."""
+
+    def __init__(self, twin: AsyncLease) -> None:
+        super().__init__(twin.core, twin._database)
+        self._twin = twin
+
+    keep_alive = blocking(AsyncLease.keep_alive)
+    keys = blocking(AsyncLease.keys)
+
+    def revoke(self) -> None:
+        """End the lease, and return once its keys are deleted. Revoking it again does nothing."""
+        finish(self._twin._runner.run(self.core.revoke()))  # Unlike a cancellation, Ctrl-C must not start it again.
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         with suppress(*REVOKE_FAILURES):
-            await self.revoke()
+            self.revoke()
 
 
 class PendingLease:
@@ -157,10 +148,8 @@ class PendingLease:
         self._entered.append(lease)
         return lease
 
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        await self._entered.pop().__aexit__(kind, error, trace)
+    async def __aexit__(self, *_: object) -> None:
+        await self._entered.pop().__aexit__()
 
 
 def lease_id_of(lease: LeaseBase | int) -> int:
@@ -218,11 +207,11 @@ def _put_all_expiring(ttl: float, rows: dict[bytes, bytes], transaction: KvTrans
         put_expiring(transaction, key, value, ttl=ttl)
 
 
-def keep_put(reader: KvDatabase | KvTransaction, key: bytes, value: bytes, ttl: Duration | None) -> Coro[object]:
-    """Return the coroutine of a mapping's put that keeps the item's TTL, or gives a new item this one."""
-    if isinstance(reader, KvDatabase):
-        return put_keeping(reader, key, value, _lifetime(None, ttl), None)
-    return buffer_keeping(reader, key, value, _lifetime(None, ttl))
+def keep_put(
+    transaction: KvTransaction, key: bytes, value: bytes, lease: LeaseBase | int | None, ttl: Duration | None
+) -> Coro[None]:
+    """Return the coroutine of a transaction's put that keeps the key's TTL or lease, or gives a new key this one."""
+    return buffer_keeping(transaction, key, value, _lifetime(lease, ttl))
 
 
 def read_ttl(reader: KvDatabase | KvTransaction, key: BytesOrStr) -> Coro[float | None]:

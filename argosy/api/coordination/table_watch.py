@@ -1,7 +1,7 @@
 """`TableWatch` and `AsyncTableWatch`, the streams of changes that `db.watch_table` returns."""
 
 from argosy.api.coordination.watch import AsyncStream, SyncStream
-from argosy.api.runners import AsyncRunner, Runner
+from argosy.api.runners import AsyncRunner
 from argosy.sql.watch.changes import TableBatch
 from argosy.sql.watch.lookup import parse_table_name
 from argosy.sql.watch.stream import TableStream
@@ -39,15 +39,6 @@ class _Cursor:
 
 class TableWatch(SyncStream[TableBatch]):
     """An iterator over the batches of changes to a table, and a context manager that closes it."""
-
-    def __init__(self, stream: TableStream, runner: Runner) -> None:
-        self._cursor = _Cursor(stream)
-        super().__init__(runner, stream, self._cursor.advance)
-
-    @property
-    def timestamp(self) -> int:
-        """The timestamp of the last complete batch, or the watch's start, to pass as `after`. It is 0 in a snapshot."""
-        return self._cursor.timestamp
 
 
 class AsyncTableWatch(AsyncStream[TableBatch]):

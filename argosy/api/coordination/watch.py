@@ -8,7 +8,8 @@ from types import TracebackType
 from typing import Any, Protocol, Self
 
 from argosy.api.arguments import BytesOrStr, as_bytes, as_span
-from argosy.api.runners import AsyncRunner, Runner
+from argosy.api.blocking import blocking, finish
+from argosy.api.runners import AsyncRunner
 from argosy.node.base.clock import Duration, to_seconds
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import NodeError
@@ -72,17 +73,19 @@ def _as_timeout(timeout: object) -> float | None:
     return float(timeout)
 
 
-class _WatchBase[B]:
-    """The part of a watch that does not wait.
+class AsyncStream[B]:
+    """The async form of `SyncStream`. It starts when its `async with` block is entered, or else at its first use.
 
     `S` is a batch as its source gives it, with a `timestamp`, and `B` is a batch as the caller sees it.
     Coroutines only move batches into the core's queue. They leave it here, so an interrupted wait loses nothing.
     """
 
-    def __init__[S](self, core: BatchSource[S], convert: Callable[[S], B]) -> None:
+    def __init__[S](self, runner: AsyncRunner, core: BatchSource[S], convert: Callable[[S], B]) -> None:
+        self._runner = runner
         self._core: BatchSource[Any] = core
         self._convert: Callable[[Any], B] = convert
         self._last_batch_ts = 0
+        self._is_open = False
 
     def __del__(self) -> None:
         self._core.abandoned = True
@@ -108,95 +111,30 @@ class _WatchBase[B]:
         self._last_batch_ts = batch.timestamp
         return self._convert(batch)
 
-    def _sync(self) -> Coro[int]:
-        if self.closed:
-            raise BadInput("the watch is closed; start another with `after=watch.timestamp`")
-        return self._core.sync()
+    async def _pop_prepared(self) -> B | None:
+        """Do the same as `_pop`. A subclass may first have to wait for what it needs to convert the batch."""
+        return self._pop()
 
     def _close(self) -> Coro[None]:
         self._core.close()
         yield Sleep(0.0)  # The driver then runs a step, in which the woken consumers resume.
-
-
-class SyncStream[B](_WatchBase[B]):
-    """An iterator over the batches of changes in a span, and a context manager that closes it.
-
-    Iteration waits for the next batch through any outage, and ends when the watch is closed. It raises
-    `HistoryCollected` if the watch has fallen behind by more than the retention period.
-    """
-
-    def __init__[S](self, runner: Runner, core: BatchSource[S], convert: Callable[[S], B]) -> None:
-        super().__init__(core, convert)
-        self._runner = runner
-        runner.run(core.open())
-
-    def next_batch(self, timeout: Duration | None = None) -> B | None:
-        """Return the next batch, or None if there is none within `timeout` seconds or the watch is closed."""
-        seconds = _as_timeout(timeout)
-        while not self.closed:
-            if not self._core.batches:
-                self._runner.run(self._core.fetch(seconds))
-            batch = self._pop()
-            if batch is not None or seconds is not None:
-                return batch
-        return None
-
-    def sync(self) -> int:
-        """Return a timestamp above every write acknowledged so far, and make sure that a batch at or above it follows.
-
-        That batch is empty if nothing has changed. After it, the caller has seen all those writes.
-        """
-        return self._runner.run(self._sync())
-
-    def close(self) -> None:
-        """End the watch, and the iteration in any other thread. Closing it again does nothing."""
-        self._core.abandoned = True
-        if not self._core.closed:
-            with suppress(NodeError):  # The database was closed first.
-                self._runner.run(self._close())
-
-    def __iter__(self) -> Self:
-        return self
-
-    def __next__(self) -> B:
-        batch = self._pop() or self.next_batch()
-        if batch is None:
-            raise StopIteration
-        return batch
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self.close()
-
-
-class AsyncStream[B](_WatchBase[B]):
-    """The async form of `SyncStream`. It starts when its `async with` block is entered, or else at its first use."""
-
-    def __init__[S](self, runner: AsyncRunner, core: BatchSource[S], convert: Callable[[S], B]) -> None:
-        super().__init__(core, convert)
-        self._runner = runner
-        self._is_open = False
 
     async def _open(self) -> None:
         if not self._is_open:
             await self._runner.run(self._core.open())
             self._is_open = True
 
-    async def next_batch(self, timeout: Duration | None = None) -> B | None:  # noqa: ASYNC109 - as in `Watch`
+    async def next_batch(self, timeout: Duration | None = None) -> B | None:
         """Return the next batch, or None if there is none within `timeout` seconds or the watch is closed.
 
-        Cancelling the call loses no batch.
+        Cancelling or interrupting the call loses no batch.
         """
         seconds = _as_timeout(timeout)
         while not self.closed:
             if not self._core.batches:
                 await self._open()
                 await self._runner.run(self._core.fetch(seconds))
-            batch = self._pop()
+            batch = await self._pop_prepared()
             if batch is not None or seconds is not None:
                 return batch
         return None
@@ -206,8 +144,10 @@ class AsyncStream[B](_WatchBase[B]):
 
         That batch is empty if nothing has changed. After it, the caller has seen all those writes.
         """
+        if self.closed:
+            raise BadInput("the watch is closed; start another with `after=watch.timestamp`")
         await self._open()
-        return await self._runner.run(self._sync())
+        return await self._runner.run(self._core.sync())
 
     async def close(self) -> None:
         """End the watch, and the iteration in any other task. The watch ends even if this call is cancelled."""
@@ -232,17 +172,60 @@ class AsyncStream[B](_WatchBase[B]):
         await self._open()
         return self
 
-    async def __aexit__(
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+
+class SyncStream[B]:
+    """An iterator over the batches of changes in a span, and a context manager that closes it.
+
+    Iteration waits for the next batch through any outage, and ends when the watch is closed. It raises
+    `HistoryCollected` if the watch has fallen behind by more than the retention period.
+    """
+
+    def __init__(self, twin: AsyncStream[B]) -> None:
+        self._twin, self._core = twin, twin._core
+        finish(twin._open())
+
+    @property
+    def timestamp(self) -> int:
+        """The timestamp of the last complete batch, or at first the watch's start. Pass it as `after` to resume."""
+        return self._twin.timestamp
+
+    @property
+    def closed(self) -> bool:
+        """Whether the watch has been closed."""
+        return self._core.abandoned
+
+    next_batch = blocking(AsyncStream[B].next_batch)
+    sync = blocking(AsyncStream[B].sync)
+
+    def close(self) -> None:
+        """End the watch, and the iteration in any other thread. Closing it again does nothing."""
+        self._core.abandoned = True
+        if not self._core.closed:
+            self._twin._runner.spawn(self._twin._close())  # Only a step may touch the core, also after Ctrl-C.
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> B:
+        batch = self._twin._pop() or self.next_batch()
+        if batch is None:
+            raise StopIteration
+        return batch
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        await self.close()
+        self.close()
 
 
 class Watch(SyncStream[Batch]):
     """An iterator over the batches of changes to keys, and a context manager that closes it."""
-
-    def __init__(self, core: KvWatch, runner: Runner) -> None:
-        super().__init__(runner, core, lambda batch: batch)
 
 
 class AsyncWatch(AsyncStream[Batch]):

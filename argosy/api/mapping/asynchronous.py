@@ -1,15 +1,20 @@
-"""`AsyncObjectMapping`, the mapping of the async API. Its methods mirror those of `argosy/api/mapping/sync.py`."""
+"""`AsyncObjectMapping`, the mapping of the async API. `ObjectMapping` binds its methods."""
 
-from collections.abc import AsyncIterator, Callable
-from functools import partial
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from typing import Any, NoReturn, cast, overload
 
 from argosy.api.awaiting import calls_of_reader, checked_at_commit
-from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, RowFormat
-from argosy.api.mapping.watch import AsyncMappingWatch, prepare_watch
+from argosy.api.mapping.rows import MISSING, RowFormat, pairs
 from argosy.node.base.clock import Duration
+from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.transaction import Row
+from argosy.txn.protocol.errors import BadInput, BadType
 from argosy.txn.protocol.mapping_keys import Key
-lazy from argosy.api.asynchronous import AsyncKeyValueBase, AsyncTransaction
+lazy from argosy.api.asynchronous import AsyncDatabase, AsyncTransaction
+lazy from argosy.api.coordination.leases import LeaseBase, keep_put
+lazy from argosy.api.coordination.watch import new_watch
+lazy from argosy.api.mapping.watch import AsyncMappingWatch
+lazy from argosy.txn.protocol.counters import check_addition
 
 
 class AsyncObjectMapping[K: Key = Any, V = Any]:
@@ -19,9 +24,9 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
     `async for`. On a database, each call is one transaction, and each iteration reads one snapshot.
     """
 
-    def __init__(self, owner: "AsyncKeyValueBase", row_format: RowFormat) -> None:
+    def __init__(self, owner: AsyncDatabase | AsyncTransaction, row_format: RowFormat) -> None:
         self._owner = owner
-        self._reader = owner._reader
+        self._reader, self._runner = owner._reader, owner._runner
         self._format = row_format
 
     @property
@@ -32,18 +37,50 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
     def __repr__(self) -> str:
         return f"<argosy.AsyncObjectMapping {self._format.name!r}>"
 
+    async def _check_codec(self, writing: bool = False) -> None:
+        if not self._format.is_checked(self._owner._core, writing):
+            await self._runner.run(self._format.check(self._reader, writing))
+
+    async def _decode(self, key: K, data: bytes | None, default: Any = None) -> Any:
+        if data is None:
+            return default
+        await self._check_codec()
+        return self._format.decode_value(key, data)
+
+    def _database(self, what: str, instead: str) -> AsyncDatabase:
+        if not isinstance(self._owner, AsyncDatabase):
+            raise BadInput(f"{what} needs the mapping of a database; in a transaction, {instead}")
+        return self._owner
+
     # -- Reads -------------------------------------------------------------------------------------------------------
 
     @overload
-    async def get(self, key: K) -> V | None: ...
+    async def get(self, key: K, *, for_update: bool = False) -> V | None: ...
 
     @overload
-    async def get[T](self, key: K, default: T) -> V | T: ...
+    async def get[T](self, key: K, default: T, *, for_update: bool = False) -> V | T: ...
 
-    async def get(self, key: K, default: Any = None) -> Any:
-        """Return the value of `key`, or `default` if the key does not exist."""
-        data = await self._owner.get(self._format.encode_key(key))
-        return default if data is None else self._format.decode_value(key, data)
+    async def get(self, key: K, default: Any = None, *, for_update: bool = False) -> Any:
+        """Return the value of `key`, or `default`. In a transaction, `for_update` first locks the key."""
+        row_key = self._format.encode_key(key)
+        if not for_update:
+            return await self._decode(key, await self._owner.get(row_key), default)
+        if isinstance(self._owner, AsyncDatabase):
+            raise BadInput("for_update locks a key until its transaction ends; call tx.mapping(name).get instead")
+        return await self._decode(key, await self._owner.get(row_key, for_update=True), default)
+
+    async def get_many(self, keys: Iterable[K]) -> list[V | None]:
+        """Return the values of `keys` in the same order, from one snapshot. A missing key gives None."""
+        if isinstance(keys, str | bytes):
+            raise BadType(f"expected an iterable of keys, not the single key {keys!r}; put it in a list")
+        wanted = list(keys)
+        found = await self._owner.get_many(map(self._format.encode_key, wanted))
+        return [await self._decode(key, data) for key, data in zip(wanted, found, strict=True)]
+
+    async def get_versioned(self, key: K) -> tuple[V | None, int]:
+        """Return the value of `key` and its version, or (None, 0) if the key does not exist."""
+        data, version = await self._owner.get_versioned(self._format.encode_key(key))
+        return await self._decode(key, data), version
 
     async def contains(self, key: K) -> bool:
         """Return whether `key` exists."""
@@ -63,16 +100,14 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
         end: Key | None = None,
         *,
         prefix: Key | None = None,
+        after: Key | None = None,
         reverse: bool = False,
         limit: int | None = None,
     ) -> AsyncIterator[tuple[K, V]]:
-        """Iterate over the (key, value) pairs with `start <= key < end`, in key order or in reverse.
-
-        A bound of None is unbounded, and `limit` caps the number of items. `prefix` is a str, bytes or tuple, and
-        restricts the scan to keys of that type that start with it.
-        """
-        rows = self._owner.scan(*self._format.span(start, end, prefix), reverse=reverse, limit=limit)
-        return _Decoded(rows, self._format.decode_item)
+        """Iterate over the (key, value) pairs with `start <= key < end`, as `ObjectMapping.scan` does."""
+        span, last = self._format.span(start, end, prefix), self._format.encode_bound(after)
+        rows = self._owner.scan(*span, after=last, reverse=reverse, limit=limit)
+        return _Decoded(rows, self._format.decode_item, self)
 
     def watch(
         self,
@@ -85,14 +120,16 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
         previous: bool = False,
         progress: bool = False,
     ) -> AsyncMappingWatch:
-        """Watch all items, or `key`, or the items that `scan` would yield: `async with mapping.watch() as watch:`.
-
-        The other arguments are those of a database's `watch`. The changes have decoded keys and values.
-        """
-        owner, span = self._owner, (start, end, prefix)
-        return AsyncMappingWatch(
-            owner._runner, *prepare_watch(self._reader, self._format, key, span, after, previous, progress)
-        )
+        """Watch items, as `ObjectMapping.watch` does: `async with mapping.watch() as watch:`."""
+        if not isinstance(core := self._reader, KvDatabase):
+            raise BadInput("a watch outlives a transaction; call db.mapping(name).watch(after=tx.timestamp) instead")
+        if key is None:
+            watch = new_watch(core, None, *self._format.span(start, end, prefix), None, after, previous, progress)
+        elif (start, end, prefix) == (None, None, None):
+            watch = new_watch(core, self._format.encode_key(key), None, None, None, after, previous, progress)
+        else:
+            raise BadInput("a watch takes either a key, or a span given by prefix, start or end, but not both")
+        return AsyncMappingWatch(self._runner, watch, core, self._format, bool(previous))
 
     def keys(self) -> AsyncIterator[K]:
         """Iterate over the keys."""
@@ -100,7 +137,7 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
 
     def values(self) -> AsyncIterator[V]:
         """Iterate over the values."""
-        return _Decoded(self._owner.scan(prefix=self.prefix), lambda row: self._format.decode_item(row)[1])
+        return _Decoded(self._owner.scan(prefix=self.prefix), lambda row: self._format.decode_item(row)[1], self)
 
     def items(self) -> AsyncIterator[tuple[K, V]]:
         """Iterate over the (key, value) pairs."""
@@ -122,13 +159,62 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
     # -- Writes ------------------------------------------------------------------------------------------------------
 
     @checked_at_commit(calls_of_reader)
-    async def put(self, key: K, value: V, *, ttl: Duration | None = None, keep_ttl: bool = False) -> None:
-        """Set `key` to `value`. With `ttl`, the item is deleted after that many seconds, unless it is written again.
+    async def put(
+        self,
+        key: K,
+        value: V,
+        *,
+        if_version: int | None = None,
+        lease: LeaseBase | int | None = None,
+        ttl: Duration | None = None,
+        keep_ttl: bool = False,
+    ) -> int | None:
+        """Set `key` to `value`, and return its new version, or None in a transaction.
 
-        With `keep_ttl`, an existing item keeps its TTL, and only a new one gets `ttl`.
+        The options are those of a database's `put`. A transaction takes all but `if_version`.
         """
-        write = self._owner._put_keeping if keep_ttl else self._owner._write
-        await write(self._format.encode_key(key), self._format.encode_value(key, value), ttl=ttl)
+        row_key, data = self._format.encode_key(key), self._format.encode_value(key, value)
+        await self._check_codec(writing=True)
+        if isinstance(self._owner, AsyncDatabase) or if_version is not None:
+            database = self._database("if_version", "compare the result of get_versioned")
+            return await database.put(row_key, data, if_version=if_version, lease=lease, ttl=ttl, keep_ttl=keep_ttl)
+        if keep_ttl:
+            await self._runner.run(keep_put(self._owner._txn, row_key, data, lease, ttl))
+        else:
+            self._owner.put(row_key, data, lease=lease, ttl=ttl)
+        return None
+
+    @checked_at_commit(calls_of_reader)
+    async def add(
+        self,
+        key: K,
+        amount: int = 1,
+        *,
+        minimum: int | None = None,
+        maximum: int | None = None,
+        ttl: Duration | None = None,
+    ) -> int | Any:
+        """Add to the integer at `key`, as `add` of a database or a transaction does. Only the first returns the sum.
+
+        With the codec "json", adds neither conflict nor wait. With any other, an add locks the item and reads it.
+        """
+        row_key, addition = self._format.encode_key(key), check_addition(amount, minimum, maximum)
+        await self._check_codec(writing=True)
+        if self._format.has_counters and isinstance(self._owner, AsyncDatabase):
+            return await self._owner.add(row_key, amount, minimum=minimum, maximum=maximum, ttl=ttl)
+        if self._format.has_counters and ttl is None:
+            self._owner.add(row_key, amount, minimum=minimum, maximum=maximum)
+            return None
+
+        async def add_locked(transaction: AsyncTransaction) -> int:
+            value = await self._decode(key, await transaction.get(row_key, for_update=True), 0)
+            total = int(addition.require_sum(row_key, repr(value).encode()))
+            data = self._format.encode_value(key, total)
+            await transaction._runner.run(keep_put(transaction._txn, row_key, data, None, ttl))
+            return total
+
+        total = await self._owner._atomically(add_locked)
+        return total if isinstance(self._owner, AsyncDatabase) else None
 
     async def ttl(self, key: K) -> float | None:
         """Return the seconds until `key` expires, `math.inf` if it is permanent, or None if it does not exist."""
@@ -145,9 +231,22 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
         return await self._owner.persist(self._format.encode_key(key))
 
     @checked_at_commit(calls_of_reader)
-    async def delete(self, key: K) -> None:
-        """Delete `key` without reading it. A missing key is not an error."""
-        await self._owner._write(self._format.encode_key(key), None)
+    async def delete(self, key: K, *, if_version: int | None = None) -> None:
+        """Delete `key` without reading it. A missing key is not an error. `if_version` is as for `put`."""
+        row_key = self._format.encode_key(key)
+        if isinstance(self._owner, AsyncDatabase) or if_version is not None:
+            await self._database("if_version", "compare the result of get_versioned").delete(
+                row_key, if_version=if_version
+            )
+        else:
+            self._owner.delete(row_key)
+
+    @checked_at_commit(calls_of_reader)
+    async def delete_range(self, start: Key | None = None, end: Key | None = None, *, prefix: Key | None = None) -> int:
+        """Delete the items that `scan` would yield, and return their number. Outside a transaction it is not atomic."""
+        if start is None and end is None and prefix is None:
+            raise BadInput("delete_range needs start, end or prefix; to delete every item, call clear")
+        return await self._owner.delete_range(*self._format.span(start, end, prefix))
 
     @overload
     async def pop(self, key: K) -> V: ...
@@ -160,14 +259,13 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
         """Delete `key` and return its value. If it is missing, return `default`, or raise KeyError without one."""
         row_key = self._format.encode_key(key)
 
-        async def take(transaction: "AsyncTransaction") -> Any:
+        async def take(transaction: AsyncTransaction) -> Any:
             data = await transaction.get(row_key)
-            if data is None:
-                if default is MISSING:
-                    raise KeyError(key)
-                return default
-            value = self._format.decode_value(key, data)  # This comes first, so that an undecodable value is kept.
-            transaction.delete(row_key)
+            if data is None and default is MISSING:
+                raise KeyError(key)
+            value = await self._decode(key, data, default)  # This comes first, so that an undecodable value is kept.
+            if data is not None:
+                transaction.delete(row_key)
             return value
 
         return await self._owner._atomically(take)
@@ -176,10 +274,11 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
     async def popitem(self, last: bool = True) -> tuple[K, V]:
         """Delete and return the item with the highest key, or the lowest if `last` is false. Raises KeyError."""
 
-        async def take(transaction: "AsyncTransaction") -> tuple[K, V]:
+        async def take(transaction: AsyncTransaction) -> tuple[K, V]:
             rows = [row async for row in transaction.scan(prefix=self.prefix, reverse=last, limit=1)]
             if not rows:
                 raise KeyError(f"mapping {self._format.name!r} is empty")
+            await self._check_codec()
             item = self._format.decode_item(rows[0])
             transaction.delete(rows[0][0])
             return item
@@ -191,11 +290,13 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
         """Return the value of `key`. If it is missing, store and return `default`."""
         row_key = self._format.encode_key(key)
 
-        async def get_or_put(transaction: "AsyncTransaction") -> Any:
+        async def get_or_put(transaction: AsyncTransaction) -> Any:
             data = await transaction.get(row_key)
             if data is not None:
-                return self._format.decode_value(key, data)
-            transaction.put(row_key, self._format.encode_value(key, default))
+                return await self._decode(key, data)
+            data = self._format.encode_value(key, default)
+            await self._check_codec(writing=True)
+            transaction.put(row_key, data)
             return default
 
         return cast(V, await self._owner._atomically(get_or_put))
@@ -206,8 +307,9 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
         if isinstance(items, AsyncObjectMapping):
             raise TypeError("update cannot read an async mapping; pass [item async for item in mapping.items()]")
         rows = self._format.encode_update(items, named)
+        await self._check_codec(writing=True)
 
-        async def write(transaction: "AsyncTransaction") -> None:
+        async def write(transaction: AsyncTransaction) -> None:
             transaction._txn.write_many(rows)
 
         await self._owner._atomically(write)
@@ -220,16 +322,21 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
         """
         if atomic:
             await self._owner._atomically(lambda transaction: transaction.delete_range(prefix=self.prefix))
-            return
-        start: bytes | None = b""
-        while start is not None:
-            start = await self._owner._atomically(partial(self._delete_from, start, CLEAR_BATCH_KEYS))
+        else:
+            await self._owner.delete_range(prefix=self.prefix)
 
-    async def _delete_from(self, start: bytes, limit: int, transaction: "AsyncTransaction") -> bytes | None:
-        """Delete up to `limit` rows. Returns the key at which to continue, or None at the end."""
-        row_keys = [key async for key, _ in transaction.scan(start, prefix=self.prefix, limit=limit)]
-        transaction._txn.write_many(dict.fromkeys(row_keys))
-        return row_keys[-1] if len(row_keys) == limit else None
+    async def batch(
+        self,
+        items: Mapping[K, V] | Iterable[tuple[K, V]],
+        progress: Callable[[int], None] | None = None,
+        *,
+        ttl: Duration | None = None,
+    ) -> int:
+        """Bulk-load any number of items, as a database's `batch` does, and return their number. It is not atomic."""
+        database, encoder = self._database("batch", "call update"), self._format
+        await self._check_codec(writing=True)
+        rows = ((encoder.encode_key(key), encoder.encode_value(key, value)) for key, value in pairs(items, {}))
+        return await database.batch(rows, progress, ttl=ttl)
 
     # -- Syntax that cannot be awaited -------------------------------------------------------------------------------
 
@@ -266,14 +373,19 @@ def _not_awaitable(replacement: str) -> TypeError:
 
 
 class _Decoded[T]:
-    """An async iterator that decodes each row of a scan."""
+    """An async iterator that decodes each row of a scan. It first checks the codec of the `unchecked` mapping."""
 
-    def __init__(self, rows: AsyncIterator[tuple[bytes, bytes]], decode: Callable[[tuple[bytes, bytes]], T]) -> None:
-        self._rows = rows
-        self._decode = decode
+    def __init__(
+        self, rows: AsyncIterator[Row], decode: Callable[[Row], T], unchecked: AsyncObjectMapping | None = None
+    ) -> None:
+        self._rows, self._decode, self._unchecked = rows, decode, unchecked
 
-    def __aiter__(self) -> "_Decoded[T]":
+    def __aiter__(self) -> _Decoded[T]:
         return self
 
     async def __anext__(self) -> T:
-        return self._decode(await anext(self._rows))
+        row = await anext(self._rows)
+        if self._unchecked is not None:
+            await self._unchecked._check_codec()
+            self._unchecked = None
+        return self._decode(row)

@@ -1,16 +1,17 @@
-"""The conversion between a mapping's items and the database's rows, which the sync and async mappings share."""
+"""The conversion between a mapping's items and the database's rows."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
-from argosy.api.arguments import as_bytes, as_span
-from argosy.api.mapping.values import CodecChoice, choose_codec
+from argosy.api.arguments import as_span
+from argosy.api.mapping.formats import ValueFormat, shorten
+from argosy.api.mapping.values import CodecChoice
 from argosy.node.base.coroutine import Coro
-from argosy.node.base.interrupts import deferred_errors, is_from_handler, raise_deferred
 from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.config import KEY_BYTES_MAX
-from argosy.txn.client.keyspace import check_value
+from argosy.ranges.base.keys import USER_SPACE
+from argosy.txn.client.codec_records import CodecRecord
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.config import LARGE_TRANSACTION_BYTES_MAX, LARGE_TRANSACTION_KEYS_MAX
 from argosy.txn.protocol.errors import BadInput, BadType, DecodeError
@@ -18,8 +19,6 @@ from argosy.txn.protocol.mapping_keys import MARKER as MARKER
 from argosy.txn.protocol.mapping_keys import Key, pack, pack_prefix, unpack
 
 NAME_BYTES_MAX = 100
-SHOWN_CHARACTERS_MAX = 200  # of a key or a codec's message, in an error message
-CLEAR_BATCH_KEYS = 1_000  # keys per transaction of `clear(atomic=False)`. The longest keys fit.
 
 
 class _Missing:
@@ -45,30 +44,35 @@ def mapping_names(transaction: KvTransaction) -> Coro[list[str]]:
     return names
 
 
-class RowFormat:
-    """The key prefix and the codec of one mapping.
+def mapping_prefix(name: str) -> bytes:
+    """Return the prefix of a mapping's rows. The packed name is terminated, so no prefix begins with another."""
+    if not isinstance(name, str):
+        raise BadType(f"the name of a mapping must be a str, not {type(name).__name__}")
+    if not 0 < len(name.encode("utf-8", "surrogatepass")) <= NAME_BYTES_MAX:
+        raise BadInput(f"the name of a mapping must have 1 to {NAME_BYTES_MAX} bytes, not {shorten(repr(name))}")
+    return MARKER + pack(name)
 
-    The prefix holds the packed name, which is terminated. No mapping's prefix therefore begins with that of another.
-    """
 
-    def __init__(self, name: str, codec: CodecChoice) -> None:
-        if not isinstance(name, str):
-            raise BadType(f"the name of a mapping must be a str, not {type(name).__name__}")
-        if not 0 < len(name.encode("utf-8", "surrogatepass")) <= NAME_BYTES_MAX:
-            raise BadInput(f"the name of a mapping must have 1 to {NAME_BYTES_MAX} bytes, not {_shorten(repr(name))}")
-        self.name = name
-        self.prefix = MARKER + pack(name)
-        self._codec = choose_codec(codec)
+class RowFormat(ValueFormat):
+    """The key prefix and the format of the values of one mapping."""
+
+    def __init__(self, name: str, codec: CodecChoice, value_type: object = Any) -> None:
+        self.prefix = mapping_prefix(name)
+        super().__init__(CodecRecord("mapping", name, USER_SPACE + self.prefix), codec, value_type)
 
     def encode_key(self, key: Key) -> bytes:
         """Return the row key of an item. Raises BadInput."""
         row_key = self.prefix + pack(key)
         if len(row_key) > KEY_BYTES_MAX:
             raise BadInput(
-                f"{self._describe(key)} is too long: packed with the name, it has {len(row_key)} bytes (the limit is "
+                f"{self.describe(key)} is too long: packed with the name, it has {len(row_key)} bytes (the limit is "
                 f"{KEY_BYTES_MAX})"
             )
         return row_key
+
+    def encode_bound(self, key: Key) -> bytes | None:
+        """Return the row key for the bound of a scan, where None is no bound."""
+        return None if key is None else self.encode_key(key)
 
     def decode_key(self, row_key: bytes) -> Any:
         """Return the key of a row. Raises DecodeError."""
@@ -80,33 +84,6 @@ class RowFormat:
                 "remove it with db.delete"
             ) from None
 
-    def encode_value(self, key: Key, value: object) -> bytes:
-        """Return the stored form of a value. Raises BadInput."""
-        try:
-            data = as_bytes(self._codec.dumps(value))
-            check_value(data)
-        except Exception as error:  # A caller's codec may raise anything.
-            if is_from_handler(error):
-                raise
-            error_class = BadType if isinstance(error, TypeError) else BadInput
-            raise error_class(f"cannot store the value for {self._describe(key)}: {_reason(error)}") from error
-        return data
-
-    def decode_value(self, key: Key, data: bytes) -> Any:
-        """Return the value that is stored as `data`. Raises DecodeError."""
-        try:
-            return self._codec.loads(data)
-        except Exception as error:
-            if is_from_handler(error):
-                raise
-            raise DecodeError(
-                f"cannot decode the value of {self._describe(key)}: {_reason(error)}; open the mapping with the codec "
-                "that wrote it, or overwrite or delete the key"
-            ) from error
-        finally:
-            if deferred_errors:
-                raise_deferred()
-
     def decode_item(self, row: tuple[bytes, bytes]) -> tuple[Any, Any]:
         """Return the key and the value of a row. Raises DecodeError."""
         key = self.decode_key(row[0])
@@ -114,17 +91,14 @@ class RowFormat:
 
     def span(self, start: Key | None, end: Key | None, prefix: Key | None) -> tuple[bytes, bytes | None]:
         """Return the bounds of the rows with start <= key < end whose keys begin with `prefix`. None is unbounded."""
-        return as_span(
-            b"" if start is None else self.encode_key(start),
-            None if end is None else self.encode_key(end),
-            self.prefix if prefix is None else self.prefix + pack_prefix(prefix),
-        )
+        within = self.prefix if prefix is None else self.prefix + pack_prefix(prefix)
+        return as_span(self.encode_bound(start) or b"", self.encode_bound(end), within)
 
     def encode_update(self, items: Any, named: Mapping[str, Any]) -> dict[bytes, bytes | None]:
         """Return the rows for the arguments of `update`. Raises BadInput as soon as they exceed one transaction."""
         rows: dict[bytes, bytes | None] = {}
         size = 0
-        for key, value in _pairs(items, named):
+        for key, value in pairs(items, named):
             row_key, data = self.encode_key(key), self.encode_value(key, value)
             size += len(data) - len(rows.get(row_key) or b"")
             rows[row_key] = data
@@ -136,11 +110,8 @@ class RowFormat:
                 )
         return rows
 
-    def _describe(self, key: Key) -> str:
-        return f"key {_shorten(repr(key))} of mapping {self.name!r}"
 
-
-def _pairs(items: Any, named: Mapping[str, Any]) -> Iterator[tuple[Any, Any]]:
+def pairs(items: Any, named: Mapping[str, Any]) -> Iterator[tuple[Any, Any]]:
     """Yield the items that `dict.update` would take from these arguments."""
     if isinstance(items, Mapping):
         yield from items.items()
@@ -149,15 +120,5 @@ def _pairs(items: Any, named: Mapping[str, Any]) -> Iterator[tuple[Any, Any]]:
     elif isinstance(items, Iterable):
         yield from items
     else:
-        raise BadType(f"update takes a mapping or an iterable of (key, value) pairs, not {type(items).__name__}")
+        raise BadType(f"expected a mapping or an iterable of (key, value) pairs, not {type(items).__name__}")
     yield from named.items()
-
-
-def _reason(error: Exception) -> str:
-    """Return a codec's message, which may quote stored data, without control characters."""
-    text = _shorten(str(error) or type(error).__name__)
-    return text if text.isprintable() else repr(text)
-
-
-def _shorten(text: str) -> str:
-    return text if len(text) <= SHOWN_CHARACTERS_MAX else f"{text[:SHOWN_CHARACTERS_MAX]}..."

@@ -1,14 +1,16 @@
 """`ObjectMapping`, the mapping of the sync API, and its views."""
 
 from collections.abc import ItemsView, Iterable, Iterator, KeysView, Mapping, MutableMapping, ValuesView
-from functools import partial
-from typing import Any, Self, cast, overload
+from typing import Any, Self, overload
 
-from argosy.api.mapping.rows import CLEAR_BATCH_KEYS, MISSING, RowFormat
-from argosy.api.mapping.watch import MappingWatch, prepare_watch
-from argosy.node.base.clock import Duration
+from argosy.api.blocking import blocking, finish
+from argosy.api.mapping.asynchronous import AsyncObjectMapping
+from argosy.api.mapping.rows import MISSING, RowFormat
+from argosy.txn.client.transaction import Row
 from argosy.txn.protocol.mapping_keys import Key
-lazy from argosy.api.sync import KeyValueBase, Transaction
+lazy from argosy.api.asynchronous import AsyncTransaction
+lazy from argosy.api.mapping.watch import MappingWatch
+lazy from argosy.api.sync import KeyValueBase
 
 
 class ObjectMapping[K: Key = Any, V = Any](MutableMapping[K, V]):
@@ -18,9 +20,17 @@ class ObjectMapping[K: Key = Any, V = Any](MutableMapping[K, V]):
     part of it. Reading a value returns a new copy, so a change to the copy must be assigned to the key again.
     """
 
-    def __init__(self, owner: "KeyValueBase", row_format: RowFormat) -> None:
+    def __init__(self, owner: KeyValueBase, row_format: RowFormat) -> None:
         self._owner = owner
         self._format = row_format
+
+    @property
+    def _twin(self) -> AsyncObjectMapping[K, V]:
+        return AsyncObjectMapping(self._owner._twin, self._format)  # The owner has a new twin after a fork.
+
+    def _check_codec(self) -> None:
+        if not self._format.is_checked(self._owner._core):
+            finish(self._twin._check_codec())
 
     @property
     def prefix(self) -> bytes:
@@ -33,15 +43,25 @@ class ObjectMapping[K: Key = Any, V = Any](MutableMapping[K, V]):
     # -- Reads -------------------------------------------------------------------------------------------------------
 
     @overload
-    def get(self, key: K) -> V | None: ...
+    def get(self, key: K, *, for_update: bool = False) -> V | None: ...
 
     @overload
-    def get[T](self, key: K, default: T) -> V | T: ...
+    def get[T](self, key: K, default: T, *, for_update: bool = False) -> V | T: ...
 
-    def get(self, key: K, default: Any = None) -> Any:
-        """Return the value of `key`, or `default` if the key does not exist."""
+    def get(self, key: K, default: Any = None, *, for_update: bool = False) -> Any:
+        """Return the value of `key`, or `default`. In a transaction, `for_update` first locks the key."""
+        if for_update:
+            return finish(self._twin.get(key, default, for_update=True))
         data = self._owner.get(self._format.encode_key(key))
-        return default if data is None else self._format.decode_value(key, data)
+        if data is None:
+            return default
+        self._check_codec()
+        return self._format.decode_value(key, data)
+
+    get_many = blocking(AsyncObjectMapping[K, V].get_many)
+    get_versioned = blocking(AsyncObjectMapping[K, V].get_versioned)
+    count = blocking(AsyncObjectMapping[K, V].count)
+    ttl = blocking(AsyncObjectMapping[K, V].ttl)
 
     def scan(
         self,
@@ -49,20 +69,29 @@ class ObjectMapping[K: Key = Any, V = Any](MutableMapping[K, V]):
         end: Key | None = None,
         *,
         prefix: Key | None = None,
+        after: Key | None = None,
         reverse: bool = False,
         limit: int | None = None,
     ) -> Iterator[tuple[K, V]]:
         """Iterate over the (key, value) pairs with `start <= key < end`, in key order or in reverse.
 
         A bound of None is unbounded, and `limit` caps the number of items. `prefix` is a str, bytes or tuple, and
-        restricts the scan to keys of that type that start with it.
+        restricts the scan to keys of that type that start with it. With `after`, the scan continues behind that key, in
+        its own direction.
         """
-        rows = self._owner.scan(*self._format.span(start, end, prefix), reverse=reverse, limit=limit)
-        return map(self._format.decode_item, rows)
+        span, last = self._format.span(start, end, prefix), self._format.encode_bound(after)
+        return map(
+            self._format.decode_item, self._checked(self._owner.scan(*span, after=last, reverse=reverse, limit=limit))
+        )
 
-    def count(self, start: Key | None = None, end: Key | None = None, *, prefix: Key | None = None) -> int:
-        """Return the number of items that `scan` would yield, without fetching them."""
-        return self._owner.count(*self._format.span(start, end, prefix))
+    def _checked(self, rows: Iterator[Row]) -> Iterator[Row]:
+        def check_at_first() -> Iterator[Row]:
+            if (first := next(rows, None)) is not None:
+                self._check_codec()
+                yield first
+            yield from rows
+
+        return rows if self._format.is_checked(self._owner._core) else check_at_first()
 
     def watch(
         self,
@@ -79,9 +108,10 @@ class ObjectMapping[K: Key = Any, V = Any](MutableMapping[K, V]):
 
         The other arguments are those of a database's `watch`. The changes have decoded keys and values.
         """
-        owner, span = self._owner, (start, end, prefix)
         return MappingWatch(
-            owner._runner, *prepare_watch(owner._reader, self._format, key, span, after, previous, progress)
+            self._twin.watch(
+                key, prefix=prefix, start=start, end=end, after=after, previous=previous, progress=progress
+            )
         )
 
     def keys(self) -> KeysView[K]:
@@ -133,29 +163,17 @@ class ObjectMapping[K: Key = Any, V = Any](MutableMapping[K, V]):
 
     # -- Writes ------------------------------------------------------------------------------------------------------
 
-    def put(self, key: K, value: V, *, ttl: Duration | None = None, keep_ttl: bool = False) -> None:
-        """Set `key` to `value`. With `ttl`, the item is deleted after that many seconds, unless it is written again.
-
-        With `keep_ttl`, an existing item keeps its TTL, and only a new one gets `ttl`.
-        """
-        write = self._owner._put_keeping if keep_ttl else self._owner.put
-        write(self._format.encode_key(key), self._format.encode_value(key, value), ttl=ttl)
-
-    def ttl(self, key: K) -> float | None:
-        """Return the seconds until `key` expires, `math.inf` if it is permanent, or None if it does not exist."""
-        return self._owner.ttl(self._format.encode_key(key))
-
-    def expire(self, key: K, ttl: Duration) -> bool:
-        """Delete `key` after `ttl` seconds, in place of any earlier TTL or lease. Returns whether the key exists."""
-        return self._owner.expire(self._format.encode_key(key), ttl)
-
-    def persist(self, key: K) -> bool:
-        """Remove any TTL or lease from `key`. Returns whether the key exists."""
-        return self._owner.persist(self._format.encode_key(key))
-
-    def delete(self, key: K) -> None:
-        """Delete `key` without reading it. Unlike with `del`, a missing key is not an error."""
-        self._owner.delete(self._format.encode_key(key))
+    put = blocking(AsyncObjectMapping[K, V].put)
+    add = blocking(AsyncObjectMapping[K, V].add)
+    expire = blocking(AsyncObjectMapping[K, V].expire)
+    persist = blocking(AsyncObjectMapping[K, V].persist)
+    delete = blocking(AsyncObjectMapping[K, V].delete)
+    delete_range = blocking(AsyncObjectMapping[K, V].delete_range)
+    batch = blocking(AsyncObjectMapping[K, V].batch)
+    popitem = blocking(AsyncObjectMapping[K, V].popitem)
+    setdefault = blocking(AsyncObjectMapping[K, V].setdefault)
+    update = blocking(AsyncObjectMapping[K, V].update)
+    clear = blocking(AsyncObjectMapping[K, V].clear)
 
     def __setitem__(self, key: K, value: V) -> None:
         self.put(key, value)
@@ -163,12 +181,12 @@ class ObjectMapping[K: Key = Any, V = Any](MutableMapping[K, V]):
     def __delitem__(self, key: K) -> None:
         row_key = self._format.encode_key(key)
 
-        def remove(transaction: "Transaction") -> None:
-            if row_key not in transaction:
+        async def remove(transaction: AsyncTransaction) -> None:
+            if await transaction.get(row_key) is None:
                 raise KeyError(key)
             transaction.delete(row_key)
 
-        self._owner._atomically(remove)
+        finish(self._owner._twin._atomically(remove))
 
     @overload
     def pop(self, key: K) -> V: ...
@@ -178,71 +196,11 @@ class ObjectMapping[K: Key = Any, V = Any](MutableMapping[K, V]):
 
     def pop(self, key: K, default: Any = MISSING) -> Any:
         """Delete `key` and return its value. If it is missing, return `default`, or raise KeyError without one."""
-        row_key = self._format.encode_key(key)
-
-        def take(transaction: "Transaction") -> Any:
-            data = transaction.get(row_key)
-            if data is None:
-                if default is MISSING:
-                    raise KeyError(key)
-                return default
-            value = self._format.decode_value(key, data)  # This comes first, so that an undecodable value is kept.
-            transaction.delete(row_key)
-            return value
-
-        return self._owner._atomically(take)
-
-    def popitem(self, last: bool = True) -> tuple[K, V]:
-        """Delete and return the item with the highest key, or the lowest if `last` is false. Raises KeyError."""
-
-        def take(transaction: "Transaction") -> tuple[K, V]:
-            for row in transaction.scan(prefix=self.prefix, reverse=last, limit=1):
-                item = self._format.decode_item(row)
-                transaction.delete(row[0])
-                return item
-            raise KeyError(f"mapping {self._format.name!r} is empty")
-
-        return self._owner._atomically(take)
-
-    def setdefault(self, key: K, default: V | None = None) -> V:
-        """Return the value of `key`. If it is missing, store and return `default`."""
-        row_key = self._format.encode_key(key)
-
-        def get_or_put(transaction: "Transaction") -> Any:
-            data = transaction.get(row_key)
-            if data is not None:
-                return self._format.decode_value(key, data)
-            transaction.put(row_key, self._format.encode_value(key, default))
-            return default
-
-        return cast(V, self._owner._atomically(get_or_put))
-
-    def update(self, items: Any = (), /, **named: Any) -> None:
-        """Store all items or none. Takes the arguments of `dict.update`. Raises `BadInput` beyond one transaction."""
-        rows = self._format.encode_update(items, named)
-        self._owner._atomically(lambda transaction: transaction._txn.write_many(rows))
+        return finish(self._twin.pop(key, default))
 
     def __ior__(self, items: Mapping[K, V] | Iterable[tuple[K, V]]) -> Self:
         self.update(items)
         return self
-
-    def clear(self, *, atomic: bool = True) -> None:
-        """Delete all items. Raises `BadInput` and deletes nothing if they exceed the limits of a transaction.
-
-        With `atomic=False`, a database's mapping of any size is cleared in several transactions.
-        """
-        if atomic:
-            self._owner._atomically(lambda transaction: transaction.delete_range(prefix=self.prefix))
-            return
-        start: bytes | None = b""
-        while start is not None:
-            start = self._owner._atomically(partial(self._delete_from, start, CLEAR_BATCH_KEYS))
-
-    def _delete_from(self, start: bytes, limit: int, transaction: "Transaction") -> bytes | None:
-        """Delete up to `limit` rows. Returns the key at which to continue, or None at the end."""
-        row_keys = [key for key, _ in transaction.scan(start, prefix=self.prefix, limit=limit)]
-        transaction._txn.write_many(dict.fromkeys(row_keys))
-        return row_keys[-1] if len(row_keys) == limit else None
 
 
 class _View:

@@ -1,11 +1,21 @@
-"""The codecs of a mapping's values: CBOR, JSON, or an object that the caller supplies."""
+"""The codecs of values: CBOR, JSON or an object that the caller supplies, with or without the values' type."""
 
 import json
+import reprlib
 from collections.abc import Collection, Mapping
+from dataclasses import is_dataclass
+from datetime import timedelta
+from decimal import Decimal
+from enum import Enum
 from itertools import count
 from typing import Any, Literal, Protocol
+from uuid import UUID
 
-from argosy.node.base.codec import decode_object, encode_object
+import msgspec
+
+from argosy.api.arguments import as_bytes
+from argosy.node.base.codec import OBJECT_INTEGER_BYTES_MAX, decode_object, encode_object, tag_tuples
+from argosy.node.base.dates import date, datetime
 from argosy.node.base.nesting import shallow_json
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.txn.protocol.errors import BadInput, BadType
@@ -15,6 +25,11 @@ DEPTH_MAX = 100  # containers inside each other
 CBOR_DEPTH_MAX = 2 * DEPTH_MAX + 4
 # The modules whose `loads` can execute the stored bytes.
 UNSAFE_MODULES = frozenset(("pickle", "_pickle", "cloudpickle", "dill", "jsonpickle", "marshal"))
+JSON_MODULES = frozenset(("json", "orjson"))
+# msgspec would turn these into text, from which a datetime comes back without its zone.
+_CBOR_SCALARS = (bytes, bytearray, date, datetime, timedelta, Decimal, UUID)
+_JSON_DECODER = json.JSONDecoder()
+_JSON_ENCODER = json.JSONEncoder(allow_nan=False, ensure_ascii=False, check_circular=False, separators=(",", ":"))
 _COMMON_SCALARS = frozenset((str, int, float, bool, bytes, type(None)))
 
 
@@ -37,10 +52,17 @@ class CborCodec:
     """The default codec."""
 
     def dumps(self, value: Any, /) -> bytes:
-        """Encode a value, and check that it can be read back. cbor2 encodes some types that the decoder rejects."""
-        is_ordinary = _check_nesting(value)
-        data = encode_object(value, is_ordinary)
-        self.loads(data)
+        """Encode a value, and check that it reads back. cbor2 encodes some types that the decoder rejects."""
+        classes = _find_classes(value)
+        if classes <= {dict, list}:
+            data = encode_object(value, True)
+            if len(data) > OBJECT_INTEGER_BYTES_MAX:  # Only an integer that is too long would not read back.
+                self.loads(data)
+            return data
+        if any(map(_needs_type, classes)):
+            raise TypeError("it holds a dataclass, a struct or an enum; pass the type of the values after the name")
+        data = encode_object(tag_tuples(value) if tuple in classes else value, classes <= {dict, list, tuple, set})
+        _require_equal(self.loads(data), value)
         return data
 
     def loads(self, data: bytes, /) -> Any:
@@ -52,49 +74,112 @@ class JsonCodec:
     """Compact, standard JSON, which has no NaN or infinity."""
 
     def dumps(self, value: Any, /) -> str:
-        """Encode a value."""
-        _check_nesting(value)
-        return json.dumps(value, allow_nan=False, ensure_ascii=False, separators=(",", ":"))
+        """Encode a value, and check that it reads back."""
+        text = _json_text(value)
+        _require_equal(_JSON_DECODER.raw_decode(text)[0], value)
+        return text
 
     def loads(self, data: bytes, /) -> Any:
         """Decode a value. The interpreter limits the digits of an integer."""
         return json.loads(shallow_json(data.decode("utf-8")))
 
 
+def _json_text(value: object) -> str:
+    _find_classes(value)
+    return _JSON_ENCODER.encode(value)
+
+
+class TypedCodec:
+    """A codec for one type, which msgspec converts to and from the plain values of another codec."""
+
+    def __init__(self, value_type: Any, codec: Codec) -> None:
+        self._type, self._codec = value_type, codec
+        self._is_cbor = isinstance(codec, CborCodec)
+        self._dumps = _json_text if isinstance(codec, JsonCodec) else codec.dumps  # The type restores any tuples.
+
+    def dumps(self, value: Any, /) -> bytes:
+        """Encode a value, and check that it reads back. That also validates it."""
+        plain = msgspec.to_builtins(
+            value, builtin_types=_CBOR_SCALARS if self._is_cbor else (), str_keys=not self._is_cbor
+        )
+        data = as_bytes(self._dumps(plain))
+        _require_equal(self.loads(data), value)
+        return data
+
+    def loads(self, data: bytes, /) -> Any:
+        """Decode and validate a value."""
+        return msgspec.convert(self._codec.loads(data), self._type, str_keys=not self._is_cbor)
+
+
 _BUILT_IN: dict[str, Codec] = {"cbor": CborCodec(), "json": JsonCodec()}
 
 
-def choose_codec(choice: CodecChoice) -> Codec:
-    """Return the codec for the `codec` argument of `mapping`. Raises BadInput."""
+def choose_codec(choice: CodecChoice, value_type: object) -> tuple[str, Codec]:
+    """Return the name under which a `codec` argument is recorded, and the codec for `value_type`. Raises BadInput."""
+    if isinstance(value_type, str):
+        raise BadType(f"the type of the values must not be a str; name a codec with codec={value_type[:40]!r}")
+    name, codec = _choose_plain_codec(choice)
+    return name, codec if value_type is Any else TypedCodec(value_type, codec)
+
+
+def _choose_plain_codec(choice: CodecChoice) -> tuple[str, Codec]:
     expected = 'codec must be "cbor", "json", or an object with dumps and loads'
     if isinstance(choice, str):
         if choice not in _BUILT_IN:
             raise BadInput(f"{expected}, not {choice[:40]!r}")
-        return _BUILT_IN[choice]
+        return choice, _BUILT_IN[choice]
     if not (callable(getattr(choice, "dumps", None)) and callable(getattr(choice, "loads", None))):
-        raise BadType(f"{expected}, not {type(choice).__name__}")
+        hint = "; pass the type of the values after the name" if isinstance(choice, type) else ""
+        raise BadType(f"{expected}, not {type(choice).__name__}{hint}")
     if str(getattr(choice.loads, "__module__", "")).partition(".")[0] in UNSAFE_MODULES:
         raise BadInput(
             "pickle and similar codecs are refused, because anyone who can write to the database could then run code "
-            'in this process; use "cbor" or "json", and convert objects to dicts'
+            'in this process; use "cbor" or "json", and pass the type of the values after the name'
         )
-    # Direct calls into cbor2 would bypass the fork and signal handlers.
-    return _BUILT_IN["cbor"] if getattr(choice, "__name__", "") == "cbor2" else choice
+    module = getattr(choice, "__name__", "")
+    if module == "cbor2":  # Direct calls into it would bypass the fork and signal handlers.
+        return "cbor", _BUILT_IN["cbor"]
+    return "json" if module in JSON_MODULES else "custom", choice
 
 
-def _check_nesting(value: object) -> bool:
-    """Raise ValueError if encoding would overflow the stack, or would visit more elements than a value can hold.
+def _needs_type(each: type) -> bool:
+    return not issubclass(each, str | int | float) and (is_dataclass(each) or issubclass(each, msgspec.Struct | Enum))
 
-    Returns whether the value consists only of containers and common scalars.
+
+def _require_equal(read: object, written: object) -> None:
+    if not _is_equal(read, written):
+        raise ValueError(f"it would read back changed, as {reprlib.repr(read)}")
+
+
+def _is_equal(read: Any, written: Any) -> bool:
+    """Compare like `==`, but let NaN equal itself, and objects without `__eq__` equal those that print alike."""
+    try:
+        if read == written:
+            return True
+    except ArithmeticError:  # A signalling NaN raises this.
+        pass
+    if isinstance(read, dict) and isinstance(written, Mapping):
+        read, written = list(read.items()), list(written.items())
+    if not isinstance(written, type(read)):
+        return False
+    if isinstance(read, list | tuple):
+        return len(read) == len(written) and all(map(_is_equal, read, written))
+    return str(read) == str(written)
+
+
+def _find_classes(value: object) -> set[type]:
+    """Return the classes in a value, apart from those of common scalars. All kinds of tuple count as `tuple`.
+
+    Raises ValueError if encoding would overflow the stack, or would visit more elements than a value can hold.
     """
     # Each level has its containers by id, with how often they occur. A shared one is thus visited once per level.
     level, element_count = {id(value): (value, 1)}, 0
-    is_ordinary = True
+    classes: set[type] = set()
     for depth in count(1):
         below: dict[int, tuple[object, int]] = {}
         for each, times in level.values():
+            classes.add(tuple if isinstance(each, tuple) else type(each))
             if not isinstance(each, Collection) or isinstance(each, str | bytes | bytearray):
-                is_ordinary = is_ordinary and type(each) in _COMMON_SCALARS
                 continue
             if depth > DEPTH_MAX:
                 raise ValueError(f"it contains itself, or is nested more than {DEPTH_MAX} deep")
@@ -106,4 +191,4 @@ def _check_nesting(value: object) -> bool:
                     below[id(child)] = (child, times + below.get(id(child), (child, 0))[1])
         if not (level := below):
             break
-    return is_ordinary
+    return classes - _COMMON_SCALARS

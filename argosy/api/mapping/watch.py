@@ -3,12 +3,10 @@
 from functools import partial
 from typing import Any, NamedTuple
 
-from argosy.api.coordination.watch import AsyncStream, SyncStream, new_watch
+from argosy.api.coordination.watch import AsyncStream, SyncStream
 from argosy.api.mapping.rows import RowFormat
+from argosy.api.runners import AsyncRunner
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.errors import BadInput
-from argosy.txn.protocol.mapping_keys import Key
 from argosy.txn.watch.buffer import Batch
 from argosy.txn.watch.client import KvWatch
 
@@ -42,26 +40,21 @@ class MappingWatch(SyncStream[MappingBatch]):
 class AsyncMappingWatch(AsyncStream[MappingBatch]):
     """The async form of `MappingWatch`."""
 
+    def __init__(
+        self, runner: AsyncRunner, core: KvWatch, database: KvDatabase, row_format: RowFormat, previous: bool
+    ) -> None:
+        super().__init__(runner, core, partial(_decode, row_format, previous))
+        self._database, self._format = database, row_format
 
-def prepare_watch(
-    reader: KvDatabase | KvTransaction,
-    row_format: RowFormat,
-    key: Key | None,
-    span: tuple[Key | None, Key | None, Key | None],
-    after: int | None,
-    previous: bool,
-    progress: bool,
-) -> tuple[KvWatch, partial[MappingBatch]]:
-    """Return a watch that is not open yet, and its decoder. `span` is (start, end, prefix). Raises BadInput."""
-    if not isinstance(reader, KvDatabase):
-        raise BadInput("a watch outlives a transaction; call db.mapping(name).watch(after=tx.timestamp) instead")
-    if key is None:
-        watch = new_watch(reader, None, *row_format.span(*span), None, after, previous, progress)
-    elif span == (None, None, None):
-        watch = new_watch(reader, row_format.encode_key(key), None, None, None, after, previous, progress)
-    else:
-        raise BadInput("a watch takes either a key, or a span given by prefix, start or end, but not both")
-    return watch, partial(_decode, row_format, bool(previous))
+    def _pop(self) -> MappingBatch | None:
+        return super()._pop() if self._format.is_checked(self._database) else None
+
+    async def _pop_prepared(self) -> MappingBatch | None:
+        if not self._core.batches:
+            return None
+        if not self._format.is_checked(self._database):
+            await self._runner.run(self._format.check(self._database))
+        return super()._pop()
 
 
 def _decode(row_format: RowFormat, has_previous: bool, batch: Batch) -> MappingBatch:

@@ -1,9 +1,11 @@
 """The items of mappings as text. Only the built-in codecs decode values, so stored bytes never run code."""
 
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from functools import partial
 
 from argosy.api.sync import Database
+from argosy.node.base.errors import PermissionDenied
 from argosy.txn.protocol.errors import BadInput, DecodeError
 lazy from argosy.api.mapping.rows import RowFormat
 lazy from argosy.cli.support.notation import HEX_PREFIX
@@ -24,11 +26,13 @@ def list_mappings(db: Database, name: str = "", codec: str = "") -> Listing:
 
 
 def _find_format(db: Database, name: str, codec: str) -> RowFormat:
-    """Return the format with this codec, or else with the only one that decodes the first values."""
+    """Return the format with this codec, or the recorded one, or else the only one that decodes the first values."""
     formats = {"cbor": RowFormat(name, "cbor"), "json": RowFormat(name, "json")}
     values = [value for _, value in db.scan(prefix=formats["cbor"].prefix, limit=SAMPLE_ITEMS)]
     if not values:
         raise BadInput(f"mapping {name!r} has no items; leave out the name to list the mappings")
+    with suppress(PermissionDenied):
+        codec = codec or (db.runner.run(formats["cbor"].record.read(db._core.begin())) or b"").decode("latin-1")
     fitting = [
         each
         for each, row_format in formats.items()

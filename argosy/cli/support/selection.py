@@ -8,7 +8,7 @@ from typing import cast
 import click
 
 from argosy.api.key_names import read_notation
-from argosy.api.mapping.rows import RowFormat
+from argosy.api.mapping.rows import mapping_prefix
 from argosy.api.placement import find_data
 from argosy.cli.support.admin_client import AdminSession
 from argosy.cli.support.notation import parse, text_option
@@ -93,7 +93,7 @@ class Selection:
     def range_prefix(self) -> bytes:
         """Return the prefix of the selected range keys, or nothing for SQL and for all data. Raises BadInput."""
         if self.mapping is not None:
-            return USER_SPACE + RowFormat(self.mapping, "cbor").prefix
+            return USER_SPACE + mapping_prefix(self.mapping)
         if self.prefix is not None:
             return USER_SPACE + self._bytes(self.prefix)
         return b"" if self.etcd_prefix is None else ETCD_SPACE + self._bytes(self.etcd_prefix)

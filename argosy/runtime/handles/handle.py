@@ -43,7 +43,9 @@ class DatabaseHandle(Database):
         def _runner(self):
             return (self._bound if unforked[0] and self._is_bound else self._bind())._runner
 
-        _reader = _core
+        @property
+        def _twin(self):
+            return (self._bound if unforked[0] and self._is_bound else self._bind())._twin
 
     @uninterruptible
     def __init__(self, open_sync: OpenSync, open_async: OpenAsync, reconnects: bool, eager: bool) -> None:

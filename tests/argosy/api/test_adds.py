@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 import argosy
 import argosy.testing
 from argosy import dbapi
+from argosy.api.coordination.leases import keep_put
 from argosy.node.protocol.versions import SAFE_DEFAULTS_VERSION, VersionRange
 from argosy.runtime import wiring
 from argosy.runtime.postgres_defaults import set_postgres_defaults
@@ -163,7 +164,7 @@ def test_adds_keep_the_lifetimes_of_their_keys(is_older, has_lease, keys):
         with db.transaction() as tx:
             tx.add("z")
             assert tx.ttl("z") < 100
-            tx._put_keeping(b"z", b"5", None)
+            tx._runner.run(keep_put(tx._txn, b"z", b"5", None, None))
         assert (db.add("a"), db.add("y", keep_ttl=False), db["c"]) == (3, 2, b"2")
         cluster.run_for(100)
         assert list(db.scan()) == [(b"b", b"1"), (b"y", b"2")]

@@ -183,7 +183,7 @@ async def test_snapshot_reads_past_values_and_is_read_only(db):
 async def test_call_in_a_cancelled_scope_does_not_start(db):
     """Otherwise a loop of calls that all complete immediately could never be cancelled."""
     await db.put("a", b"1")
-    for call in (lambda: db.get("a"), lambda: db.put("b", b"1")):
+    for call in (lambda: db.get_many(["a"]), lambda: db.put("b", b"1")):
         with anyio.CancelScope() as scope:
             scope.cancel()
             await call()
@@ -227,8 +227,20 @@ async def test_calls_that_finish_at_once_let_other_tasks_run(db):
         ran = anyio.Event()
         group.start_soon(set_event, ran)
         for _ in range(3):
-            await db.get("a")
+            await db.get_many(["a"])
         assert ran.is_set()
+
+
+@on_each_loop
+async def test_a_series_of_direct_reads_lets_other_tasks_run_and_can_be_cancelled(db):
+    await db.put("a", "1")
+    async with anyio.create_task_group() as group:
+        ran = anyio.Event()
+        group.start_soon(set_event, ran)
+        for _ in range(100_000):
+            if await db.get("a") == b"1" and ran.is_set():
+                group.cancel_scope.cancel()
+        pytest.fail("no read has yielded")
 
 
 async def set_event(event):

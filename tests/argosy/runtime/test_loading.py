@@ -80,7 +80,7 @@ print(*{{"pgparse", "regex", "ssl", "trio"}} & sys.modules.keys())"""
 
 
 def test_short_run_loads_neither_the_scheduler_nor_the_network_nor_recovery_nor_etcd(run):
-    unneeded = r"scheduler.policy|transport.(connection|handshake)|placement.recovery|etcd|txn.recipes|api.async"
+    unneeded = r"scheduler.policy|transport.(connection|handshake)|placement.recovery|etcd|txn.recipes|api.mapping"
     assert [each for each in run("db.close(); print(*sys.modules)") if re.search(unneeded, each)] == []
 
 

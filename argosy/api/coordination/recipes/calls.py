@@ -5,44 +5,22 @@ caller's side therefore starts the cleanup.
 """
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
-from contextlib import AbstractAsyncContextManager, suppress
-from typing import Any
+from contextlib import AbstractAsyncContextManager
+from typing import Any, cast
 
-from argosy.api.runners import AsyncRunner, Runner
+from argosy.api.blocking import finish
+from argosy.api.runners import AsyncRunner
 from argosy.node.base.coroutine import Coro
-from argosy.node.base.errors import NodeError
 from argosy.txn.recipes.view import Observer
 
 
-def run_or_undo[T](runner: Runner, coroutine: Coro[T], undo: Callable[[], Coro[None]]) -> T:
-    """Run a coroutine. After any exception, including Ctrl-C, run `undo` before raising it."""
-    try:
-        return runner.run(coroutine)
-    except BaseException:
-        with suppress(NodeError):  # The leases of a closed database end by themselves.
-            runner.run(undo())
-        raise
-
-
-async def await_or_undo[T](runner: AsyncRunner, coroutine: Coro[T], undo: Callable[[], Coro[None]]) -> T:
-    """Run a coroutine. After any exception, including a cancellation, start `undo` in the background."""
+async def run_or_undo[T](runner: AsyncRunner, coroutine: Coro[T], undo: Callable[[], Coro[None]]) -> T:
+    """Run a coroutine. After any exception, including a cancellation or Ctrl-C, start `undo`."""
     try:
         return await runner.run(coroutine)
     except BaseException:
         runner.spawn(undo())
         raise
-
-
-class Changes[T](Iterator[T]):
-    """The present value of an observer, and then each different one. An interrupted wait can be repeated."""
-
-    def __init__(self, runner: Runner, observer: Observer[T]) -> None:
-        self._runner = runner
-        self._observer = observer
-
-    def __next__(self) -> T:
-        self._runner.run(self._observer.wait_for_change())
-        return self._observer.deliver()
 
 
 class AsyncChanges[T](AsyncIterator[T]):
@@ -55,6 +33,16 @@ class AsyncChanges[T](AsyncIterator[T]):
     async def __anext__(self) -> T:
         await self._runner.run(self._observer.wait_for_change())
         return self._observer.deliver()
+
+
+class Changes[T](Iterator[T]):
+    """The sync form of `AsyncChanges`."""
+
+    def __init__(self, twin: AsyncIterator[T]) -> None:
+        self._twin = cast(AsyncChanges[T], twin)
+
+    def __next__(self) -> T:
+        return finish(self._twin.__anext__())
 
 
 class Pending[Manager: AbstractAsyncContextManager[Any]](Coroutine[Any, Any, Manager]):

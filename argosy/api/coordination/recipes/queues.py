@@ -1,99 +1,111 @@
 """Work queues, and the items that consumers have taken from them."""
 
 from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import replace
 from functools import partial
-from typing import Self
+from typing import Any, Self
 
-from argosy.api.arguments import BytesOrStr, as_bytes
-from argosy.api.awaiting import checked_at_commit
-from argosy.api.coordination.recipes.calls import Pending, await_or_undo, run_or_undo
-from argosy.api.joining import AnyTransaction, await_in, calls_in, run_in
-from argosy.api.runners import AsyncRunner, Runner
+from argosy.api.arguments import as_bytes
+from argosy.api.awaiting import calls_of_reader, checked_at_commit
+from argosy.api.blocking import blocking, finish
+from argosy.api.coordination.recipes.calls import Pending, run_or_undo
+from argosy.api.joining import AnyTransaction, calls_in, transaction_of
+from argosy.api.mapping.formats import ValueFormat
+from argosy.api.mapping.values import CodecChoice
+from argosy.api.runners import AsyncRunner
 from argosy.node.base.clock import Duration
 from argosy.node.base.coroutine import Coro
+from argosy.ranges.base.keys import COORDINATION_SPACE
+from argosy.txn.client.codec_records import CodecRecord
+from argosy.txn.client.context import CommitGuard
+from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.recipes.names import check_timeout
-from argosy.txn.recipes.queue import Claim, KvQueue, QueueItem
+from argosy.txn.protocol.errors import DecodeError
+from argosy.txn.recipes.names import QUEUE, check_timeout
+from argosy.txn.recipes.queue import Claim, KvQueue, QueueItem, value_prefix
 from argosy.txn.recipes.queue_inspection import QueueEntry, peek, requeue
+lazy from argosy.api.asynchronous import AsyncTransaction
 
 VISIBILITY_SECONDS = 30.0
 PEEK_ITEMS = 100
 
 
-class _ClaimedBase:
-    def __init__(self, claim: Claim, item: QueueItem) -> None:
+class QueueFormat(ValueFormat):
+    """The format of the values of one queue. Without a codec and a type they are bytes, which need no check."""
+
+    def __init__(self, name: str, codec: CodecChoice | None, value_type: object = Any) -> None:
+        record = CodecRecord(QUEUE, name, COORDINATION_SPACE + value_prefix(name))
+        super().__init__(record, "cbor" if codec is None else codec, value_type)
+        self._is_raw = codec is None and value_type is Any
+
+    def describe(self, key: object) -> str:
+        """Name an item for an error message."""
+        return f"{'a new item' if key is None else f'item {key}'} of queue {self.name!r}"
+
+    async def check_with(self, runner: AsyncRunner, reader: KvDatabase, writing: bool = False) -> None:
+        """Run `check`, unless that is needless."""
+        if not (self._is_raw or self.is_checked(reader, writing)):
+            await runner.run(self.check(reader, writing))
+
+    async def encode(self, runner: AsyncRunner, database: KvDatabase, value: Any) -> bytes:
+        """Return the stored form of a new item's value. Raises BadInput."""
+        data = as_bytes(value) if self._is_raw else self.encode_value(None, value)
+        await self.check_with(runner, database, writing=True)
+        return data
+
+    async def decode[I: (QueueItem[Any], QueueEntry[Any])](
+        self, runner: AsyncRunner, database: KvDatabase, item: I
+    ) -> I:
+        """Return an item with its value decoded. Raises DecodeError."""
+        await self.check_with(runner, database)
+        return item if self._is_raw else replace(item, value=self.decode_value(item.id, item.value))
+
+
+class _Undecoded(CommitGuard):
+    """Prevents the commit of a transaction that has popped an item which its program has not received."""
+
+    def verify(self, transaction: KvTransaction) -> Coro[None]:
+        raise DecodeError("the transaction was not committed, because it would delete an item that pop did not return")
+
+    def explain_abort(self, fresh: KvTransaction) -> Coro[None]:
+        yield from ()
+
+
+class _ClaimedBase[V]:
+    def __init__(self, claim: Claim, item: QueueItem[V]) -> None:
         self.id, self.value, self.deliveries = item.id, item.value, item.deliveries
-        self._claim = claim
-        self._handled = False  # whether the caller has acknowledged or released the item
+        self._claim, self._item = claim, item
 
     def _guard(self, transaction: KvTransaction) -> Coro[None]:
         return self._claim.guard(transaction)
-
-    def _ack(self, transaction: KvTransaction | None) -> Coro[None]:
-        coroutine = self._claim.ack(transaction)
-        self._handled = True
-        return coroutine
-
-    def _abandon(self, cause: type[BaseException]) -> Coro[None]:
-        if issubclass(cause, Exception):  # A cancellation or Ctrl-C is no failure of the job.
-            self._claim.delay_release()
-        return self._claim.abandon()
 
     def __repr__(self) -> str:
         return f"<queue item {self.id}, delivery {self.deliveries}>"
 
 
-class ClaimedItem(_ClaimedBase):
-    """An item that is hidden from other consumers for a time. It has the attributes of a `QueueItem`.
-
-    A `with` block acknowledges it at the end, or releases it if the block raises.
-    """
-
-    def __init__(self, runner: Runner, claim: Claim, item: QueueItem) -> None:
-        super().__init__(claim, item)
-        self._runner = runner
-
-    def ack(self, tx: AnyTransaction | None = None) -> None:
-        """Delete the item, at once or when `tx` commits. Raises `LockLost` if it is no longer claimed."""
-        if tx is None:
-            return self._runner.run(self._ack(None))
-        return run_in(tx, self._claim.database, self._ack)
-
-    def extend(self) -> None:
-        """Restart the visibility timeout. Raises `LockLost` if it has run out."""
-        self._runner.run(self._claim.extend())
-
-    def release(self, *, delay: Duration | None = None) -> None:
-        """Return the item to the queue, unless it was acknowledged. It is hidden for `delay`, or else the backoff."""
-        self._claim.delay_release(delay)
-        self._handled = True
-        run_or_undo(self._runner, self._claim.release(), self._claim.abandon)
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        if kind is not None:
-            self._runner.run(self._abandon(kind))
-        elif not self._handled:
-            self.ack()
-
-
-class AsyncClaimedItem(_ClaimedBase):
+class AsyncClaimedItem[V = Any](_ClaimedBase[V]):
     """An item that is hidden from other consumers for a time. It has the attributes of a `QueueItem`.
 
     An `async with` block acknowledges it at the end, or releases it if the block raises.
     """
 
-    def __init__(self, runner: AsyncRunner, claim: Claim, item: QueueItem) -> None:
+    def __init__(self, runner: AsyncRunner, claim: Claim, item: QueueItem[V]) -> None:
         super().__init__(claim, item)
         self._runner = runner
+        self._handled = False  # whether the caller has acknowledged or released the item
 
     def ack(self, tx: AnyTransaction | None = None) -> Awaitable[None]:
         """Delete the item, at once or when `tx` commits. Raises `LockLost` if it is no longer claimed."""
         if tx is None:
-            return self._runner.run(self._ack(None))
-        return calls_in(tx).track("AsyncClaimedItem.ack", partial(await_in, tx, self._claim.database, self._ack))
+            self._handled = True
+            return self._ack(None)
+        return calls_in(tx).track("AsyncClaimedItem.ack", partial(self._ack, tx))
+
+    async def _ack(self, tx: AnyTransaction | None) -> None:
+        joined = None if tx is None else await transaction_of(tx, self._claim.database, self._runner)
+        deletion = self._claim.ack(None if joined is None else joined._txn)
+        self._handled = True
+        await (self if joined is None else joined)._runner.run(deletion)
 
     async def extend(self) -> None:
         """Restart the visibility timeout. Raises `LockLost` if it has run out."""
@@ -103,102 +115,122 @@ class AsyncClaimedItem(_ClaimedBase):
         """Return the item to the queue, unless it was acknowledged. It is hidden for `delay`, or else the backoff."""
         self._claim.delay_release(delay)
         self._handled = True
-        await await_or_undo(self._runner, self._claim.release(), self._claim.abandon)
+        await run_or_undo(self._runner, self._claim.release(), self._claim.abandon)
 
     async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
         if kind is not None:
-            self._runner.spawn(self._abandon(kind))
+            if issubclass(kind, Exception):  # A cancellation or Ctrl-C is no failure of the job.
+                self._claim.delay_release()
+            self._runner.spawn(self._claim.abandon())
         elif not self._handled:
-            await self.ack()
+            await self._ack(None)
 
 
-class Queue:
-    """A durable work queue. It need not be created first, and threads may share it."""
+class ClaimedItem[V = Any](_ClaimedBase[V]):
+    """An item that is hidden from other consumers for a time. It has the attributes of a `QueueItem`.
 
-    def __init__(self, queue: KvQueue, runner: Runner) -> None:
-        self.name = queue.name
-        self._queue = queue
-        self._runner = runner
+    A `with` block acknowledges it at the end, or releases it if the block raises.
+    """
 
-    def put(self, value: BytesOrStr, *, tx: AnyTransaction | None = None, delay: Duration = 0.0) -> str:
-        """Append an item, at once or when `tx` commits, and return its id. It is hidden for `delay` seconds."""
-        put = partial(self._queue.put, as_bytes(value), delay=delay)
-        return self._runner.run(put()) if tx is None else run_in(tx, self._queue.database, put)
+    def __init__(self, twin: AsyncClaimedItem[V]) -> None:
+        super().__init__(twin._claim, twin._item)
+        self._twin = twin
 
-    def take(self, *, visibility: Duration = VISIBILITY_SECONDS, timeout: Duration | None = None) -> ClaimedItem:
-        """Wait for an item, and hide it from other consumers for `visibility` seconds. Raises `TimeoutError`.
+    def ack(self, tx: AnyTransaction | None = None) -> None:
+        """Delete the item, at once or when `tx` commits. Raises `LockLost` if it is no longer claimed."""
+        finish(self._twin._ack(tx))
 
-        The item is delivered again unless it is acknowledged in that time.
-        """
-        claim = Claim(self._queue, visibility)
-        item = run_or_undo(self._runner, claim.take(check_timeout(timeout)), claim.abandon)
-        return ClaimedItem(self._runner, claim, item)
+    extend = blocking(AsyncClaimedItem[V].extend)
+    release = blocking(AsyncClaimedItem[V].release)
 
-    def pop(self, tx: AnyTransaction) -> QueueItem | None:
-        """Return an item that is deleted when `tx` commits, or None if there is none. This does not wait."""
-        return run_in(tx, self._queue.database, self._queue.pop)
+    def __enter__(self) -> Self:
+        return self
 
-    def count(self) -> int:
-        """Return the number of items, including delayed ones and those that are taken and not yet acknowledged."""
-        return self._runner.run(self._queue.count())
-
-    def peek(self, limit: int = PEEK_ITEMS) -> list[QueueEntry]:
-        """Return the first `limit` items, including hidden ones, without changing them."""
-        return self._runner.run(peek(self._queue, limit))
-
-    def requeue(
-        self, to: str, *, ids: Iterable[str] | None = None, progress: Callable[[int], None] | None = None
-    ) -> int:
-        """Move the items that are not taken, or those of them with `ids`, to the queue `to`. Returns their number.
-
-        Each moves atomically, and its count of deliveries starts again. `progress` gets the number so far, and must
-        not use the database.
-        """
-        return self._runner.run(requeue(self._queue, to, ids, progress))
+    __exit__ = blocking(AsyncClaimedItem.__aexit__)
 
 
-class AsyncQueue:
+class AsyncTransactionQueue[V = Any]:
+    """A work queue as a part of one transaction."""
+
+    def __init__(self, queue: KvQueue, item_format: QueueFormat, transaction: AsyncTransaction) -> None:
+        self._queue, self._format = queue, item_format
+        self._reader, self._runner = transaction._txn, transaction._runner
+
+    @checked_at_commit(calls_of_reader)
+    async def put(self, value: V, *, delay: Duration = 0.0) -> str:
+        """Append an item when the transaction commits, and return its id. It is hidden for `delay` seconds."""
+        self._reader.state.require_writable()
+        data = await self._format.encode(self._runner, self._reader.database, value)
+        return await self._runner.run(self._queue.put(data, self._reader, delay))
+
+    @checked_at_commit(calls_of_reader)
+    async def pop(self) -> QueueItem[V] | None:
+        """Return an item that is deleted when the transaction commits, or None if there is none. This does not wait."""
+        item: QueueItem[Any] | None = await self._runner.run(self._queue.pop(self._reader))
+        try:
+            return None if item is None else await self._format.decode(self._runner, self._reader.database, item)
+        except BaseException:
+            self._reader.add_guard(_Undecoded())
+            raise
+
+
+class TransactionQueue[V = Any]:
+    """A work queue as a part of one transaction."""
+
+    def __init__(self, twin: AsyncTransactionQueue[V]) -> None:
+        self._twin = twin
+
+    put = blocking(AsyncTransactionQueue[V].put)
+    pop = blocking(AsyncTransactionQueue[V].pop)
+
+
+class AsyncQueue[V = Any]:
     """A durable work queue. It need not be created first, and tasks may share it."""
 
-    def __init__(self, queue: KvQueue, runner: AsyncRunner) -> None:
+    def __init__(self, queue: KvQueue, item_format: QueueFormat, runner: AsyncRunner) -> None:
         self.name = queue.name
-        self._queue = queue
-        self._runner = runner
+        self._queue, self._format, self._runner = queue, item_format, runner
+
+    async def _within(self, tx: AnyTransaction) -> AsyncTransactionQueue[V]:
+        return AsyncTransactionQueue(
+            self._queue, self._format, await transaction_of(tx, self._queue.database, self._runner)
+        )
 
     @checked_at_commit(lambda *_, tx=None, **__: None if tx is None else calls_in(tx))
-    async def put(self, value: BytesOrStr, *, tx: AnyTransaction | None = None, delay: Duration = 0.0) -> str:
+    async def put(self, value: V, *, tx: AnyTransaction | None = None, delay: Duration = 0.0) -> str:
         """Append an item, at once or when `tx` commits, and return its id. It is hidden for `delay` seconds."""
-        put = partial(self._queue.put, as_bytes(value), delay=delay)
-        return await (self._runner.run(put()) if tx is None else await_in(tx, self._queue.database, put))
+        if tx is not None:
+            return await (await self._within(tx)).put(value, delay=delay)
+        data = await self._format.encode(self._runner, self._queue.database, value)
+        return await self._runner.run(self._queue.put(data, delay=delay))
 
     def take(
         self, *, visibility: Duration = VISIBILITY_SECONDS, timeout: Duration | None = None
-    ) -> Pending[AsyncClaimedItem]:
-        """Wait for an item, with `await` or `async with`, and hide it for `visibility` seconds. Raises `TimeoutError`.
-
-        The item is delivered again unless it is acknowledged in that time.
-        """
+    ) -> Pending[AsyncClaimedItem[V]]:
+        """Wait for an item, as `Queue.take` does, with `await` or `async with`."""
         return Pending(self._take(Claim(self._queue, visibility), check_timeout(timeout)))
 
-    async def _take(self, claim: Claim, seconds: float | None) -> AsyncClaimedItem:
-        item = await await_or_undo(self._runner, claim.take(seconds), claim.abandon)
-        return AsyncClaimedItem(self._runner, claim, item)
+    async def _take(self, claim: Claim, seconds: float | None) -> AsyncClaimedItem[V]:
+        await self._format.check_with(self._runner, claim.database)  # A wrong codec then costs no item a delivery.
+        item: QueueItem[Any] = await run_or_undo(self._runner, claim.take(seconds), claim.abandon)
+        return AsyncClaimedItem(self._runner, claim, await self._format.decode(self._runner, claim.database, item))
 
     @checked_at_commit(lambda _, tx: calls_in(tx))
-    async def pop(self, tx: AnyTransaction) -> QueueItem | None:
+    async def pop(self, tx: AnyTransaction) -> QueueItem[V] | None:
         """Return an item that is deleted when `tx` commits, or None if there is none. This does not wait."""
-        return await await_in(tx, self._queue.database, self._queue.pop)
+        return await (await self._within(tx)).pop()
+
+    async def peek(self, limit: int = PEEK_ITEMS) -> list[QueueEntry[V]]:
+        """Return the first `limit` items, including hidden ones, without changing them."""
+        entries: list[QueueEntry[Any]] = await self._runner.run(peek(self._queue, limit))
+        return [await self._format.decode(self._runner, self._queue.database, each) for each in entries]
 
     async def count(self) -> int:
         """Return the number of items, including delayed ones and those that are taken and not yet acknowledged."""
         return await self._runner.run(self._queue.count())
-
-    async def peek(self, limit: int = PEEK_ITEMS) -> list[QueueEntry]:
-        """Return the first `limit` items, including hidden ones, without changing them."""
-        return await self._runner.run(peek(self._queue, limit))
 
     async def requeue(
         self, to: str, *, ids: Iterable[str] | None = None, progress: Callable[[int], None] | None = None
@@ -209,3 +241,23 @@ class AsyncQueue:
         not use the database.
         """
         return await self._runner.run(requeue(self._queue, to, ids, progress))
+
+
+class Queue[V = Any]:
+    """A durable work queue. It need not be created first, and threads may share it."""
+
+    def __init__(self, twin: AsyncQueue[V]) -> None:
+        self._twin, self.name = twin, twin.name
+
+    def take(self, *, visibility: Duration = VISIBILITY_SECONDS, timeout: Duration | None = None) -> ClaimedItem[V]:
+        """Wait for an item, and hide it from other consumers for `visibility` seconds. Raises `TimeoutError`.
+
+        The item is delivered again unless it is acknowledged in that time. So is one that raises `DecodeError`.
+        """
+        return ClaimedItem(finish(self._twin.take(visibility=visibility, timeout=timeout)))
+
+    put = blocking(AsyncQueue[V].put)
+    pop = blocking(AsyncQueue[V].pop)
+    peek = blocking(AsyncQueue[V].peek)
+    count = blocking(AsyncQueue[V].count)
+    requeue = blocking(AsyncQueue[V].requeue)

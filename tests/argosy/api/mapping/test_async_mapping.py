@@ -3,7 +3,7 @@
 import pytest
 
 import argosy
-from argosy.api.mapping import asynchronous
+from argosy.txn.client import range_delete
 from tests.txn.support.write_limit import limit_writes
 
 
@@ -52,7 +52,7 @@ async def test_clear_beyond_the_transaction_limit(db, monkeypatch):
     users = db.mapping("users")
     await users.update(dict.fromkeys(range(9)))
     limit_writes(monkeypatch, db._core, 5)
-    monkeypatch.setattr(asynchronous, "CLEAR_BATCH_KEYS", 3)
+    monkeypatch.setattr(range_delete, "BATCH_KEYS", 3)
     with pytest.raises(argosy.BadInput, match="too large"):
         await users.clear()
     assert await users.count() == 9

@@ -18,6 +18,7 @@ import argosy
 from argosy.api.mapping import rows, sync
 from argosy.node.base import codec, interrupts
 from argosy.node.base.codec import encode_object
+from argosy.txn.client import range_delete
 from tests.txn.support.write_limit import limit_writes
 
 
@@ -31,6 +32,7 @@ def db(tmp_path_factory):
 def users(db):
     mapping = db.mapping("users")
     mapping.clear()
+    db.set_codec("users", None)
     return mapping
 
 
@@ -129,7 +131,7 @@ def test_failed_update_writes_nothing(mapping, monkeypatch):
 def test_clear_beyond_the_transaction_limit(db, users, monkeypatch):
     users.update(dict.fromkeys(range(9)))
     limit_writes(monkeypatch, db._core, 5)
-    monkeypatch.setattr(sync, "CLEAR_BATCH_KEYS", 3)
+    monkeypatch.setattr(range_delete, "BATCH_KEYS", 3)
     with pytest.raises(argosy.BadInput, match="too large"):
         users.clear()
     assert len(users) == 9
@@ -147,7 +149,7 @@ def test_long_key_is_refused(users):
 def test_default_codec_keeps_common_types(users):
     value = {1: {b"x"}, (1, 2): [Decimal("1.10"), UUID(int=5), datetime(2020, 1, 2, tzinfo=UTC), -(2**80), 0.5]}
     users["a"], users["b"] = value, (1, 2)
-    assert (users["a"], users["b"]) == (value, [1, 2])
+    assert (users["a"], users["b"]) == (value, (1, 2))
     assert {codec.encode_object.__code__, codec.decode_object.__code__} <= interrupts.CODEC_FUNCTIONS
 
 

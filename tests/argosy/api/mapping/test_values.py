@@ -1,0 +1,258 @@
+"""Values read back equal or are refused, with and without a type, and only through the codec that wrote them."""
+
+import json
+from collections import OrderedDict, deque, namedtuple
+from dataclasses import dataclass, field
+from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
+from enum import Enum, StrEnum
+from math import nan
+from typing import Any
+from uuid import UUID
+from zoneinfo import ZoneInfo
+
+import cbor2
+import msgspec
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+import argosy
+from argosy.api.mapping.rows import RowFormat
+from argosy.txn.client.codec_records import CodecRecord
+
+MEETING = datetime(2027, 10, 31, 2, 30, fold=1, tzinfo=ZoneInfo("Europe/Berlin"))
+State, Size = StrEnum("State", "OPEN CLOSED"), Enum("Size", "SMALL LARGE")
+
+
+class Note(msgspec.Struct):
+    text: str
+    data: bytes
+
+
+@dataclass
+class Ticket:
+    title: str
+    state: State = State.OPEN
+    tags: tuple[str, ...] = ()
+    due: date | None = None
+    sizes: dict[int, frozenset[Size]] = field(default_factory=dict)
+    notes: list[Note] = field(default_factory=list)
+    cost: tuple[Decimal, UUID, timedelta] | None = None
+
+
+TIMES = st.datetimes(timezones=st.none() | st.timezones()) | st.datetimes().map(
+    lambda each: each.replace(tzinfo=UTC, fold=0)
+)
+SCALARS = st.none() | st.booleans() | st.integers() | st.floats() | st.text() | st.binary() | st.decimals()
+SCALARS |= st.uuids() | st.dates() | st.timedeltas() | st.fractions() | TIMES
+KEYS = st.text() | st.integers() | st.tuples(st.integers(), st.tuples(st.dates()))
+VALUES = st.recursive(
+    SCALARS, lambda inner: st.lists(inner) | st.tuples(inner, inner) | st.dictionaries(KEYS, inner), max_leaves=8
+)
+NOTES = st.lists(st.builds(Note, st.text(), st.binary()))
+COSTS = st.tuples(st.decimals(allow_nan=False), st.uuids(), st.timedeltas())
+TICKETS = st.builds(Ticket, state=..., tags=..., due=..., sizes=..., notes=NOTES, cost=st.none() | COSTS)
+
+
+@pytest.fixture
+def db():
+    with argosy.open(":memory:") as opened:
+        yield opened
+
+
+def read_back(value, codec="cbor", value_type=Any):
+    row_format = RowFormat("m", codec, value_type)
+    return row_format.decode_value(0, row_format.encode_value(0, value))
+
+
+def forget_checks(db):
+    db._core.context.codec_checks.clear()
+
+
+@given(VALUES)
+def test_generated_values_read_back_with_their_types_and_zones(value):
+    assert repr(read_back(value)) == repr(value)
+
+
+@given(TICKETS, st.sampled_from(["cbor", "json"]))
+def test_generated_objects_read_back_equal(ticket, codec):
+    read = read_back(ticket, codec, Ticket)
+    assert read == ticket and type(read.state) is State
+
+
+def test_new_tags_are_pinned_and_other_values_keep_their_bytes():
+    encode = RowFormat("m", "cbor").encode_value
+    assert encode(0, (1,)) == b"\xd8\x1b\x82\x65tuple\x01"
+    assert encode(0, MEETING) == b"\xd8\x1b\x84\x65zoned\x732027-10-31T02:30:00\x01\x6dEurope/Berlin"
+    value = {(1, (2,)): [{(3, 4)}, datetime(2027, 1, 9, tzinfo=UTC), Decimal("1.5")]}
+    assert encode(0, value) == cbor2.dumps(value)
+
+
+def test_subclasses_and_nan_are_stored():
+    value = OrderedDict(row=namedtuple("Row", "a b")(nan, State.OPEN))
+    assert repr(read_back(value)) == "{'row': (nan, 'open')}"
+    assert repr(read_back([MEETING], value_type=list[datetime])) == repr([MEETING])
+
+
+@pytest.mark.parametrize(
+    ("value", "codec", "value_type", "message"),
+    [
+        (deque([1]), "cbor", Any, r"changed, as \[1\]"),
+        ([range(2)], "cbor", Any, "changed"),
+        ((1, 2), "json", Any, "changed"),
+        ({5: 1}, "json", Any, "changed"),
+        ([Ticket("a")], "cbor", Any, "pass the type"),
+        (Ticket(5), "cbor", Ticket, r"Expected `str`, got `int` - at `\$.title`"),
+        (Ticket("a", tags=["list"]), "json", Ticket, "changed"),
+        ({"title": "a"}, "cbor", Ticket, "changed"),
+        (True, "cbor", int, "Expected `int`"),
+        (1, "cbor", "json", "codec='json'"),
+    ],
+)
+def test_other_values_are_refused(value, codec, value_type, message):
+    with pytest.raises(argosy.BadInput, match=message):
+        read_back(value, codec, value_type)
+
+
+def test_a_new_field_with_a_default_reads_old_items(db):
+    db.mapping("tickets").update({1: {"title": "old"}, 2: {"title": 2}})
+    tickets = db.mapping("tickets", Ticket)
+    assert tickets[1] == Ticket("old")
+    with pytest.raises(argosy.DecodeError, match="key 2 of mapping 'tickets': Expected `str`"):
+        tickets.pop(2)
+    assert len(tickets) == 2
+
+
+READS = (
+    lambda m: m["a"],
+    lambda m: m.get_many(["a"]),
+    lambda m: m.get_versioned("a"),
+    lambda m: list(m.values()),
+    lambda m: m.pop("a"),
+    lambda m: m.popitem(),
+    lambda m: m.setdefault("a"),
+)
+WRITES = (lambda m: m.put("b", 1), lambda m: m.add("a"), lambda m: m.update(b=1), lambda m: m.setdefault("b", 1))
+
+
+def test_every_call_refuses_another_codec(db):
+    stock = db.mapping("stock")
+    assert stock.get("a") is None and list(stock.scan()) == []  # These must not count as checks.
+    with stock.watch() as watch:
+        db.mapping("stock", codec="json")["a"] = 5
+        with pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
+            next(watch)
+    for call in (*READS, *WRITES):
+        with pytest.raises(argosy.BadInput, match="'json', not 'cbor'"):
+            call(stock)
+        with db.transaction() as tx, pytest.raises(argosy.BadInput, match="'json', not 'cbor'"):
+            call(tx.mapping("stock"))
+    with pytest.raises(argosy.BadInput, match="'json', not 'cbor'"):
+        stock.batch({"b": 1})
+    assert list(db.scan()) == [(stock.prefix + argosy.pack("a"), b"5")]
+    assert db.mapping("stock", codec=json).copy() == {"a": 5}
+
+
+async def test_async_iteration_refuses_another_codec():
+    async with argosy.open(":memory:") as db:
+        await db.mapping("stock", codec="json").put("a", 5)
+        for items in db.mapping("stock").items(), db.mapping("stock").values():
+            with pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
+                await anext(items)
+            assert await anext(items, None) is None
+
+
+def test_the_codec_of_existing_items_is_never_guessed_but_can_be_set(db):
+    stock, as_json = db.mapping("stock"), db.mapping("stock", codec="json")
+    db[stock.prefix + argosy.pack("a")] = "5"
+    stock["b"] = None
+    forget_checks(db)
+    assert as_json["a"] == 5
+    db.set_codec("stock", "json")
+    with pytest.raises(argosy.DecodeError):
+        stock["a"]
+    db.set_codec("stock", None)
+    assert stock["b"] is None
+
+
+@pytest.mark.parametrize("is_recorded", [True, False])
+def test_a_connection_checks_once_for_reading_and_once_for_writing(db, monkeypatch, is_recorded):
+    db.mapping("m")[0] = 0
+    db.set_codec("m", "cbor" if is_recorded else None)
+    reads, read = [], CodecRecord.read
+    monkeypatch.setattr(CodecRecord, "read", lambda *arguments: reads.append(1) or read(*arguments))
+    for number in range(3):
+        db.run(lambda tx: tx.mapping("m").put(1, tx.mapping("m")[0]))
+        assert db.mapping("m").add(2) == number + 1
+    assert len(reads) == 2
+
+
+def test_first_writers_do_not_conflict_and_a_snapshot_records_nothing(db):
+    with db.snapshot() as past, pytest.raises(argosy.BadInput):
+        past.mapping("m", codec="json")[1] = 1
+    with db.transaction() as first, db.transaction() as second:
+        first.mapping("m")[1] = 1
+        forget_checks(db)
+        second.mapping("m")[2] = 2
+    assert db.mapping("m").copy() == {1: 1, 2: 2}
+
+
+def test_only_one_of_two_first_writers_records_its_codec(db):
+    record, run = RowFormat("m", "cbor").record, db.runner.run
+    first, second = db._core.begin(), db._core.begin()
+    assert (run(record.create(b"cbor", first)), run(record.create(b"json", second))) == (b"cbor", b"json")
+    run(first.commit())
+    with pytest.raises(argosy.Aborted):
+        run(second.commit())
+
+
+def test_a_backup_keeps_the_record(db, tmp_path):
+    db.mapping("stock", codec="json")["a"] = 5
+    db.backup(tmp_path / "backup")
+    with argosy.open(":memory:") as copy:
+        copy.restore(tmp_path / "backup")
+        with pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
+            copy.mapping("stock")["a"]
+
+
+def test_a_queue_takes_types_and_joins_a_transaction(db):
+    jobs = db.queue("jobs", Ticket)
+    with pytest.raises(ZeroDivisionError), db.transaction() as tx:
+        tx.queue("jobs", Ticket).put(Ticket("rolled back"))
+        raise ZeroDivisionError
+    db.run(lambda tx: (tx.queue("jobs", Ticket).put(Ticket("a")), jobs.put(Ticket("b"), tx=tx)))
+    assert [each.value for each in jobs.peek()] == [Ticket("a"), Ticket("b")]
+    assert db.run(lambda tx: tx.queue("jobs", Ticket).pop()).value == Ticket("a")
+    with pytest.raises(argosy.BadInput, match="a new item of queue 'jobs'"):
+        jobs.put(b"bytes")
+    for call in lambda queue: queue.put(5), lambda queue: queue.take():
+        with pytest.raises(argosy.BadInput, match="'cbor', not 'json'"):
+            call(db.queue("jobs", codec="json"))
+    with jobs.take() as item:
+        assert (item.value, item.deliveries) == (Ticket("b"), 1)
+    assert db.queues() == {}
+
+
+def test_an_undecodable_queue_item_is_kept_and_lets_the_next_one_pass(db):
+    jobs = db.queue("jobs", int)
+    db.queue("jobs").put("text")
+    jobs.put(2)
+    with pytest.raises(argosy.DecodeError, match="not committed"), db.transaction() as tx:
+        with pytest.raises(argosy.DecodeError, match="of queue 'jobs'"):
+            jobs.pop(tx)
+        tx.put("done", "")
+    with pytest.raises(argosy.DecodeError):
+        jobs.take()
+    assert jobs.take().value == 2 and jobs.count() == 2 and "done" not in db
+
+
+async def test_an_async_transaction_notices_a_put_to_its_queue_without_await():
+    async with argosy.open(":memory:") as db:
+        with pytest.raises(RuntimeError, match="never awaited"):
+            async with db.transaction() as tx:
+                call = tx.queue("jobs", int).put(1)
+        call.close()
+        await db.run(lambda tx: tx.queue("jobs", int).put(2))
+        async with db.queue("jobs", int).take() as item:
+            assert item.value == 2

@@ -234,6 +234,14 @@ def test_a_queue_takes_types_and_joins_a_transaction(db):
     assert db.queues() == {}
 
 
+def test_a_consumer_of_an_empty_queue_checks_the_codec_that_is_recorded_later(db):
+    with pytest.raises(TimeoutError):
+        db.queue("jobs", int).take(timeout=0)
+    db.queue("jobs", codec="json").put(5)
+    with pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
+        db.queue("jobs", int).take()
+
+
 def test_an_undecodable_queue_item_is_kept_and_lets_the_next_one_pass(db):
     jobs = db.queue("jobs", int)
     db.queue("jobs").put("text")

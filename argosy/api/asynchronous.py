@@ -103,7 +103,9 @@ class AsyncKeyValueBase:
         limit: int | None = None,
     ) -> AsyncIterator[Row]:
         """Iterate over the (key, value) pairs with `start <= key < end`, as `Database.scan` does."""
-        scan = Scan(self._read_txn(), as_span(start, end, prefix), after, reverse, limit)
+        scan = Scan(
+            self._read_txn(), as_span(start, end, prefix), after, reverse, limit, isinstance(self, TransactionBase)
+        )
         while not scan.done:
             for rows in scan.accept(await self._runner.run(scan.fetch())):
                 for row in rows:

@@ -93,7 +93,9 @@ class KeyValueBase:
         start with it, as in `db.scan(prefix="user/")`. With `after`, the scan continues behind that key, in its own
         direction. Rows are fetched page by page during the iteration, all from one snapshot.
         """
-        scan = Scan(self._read_txn(), as_span(start, end, prefix), after, reverse, limit)
+        scan = Scan(
+            self._read_txn(), as_span(start, end, prefix), after, reverse, limit, isinstance(self, TransactionBase)
+        )
         while not scan.done:
             for rows in scan.accept(self._runner.run(scan.fetch())):
                 yield from rows

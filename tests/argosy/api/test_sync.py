@@ -8,6 +8,7 @@ import pytest
 
 import argosy
 import argosy.testing
+from argosy.api.scans import Scan
 from argosy.node.base.coroutine import Sleep
 from argosy.ranges.base.config import KEY_BYTES_MAX
 
@@ -407,3 +408,18 @@ def test_snapshot_rejects_writes_late_reads_and_future_timestamps(db):
         snapshot.get("a")
     with pytest.raises(argosy.BadInput, match="is in the future"), db.snapshot(1 << 60):
         pass
+
+
+@pytest.mark.parametrize("reverse", [False, True])
+def test_the_pages_of_an_embedded_scan_grow_unless_it_belongs_to_a_transaction(monkeypatch, reverse):
+    rows = sorted(((b"%04d" % number, b"") for number in range(600)), reverse=reverse)
+    pages, accept = [], Scan.accept
+    monkeypatch.setattr(Scan, "accept", lambda scan, page: pages.append(len(page.rows)) or accept(scan, page))
+    with argosy.open(":memory:") as db:
+        db.batch(rows)
+        scan = db.scan(reverse=reverse)
+        assert next(scan) == rows[0] and pages == [32]
+        db.delete("0300")
+        assert list(scan) == rows[1:] and pages == [32, 512, 56]
+        with db.transaction() as tx:
+            assert len(list(tx.scan(reverse=reverse))) == 599 == pages[3]

@@ -19,13 +19,15 @@ def test_mappings_are_listed_and_decoded(tmp_path):
     with argosy.open(tmp_path) as db:
         db.mapping("users")["eu", 7] = {"name": "\x1b[2J"}
         db.mapping("plans", codec="json").update({1: 5, 2: [1.5]})
+        db.mapping("recorded", codec="json")[1] = 6
         db.mapping("digits", codec="json")[1] = 5  # This is also the CBOR of -22.
+        db.set_codec("digits", None)
         db[db.mapping("pickled").prefix + argosy.pack(1)] = pickle.dumps(1)
-    assert run("mappings", "--data", tmp_path).stdout == "digits\t1\npickled\t1\nplans\t2\nusers\t1\n"
+    assert run("mappings", "--data", tmp_path).stdout == "digits\t1\npickled\t1\nplans\t2\nrecorded\t1\nusers\t1\n"
     assert run("mappings", "users", "--data", tmp_path).stdout == "('eu', 7)\t{'name': '\\x1b[2J'}\n"
-    script = ".mappings plans\n.mappings digits\n.mappings digits json\n.mappings pickled cbor\n"
+    script = ".mappings plans\n.mappings digits\n.mappings digits json\n.mappings pickled cbor\n.mappings recorded\n"
     done = run("sql", tmp_path, "--keep-going", stdin=script)
-    assert done.stdout == f"1\t5\n2\t[1.5]\n1\t5\n1\t0x{pickle.dumps(1).hex()}\n"
+    assert done.stdout == f"1\t5\n2\t[1.5]\n1\t5\n1\t0x{pickle.dumps(1).hex()}\n1\t6\n"
     assert "the codec of mapping 'digits' is not recognized" in done.stderr
 
 

@@ -26,8 +26,10 @@ from argosy.backup.selection import RestoreTarget, select_target
 from argosy.backup.storage.base import StrPath, file_errors
 from argosy.backup.verify import checked_blocks
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.spans import after_prefix
 from argosy.node.protocol.versions import CLUSTER_VERSIONS
 from argosy.ranges.base.keys import (
+    CODEC_RECORDS,
     COORDINATION_SPACE,
     ETCD_SPACE,
     MAX_KEY,
@@ -41,6 +43,7 @@ from argosy.ranges.placement.protocol.backup import RESTORE_FLOOR_MAX, SetRestor
 from argosy.ranges.placement.protocol.messages import SetLeaderPreferences, SetPdVoters, SetSettings
 from argosy.ranges.placement.protocol.rules import PlacementRule
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.range_delete import BatchedDelete
 from argosy.txn.etcd.rows import restored_row
 from argosy.txn.etcd.store import EtcdStore
 from argosy.txn.evaluation.export import Version
@@ -51,8 +54,9 @@ lazy from argosy.sql.storage.key_notation import format_with_ids
 CHUNK_BYTES: Final = 32 << 20  # The memory of one chunk. The pipeline of writes drains after each.
 DATA_START: Final = bytes((SYSTEM_SPACE[0] + 1,))  # An empty cluster may have system keys.
 _SOURCE_BYTES: Final = 24  # A marker starts with the cluster id and the timestamp of the source.
-# `argosy start --postgres-defaults` writes its key at once.
-_IN_EMPTY_CLUSTER: Final = tuple(sorted((*NOT_RESTORED, (POSTGRES_DEFAULTS, POSTGRES_DEFAULTS + b"\x00"))))
+_CODECS: Final = (CODEC_RECORDS, after_prefix(CODEC_RECORDS))
+# `argosy start --postgres-defaults` writes its key at once, and the record of a codec outlasts the items.
+_IN_EMPTY_CLUSTER: Final = tuple(sorted((*NOT_RESTORED, (POSTGRES_DEFAULTS, POSTGRES_DEFAULTS + b"\x00"), _CODECS)))
 _SPACES_WITH_EXCLUSIONS: Final = frozenset(start[0] for start, _ in NOT_RESTORED)
 
 Chunk = tuple[bytes, list[tuple[bytes, bytes]]]  # A key space, and rows within it.
@@ -213,6 +217,7 @@ class Restore:
             if voters := target.chain[-1].placement_voters:
                 yield call_pd(database, SetPdVoters(voters))
         yield from install_rules(database, self._placement_rules(), self._options.progress)
+        yield _forget_codecs(database)
         chunks = _chunks(self._rows())
         # A thread prepares the next chunk while the cluster writes this one.
         with ThreadPoolExecutor(1, "argosy-restore") as thread:
@@ -275,6 +280,14 @@ class Restore:
         # Garbage collection could meet a false marker before the descriptor that refutes it has been restored.
         yield from (version for version in catalog.read() if version[0] not in dropped.false_markers)
         yield from system.read()
+
+
+def _forget_codecs(database: KvDatabase) -> Coro[None]:
+    """Delete the records of the target's empty mappings and queues, which do not describe the restored items."""
+    batches = BatchedDelete(database.with_keyspace(COORDINATION_SPACE), _CODECS[0][1:], _CODECS[1][1:])
+    while not batches.done:
+        yield from batches.step()
+    database.context.codec_checks.clear()
 
 
 def _forget_etcd_history(store: EtcdStore) -> Coro[None]:

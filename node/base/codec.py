@@ -473,8 +473,9 @@ def encode_object(value: object, is_ordinary: bool = False) -> bytes:
     """
     if is_ordinary:
         return cbor2.dumps(value)
-    subclasses = dict.fromkeys(datetime.__subclasses__(), _encode_datetime)  # cbor2 looks up the exact class.
-    return cbor2.dumps(value, encoders=_ENCODERS | subclasses)
+    # cbor2 looks up the exact class.
+    subclasses = {each: _ENCODERS[base] for base in (date, datetime) for each in base.__subclasses__()}
+    return cbor2.dumps(value, encoders=subclasses | _ENCODERS)
 
 
 def decode_object(body: bytes, depth_max: int) -> Any:

@@ -77,8 +77,10 @@ class ValueFormat:
         try:
             if writing:
                 found: bytes | None = yield from database.run(partial(self.record.create, self.codec_name.encode()))
-            else:
-                found = yield from self.record.read(reader if isinstance(reader, KvTransaction) else database.begin())
+            elif isinstance(reader, KvTransaction) and reader.state.read_only:  # It may have to do without a leader.
+                found = yield from self.record.read(reader)
+            else:  # A transaction would see its own items, but not the record, which is newer than its snapshot.
+                found = yield from self.record.read(database.begin())
         except PermissionDenied:  # A role's prefix may cover the items alone. If not, their own access is refused.
             found = UNKNOWN_CODEC
         except OutcomeUnknown as error:  # Its ticket is not that of the caller's write.

@@ -3,7 +3,7 @@
 import json
 import reprlib
 from collections.abc import Collection, Mapping
-from dataclasses import is_dataclass
+from dataclasses import fields, is_dataclass
 from datetime import timedelta
 from decimal import Decimal
 from enum import Enum
@@ -15,10 +15,12 @@ import msgspec
 
 from argosy.api.arguments import as_bytes
 from argosy.node.base.codec import OBJECT_INTEGER_BYTES_MAX, decode_object, encode_object, tag_tuples
-from argosy.node.base.dates import date, datetime
+from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.node.base.nesting import shallow_json
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.txn.protocol.errors import BadInput, BadType
+
+__dir__ = hide_date_classes(globals())
 
 DEPTH_MAX = 100  # containers inside each other
 # A set is a tag around an array, and the innermost value may be a tagged array of tagged integers.
@@ -99,16 +101,27 @@ class TypedCodec:
 
     def dumps(self, value: Any, /) -> bytes:
         """Encode a value, and check that it reads back. That also validates it."""
-        plain = msgspec.to_builtins(
-            value, builtin_types=_CBOR_SCALARS if self._is_cbor else (), str_keys=not self._is_cbor
-        )
+        kept = _CBOR_SCALARS if self._is_cbor else ()
+        plain = msgspec.to_builtins(value, builtin_types=kept, str_keys=not self._is_cbor, enc_hook=_to_base_date)
         data = as_bytes(self._dumps(plain))
         _require_equal(self.loads(data), value)
         return data
 
     def loads(self, data: bytes, /) -> Any:
         """Decode and validate a value."""
-        return msgspec.convert(self._codec.loads(data), self._type, str_keys=not self._is_cbor)
+        return msgspec.convert(self._codec.loads(data), self._type, str_keys=not self._is_cbor, dec_hook=_read_date)
+
+
+def _to_base_date(value: object) -> date:
+    """Convert an instance of a subclass, such as freezegun's, which msgspec does not know."""
+    if not isinstance(value, date):
+        raise TypeError(f"msgspec cannot convert the type {type(value).__name__}")
+    return datetime.combine(value, value.timetz()) if isinstance(value, datetime) else date(*value.timetuple()[:3])
+
+
+def _read_date(kind: type, value: object) -> object:
+    """Read a field whose annotation names such a subclass. msgspec then checks the result against `kind`."""
+    return msgspec.convert(value, datetime if issubclass(kind, datetime) else date) if issubclass(kind, date) else value
 
 
 _BUILT_IN: dict[str, Codec] = {"cbor": CborCodec(), "json": JsonCodec()}
@@ -152,7 +165,7 @@ def _require_equal(read: object, written: object) -> None:
 
 
 def _is_equal(read: Any, written: Any) -> bool:
-    """Compare like `==`, but let NaN equal itself, and objects without `__eq__` equal those that print alike."""
+    """Compare like `==`, but compare unequal objects by field, and unequal scalars such as NaN by their text."""
     try:
         if read == written:
             return True
@@ -164,7 +177,13 @@ def _is_equal(read: Any, written: Any) -> bool:
         return False
     if isinstance(read, list | tuple):
         return len(read) == len(written) and all(map(_is_equal, read, written))
-    return str(read) == str(written)
+    if is_dataclass(read) or hasattr(read, "__attrs_attrs__"):
+        names = [each.name for each in (fields(read) if is_dataclass(read) else read.__attrs_attrs__)]
+    elif isinstance(read, msgspec.Struct):
+        names = list(read.__struct_fields__)
+    else:
+        return str(read) == str(written)
+    return type(read) is type(written) and all(_is_equal(getattr(read, each), getattr(written, each)) for each in names)
 
 
 def _find_classes(value: object) -> set[type]:

@@ -7,6 +7,7 @@ from argosy.api.coordination.watch import AsyncStream, SyncStream
 from argosy.api.mapping.rows import RowFormat
 from argosy.api.runners import AsyncRunner
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.protocol.errors import Unavailable
 from argosy.txn.watch.buffer import Batch
 from argosy.txn.watch.client import KvWatch
 
@@ -53,7 +54,10 @@ class AsyncMappingWatch(AsyncStream[MappingBatch]):
         if not self._core.batches:
             return None
         if not self._format.is_checked(self._database):
-            await self._runner.run(self._format.check(self._database))
+            try:
+                await self._runner.run(self._format.check(self._database))
+            except Unavailable:  # A watch waits through any outage.
+                return None
         return super()._pop()
 
 

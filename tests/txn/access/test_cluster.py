@@ -193,6 +193,31 @@ def test_mappings_work_for_names_with_the_prefix(cluster, app):
     assert not cluster.database.mapping("app/orders")
 
 
+def test_a_prefix_covers_the_recorded_codecs_of_its_names(cluster, app):
+    app.mapping("app/stock", codec="json")["a"] = 5
+    app.queue("app/jobs", codec="json").put(5)
+    for reader in database_of(cluster, "app_reader"), database_of(cluster, "reader"):
+        assert reader.mapping("app/stock", codec="json")["a"] == 5
+        with pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
+            reader.mapping("app/stock")["a"]
+        with pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
+            reader.queue("app/jobs", int).peek()
+        with pytest.raises(PermissionDenied):
+            reader.set_codec("app/stock", "cbor")
+    with pytest.raises(PermissionDenied):
+        app.set_codec("other/stock", "json")
+    app.set_codec("app/stock", None)
+
+
+def test_a_prefix_that_covers_only_the_items_of_a_mapping_needs_no_record(cluster):
+    grant = Grant("write", "prefix", cluster.database.mapping("stock").prefix)
+    change(cluster, partial(editing.grant_roles, "nobody", (grant,)))
+    database_of(cluster, "nobody").mapping("stock")["a"] = 5
+    with database_of(cluster, "nobody").transaction() as tx:
+        tx.mapping("stock")["b"] = tx.mapping("stock")["a"]
+    assert cluster.database.mapping("stock").copy() == {"a": 5, "b": 5}
+
+
 def test_sql_roles(cluster):
     def execute(user, statement):
         with argosy.dbapi.connect(database_of(cluster, user), autocommit=True) as connection:

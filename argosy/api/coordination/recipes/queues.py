@@ -42,9 +42,13 @@ class QueueFormat(ValueFormat):
         """Name an item for an error message."""
         return f"{'a new item' if key is None else f'item {key}'} of queue {self.name!r}"
 
+    def is_checked(self, database: KvDatabase, writing: bool = False) -> bool:
+        """Return whether `check` is needless."""
+        return self._is_raw or super().is_checked(database, writing)
+
     async def check_with(self, runner: AsyncRunner, reader: KvDatabase, writing: bool = False) -> None:
         """Run `check`, unless that is needless."""
-        if not (self._is_raw or self.is_checked(reader, writing)):
+        if not self.is_checked(reader, writing):
             await runner.run(self.check(reader, writing))
 
     async def encode(self, runner: AsyncRunner, database: KvDatabase, value: Any) -> bytes:
@@ -216,6 +220,8 @@ class AsyncQueue[V = Any]:
     async def _take(self, claim: Claim, seconds: float | None) -> AsyncClaimedItem[V]:
         await self._format.check_with(self._runner, claim.database)  # A wrong codec then costs no item a delivery.
         item: QueueItem[Any] = await run_or_undo(self._runner, claim.take(seconds), claim.abandon)
+        if not self._format.is_checked(claim.database):  # The queue was new.
+            await run_or_undo(self._runner, self._format.check(claim.database), claim.abandon)
         return AsyncClaimedItem(self._runner, claim, await self._format.decode(self._runner, claim.database, item))
 
     @checked_at_commit(lambda _, tx: calls_in(tx))

@@ -2,7 +2,7 @@
 
 import json
 from collections import OrderedDict, deque, namedtuple
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, make_dataclass
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from enum import Enum, StrEnum
@@ -12,13 +12,16 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 import cbor2
+import freezegun
 import msgspec
 import pytest
+import trio
 from hypothesis import given
 from hypothesis import strategies as st
 
 import argosy
 from argosy.api.mapping.rows import RowFormat
+from argosy.node.base.coroutine import Sleep
 from argosy.txn.client.codec_records import CodecRecord
 
 MEETING = datetime(2027, 10, 31, 2, 30, fold=1, tzinfo=ZoneInfo("Europe/Berlin"))
@@ -39,6 +42,41 @@ class Ticket:
     sizes: dict[int, frozenset[Size]] = field(default_factory=dict)
     notes: list[Note] = field(default_factory=list)
     cost: tuple[Decimal, UUID, timedelta] | None = None
+
+
+@dataclass
+class Person:
+    name: str
+    seen: datetime | None = None
+    born: date | None = None
+
+    def __str__(self):
+        return self.name
+
+
+@dataclass
+class Employee(Person):
+    salary: int = 0
+
+
+@dataclass
+class Login:
+    password: str = field(repr=False)
+
+    def __post_init__(self):
+        self.password = f"hash of {self.password}"
+
+
+class Shout(msgspec.Struct):
+    words: tuple[str, ...]
+
+    def __str__(self):
+        return "!"
+
+
+@dataclass(eq=False, repr=False)
+class Opaque:
+    size: float
 
 
 TIMES = st.datetimes(timezones=st.none() | st.timezones()) | st.datetimes().map(
@@ -106,6 +144,9 @@ def test_subclasses_and_nan_are_stored():
         (Ticket(5), "cbor", Ticket, r"Expected `str`, got `int` - at `\$.title`"),
         (Ticket("a", tags=["list"]), "json", Ticket, "changed"),
         ({"title": "a"}, "cbor", Ticket, "changed"),
+        (Employee("Ada", salary=5), "cbor", Person, "changed"),
+        ([Login("secret")], "cbor", list[Login], "changed"),
+        (Shout(["list"]), "cbor", Shout, "changed"),
         (True, "cbor", int, "Expected `int`"),
         (1, "cbor", "json", "codec='json'"),
     ],
@@ -113,6 +154,21 @@ def test_subclasses_and_nan_are_stored():
 def test_other_values_are_refused(value, codec, value_type, message):
     with pytest.raises(argosy.BadInput, match=message):
         read_back(value, codec, value_type)
+
+
+def test_objects_that_differ_from_their_copies_are_compared_by_field():
+    assert read_back(Opaque(1), value_type=Opaque).size == 1.0
+    # A time in a repeated hour equals no time of another zone.
+    assert read_back(Person("Ada", MEETING), "json", Person).seen.timestamp() == MEETING.timestamp()
+
+
+@pytest.mark.parametrize("codec", ["cbor", "json"])
+def test_types_work_while_the_time_is_frozen(codec):
+    with freezegun.freeze_time("2020-01-02"):
+        frozen_type = make_dataclass("Visit", [("at", datetime | None), ("on", date)])  # with freezegun's classes
+        for value in Person("Ada", datetime.now(UTC), date.today()), frozen_type(datetime.now(), date.today()):
+            assert read_back(value, codec, type(value)) == value
+        assert read_back([date.today()]) == [date.today()]
 
 
 def test_a_new_field_with_a_default_reads_old_items(db):
@@ -198,6 +254,14 @@ def test_first_writers_do_not_conflict_and_a_snapshot_records_nothing(db):
     assert db.mapping("m").copy() == {1: 1, 2: 2}
 
 
+def test_a_transaction_sees_a_record_that_is_newer_than_its_snapshot(db):
+    with db.transaction() as tx:
+        tx.get("fixes the snapshot")
+        tx.mapping("m", codec="json")[1] = 5
+        with pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
+            tx.mapping("m")[1]
+
+
 def test_only_one_of_two_first_writers_records_its_codec(db):
     record, run = RowFormat("m", "cbor").record, db.runner.run
     first, second = db._core.begin(), db._core.begin()
@@ -212,6 +276,20 @@ def test_a_backup_keeps_the_record(db, tmp_path):
     db.backup(tmp_path / "backup")
     with argosy.open(":memory:") as copy:
         copy.restore(tmp_path / "backup")
+        with pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
+            copy.mapping("stock")["a"]
+
+
+def test_a_restore_drops_the_records_of_cleared_mappings(db, tmp_path):
+    db.mapping("stock", codec="json")["a"] = db.mapping("unrecorded", codec="json")["a"] = 5
+    db.set_codec("unrecorded", None)
+    db.backup(tmp_path / "backup")
+    with argosy.open(":memory:") as copy:
+        for name in "stock", "unrecorded":
+            copy.mapping(name)["a"] = 1
+            copy.mapping(name).clear()
+        copy.restore(tmp_path / "backup")
+        assert copy.mapping("stock", codec="json")["a"] == copy.mapping("unrecorded", codec="json")["a"] == 5
         with pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
             copy.mapping("stock")["a"]
 
@@ -253,6 +331,24 @@ def test_an_undecodable_queue_item_is_kept_and_lets_the_next_one_pass(db):
     with pytest.raises(argosy.DecodeError):
         jobs.take()
     assert jobs.take().value == 2 and jobs.count() == 2 and "done" not in db
+
+
+async def test_a_take_that_is_cancelled_during_the_check_returns_its_item(monkeypatch):
+    reads = []
+
+    def read(*_):  # The first read finds an empty queue, and the second is cancelled.
+        reads.append(1)
+        if len(reads) == 2:
+            scope.cancel()
+            yield Sleep(60.0)
+
+    async with argosy.open(":memory:") as db:
+        await db.queue("jobs").put(b"\x05")
+        monkeypatch.setattr(CodecRecord, "read", read)
+        with trio.CancelScope() as scope:
+            await db.queue("jobs", int).take()
+        monkeypatch.undo()
+        assert (await db.queue("jobs", int).take(timeout=5)).value == 5
 
 
 async def test_an_async_transaction_notices_a_put_to_its_queue_without_await():

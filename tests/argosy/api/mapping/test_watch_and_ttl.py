@@ -33,6 +33,19 @@ def test_watch_decodes_whole_transactions_and_resumes_after_a_crash():
             assert resumed.next_batch(1) is None
 
 
+def test_watch_waits_through_an_outage_before_its_codec_is_checked():
+    with argosy.testing.cluster(nodes=1) as cluster:
+        db = cluster.database
+        with db.mapping("m").watch() as watch:
+            assert watch.next_batch(1) is None
+            db[db.mapping("m").prefix + argosy.pack(1)] = db[db.mapping("m").prefix + argosy.pack(2)] = b"\x05"
+            cluster.run_for(1)
+            cluster.crash(1)
+            assert watch.next_batch(1) is None
+            cluster.restart(1)
+            assert summary(next(watch)) == [(1, 5, None, False, None)]
+
+
 def test_watch_selects_keys_and_continues_after_an_undecodable_value():
     with argosy.testing.cluster(nodes=1) as cluster:
         db = cluster.database

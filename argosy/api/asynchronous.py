@@ -17,7 +17,7 @@ from argosy.api.transaction_base import Holder, TransactionBase, guard_with
 from argosy.node.base.clock import Duration
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.client.transaction import KvTransaction, Row
 from argosy.txn.protocol.errors import Aborted
 lazy from argosy.api.bulk_sort import sorted_chunks
 lazy from argosy.api.coordination.leases import (
@@ -48,8 +48,6 @@ lazy from argosy.txn.client.reads.past import PointInTime, open_snapshot
 lazy from argosy.txn.client.retries.explaining import note_commit, watched_commits
 lazy from argosy.txn.client.retries.loop import RetryLoop
 lazy from argosy.txn.recipes.queue import KvQueue
-
-Row = tuple[bytes, bytes]
 
 
 class AsyncKeyValueBase:

@@ -23,7 +23,7 @@ from argosy.node.base.clock import Duration
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.ranges.routing.router import Router
 from argosy.txn.client.database import KvDatabase
-from argosy.txn.client.transaction import KvTransaction
+from argosy.txn.client.transaction import KvTransaction, Row
 from argosy.txn.protocol.errors import Aborted
 lazy from argosy.api.coordination.leases import (
     Lease,
@@ -41,8 +41,6 @@ lazy from argosy.txn.client.reads.past import PointInTime, open_snapshot
 lazy from argosy.txn.client.retries.explaining import note_commit, watched_commits
 lazy from argosy.txn.client.retries.loop import RetryLoop
 lazy from argosy.txn.tracing.trace import Trace
-
-Row = tuple[bytes, bytes]
 
 
 class KeyValueBase:

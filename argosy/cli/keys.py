@@ -13,7 +13,7 @@ from typing import Any
 import click
 
 from argosy.api.mapping.rows import MARKER, mapping_prefix
-from argosy.api.sync import Database, Row, Transaction
+from argosy.api.sync import Database, Transaction
 from argosy.cli.support import notation, output
 from argosy.cli.support.mappings import CODECS, list_mappings
 from argosy.cli.support.notation import InvalidArgument
@@ -31,6 +31,7 @@ from argosy.node.base.terminal import escape_control_chars, format_size
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.base.keys import USER_SPACE, key_weight
 from argosy.txn.client.keyspace import Keyspace
+from argosy.txn.client.transaction import Row
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, TTL_SECONDS_MAX, TTL_SECONDS_MIN, WRITE_SET_KEY_BYTES_MAX
 from argosy.txn.protocol.counters import COUNTER_MAX, COUNTER_MIN
 from argosy.txn.protocol.errors import BadInput, HistoryCollected

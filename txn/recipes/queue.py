@@ -10,8 +10,10 @@ from typing import Final
 
 from argosy.node.base.clock import Duration, to_seconds
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
+from argosy.node.base.errors import PermissionDenied
 from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.keys import COORDINATION_SPACE
+from argosy.txn.client.codec_records import UNKNOWN_CODEC, CodecRecord
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.keyspace import check_value
 from argosy.txn.client.transaction import KvTransaction
@@ -32,6 +34,7 @@ from argosy.txn.recipes.view import SpanView
 ID_DIGITS: Final = 28  # The keys of an item's rows end with its id.
 FRESH_LEASE_FRACTION: Final = 0.9  # A claim starts with at least this much of its visibility timeout.
 MAX_BACKOFF_SECONDS: Final = 3_600.0
+_VALUES: Final = b"value/"
 DOUBLINGS_MAX: Final = 64  # More could overflow a float.
 
 
@@ -44,9 +47,9 @@ class QueueItem[V = bytes]:
     deliveries: int
 
 
-def value_prefix(name: str) -> bytes:
-    """Return the prefix of the rows that hold the values of a queue's items. Raises BadInput."""
-    return name_prefix(QUEUE, name) + b"value/"
+def codec_record(name: str) -> CodecRecord:
+    """Return the record of a queue's codec. Raises BadInput."""
+    return CodecRecord(QUEUE, name, COORDINATION_SPACE + name_prefix(QUEUE, name) + _VALUES)
 
 
 class KvQueue:
@@ -67,7 +70,7 @@ class KvQueue:
         self.name = name
         self.database = in_coordination_space(database)
         self._prefix = name_prefix(QUEUE, name)
-        self._value_prefix = value_prefix(name)
+        self._value_prefix = self._prefix + _VALUES
         self._max_deliveries = _check_max_deliveries(name, max_deliveries, dead_letter)
         self._dead_letter = None if dead_letter is None else KvQueue(database, dead_letter)
         self._backoff = _check_delay(backoff, "backoff")
@@ -99,6 +102,18 @@ class KvQueue:
         """Make the item at `key` due in `delay` seconds. It keeps its id and its count of deliveries."""
         transaction.delete(key)
         transaction.put(self._prefix + self._place(delay) + key[-ID_DIGITS:], b"%d" % deliveries)
+
+    def pass_on_codec(self, transaction: KvTransaction, target: "KvQueue") -> Coro[None]:
+        """Record this queue's codec for `target`, before items move there. Raises BadInput if that has another."""
+        with suppress(PermissionDenied):  # A node of the last release does not let a limited role see the records.
+            codec = yield from codec_record(self.name).read(transaction)
+            if codec and (yield from codec_record(target.name).create(codec, transaction)) not in (
+                codec,
+                UNKNOWN_CODEC,
+            ):
+                raise BadInput(
+                    f"cannot move items from queue {self.name!r} to {target.name!r}, which has another codec"
+                )
 
     def move(self, transaction: KvTransaction, key: bytes, value: bytes, target: "KvQueue") -> None:
         """Move the item at `key` to another queue, where it is due at once and has had no delivery."""
@@ -149,6 +164,7 @@ class KvQueue:
         if deliveries is None or value is None or claim is not None:
             return None
         if self._dead_letter is not None and int(deliveries) >= self._max_deliveries:
+            yield from self.pass_on_codec(transaction, self._dead_letter)
             self.move(transaction, key, value, self._dead_letter)
             return None
         return QueueItem(key[-ID_DIGITS:].decode(), value, int(deliveries) + 1)

@@ -109,6 +109,7 @@ def _requeue(
 
 def _move_first(source: KvQueue, target: KvQueue, keys: list[bytes], transaction: KvTransaction) -> Coro[list[bool]]:
     """Move as many items as suit one transaction. Returns for each key that was tried whether its item moved."""
+    yield from source.pass_on_codec(transaction, target)
     outcomes = []
     size = 0
     for key in keys[:MOVE_ITEMS]:

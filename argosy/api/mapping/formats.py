@@ -77,9 +77,11 @@ class ValueFormat:
         try:
             if writing:
                 found: bytes | None = yield from database.run(partial(self.record.create, self.codec_name.encode()))
-            elif isinstance(reader, KvTransaction) and reader.state.read_only:  # It may have to do without a leader.
-                found = yield from self.record.read(reader)
-            else:  # A transaction would see its own items, but not the record, which is newer than its snapshot.
+            elif (
+                isinstance(reader, KvTransaction) and reader.state.read_only and not reader.state.activity.is_historical
+            ):
+                found = yield from self.record.read(reader)  # It may have to do without a leader.
+            else:  # The record may be newer than the snapshot of a transaction, which would still see its own items.
                 found = yield from self.record.read(database.begin())
         except PermissionDenied:  # A role's prefix may cover the items alone. If not, their own access is refused.
             found = UNKNOWN_CODEC

@@ -19,16 +19,7 @@ from argosy.txn.protocol.mapping_keys import MARKER as MARKER
 from argosy.txn.protocol.mapping_keys import Key, pack, pack_prefix, unpack
 
 NAME_BYTES_MAX = 100
-
-
-class _Missing:
-    """The default of an optional argument for which None is a value."""
-
-    def __repr__(self) -> str:
-        return "<no default>"
-
-
-MISSING: Any = _Missing()
+MISSING: Any = sentinel("<no default>")  # the default of an optional argument for which None is a value
 
 
 def mapping_names(transaction: KvTransaction) -> Coro[list[str]]:

@@ -15,14 +15,12 @@ from argosy.api.mapping.values import CodecChoice
 from argosy.api.runners import AsyncRunner
 from argosy.node.base.clock import Duration
 from argosy.node.base.coroutine import Coro
-from argosy.ranges.base.keys import COORDINATION_SPACE
-from argosy.txn.client.codec_records import CodecRecord
 from argosy.txn.client.context import CommitGuard
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import DecodeError
-from argosy.txn.recipes.names import QUEUE, check_timeout
-from argosy.txn.recipes.queue import Claim, KvQueue, QueueItem, value_prefix
+from argosy.txn.recipes.names import check_timeout
+from argosy.txn.recipes.queue import Claim, KvQueue, QueueItem, codec_record
 from argosy.txn.recipes.queue_inspection import QueueEntry, peek, requeue
 lazy from argosy.api.asynchronous import AsyncTransaction
 
@@ -34,8 +32,7 @@ class QueueFormat(ValueFormat):
     """The format of the values of one queue. Without a codec and a type they are bytes, which need no check."""
 
     def __init__(self, name: str, codec: CodecChoice | None, value_type: object = Any) -> None:
-        record = CodecRecord(QUEUE, name, COORDINATION_SPACE + value_prefix(name))
-        super().__init__(record, "cbor" if codec is None else codec, value_type)
+        super().__init__(codec_record(name), "cbor" if codec is None else codec, value_type)
         self._is_raw = codec is None and value_type is Any
 
     def describe(self, key: object) -> str:

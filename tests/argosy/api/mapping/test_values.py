@@ -320,6 +320,27 @@ def test_a_consumer_of_an_empty_queue_checks_the_codec_that_is_recorded_later(db
         db.queue("jobs", int).take()
 
 
+def test_items_move_only_to_a_queue_of_their_codec(db):
+    jobs = db.queue("jobs", codec="json", max_deliveries=1, dead_letter="cbor")
+    jobs.put(5)
+    db.queue("cbor", codec="cbor").put(1)
+    jobs.take().release()
+    for call in lambda: jobs.requeue("cbor"), jobs.take:
+        with pytest.raises(argosy.BadInput, match="another codec"):
+            call()
+    assert jobs.requeue("new") == 1
+    with pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
+        db.queue("new", int).peek()
+
+
+def test_a_read_of_the_past_checks_the_present_record(db):
+    version = db.put(db.mapping("stock").prefix + argosy.pack("a"), "5")
+    db.next_id()
+    db.set_codec("stock", "json")
+    with db.snapshot(at=version) as past, pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
+        past.mapping("stock")["a"]
+
+
 def test_an_undecodable_queue_item_is_kept_and_lets_the_next_one_pass(db):
     jobs = db.queue("jobs", int)
     db.queue("jobs").put("text")

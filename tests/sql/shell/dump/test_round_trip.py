@@ -202,8 +202,10 @@ def test_index_keeps_its_position_and_may_share_its_name_with_a_check(shell):
     assert_round_trip(shell)
 
 
-@pytest.mark.parametrize("condition", ["{# ;\n\\q\n #} v <> ''", "/*/* */ v <> '*/;\n\\q\n'"])
-def test_text_in_a_check_never_runs_as_a_command(shell, condition):
+def test_text_in_a_check_never_runs_as_a_command(shell):
+    with pytest.raises(SqlError, match="unterminated"):  # The parser and the shell agree that these comments nest.
+        write(shell, "CREATE TABLE t (v TEXT PRIMARY KEY CHECK (/*/* */ v <> '*/;\n\\q\n'))")
+    condition = "{# ;\n\\q\n #} v <> ''"
     write(shell, f"CREATE TABLE t (v TEXT PRIMARY KEY CHECK ({condition}))")
     write(shell, "INSERT INTO t VALUES ('a')")
     dump_and_load(shell)

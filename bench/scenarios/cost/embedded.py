@@ -18,7 +18,7 @@ from argosy.node.drivers.blocking import SOLE_CALLER_SECONDS, BlockingDriver
 from argosy.node.drivers.event_loop import EventLoop
 
 KEYS = tuple(b"account/%d" % number for number in range(25))
-ENTRY_POINTS = {"Database.get": "caller", "Database.put": "caller"}
+ENTRY_POINTS = {"Database.get": "caller", "blocking.<locals>.call": "caller"}
 TICK_SECONDS = 1e-7
 SHORT_PROGRAM = """
 import sys, argosy

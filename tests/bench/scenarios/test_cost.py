@@ -54,7 +54,7 @@ LOAD_BUDGETS = {
 }
 EMBEDDED_BUDGETS = {
     **{name: {} for name in ("embedded-first-put", "embedded-put", "embedded-get", "reader-first-get", "reader-get")},
-    "open-put-close": {"modules": 590},
+    "open-put-close": {"modules": 370},
 }
 
 

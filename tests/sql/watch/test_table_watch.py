@@ -8,7 +8,7 @@ import pytest
 import argosy
 import argosy.testing
 from argosy import dbapi
-from argosy.api.coordination.table_watch import TableWatch
+from argosy.api.coordination.table_watch import AsyncTableWatch, TableWatch
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.session import PostgresSession
@@ -154,7 +154,7 @@ def test_renamed_columns_and_a_dropped_table(db, sql):
 
 def test_large_batches_come_in_parts_that_do_not_move_the_cursor(db, sql):
     sql("INSERT INTO t SELECT n, 0 FROM generate_series(3, 12000) AS n")
-    watch = TableWatch(TableStream(db._core, "t", snapshot=True, buffer_bytes=1000), db.runner)
+    watch = TableWatch(AsyncTableWatch(TableStream(db._core, "t", snapshot=True, buffer_bytes=1000), db._twin._runner))
     sql("DELETE FROM t")
     for kind in ("insert", "delete"):
         cursor, parts = watch.timestamp, [next(watch)]

@@ -25,12 +25,7 @@ from argosy.sql.planner.routines.functions import load_functions
 from argosy.sql.planner.stored.enums import load_types, references_in, resolve_enums
 from argosy.sql.session.planning import parameter_types, prepare_statement
 from argosy.sql.session.routines.dependencies import keeping_bodies_valid
-from argosy.sql.statements.alter.constraints import add_unique
-from argosy.sql.statements.alter.statement import alter
-from argosy.sql.statements.definition.copies import copy_indexes_and_comments, expand_likes
-from argosy.sql.statements.definition.sequences import alter_sequence, create_sequence, drop_sequences
 from argosy.sql.statements.definition.table import create_table
-from argosy.sql.statements.index import create_index
 from argosy.sql.statements.namespaces.definitions import resolve_definition
 from argosy.sql.statements.namespaces.statements import (
     alter_schema,
@@ -40,22 +35,27 @@ from argosy.sql.statements.namespaces.statements import (
     set_schema,
 )
 from argosy.sql.statements.privileges.tracking import start_tracking
-from argosy.sql.statements.reindex import reindex
 from argosy.sql.statements.routines.functions import alter_function, create_function, drop_functions
 from argosy.sql.statements.routines.triggers import change_trigger, create_trigger
-from argosy.sql.statements.schema.comments import set_comment
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.key_forms import with_key_forms
-from argosy.sql.statements.schema.removal import drop, truncate
 from argosy.sql.statements.schema.spelling import adopt_references
-from argosy.sql.statements.schema.views import bind_query, create_view, result_columns
-from argosy.sql.statements.types.attributes import alter_attributes
 from argosy.sql.statements.types.composites import create_type
 from argosy.sql.statements.types.dependents import keeping_row_type, note_row_type_uses, release_row_types
 from argosy.sql.statements.types.enums import alter_enum, create_enum, drop_enums
 from argosy.sql.statements.types.extensions import create_extension, drop_extensions
 from argosy.sql.storage.key_encoding import row_type_use_key, table_prefix
 from argosy.sql.storage.login_settings import require_room
+lazy from argosy.sql.statements.alter.constraints import add_unique
+lazy from argosy.sql.statements.alter.statement import alter
+lazy from argosy.sql.statements.definition.copies import copy_indexes_and_comments, expand_likes
+lazy from argosy.sql.statements.definition.sequences import alter_sequence, create_sequence, drop_sequences
+lazy from argosy.sql.statements.index import create_index
+lazy from argosy.sql.statements.reindex import reindex
+lazy from argosy.sql.statements.schema.comments import set_comment
+lazy from argosy.sql.statements.schema.removal import drop, truncate
+lazy from argosy.sql.statements.schema.views import bind_query, create_view, result_columns
+lazy from argosy.sql.statements.types.attributes import alter_attributes
 
 _TYPE_CHANGES: dict[type, Callable[[SchemaContext, Any], Coro[None]]] = {
     routines.CreateFunction: create_function,

@@ -7,11 +7,11 @@ from argosy.node.base.codec import Message
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.placement.protocol.config import NEW_STORAGE_SECONDS
-from argosy.ranges.placement.scheduler.projection import ProjectedView
-from argosy.ranges.placement.scheduler.rules.reports import shortage
-from argosy.ranges.placement.scheduler.rules.span_map import inherited_policy
 from argosy.txn.placement.messages import ExportedRules, ExportRules, GetStoragePlacement, StoragePlacement
 from argosy.txn.placement.subjects import INCOMPLETE, SqlSubject
+lazy from argosy.ranges.placement.scheduler.projection import ProjectedView
+lazy from argosy.ranges.placement.scheduler.rules.reports import shortage
+lazy from argosy.ranges.placement.scheduler.rules.span_map import inherited_policy
 
 
 def answer(catalog: ClusterCatalog, message: object, unreadable: tuple[bytes, ...]) -> Message:

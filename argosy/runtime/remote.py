@@ -46,7 +46,7 @@ INHERITED_MESSAGE = (
     "this transaction, snapshot, scan or connection belongs to the process from which this one was forked; start a "
     "new one after the fork"
 )
-PROBE_HELLO = Hello(PeerRole.CLIENT, b"", 0, 0, "", ())
+PROBE_HELLO: Hello = Hello(PeerRole.CLIENT, b"", 0, 0, "", ())
 StrPath = str | PathLike[str]
 
 

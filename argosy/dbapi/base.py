@@ -189,7 +189,7 @@ class ConnectionBase:
             if not self._postgres.controls_transaction(operation):
                 self.session.begin()
             return
-        statement = self._engine.parse(operation).statement
+        statement = self._engine.lift_or_parse(operation).statement
         if not isinstance(statement, ast.TransactionStmt) and not concerns_connection(statement):
             self.session.begin()
 

@@ -78,7 +78,7 @@ class Parameter:
     """A statement parameter. A plan is specific to the type and nullability of each parameter.
 
     A parameter with a `name` is internal: it holds the result of a subquery or an outer column of a correlated subquery
-    (see sql_lite_frontend/planner/subquery.py).
+    (see sql_lite_frontend/planner/subquery.py). One that `is_lifted` stands for a literal in a template.
     """
 
     position: int
@@ -87,6 +87,7 @@ class Parameter:
     name: str = ""
     literal: bool = True
     declared: DataType | None = None
+    is_lifted: bool = False
 
     def __str__(self) -> str:
         return self.name or f"?{self.position + 1}"

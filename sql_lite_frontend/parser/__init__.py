@@ -2,7 +2,8 @@
 
 parser.py               the entry point, the sqlglot dialect, and EXPLAIN
 dml.py                  INSERT, UPDATE and DELETE
-literal_rows.py         a fast reader for INSERTs of plain literals
+literals.py             a fast reader for the literals of a text, in both dialects
+templates.py            statements with parameters in place of literals, which need no parsing
 select.py               SELECT, VALUES, set operations and WITH
 expression.py           expressions
 functions_and_casts.py  function calls, casts, types and collations

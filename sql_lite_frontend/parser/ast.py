@@ -59,6 +59,12 @@ class Parameter:
     location: int = -1
 
 
+class LiftedLiteral(Parameter):
+    """A parameter of a template, which is converted as the literal in its place would be."""
+
+    __slots__ = ()
+
+
 @dataclass(frozen=True, slots=True)
 class Column:
     """A column reference: `name` or `table.name`."""

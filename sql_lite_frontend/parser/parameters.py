@@ -15,6 +15,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.ast import Explain, Parameter
 from argosy.sql.parser.utility.block_ast import Program
 from argosy.sql.parser.utility.postgres_ast import Listen, Maintenance, Notify
+lazy from argosy.sql.parser.templates import Lifted
 
 Parameters = Sequence[Value] | Mapping[str, Value]
 
@@ -103,16 +104,16 @@ class CachedStatement:
     dialect: Dialect = Dialect.ARGOSY
     param_types: tuple[TypeInfo, ...] | None = None
     is_verbatim: bool = False
-    only_version: bytes | None = None  # the only catalog version for which a template's parameter types hold
     for_client: bool = True  # Otherwise stored code gets the rows, and they must not be converted for display.
     packed: "PackedList | None" = None  # the statement that runs in this one's place
+    lifted: "Lifted | None" = None  # the template that runs in this one's place, and whose tree `statement` is
     kind: Kind = field(init=False)
     identity: Hashable = field(init=False)
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "kind", _kind_of(self.statement))
         tree = self.statement if not self.is_verbatim and isinstance(self.statement, _PLANNED) else None
-        inputs = self.dialect is Dialect.POSTGRES, self.param_types, self.only_version, self.for_client, tree
+        inputs = self.dialect is Dialect.POSTGRES, self.param_types, self.for_client, tree
         object.__setattr__(self, "identity", frozenset((inputs,)))
 
     def to_positional(self, params: Parameters) -> Sequence[Value]:

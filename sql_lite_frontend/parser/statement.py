@@ -20,7 +20,7 @@ Inspection = ast.Explain | ast.Show | ast.ForeignKeyCheck
 # The statements that sql_lite_frontend/postgres/commands/handlers.py executes by itself.
 PostgresCommand = (
     pg.DeclareCursor | pg.Fetch | pg.CloseCursor | pg.Prepare | pg.Execute | pg.Deallocate | pg.Discard | pg.Copy
-    | pg.CreateDatabase | pg.AlterDatabase | pg.DropDatabase | pg.Maintenance | pg.Refused | pg.Unparsed | Program
+    | pg.CreateDatabase | pg.AlterDatabase | pg.DropDatabase | pg.Maintenance | pg.Refused | Program
 )  # fmt: skip
 Statement = Planned | Definition | Control | Inspection | pg.Notify | pg.Listen | PostgresCommand
 Tagged = tuple[Statement, str]  # a statement and its command tag in PostgreSQL's protocol

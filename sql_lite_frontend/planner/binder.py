@@ -200,7 +200,7 @@ class Binder:
                 return with_relation_names(field, self.environment)
             case ast.Parameter(name):
                 position = self._param_positions[name] if isinstance(name, str) else name
-                return bind_parameter(position, self._param_types)
+                return bind_parameter(position, self._param_types, type(node) is ast.LiftedLiteral)
             case ast.Cast():
                 return self._checked(rules_of(node.dialect).bind_cast(node, self), node.location)
             case ast.WholeRow():

@@ -55,7 +55,7 @@ def _uncast(cell: ast.Expression) -> ast.Expression:
 def _bare(leaf: ast.Expression, kind: Type) -> Expression:
     if type(leaf) is ast.Constant:
         return Constant(leaf.value, kind)
-    assert type(leaf) is ast.Parameter and isinstance(leaf.name, int), "a uniform column has no other leaves"
+    assert isinstance(leaf, ast.Parameter) and isinstance(leaf.name, int), "a uniform column has no other leaves"
     return Parameter(leaf.name, kind, True)
 
 
@@ -70,8 +70,8 @@ def _leaf_type(
     typed = [each for each in literals if each.value is not None]
     if len(literals) == len(leaves):
         return _literal_type(typed) if typed else None
-    positions = [each.name for each in leaves if type(each) is ast.Parameter and isinstance(each.name, int)]
-    if typed or len(literals) + len(positions) < len(leaves) or type(_uncast(first)) is not ast.Parameter:
+    positions = [each.name for each in leaves if isinstance(each, ast.Parameter) and isinstance(each.name, int)]
+    if typed or len(literals) + len(positions) < len(leaves) or not isinstance(_uncast(first), ast.Parameter):
         return None
     return _parameter_type(positions, param_types, lambda: infer(first))
 

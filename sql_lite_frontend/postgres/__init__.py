@@ -6,7 +6,6 @@ session.py               `PostgresSession`, the entry point for the protocol's m
 engine.py                the caches that the sessions of one user share
 statements.py            prepared statements, whose types are known before any value exists
 lists.py                 statements that differ only in the length of an IN list, which share one plan
-templates.py             statements that differ only in their literals, which share one plan
 portals.py               portals, and the bounded tables of named objects
 cursors.py               a position in a result, FETCH and MOVE
 commands/                the statements that concern the session: SET, PREPARE, DECLARE, DISCARD and so on

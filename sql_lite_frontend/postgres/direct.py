@@ -71,9 +71,10 @@ class DirectSession:
     def controls_transaction(self, text: str) -> bool:
         """Return whether a statement is BEGIN, COMMIT or ROLLBACK. Raises SqlError."""
         try:
-            return any(isinstance(each.statement, ast.TransactionStmt) for each in self._engine.parse_script(text))
+            script = self._engine.lift_or_parse_script(text)
         except SqlError as error:
             raise error.with_text(text) from None
+        return any(isinstance(each.statement, ast.TransactionStmt) for each in script)
 
     def execute(self, text: str, parameters: Parameters = ()) -> Coro[Result]:
         """Return the coroutine that executes one statement, whose parameters are `$1` and so on."""
@@ -185,7 +186,7 @@ class DirectSession:
         return Result(portal.columns or (), portal.count, rows, column_types=tuple(portal.column_types))
 
     def _parameter_spec(self, text: str) -> ParameterSpec:
-        count = max((each.parameter_count for each in self._engine.parse_script(text)), default=0)
+        count = max((each.parameter_count for each in self._engine.lift_or_parse_script(text)), default=0)
         return ParameterSpec(count, {})
 
     def _decode(self, prepared: Prepared, texts: Sequence[str | None]) -> tuple[Value, ...]:

@@ -18,6 +18,7 @@ from argosy.sql.base.temporal import epoch_to_timestamptz
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.parser.parameters import Kind
 from argosy.sql.parser.pg_query.script import PostgresStatement
+from argosy.sql.parser.templates import lift_parsed
 from argosy.sql.parser.utility.postgres_ast import FETCH_ALL, Refused
 from argosy.sql.postgres.advisory import lock_lost
 from argosy.sql.postgres.commands.databases import require_own_database
@@ -30,7 +31,6 @@ from argosy.sql.postgres.portals import NamedObjects, Portal
 from argosy.sql.postgres.settings.descriptions import setting_row
 from argosy.sql.postgres.state import PostgresState
 from argosy.sql.postgres.statements import Prepared, undescribed
-from argosy.sql.postgres.templates import TemplateUse
 from argosy.sql.session.session import Session
 from argosy.sql.session.transactions.machine import IDLE, Fresh, Idle, InError, Open
 from argosy.sql.session.transactions.records import POSTGRES_RULES
@@ -93,10 +93,7 @@ class PostgresSession:
         """Return the statements of a Query. Like any Query, this ends the unnamed statement and portal."""
         self._objects.statements.remove("")
         self._objects.portals.remove("")
-        if match := self._engine.templates.match(text):
-            source = match[0].source
-            return [PostgresStatement(TemplateUse(text, *match), 0, text, 0, source.tag, source.databases)]
-        return self._parse(text)
+        return self._parse(text, may_lift=True)
 
     def parse_ahead(self, text: str) -> Coro[None]:
         """Do the slow part of a `parse` or `prepare` that follows at once, within the budget of memory."""
@@ -112,9 +109,9 @@ class PostgresSession:
         self._engine.parse_ahead(text)
         self._tree_memory.add_bytes(-len(text) * GRAMMAR_BYTES_PER_CHAR)
 
-    def _parse(self, text: str) -> list[PostgresStatement]:
+    def _parse(self, text: str, may_lift: bool) -> list[PostgresStatement]:
         try:
-            return self._engine.parse_script(text)
+            return self._engine.lift_or_parse_script(text) if may_lift else self._engine.parse_script(text)
         except SqlError as error:
             raise client_error(error, 0) from None
 
@@ -123,7 +120,10 @@ class PostgresSession:
         if statement.parameter_count and not isinstance(statement.statement, Refused):
             raise SqlError("42P02", f"there is no parameter ${statement.parameter_count}")
         require_own_database(statement, self.state.backend)
-        return Portal(undescribed(statement))
+        prepared = undescribed(statement)
+        if statement.lifted is None and (lifted := lift_parsed(prepared.parsed)):
+            prepared.parsed = lifted.as_statement()
+        return Portal(prepared)
 
     def prepare(self, name: str, text: str, type_oids: Sequence[int] = (), runs_next: bool = False) -> Coro[Prepared]:
         """Parse and plan a statement. The type of a parameter is inferred if its OID is 0 or missing.
@@ -134,7 +134,7 @@ class PostgresSession:
         self._start_statement()
         if not name:
             self._objects.statements.remove("")
-        script = self._parse(text)
+        script = self._parse(text, may_lift=not (name or type_oids))  # A named statement is worth a plan of its own.
         if len(script) > 1:
             raise SqlError("42601", "cannot insert multiple commands into a prepared statement")
         for each in script:

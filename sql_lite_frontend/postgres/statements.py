@@ -24,6 +24,7 @@ from argosy.sql.postgres.lists import pack_list, unpacked_types
 from argosy.sql.session.planning import PLANNED_STATEMENTS, plan_ahead, plan_key, with_inferred_types
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result
+from argosy.sql.session.templates import bind_cached, shared_plan
 from argosy.sql.storage.catalog import Schema
 
 TEXT = TypeInfo(Type.TEXT, True)
@@ -91,6 +92,8 @@ def undescribed(source: PostgresStatement | None, types: Sequence[TypeInfo] = ()
     """Return a statement with the given types for its first parameters. The types of the others are unknown."""
     if source is None:
         return Prepared(cached_statement("", None, types), "", None)
+    if source.lifted is not None:
+        return Prepared(source.lifted, source.tag, source.offset)
     types = (*types, *(UNKNOWN,) * (source.parameter_count - len(types)))
     return Prepared(cached_statement(source.text, source.statement, types, is_verbatim=True), source.tag, source.offset)
 
@@ -107,6 +110,9 @@ def planned_part(statement: Statement | None) -> Planned | None:
 def describe_plan(prepared: Prepared, engine: EngineResources, state: TransactionState) -> Coro[None]:
     """Plan the statement, and fill in its types. Raises SqlError."""
     parsed, schema = prepared.parsed, (yield from state.current_schema())
+    if (lifted := parsed.lifted) is not None:
+        bound = (yield from shared_plan(lifted.template, schema, state)).bind(lifted.rows)
+        parsed = bound[0] if bound else lifted.written
     statement = planned_part(parsed.statement)
     planned = parsed if statement is parsed.statement else replace(parsed, statement=statement)
     if planned is parsed and (packed := pack_list(parsed)):
@@ -121,6 +127,8 @@ def describe_cached(prepared: Prepared, schema: Schema, settings: Settings) -> b
     parsed = prepared.parsed
     if parsed.kind not in (Kind.QUERY, Kind.WRITE):
         return False
+    if parsed.lifted is not None and (bound := bind_cached(parsed.lifted, schema, settings)):
+        parsed = bound[0]
     packed = pack_list(parsed)
     compiled: Executable | None = schema.plans.get(plan_key(packed.parsed if packed else parsed, (), settings))
     if compiled is not None:

@@ -8,7 +8,7 @@ planning.py      the plans of queries, INSERT, UPDATE and DELETE, and their cach
 planned.py       the execution of those plans
 point_query.py   queries by key outside a transaction, which are one read
 statement_runs.py  the snapshots and locks around one statement
-literal_insert.py  INSERTs of plain literals, which share one plan
+templates.py     the plans that statements share if they differ only in their literals
 explain.py       EXPLAIN and EXPLAIN ANALYZE
 utility.py       dispatch of the statements without a cached plan
 schema_changes.py  dispatch of schema changes, and CREATE TABLE ... AS

@@ -22,7 +22,6 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.plan import PreparedPlan
-from argosy.sql.session.literal_insert import insert_literals
 from argosy.sql.session.planning import (
     bulk_plan,
     is_outdated,
@@ -50,13 +49,14 @@ def execute_planned(
     engine: EngineResources,
     state: TransactionState,
     reader: SqlTransaction | None = None,
-    as_written: Callable[[], CachedStatement] | None = None,
+    look_up: Callable[[], Coro[Result]] | None = None,
     loop: "LoopPlan | None" = None,
 ) -> Coro[Result]:
     """Execute a statement. If its plan is cached and the catalog version is pinned, its first request is for rows.
 
-    A query of code that is not volatile reads through the `reader` of its caller. If `parsed` is a template for
-    another catalog version, the statement runs `as_written`. The query of a `loop` returns only its next portion.
+    A query of code that is not volatile reads through the `reader` of its caller. With `look_up`, `parsed` holds
+    only for the pinned version, and that function runs the statement otherwise. The query of a `loop` returns only its
+    next portion.
     """
     if parsed.packed is not None:
         params = parsed.packed.pack(params)
@@ -66,7 +66,7 @@ def execute_planned(
     has_no_table = type(parsed.statement) is ast.Select and parsed.statement.source is None
     if has_no_table and (constant := _constant_plan(parsed.statement, cache_key, engine, state)):
         return _run_constant(constant, params, state)
-    look_up = partial(_look_up_and_run, cache_key, parsed, params, engine, state, reader, as_written, loop)
+    look_up = look_up or partial(_look_up_and_run, cache_key, parsed, params, engine, state, reader, loop)
     if not (transaction.loading or reader or loop) and (pinned := state.catalog.pinned_schema(transaction.state)):
         presumed: Executable | None = pinned[0].plans.get(cache_key)
         if presumed is not None and presumed.prepared.measures:
@@ -88,7 +88,6 @@ def _look_up_and_run(
     engine: EngineResources,
     state: TransactionState,
     reader: SqlTransaction | None,
-    as_written: Callable[[], CachedStatement] | None,
     loop: "LoopPlan | None",
 ) -> Coro[Result]:
     """Execute a statement with a plan for the schema of its snapshot."""
@@ -100,14 +99,10 @@ def _look_up_and_run(
         return result
     compiled: Executable | None = schema.plans.get(cache_key)
     if compiled is None or (compiled.prepared.statistics and (yield from is_outdated(compiled.prepared, state))):
-        if as_written is not None and parsed.only_version != schema.version:
-            return (yield from execute_planned(as_written(), (), engine, state))
         if (yield from _writes_sqlite_sequence(parsed.statement, schema, state)):
             binder = partial(Binder, param_types=parameter_types(params), param_positions=parsed.param_spec.positions)
             write = write_sqlite_sequence(parsed.statement, binder, params, state, engine.rng)
             return Result((), (yield from write))
-        if (result := (yield from insert_literals(parsed.statement, schema, state))) is not None:
-            return result
         compiled = yield from new_plan(parsed, params, schema, state)
     elif compiled.prepared.measures:
         compiled = yield from plan_variant(compiled, parsed, params, schema, state)

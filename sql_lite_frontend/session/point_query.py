@@ -58,12 +58,12 @@ class PointQuery:
         except SqlError:  # The ordinary path reports the error, provided that this plan is still current then.
             return None
 
-    def result(self, key: bytes, value: bytes | None, params: Row) -> Result:
-        """Return the result for the stored value of the key. Raises SqlError."""
+    def result(self, key: bytes, value: bytes | None, params: Row, text: str) -> Result:
+        """Return the result of the statement `text` for the stored value of the key. Raises SqlError."""
         try:
             rows = self._plan.decode_row(key, value, params)
         except SqlError as error:
-            raise error.with_text(self.parsed.text) from None
+            raise error.with_text(text) from None
         return Result(self.header.columns, first_batch=rows, column_types=self.header.column_types)
 
     def read_nowait(self, parameters: Parameters, settings: Settings, try_read: TryRead) -> Rows | None:
@@ -78,6 +78,8 @@ class PointQuery:
         return self._plan.decode_row(key, read[1], params)
 
     def _convert_and_read(self, parameters: Parameters, settings: Settings, try_read: TryRead) -> Rows | None:
+        if self._classes is None:  # The query is a template, whose text is that of no statement.
+            return None
         params = tuple(map(check_parameter, self.parsed.to_positional(parameters)))
         key = self.key(params, settings)
         if key is None or (read := try_read(SQL_SPACE + key)) is None or read[0] > self.until_ts:

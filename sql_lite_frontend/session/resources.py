@@ -6,14 +6,14 @@ from functools import cached_property
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.routing.router import Router
 from argosy.sql.base.cache import StatementCache
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.limits import STATEMENT_CACHE_SIZE
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.sql.executor.statistics.cache import StatisticsCache
 from argosy.sql.executor.validity.schedule import CheckSchedule
-from argosy.sql.parser.ast import ParsedStatement
-from argosy.sql.parser.literal_rows import parse_literal_insert
 from argosy.sql.parser.parameters import CachedStatement, parameter_spec
 from argosy.sql.parser.parser import parse
+from argosy.sql.parser.templates import Templates
 from argosy.sql.session.sources import SYSTEM_SOURCES
 from argosy.sql.storage.catalog import SchemaCache
 from argosy.sql.storage.counters import Counters
@@ -55,6 +55,7 @@ class EngineResources:
         self.load_limits = LoadLimits()
         self.sources = SYSTEM_SOURCES
         self._statement_cache = StatementCache()
+        self.templates = Templates(Dialect.ARGOSY, _parse)
 
     @cached_property
     def counters(self) -> Counters:
@@ -65,8 +66,15 @@ class EngineResources:
         """Parse a statement, or return it from the cache. Raises SqlError."""
         cached: CachedStatement | None = self._statement_cache.get(text)
         if cached is None:
-            insert = parse_literal_insert(text, lambda head: self.parse(head).statement)
-            parsed = parse(text) if insert is None else ParsedStatement(insert, ())
-            cached = CachedStatement(text, parsed.statement, parameter_spec(parsed.parameters), is_verbatim=True)
+            cached = _parse(text)
             self._statement_cache.add(text, cached, text, STATEMENT_CACHE_SIZE)
         return cached
+
+    def lift_or_parse(self, text: str) -> CachedStatement:
+        """Like `parse`, but a text that is not in the cache may share the template of others. Raises SqlError."""
+        return (None if text in self._statement_cache else self.templates.lift(text)) or self.parse(text)
+
+
+def _parse(text: str) -> CachedStatement:
+    parsed = parse(text)
+    return CachedStatement(text, parsed.statement, parameter_spec(parsed.parameters), is_verbatim=True)

@@ -38,11 +38,11 @@ from argosy.txn.protocol.errors import ArgosyError
 from argosy.txn.protocol.replies import ReadResponse
 lazy from argosy.sql.session.executemany import RowReader, read_parameters
 lazy from argosy.sql.session.point_query import find_point_query
+lazy from argosy.sql.session.templates import bind_cached, execute_lifted
 lazy from argosy.sql.session.temporary import require_writable_targets
 lazy from argosy.sql.statements.settings import execute_setting
 
 Check = Callable[[Result], None]
-AsWritten = Callable[[], CachedStatement]
 
 
 class SqlEngine(EngineResources):
@@ -68,26 +68,18 @@ class Session(Transactions):
         """
         return self.execute_parsed(*self._parse_and_bind(text, parameters))
 
-    def execute_parsed(
-        self,
-        parsed: CachedStatement,
-        params: Row,
-        check: Check | None = None,
-        as_written: AsWritten | None = None,
-    ) -> Coro[Result]:
+    def execute_parsed(self, parsed: CachedStatement, params: Row, check: Check | None = None) -> Coro[Result]:
         """Return the coroutine that executes a statement with valid parameter values. `check` can refuse its result."""
         if parsed.kind is Kind.QUERY and self.phase is IDLE:
-            return self._query(parsed, params, check, as_written)
-        return self._execute_in_transaction(parsed, params, check, as_written)
+            return self._query(parsed, params, check)
+        return self._execute_in_transaction(parsed, params, check)
 
-    def _execute_in_transaction(
-        self, parsed: CachedStatement, params: Row, check: Check | None, as_written: AsWritten | None
-    ) -> Coro[Result]:
+    def _execute_in_transaction(self, parsed: CachedStatement, params: Row, check: Check | None) -> Coro[Result]:
         kind = parsed.kind
         if kind is Kind.CONTROL:
             return translate_errors(self._control(parsed.statement), parsed.text)
         method = _METHODS[kind]
-        execute = method.execute if as_written is None else partial(execute_planned, as_written=as_written)
+        execute = method.execute if parsed.lifted is None else execute_lifted
         body = partial(execute, parsed, params, self._engine)
         work = Work(body, parsed.text, writes=method.writes, params=params, check=check)
         if method.creates_storage:
@@ -108,7 +100,7 @@ class Session(Transactions):
 
     def _parse_and_bind(self, text: str, parameters: Parameters) -> tuple[CachedStatement, tuple[Any, ...]]:
         """Return the parsed statement and its validated parameters in positional order."""
-        parsed = self._engine.parse(text)
+        parsed = self._engine.lift_or_parse(text)
         try:
             return parsed, tuple(map(check_parameter, parsed.to_positional(parameters)))
         except SqlError as error:
@@ -210,16 +202,18 @@ class Session(Transactions):
 
     # -- Queries by key ----------------------------------------------------------------------------------------------
 
-    def _query(
-        self, parsed: CachedStatement, params: Row, check: Check | None, as_written: AsWritten | None
-    ) -> Coro[Result]:
+    def _query(self, parsed: CachedStatement, params: Row, check: Check | None) -> Coro[Result]:
         """Execute a query. Outside a transaction, a point query is a single read.
 
         The DB-API begins its transaction only after `execute` has returned this coroutine.
         """
         engine, state, database = self._engine, self.session_state, self._engine.database
         is_alone = self.phase is IDLE and state.described_schema in (None, engine.schemas.latest)
-        found = find_point_query(engine, parsed, params, state.settings) if is_alone else None
+        planned, values = parsed, params
+        if is_alone and parsed.lifted is not None:
+            bound = bind_cached(parsed.lifted, engine.schemas.latest, state.settings)
+            planned, (values,) = bound or (parsed, [params])
+        found = find_point_query(engine, planned, values, state.settings) if is_alone else None
         if found is not None and (request := database.point_read(found[1])) is not None:
             point, key = found
             until_ts = point.until_ts  # A pin that arrives during the read may begin after its timestamp.
@@ -228,13 +222,13 @@ class Session(Transactions):
                 database.router.observe_timestamp(reply.read_ts)
                 if reply.read_ts <= until_ts:
                     state.described_schema = None  # The read has confirmed it.
-                    result = point.result(key, reply.values[0], params)
+                    result = point.result(key, reply.values[0], values, parsed.text)
                     if check is not None:
                         check(result)
                     return result
             elif type(reply) not in REJECTIONS:  # The ordinary path reports those, under the present grants.
                 database.record_failure(request, reply)
-        return (yield from self._execute_in_transaction(parsed, params, check, as_written))
+        return (yield from self._execute_in_transaction(parsed, params, check))
 
 
 def _write_checking_targets(parsed: CachedStatement, body: Body[Result], state: TransactionState) -> Coro[Result]:

@@ -246,7 +246,7 @@ class Shell:
 
     def execute(self, text: str) -> None:
         """Run a SQL statement and print its rows or its status line. Raises `SqlError`."""
-        name = command_tag(self.engine.parse(text).statement)
+        name = command_tag(self.engine.lift_or_parse(text).statement)
         try:
             with lazy_progress(self.screen, name) as self.session.session_state.progress:
                 result = self.run(self.session.execute(text))

@@ -5,10 +5,12 @@ from functools import cache
 from pathlib import Path
 from random import Random
 
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser.pg_query.scanner import check_tokens, scan
 from argosy.sql.parser.pg_query.script import parse_script
-from argosy.sql.postgres.templates import Templates
+from argosy.sql.parser.templates import Templates
+from argosy.sql.postgres.engine import parse_one
 from tests.fuzz.inputs import mutate
 
 STATEMENTS = Path(__file__).parents[1] / "sql/postgres/parser/statements.txt"
@@ -28,7 +30,7 @@ def _token_lists() -> list[list[str]]:
 
 def postgres_sql(rng: Random, _: Path) -> None:
     """Replace runs of tokens by those of another statement. Most results are invalid, so one case tries many."""
-    templates = Templates()
+    templates = Templates(Dialect.POSTGRES, parse_one)
     for _attempt in range(10):
         tokens, donor = list(rng.choice(_token_lists())), rng.choice(_token_lists())
         at, start = rng.randrange(len(tokens)), rng.randrange(len(donor))
@@ -38,5 +40,5 @@ def postgres_sql(rng: Random, _: Path) -> None:
             text = mutate(rng, text.encode()).decode(errors="replace")
         with suppress(SqlError):
             check_tokens(text)
-            templates.match(text)
+            templates.lift(text)
             assert all(text.startswith(each.text, each.offset) for each in parse_script(text))

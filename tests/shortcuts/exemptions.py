@@ -28,7 +28,7 @@ EXEMPTIONS = {
         sql.storage.row_decoder:compile_decoder sql.system.catalog:CatalogObjects._groups
         sql.system.catalog:CatalogObjects._named sql.system.catalog:CatalogObjects.all_owners
         sql.system.catalog:CatalogObjects.sequences sql.system.catalog:CatalogObjects.tables
-        sql.system.groups:ObjectGroup.types
+        sql.system.groups:ObjectGroup.types sql.parser.templates:Lifted.written
         sql.system.roles:ShownRoles.oids sql.system.roles:ShownRoles.users""",
     "These hold state, so a second computation would be wrong.": """
         backup.repository:Repository.storage dbapi.aio.databases:_directories

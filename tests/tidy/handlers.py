@@ -15,7 +15,7 @@ EXEMPT = {
         executor/executable:first_key executor/statistics/summary:_evaluate executor/statistics/summary:_summarize_terms
         executor/writes/change:_is_valid integrity/rows:damage_of optimizer/conditions:_prefix
         optimizer/estimates/knowledge:_evaluate optimizer/filter_pushdown:fold optimizer/inverted:lookup_share
-        planner/pg_rules/forms:is_valid session/literal_insert:insert_literals session/point_query:key
+        planner/pg_rules/forms:is_valid session/templates:bind session/point_query:key
         executor/validity/comparison:unless_failing
     """,
     "It evaluates no expression of a statement.": """

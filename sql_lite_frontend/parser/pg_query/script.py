@@ -6,6 +6,7 @@ from argosy.node.base.records import Record
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.pausing import paced
 from argosy.sql.parser import ast
+from argosy.sql.parser.parameters import CachedStatement
 from argosy.sql.parser.pg_query import dml, session
 from argosy.sql.parser.pg_query.library import parse_tree
 from argosy.sql.parser.pg_query.nodes import Node, unsupported, unwrap
@@ -31,7 +32,7 @@ class PostgresStatement(Record):
     """One statement of a script. `text` begins at the character `offset` of the script, and locations refer to it.
 
     `tag` is the command tag without a row count. It is empty if `statement` is `Refused`. `databases` holds
-    the database names with which it qualifies tables.
+    the database names with which it qualifies tables. If it has a template, `lifted` is the form that runs.
     """
 
     statement: Statement
@@ -40,6 +41,7 @@ class PostgresStatement(Record):
     offset: int
     tag: str
     databases: frozenset[str] = frozenset()
+    lifted: CachedStatement | None = None
 
 
 def parse_script(text: str) -> list[PostgresStatement]:

@@ -153,10 +153,3 @@ class Refused(Record):
     """
 
     error: SqlError
-
-
-@dataclass(frozen=True, slots=True)
-class Unparsed:
-    """A statement that needs no tree of its own (sql_lite_frontend/postgres/templates.py)."""
-
-    text: str

@@ -29,15 +29,17 @@ lazy from argosy.sql.planner.binding.formulas import with_computed_parts
 
 # The sources of dates and times that are text in SQLite, where TEXT columns commonly hold them.
 _SQLITE_TIME_SOURCES = ("now", "moment")
+_READ_FROM_TEXT = (*NUMBER_TYPES, Type.BOOLEAN, Type.BLOB)  # A quoted literal can have these types, but no parameter.
+_FLAG = (Type.INTEGER, Type.BOOLEAN)
 
 
-def bind_parameter(position: int, types: Sequence[TypeInfo]) -> Expression:
+def bind_parameter(position: int, types: Sequence[TypeInfo], is_lifted: bool = False) -> Expression:
     """Bind a parameter. One with a time zone is a `ZonedParameter`, which is converted to a plain `datetime`."""
     info = types[position]
     if info.type is Type.UNKNOWN:
         assert isinstance(types, list), "inferring a parameter's type needs a list to record it in"
         return UntypedParameter(position, info.type, True, inferred=types)
-    parameter = nodes.Parameter(position, info.type, info.nullable, declared=info.declared)
+    parameter = nodes.Parameter(position, info.type, info.nullable, declared=info.declared, is_lifted=is_lifted)
     if reference := reference_of(info):
         raise reference.unresolved()
     if enum_of(info):  # A prepared statement does not know the present labels.
@@ -257,6 +259,12 @@ def adapt_literal(expression: Expression, sql_type: Type) -> Expression | None:
     """
     if sql_type in TEXT_FORM_TYPES or sql_type.element:
         return cast(expression, sql_type, -1) if is_text_literal(expression) else None
+    if isinstance(expression, nodes.Parameter) and expression.is_lifted:
+        source = expression.type
+        adapts = sql_type in _READ_FROM_TEXT if source is Type.TEXT else (source, sql_type) == _FLAG
+        return (
+            strict(f"as_{sql_type}", (expression,), sql_type, partial(_adapted, source, sql_type)) if adapts else None
+        )
     if not isinstance(expression, Constant) or expression.value is None:
         return None
     value = expression.value
@@ -265,7 +273,7 @@ def adapt_literal(expression: Expression, sql_type: Type) -> Expression | None:
         return Constant(bool(value), sql_type) if is_flag else None
     if sql_type is Type.BLOB:
         return Constant(parse_bytea(value) if value.startswith("\\x") else value.encode(), sql_type)
-    if sql_type not in (*NUMBER_TYPES, Type.BOOLEAN):
+    if sql_type not in _READ_FROM_TEXT:
         return None
     try:
         return Constant(CASTS[Type.NUMERIC if sql_type is Type.EXACT_REAL else sql_type](value), sql_type)
@@ -273,6 +281,14 @@ def adapt_literal(expression: Expression, sql_type: Type) -> Expression | None:
         if error.state == "22P02":  # The caller reports the mismatch of the types.
             return None
         raise
+
+
+def _adapted(source: Type, target: Type, value: Value) -> Value:
+    """Apply `adapt_literal` to the value of a lifted literal. Raises SqlError if the literal would keep its type."""
+    literal = adapt_literal(Constant(value, source), target)
+    if not isinstance(literal, Constant):
+        raise SqlError("42804", f"the literal is {source}, and cannot be read as {target}")
+    return literal.value
 
 
 def adapt_literals(expressions: Sequence[Expression]) -> Sequence[Expression]:

@@ -13,8 +13,7 @@ from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.undo import Effect
 from argosy.sql.parser import ast
-from argosy.sql.parser.parameters import CachedStatement, Kind
-from argosy.sql.parser.pg_query.script import parse_script
+from argosy.sql.parser.parameters import Kind
 from argosy.sql.parser.statement import Statement
 from argosy.sql.parser.utility import postgres_ast as pg
 from argosy.sql.parser.utility.block_ast import Program
@@ -37,9 +36,7 @@ from argosy.sql.postgres.statements import (
     describe_plan,
     planned_part,
     require_parameter_types,
-    undescribed,
 )
-from argosy.sql.postgres.templates import TemplateUse, plan_template
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import Session
 from argosy.sql.session.transactions.machine import IDLE, Active, Fresh, InError
@@ -117,9 +114,7 @@ class Commands:
             return self._run_in_engine(portal, portal.prepared, portal.values)
         return handler(self, portal, statement)
 
-    def _run_in_engine(
-        self, portal: Portal, prepared: Prepared, values: Row, as_written: Callable[[], CachedStatement] | None = None
-    ) -> Coro[Result | None]:
+    def _run_in_engine(self, portal: Portal, prepared: Prepared, values: Row) -> Coro[Result | None]:
         parsed, objects = prepared.parsed, self._objects
         is_query, locks_version = parsed.kind is Kind.QUERY, self._state.locks.version
         if len(objects.portals.by_name) > 1 or portal is not objects.portals.by_name.get(""):
@@ -130,7 +125,7 @@ class Commands:
         check = prepared.check_columns if prepared.is_described and not (is_explain or returns_nothing) else None
         is_first = isinstance(self._transactions.phase, Fresh)
         try:
-            result = yield from self._transactions.execute_parsed(parsed, values, check, as_written)
+            result = yield from self._transactions.execute_parsed(parsed, values, check)
         except SqlError as error:
             _name_target(error, parsed.statement)
             raise
@@ -142,32 +137,6 @@ class Commands:
             portal.columns, portal.column_types = EXPLAIN_COLUMNS if is_explain else result.columns, result.column_types
         portal.count = result.count
         return None if returns_nothing else result
-
-    def _run_template(self, portal: Portal, statement: TemplateUse) -> Coro[Result | None]:
-        template = statement.template
-        plan = template.plans.get(path := self._state.settings.path_inputs)
-        if plan is None or plan.version != self._engine.schemas.latest.version:
-            plan = yield from self._transactions.within(partial(plan_template, template, self._engine))
-            template.keep(path, plan)
-        values: Row | None = tuple(statement.values)
-        if plan.quoted:
-            values = plan.decode(statement.values, self._state.settings.zone)
-
-        def as_written() -> CachedStatement:
-            (source,) = parse_script(statement.text)
-            portal.prepared = undescribed(source)
-            if isinstance(source.statement, pg.Refused):
-                raise source.statement.error.copy()
-            return portal.prepared.parsed
-
-        if plan.prepared is None or values is None:
-            as_written()
-            return (yield from self._run_in_engine(portal, portal.prepared, ()))
-        try:
-            return (yield from self._run_in_engine(portal, plan.prepared, values, as_written))
-        except SqlError as error:
-            error.offset = None  # It refers to the template.
-            raise
 
     # -- Transactions ------------------------------------------------------------------------------------------------
 
@@ -462,7 +431,6 @@ def _runs_outside_blocks(statement: Statement | None) -> bool:
 
 
 _HANDLERS: dict[type, Callable[[Commands, Portal, Any], Coro[Result | None]]] = {
-    TemplateUse: Commands._run_template,
     ast.TransactionStmt: Commands._control_transaction,
     **dict.fromkeys(_SAVEPOINT_COMMANDS, Commands._use_savepoint),
     ast.SetTransaction: Commands._set_transaction,

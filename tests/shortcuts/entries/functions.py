@@ -100,8 +100,7 @@ SHORTCUTS = (
     memoized(
         "converters",
         "triggers",
-        """sql.session.literal_insert:_postgres_converter sql.session.literal_insert:_converter
-        sql.session.routines.evaluation:_conversion""",
+        "sql.session.templates:_converter sql.session.routines.evaluation:_conversion",
     ),
     memoized(
         "stored-texts",

@@ -4,8 +4,9 @@ from dataclasses import replace
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser.pg_query.script import parse_script
-from argosy.sql.postgres.templates import Templates
-from argosy.sql.session import planning
+from argosy.sql.parser.templates import Templates
+from argosy.sql.parser.utility.trees import without_locations
+from argosy.sql.session import planning, templates
 from argosy.sql.shell.catalog_cache import read_catalog
 from argosy.sql.storage.mirror.refresh import CatalogMirror
 from argosy.sql.system.groups import builtin_group
@@ -14,6 +15,8 @@ from tests.shortcuts.hooks import Shortcut, always, around, checked, declining, 
 SCHEMA = "sql.storage.catalog:Schema"
 EVALUATOR = "sql.session.routines.evaluation:Evaluator"
 EXECUTE = "sql.session.planned:execute_planned"
+SHARED_PLAN = "sql.session.templates:shared_plan"
+TEMPLATES = "sql.parser.templates:Templates"
 POINT_QUERY = "sql.session.point_query:find_point_query"
 REPEATED_POINT_QUERY = "dbapi.base:ConnectionBase.execute_nowait"
 PARSE_SCRIPT = "sql.postgres.engine:PostgresEngine.parse_script"
@@ -109,14 +112,32 @@ def _audit_site(hook, original, evaluator, sql, *arguments):
     return (yield from original(evaluator, sql, *arguments))
 
 
-def _audit_template(hook, original, templates, text):
-    found = original(templates, text)
+def _audit_template(hook, original, cache, text):
+    def essence(lifted):
+        return without_locations(lifted.template.statement), lifted.template.param_types, lifted.rows
+
+    found = original(cache, text)
     if found is not None:
-        empty = Templates()
-        original(empty, text)  # A shape gets its template when it is seen again.
-        template, values = found
-        hook.compare((replace(template, plans={}), values), original(empty, text), text)
+        empty = Templates(cache._dialect, cache._parse)
+        fresh = original(empty, text) or original(empty, text)  # A shape gets its template when it is seen again.
+        if fresh is not None and fresh.lifted.template.text == found.lifted.template.text:  # A zero may stay fixed.
+            hook.compare(essence(found.lifted), essence(fresh.lifted), text)
     return found
+
+
+def _audit_shared_plan(hook, original, template, schema, state):
+    """Compare the types to which the literals are converted. The plan itself is audited with the others."""
+
+    def essence(shared):
+        return shared.parsed, [each._target for each in shared.converters], shared.not_null
+
+    def plan_again():
+        return essence((yield from templates._plan(template, schema, state)))
+
+    shared = yield from original(template, schema, state)
+    if shared.parsed is not None:
+        yield from _compare_under(hook, schema, state.transaction, essence(shared), plan_again(), template.text)
+    return shared
 
 
 def _audit_section(hook, original, mirror, kind, version, snapshot):
@@ -228,21 +249,15 @@ SHORTCUTS = (
         "templates",
         "A lifted literal means the same as a parameter.",
         "literal-selects",
-        declining("sql.postgres.templates:Templates.match"),
-        around("sql.postgres.templates:Templates.match", _audit_template),
-        ("sql.postgres.templates:Templates._by_shape",),
-    ),
-    Shortcut(
-        "literal-rows",
-        "The quick reader accepts only what the parser reads alike.",
-        "dump-inserts",
-        declining("sql.parser.literal_rows:parse_literal_insert"),
+        declining(f"{TEMPLATES}.lift"),
+        around(f"{TEMPLATES}.lift", _audit_template),
+        tuple(f"{TEMPLATES}.{each}" for each in ("_templates", "_fixed", "_recent")),
     ),
     Shortcut(
         "literal-inserts",
-        "A literal is converted as the planner would convert it.",
+        "A literal in a row is read as the parser would read it, and converted as the planner would convert it.",
         "dump-inserts",
-        declining("sql.session.literal_insert:insert_literals"),
+        together(declining(f"{TEMPLATES}.lift_rows"), declining("sql.parser.templates:lift_parsed")),
     ),
     Shortcut(
         "uniform-values",
@@ -272,7 +287,7 @@ SHORTCUTS = (
     ),
     Shortcut(
         "inner-plans",
-        "The plan of a trigger, a cascade or a plain INSERT follows from its key.",
+        "The plan of a trigger or a cascade follows from its key.",
         "triggers",
         never(f"{SCHEMA}.compiled", "self.plans.get(key)"),
         around(f"{SCHEMA}.compiled", _audit_derived),
@@ -289,11 +304,14 @@ SHORTCUTS = (
             declining(REPEATED_POINT_QUERY),
             never("sql.session.planning:plan_ahead", "schema.plans.get(key)"),
             never("sql.session.planning:bulk_plan", "schema.plans.get(key)"),
+            never(SHARED_PLAN, "schema.plans.get(key)"),
+            declining("sql.session.templates:bind_cached"),
         ),
         together(
             around("sql.executor.builder:prepare", _note_inputs),
             around(EXECUTE, _audit_plan),
             around("sql.session.planning:bulk_plan", _audit_bulk_plan),
+            around(SHARED_PLAN, _audit_shared_plan),
             declining(POINT_QUERY),  # A point query has no transaction in which to plan it again.
             declining(REPEATED_POINT_QUERY),
         ),

@@ -2,31 +2,43 @@
 
 import pytest
 
+from argosy.sql.base.dialect import Dialect
+from argosy.sql.parser.templates import MARK, SHARED_USES_MAX, Templates
 from argosy.sql.postgres import engine
-from argosy.sql.postgres.engine import PostgresEngine
-from argosy.sql.postgres.templates import Templates
+from argosy.sql.postgres.direct import DirectSession
+from argosy.sql.postgres.engine import PostgresEngine, parse_one
+from argosy.sql.session import planning, resources
+from argosy.sql.session.session import SqlEngine
+from argosy.sql.storage.login_settings import RELEASED_BEHAVIOR
 from tests.sql.postgres.parser.statements_support import answer_lines
 from tests.sql.support.postgres_client import PostgresClient
 
 pytestmark = pytest.mark.quick
 
 
+def copies(text: str) -> list[str]:
+    """Return three forms of a text that share a template. A text that has been parsed runs as it is written."""
+    return [text, f"{text} ", f"{text};"]
+
+
 def match(text: str):
-    templates = Templates()
-    assert templates.match(text) is None
-    return templates.match(text)
+    templates = Templates(Dialect.POSTGRES, parse_one)
+    assert templates.lift(text) is None
+    parsed = templates.lift(text)
+    return parsed and parsed.lifted
 
 
 def test_only_the_values_of_columns_become_parameters():
-    template, values = match("""SELECT 1, "a'2" FROM t3 WHERE a=-4 AND b IN ('it''s', 5.0) AND c LIKE 'x%' LIMIT 6""")
-    assert values == [-4, "it's", 5]
+    lifted = match("""SELECT 1, "a'2" FROM t3 WHERE a=-4 AND b IN ('it''s', 5.0) AND c LIKE 'x%' LIMIT 6""")
+    assert lifted.rows == [(-4, "it's", 5)]
     assert (
-        template.source.text == """SELECT 1, "a'2" FROM t3 WHERE a= $1  AND b IN ( $2 ,  $3 ) AND c LIKE 'x%' LIMIT 6"""
+        lifted.template.text.replace(MARK, "?")
+        == """SELECT 1, "a'2" FROM t3 WHERE a=? AND b IN (?, ?) AND c LIKE 'x%' LIMIT 6"""
     )
 
 
 @pytest.mark.parametrize(
-    "literal", ["E'a\\'' ", "'a'\n'b'", "1 -- '\n", "$$1$$", "date '2020-01-01'", "'a", "1; SELECT 2"]
+    "literal", ["E'a\\'' ", "'a'\n'b'", "1 -- '\n", "$$1$$", "date '2020-01-01'", "'a", "1; SELECT 2", "1 AND b = $1"]
 )
 def test_irregular_text_has_no_template(literal):
     assert match(f"SELECT * FROM t WHERE a = {literal}") is None
@@ -41,6 +53,49 @@ def test_a_known_shape_is_not_parsed(pg, monkeypatch):
         assert pg(f"SELECT s FROM t WHERE id = {number}") == [(f"n{number}",)]
 
 
+@pytest.mark.parametrize("dialect", Dialect)
+def test_a_session_neither_parses_nor_plans_a_known_shape(run, pg, monkeypatch, dialect):
+    session = run.session if dialect is Dialect.ARGOSY else DirectSession(pg.engine, "argosy", RELEASED_BEHAVIOR)
+    run("CREATE TABLE t (id INTEGER PRIMARY KEY, s TEXT, d DATE, r REAL, f BOOLEAN)")
+    flag = "1" if dialect is Dialect.ARGOSY else "'t'"
+    for number in range(1, 6):
+        if number == 3:
+            for module, name in ((engine, "parse_script"), (resources, "parse"), (planning, "prepare")):
+                monkeypatch.delattr(module, name)
+        day = f"'2020-01-0{number}'"
+        for text in (
+            f"INSERT INTO t VALUES ({number}, {'NULL' if number == 4 else day}, {day}, {number}, {flag})",
+            f"UPDATE t SET s = 'n{number}', r = r + 0.5 WHERE id = {number}",
+        ):
+            assert run.wait(session.execute(text)).count == 1
+        query = f"SELECT s FROM t WHERE id = {number} AND d = {day} AND r > {number}.25 AND f = {flag} LIMIT 1"
+        assert run.wait(session.execute(query)).next_nowait() == [(f"n{number}",)]
+
+
+@pytest.mark.parametrize("zero", ["n -0", "n + -(0)", "n + - 0"])
+def test_a_negated_zero_does_not_lose_the_sign_of_later_values(run, zero):
+    run("CREATE TABLE t (n INTEGER)")
+    run("INSERT INTO t VALUES (0)")
+    for value in "1025":
+        run(f"UPDATE t SET n = {zero.replace('0', value)} WHERE n < 1")
+    assert run("SELECT n FROM t") == [(-8,)]
+
+
+def test_a_partial_index_serves_every_statement_of_a_shape(run):
+    run("CREATE TABLE t (k INTEGER PRIMARY KEY, n INTEGER)")
+    run("CREATE INDEX high ON t (n) WHERE k > 10")
+    for bound in range(20, 24):
+        run(text := f"SELECT k FROM t WHERE n = 1 AND k > {bound}")
+        assert any(planned == text for planned, _ in run.engine.schemas.latest.plans)
+
+
+def test_a_text_that_keeps_coming_gets_a_plan_of_its_own(run):
+    fresh = SqlEngine(run.engine.database.router)
+    fresh.lift_or_parse("SELECT * FROM t WHERE k = 1")
+    uses = [fresh.lift_or_parse("SELECT * FROM t WHERE k = 2").lifted is not None for _ in range(SHARED_USES_MAX + 2)]
+    assert uses == [True] * SHARED_USES_MAX + [False] * 2
+
+
 @pytest.mark.sampled(every=2)
 @pytest.mark.extended
 @pytest.mark.parametrize("kind", ["smallint", "numeric(4, 1)", "real", "varchar(3)", "char(3)", "date", "timestamptz"])
@@ -51,7 +106,7 @@ def test_a_template_gives_the_answers_of_the_text(pg, kind):
     for literal in literals:
         for form in forms:
             text, answers = form.format(literal) + " RETURNING v", []
-            for each in (f"{text} -- as text", text, text):
+            for each in (f"/* as text */ {text}", text, f"{text} "):
                 pg("BEGIN")
                 answers.append(answer_lines(pg, each))
                 pg("ROLLBACK")
@@ -63,9 +118,9 @@ def test_a_literal_follows_the_type_that_another_gateway_gives_its_column(pg):
     other = PostgresClient(PostgresEngine(pg.engine.database.router), pg.wait)
     pg("CREATE TABLE t (v date)")
     insert = "INSERT INTO t VALUES ('2020-01-02 03:04') RETURNING v"
-    assert [pg.text(insert) for _ in range(3)] == [[("2020-01-02",)]] * 3
+    assert [pg.text(each) for each in copies(insert)] == [[("2020-01-02",)]] * 3
     other("DROP TABLE t; CREATE TABLE t (v timestamp)")
-    assert [pg.text(insert) for _ in range(3)] == [[("2020-01-02 03:04:00",)]] * 3
+    assert [pg.text(each) for each in copies(insert)[::-1]] == [[("2020-01-02 03:04:00",)]] * 3
     other("DROP TABLE t")
     assert pg.error(f" {insert}").offset == pg.error(f" {insert}").offset == insert.index("t VALUES") + 1
 
@@ -91,10 +146,10 @@ def test_every_path_reads_a_literal_with_its_modifier(pg, kind, literal, expecte
     for row_count in (1, 20):
         insert = "INSERT INTO t VALUES " + ", ".join([f"({literal})"] * row_count)
         for text in (insert, f"{insert} RETURNING v", f"UPDATE t SET v = {literal}"):
-            for _ in range(3):
-                pg(text)
+            for each in copies(text):
+                pg(each)
                 assert pg.text("SELECT DISTINCT v::text FROM t") == [(expected,)], text
     if "::" in literal and kind == "interval":
         pg("CREATE INDEX ON t (v)")
-        assert [pg(f"SELECT v FROM t WHERE v <> {literal}") for _ in range(3)] == [[]] * 3
-        assert [len(pg(f"SELECT v FROM t WHERE v = {literal}")) for _ in range(3)] == [126] * 3
+        assert [pg(each) for each in copies(f"SELECT v FROM t WHERE v <> {literal}")] == [[]] * 3
+        assert [len(pg(each)) for each in copies(f"SELECT v FROM t WHERE v = {literal}")] == [126] * 3

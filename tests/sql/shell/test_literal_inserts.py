@@ -1,12 +1,16 @@
 """Tests that the fast paths for INSERTs of literals give the results and errors of the general parser and planner."""
 
+from dataclasses import replace
 from random import Random
 
 import pytest
 
+from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
-from argosy.sql.parser.literal_rows import parse_literal_insert
+from argosy.sql.parser import ast
+from argosy.sql.parser.literals import literal_type
 from argosy.sql.parser.parser import parse
+from argosy.sql.parser.utility.trees import without_locations
 
 # Each column, and literals that suit it.
 COLUMNS = {
@@ -61,11 +65,16 @@ def statements(seed, count):
         yield f"{rng.choice(VERBS)} INTO t ({names}) VALUES{rng.choice(['', ' '])}{rows}{rng.choice(ENDINGS)}"
 
 
-def test_reader_gives_the_ast_of_the_general_parser():
+def test_reader_gives_the_ast_of_the_general_parser(shell):
     accepted = 0
     for text in statements(1, 800):
-        if (insert := parse_literal_insert(text, lambda head: parse(head).statement)) is not None:
-            assert repr(insert) == repr(parse(text).statement), text
+        if (lifted := shell.engine.templates.lift_rows(text)) is not None:
+            written = parse(text).statement
+            rows = [
+                [ast.Constant(each, literal_type(each, Dialect.ARGOSY).type) for each in row] for row in lifted.rows
+            ]
+            assert repr(rows) == repr(list(map(list, without_locations(written.rows)))), text
+            assert replace(lifted.template.statement, rows=()) == replace(written, rows=()), text
             accepted += 1
     assert accepted > 400
 
@@ -86,13 +95,13 @@ def outcomes(shell):
 @pytest.mark.long
 def test_shared_plan_gives_the_rows_and_errors_of_a_plan_of_its_own(shell, monkeypatch):
     fast = list(outcomes(shell))
-    monkeypatch.setattr("argosy.sql.session.literal_insert._is_literal_insert", lambda _: False)
+    monkeypatch.setattr("argosy.sql.parser.templates.Templates.lift", lambda *_: None)
     assert fast == list(outcomes(shell))
 
 
 def test_statements_with_different_values_are_planned_once(shell, monkeypatch):
     shell.rows("CREATE TABLE t (k INTEGER PRIMARY KEY, v TEXT)")
     shell.rows("INSERT INTO t VALUES (1, 'a')")
-    for name in ("resources.parse", "planning.prepare", "literal_insert.prepare"):
+    for name in ("resources.parse", "planning.prepare"):
         monkeypatch.setattr(f"argosy.sql.session.{name}", lambda *_: pytest.fail("the statement took the slow path"))
     shell.rows("INSERT INTO t VALUES (2, NULL), (3, 'c')")

@@ -19,7 +19,6 @@ from argosy.sql.base.datatypes.registry import to_text
 from argosy.sql.base.memory import MemoryPool
 from argosy.sql.base.rows import Value
 from argosy.sql.postgres.portals import Portal
-from argosy.sql.postgres.templates import TemplateUse
 from argosy.txn.activity.messages import GatewayMetrics, Sample, SessionInfo
 
 SLOW_STATEMENT: Final = "slow statement"  # Log parsers depend on this name.
@@ -55,8 +54,9 @@ class Monitor:
     def fingerprint_of(self, portal: Portal) -> Fingerprint:
         """Return the fingerprint of a portal's statement. All uses of a template share one."""
         parsed = portal.prepared.parsed
-        statement = parsed.statement
-        key = hash(statement.template.source.text if type(statement) is TemplateUse else parsed.text)
+        lifted = parsed.lifted
+        is_shared = lifted and len(lifted.rows) == 1 and lifted.template.is_verbatim
+        key = hash(lifted.template.text if lifted and is_shared else parsed.text)
         found = self._fingerprints.get(key)
         if found is None:
             if len(self._fingerprints) >= FINGERPRINTS_MAX:

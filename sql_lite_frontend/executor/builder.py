@@ -325,7 +325,7 @@ def compile_bulk_plan(prepared: plan.PreparedPlan) -> Executable:
     executable = compile_plan(prepared)
     root = prepared.root
     if not isinstance(root, plan.Insert) or not isinstance(root.source, plan.Values):
-        return executable
+        return replace(executable, bulk_point_plan=_bulk_point_plan(executable))
     if prepared.extra_params > (prepared.environment is not None) or prepared.calls_routines:
         return executable
     bulk_rows = compile_bulk_values(root.source)
@@ -338,6 +338,15 @@ def compile_bulk_plan(prepared: plan.PreparedPlan) -> Executable:
         return executable
     bulk_batches = executable.writer.conflicts.split_batches
     return replace(executable, bulk_batches=lambda param_rows: bulk_batches(bulk_rows(param_rows)))
+
+
+def _bulk_point_plan(executable: Executable) -> PointPlan | None:
+    """Return the read of a write by key whose executions for different keys cannot affect each other."""
+    prepared, root = executable.prepared, executable.prepared.root
+    if not isinstance(executable.factory, PointPlan) or prepared.extra_params or prepared.runs_code:
+        return None
+    is_independent = isinstance(root, plan.Delete) or (isinstance(root, plan.Update) and not _changes_a_key(root))
+    return executable.factory if is_independent else None
 
 
 def _can_batch_upsert(table: Table, update: plan.OnConflictUpdate) -> bool:

@@ -23,7 +23,7 @@ from argosy.sql.base.limits import (
     SHORT_SPAN_ROWS,
     SPANS_MAX,
 )
-from argosy.sql.base.rows import Rows, Value
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.types import Type
 from argosy.sql.executor.operators import ExecutionContext, MapOperator, Operator, OperatorFactory, compile_row_count
 from argosy.sql.executor.recovery import Recovery
@@ -388,6 +388,25 @@ class PointGet:
             return []
         value = yield from self._execution.get(key)
         return self._point_plan.decode_row(key, value, params)
+
+
+class PointGets:
+    """An operator that reads the rows of many executions of a point plan at once, given the parameters for each key."""
+
+    def __init__(self, point_plan: PointPlan, params: dict[bytes, Row], execution: ExecutionContext) -> None:
+        self._execution = execution
+        self._point_plan = point_plan
+        self._params = params
+        self.exhausted = False
+
+    def next(self) -> Coro[Rows | None]:
+        """Return the rows that exist and satisfy the condition."""
+        if self.exhausted:
+            return None
+        self.exhausted = True
+        values = yield from self._execution.get_many(list(self._params))
+        pairs = zip(self._params.items(), values, strict=True)
+        return [row for (key, params), value in pairs for row in self._point_plan.decode_row(key, value, params)]
 
 
 class BatchPointGet:

@@ -9,6 +9,7 @@ An INSERT that ends with rows of literals has one template for any number of row
 
 import re
 from collections.abc import Callable, Container, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
 from itertools import chain
@@ -91,13 +92,14 @@ class Templates:
             found = split_rows(_without_end(text), self._dialect)
             if found is None or MARK in text:
                 return None
-            head, rows = found
-            key = head + MARK * len(rows[0])
-            if (template := self._templates.get(key)) is None:
-                template = _insert_template(self._parse(f"{head}NULL)"), key, len(rows[0])) or False
-                self._templates.add(key, template, key, STATEMENT_CACHE_SIZE)
         except SqlError:
             return None
+        head, rows = found
+        key = head + MARK * len(rows[0])
+        if (template := self._templates.get(key)) is None:
+            with suppress(SqlError):
+                template = _insert_template(self._parse(f"{head}NULL)"), key, len(rows[0]))
+            self._templates.add(key, template or False, key, STATEMENT_CACHE_SIZE)
         return Lifted(text, template, rows, self._parse) if isinstance(template, CachedStatement) else None
 
     def _lift_conditions(self, text: str) -> Lifted | None:

@@ -4,8 +4,9 @@ from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal
 from functools import partial
-from itertools import chain
+from itertools import chain, groupby
 from math import inf
+from operator import itemgetter
 from typing import Final
 
 from argosy.node.base.coroutine import Coro
@@ -21,7 +22,7 @@ from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
-from argosy.sql.parser.parameters import Parameters, ParameterSpec
+from argosy.sql.parser.parameters import CachedStatement, Parameters, ParameterSpec
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.postgres.errors import Notice
 from argosy.sql.postgres.portals import Portal
@@ -100,7 +101,11 @@ class DirectSession:
             stored = StoredRows(encoded, list, self._engine.workspace)
         except SqlError as error:
             raise error.with_text(text) from None
-        return self._complete(text, self._execute_each(text, chain.from_iterable(stored.blocks(BATCH_ROWS))))
+        return self._complete(text, self._execute_each(text, stored.blocks(BATCH_ROWS)))
+
+    def insert_together(self, parsed: CachedStatement, rows: Rows) -> Coro[bool]:
+        """Return the coroutine of `Session.insert_together`."""
+        return self._complete(parsed.text, self.session.insert_together(parsed, rows))
 
     def start_copy(self, text: str) -> Coro[Portal]:
         """Bind a COPY FROM STDIN or TO STDOUT. The caller drives the portal through `session`, and then syncs that."""
@@ -158,12 +163,29 @@ class DirectSession:
             pass  # The statement reports the outage if it needs the cluster.
         self._roles_due_at = router.now() + ROLES_FRESH_SECONDS
 
-    def _execute_each(self, text: str, rows: Iterable[Row]) -> Coro[int]:
+    def _execute_each(self, text: str, blocks: Iterable[Rows]) -> Coro[int]:
+        """Execute a statement for each row. After an INSERT, the rows with the same types may go in together."""
         total = 0
-        for each in rows:
-            result = yield from with_timeout(self.session, self._execute(text, each, is_last=False))
-            total += max(0, result.count)
+        for _, group in (each for block in blocks for each in groupby(block, itemgetter(slice(0, None, 2)))):
+            rows = list(group)
+            for position, each in enumerate(rows):
+                if position == 1 and (yield from self._insert_rest(rows[1:])):
+                    total += len(rows) - 1
+                    break
+                result = yield from with_timeout(self.session, self._execute(text, each, is_last=False))
+                total += max(0, result.count)
         return total
+
+    def _insert_rest(self, rows: Rows) -> Coro[bool]:
+        """Try to execute the last statement for all rows at once, and return whether that worked."""
+        prepared = self.session.statement("")
+        if len(rows) < 2 or not prepared.inserts_one_row:
+            return False
+        try:
+            values = [self._decode(prepared, each[1::2]) for each in rows]
+        except SqlError:
+            return False
+        return (yield from self.session.insert_together(prepared.parsed, values))
 
     def _execute_one(self, text: str, parameters: Parameters) -> Coro[Result]:
         return (yield from self._execute(text, _encode(self._parameter_spec(text), parameters), is_last=True))

@@ -16,7 +16,7 @@ from argosy.sql.base.rows import Rows, Value
 from argosy.sql.base.system.backend import Backend
 from argosy.sql.base.temporal import epoch_to_timestamptz
 from argosy.sql.base.types import TypeInfo
-from argosy.sql.parser.parameters import Kind
+from argosy.sql.parser.parameters import CachedStatement, Kind
 from argosy.sql.parser.pg_query.script import PostgresStatement
 from argosy.sql.parser.templates import lift_parsed
 from argosy.sql.parser.utility.postgres_ast import FETCH_ALL, Refused
@@ -200,6 +200,13 @@ class PostgresSession:
         assert result is not None, "only a result has further rows"
         portal.cursor = Cursor(result, self._engine.workspace)
         return portal.cursor.read_nowait(limit or FETCH_ALL)
+
+    def insert_together(self, parsed: CachedStatement, rows: Rows) -> Coro[bool]:
+        """Call `Session.insert_together`, unless each statement needs its own timer or could affect a portal."""
+        if self.state.settings.statement_timeout or any(name for name, _ in self._objects.portals):
+            return False
+        self._start_statement()
+        return (yield from self._for_client(self._transactions.insert_together(parsed, rows)))
 
     def _start_statement(self) -> None:
         self._engine.workspace.has_new_statement = True

@@ -64,6 +64,13 @@ class Prepared:
         """The OID of each parameter's type."""
         return tuple(pg_type_of(each).oid for each in self.parameter_types)
 
+    @property
+    def inserts_one_row(self) -> bool:
+        """Whether the statement is an INSERT of one row with parameters, without ON CONFLICT and RETURNING."""
+        insert = self.parsed.statement
+        is_plain = type(insert) is ast.Insert and not (insert.conflict or insert.returning or self.parsed.packed)
+        return is_plain and len(insert.rows) == 1 and bool(self.parameter_types)
+
     def check_columns(self, result: Result) -> None:
         """Raise 0A000 unless a result has the columns that the client was promised."""
         if result.column_types is self.column_types:  # The plan is the same as before.

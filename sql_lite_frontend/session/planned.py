@@ -8,6 +8,7 @@ from typing import Any
 from argosy.node.base.coroutine import Coro
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import HeldError, SqlError
+from argosy.sql.base.limits import BATCH_ROWS
 from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.executor.executable import Executable
@@ -15,11 +16,13 @@ from argosy.sql.executor.generation.session_functions import with_calls
 from argosy.sql.executor.lock_portions import Portions
 from argosy.sql.executor.locks import lock_and_read, reading_at
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, PacedScan, StoredRow
-from argosy.sql.executor.scan import InMemoryScan
+from argosy.sql.executor.recovery import Recovery
+from argosy.sql.executor.scan import InMemoryScan, PointGets
 from argosy.sql.executor.transaction_state import TransactionState
 from argosy.sql.executor.undo import Effect
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import CachedStatement
+from argosy.sql.planner import plan
 from argosy.sql.planner.binder import Binder
 from argosy.sql.planner.plan import PreparedPlan
 from argosy.sql.session.planning import (
@@ -311,19 +314,52 @@ def execute_batches(
     prepared = next(iter(plans.values())).prepared
     reader = whole.reader if whole is not None and prepared.runs_code else None
 
-    def run_all() -> Coro[int]:
-        count = 0
-        for compiled, params, source in _statements(plans, batches, state):
-            command = Command(state, schema, compiled.prepared, EventQueue(is_part=whole is not None), reader)
-            count += (yield from compiled.run(params, command, source)).row_count
-            if state.workspace.clock is not None:
-                yield from state.workspace.pace(1)
-            if whole is not None:
-                for each in command.queue.pending:
-                    state.undo.append(Effect.WRITES, whole.events, each)
+    def run(compiled: Executable, params: Row, source: OperatorFactory | None = None) -> Coro[int]:
+        command = Command(state, schema, compiled.prepared, EventQueue(is_part=whole is not None), reader)
+        count = (yield from compiled.run(params, command, source)).row_count
+        if state.workspace.clock is not None:
+            yield from state.workspace.pace(1)
+        if whole is not None:
+            for each in command.queue.pending:
+                state.undo.append(Effect.WRITES, whole.events, each)
         return count
 
+    def run_all() -> Coro[int]:
+        count = 0
+        for each in _statements(plans, batches, state):
+            count += yield from run(*each)
+        return count
+
+    root = prepared.root
+    is_by_key = all(each.bulk_point_plan for each in plans.values())
+    if is_by_key and isinstance(root, plan.Delete):  # The order of rows matters to the foreign keys that refer to them.
+        is_by_key = not (yield from schema.referencing(state.transaction, root.table.name))
+    if is_by_key:
+        with Recovery(state):  # After an error, separate statements show which row has the first one.
+            return (yield from _write_by_keys(plans, batches, run))
     return (yield from with_calls(run_all(), prepared, schema, state))
+
+
+def _write_by_keys(
+    plans: dict[tuple[TypeInfo, ...], Executable],
+    batches: Iterable[ParameterBatch],
+    run: Callable[[Executable, Row, OperatorFactory], Coro[int]],
+) -> Coro[int]:
+    """Execute an UPDATE or a DELETE by key, as one statement for consecutive parameter rows with different keys."""
+    count = 0
+    for batch in batches:
+        compiled, by_key = plans[batch.param_types], dict[bytes, Row]()
+        point_plan = compiled.bulk_point_plan
+        assert point_plan is not None, "all plans of the statement read by key"
+        for params in batch.param_rows:
+            key = point_plan.span.point_key(params)
+            if key in by_key or len(by_key) == BATCH_ROWS:
+                count += yield from run(compiled, (), partial(PointGets, point_plan, by_key))
+                by_key = {}
+            if key is not None:
+                by_key[key] = params
+        count += yield from run(compiled, (), partial(PointGets, point_plan, by_key))
+    return count
 
 
 def _statements(

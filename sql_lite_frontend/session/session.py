@@ -14,8 +14,9 @@ from argosy.ranges.routing.router import REJECTIONS
 from argosy.sql.base.datatypes.parameters import check_parameter
 from argosy.sql.base.datatypes.registry import SQL_TYPES
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.rows import Row
+from argosy.sql.base.rows import Row, Rows
 from argosy.sql.base.types import Type, TypeInfo
+from argosy.sql.executor.recovery import is_about_values
 from argosy.sql.executor.session_state import SessionState
 from argosy.sql.executor.transaction_state import NO_WORK, TransactionState
 from argosy.sql.parser import ast
@@ -30,7 +31,7 @@ from argosy.sql.session.planned import execute_batches, execute_planned
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.result import Result, translate_errors
 from argosy.sql.session.routines.runner import Runner
-from argosy.sql.session.transactions.machine import IDLE, Transactions
+from argosy.sql.session.transactions.machine import IDLE, Active, Transactions
 from argosy.sql.session.transactions.records import ARGOSY_RULES, Rules, Work
 from argosy.sql.session.utility import execute_utility
 from argosy.txn.client.locks.locker import Locker
@@ -38,7 +39,7 @@ from argosy.txn.protocol.errors import ArgosyError
 from argosy.txn.protocol.replies import ReadResponse
 lazy from argosy.sql.session.executemany import RowReader, read_parameters
 lazy from argosy.sql.session.point_query import find_point_query
-lazy from argosy.sql.session.templates import bind_cached, execute_lifted
+lazy from argosy.sql.session.templates import bind_cached, execute_lifted, insert_together
 lazy from argosy.sql.session.temporary import require_writable_targets
 lazy from argosy.sql.statements.settings import execute_setting
 
@@ -130,6 +131,22 @@ class Session(Transactions):
         except SqlError as error:
             raise error.with_text(parsed.text) from None
         return self.run(Work(partial(execute_batches, parsed, batches, self._engine), parsed.text, writes=True))
+
+    def insert_together(self, parsed: CachedStatement, rows: Rows) -> Coro[bool]:
+        """Try to execute consecutive INSERTs of the open transaction as one statement, and return whether that worked.
+
+        `rows` are their parameters, or their literals if `parsed` is lifted. After False, nothing has changed, and the
+        caller runs each statement by itself, so that an error is reported for the right one. An error that is raised
+        concerns the transaction or the cluster, and counts as that of the first statement.
+        """
+        if not isinstance(self.phase, Active) or self.session_state.temporary_schema:
+            return False
+        try:
+            return (yield from self.run(Work(partial(insert_together, parsed, rows), parsed.text, writes=True)))
+        except SqlError as error:
+            if self.failed or not is_about_values(error):
+                raise
+        return False
 
     def prepare_load(self, table: str) -> Coro[bool]:
         """Let the open transaction insert any number of rows into a table, if that is empty. Returns whether it can."""

@@ -117,6 +117,28 @@ def _look_up_and_run(lifted: Lifted, engine: EngineResources, state: Transaction
     return (yield from execute_planned(lifted.written, (), engine, state))
 
 
+def insert_together(parsed: CachedStatement, params: Rows, state: TransactionState) -> Coro[bool]:
+    """Execute a plain INSERT for each row of parameters, or of literals if it is lifted, as one statement.
+
+    Returns False, having done nothing, if that could have another effect than separate statements have.
+    """
+    schema = yield from state.current_schema()
+    if parsed.lifted is not None:
+        if not (bound := (yield from shared_plan(parsed.lifted.template, schema, state)).bind(params)):
+            return False
+        parsed, params = bound
+    prepared = (yield from plan_ahead(parsed, schema, state)).prepared
+    root = prepared.root
+    if not isinstance(root, plan.Insert) or root.conflict or root.returning or prepared.runs_code:
+        return False
+    table = root.table
+    if any(not (each.is_row_key and table.has_hidden_key) for each in root.generated):
+        return False  # After an error, the separate statements would draw other values.
+    if state.enforces_foreign_keys and any(each.parent == table.name for each in table.foreign_keys):
+        return False  # A row could refer to a later one.
+    return (yield from _insert_rows(parsed, params, schema, state)) is not None
+
+
 def _insert_rows(parsed: CachedStatement, params: Rows, schema: Schema, state: TransactionState) -> Coro[Result | None]:
     """Execute an INSERT of several rows. Returns None, having done nothing, if it needs a plan of its own."""
     compiled = yield from plan_ahead(parsed, schema, state)

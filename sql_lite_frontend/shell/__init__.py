@@ -3,6 +3,7 @@
     repl.py           the interactive loop: prompt, history and key bindings
     completion.py     tab completion
     script.py         statements from a file, a pipe or an option
+    insert_runs.py    the consecutive INSERTs of a script that run as one statement
     shell.py          `Shell`, which runs one statement or command and prints its result or error
     meta_commands.py  the commands that start with a backslash or a dot
     describe.py       the commands that describe the connection, tables, indexes and functions

@@ -7,8 +7,10 @@ from dataclasses import replace
 from io import TextIOWrapper, UnsupportedOperation
 from typing import TextIO
 
+from argosy.sql.parser.templates import Lifted
 from argosy.sql.shell.console.splitter import COPY_END, CopyData, read_lines, split_statements
 from argosy.sql.shell.foreign_dumps.adapter import DumpAdapter
+from argosy.sql.shell.insert_runs import find_runs
 lazy from argosy.sql.shell.shell import Shell
 
 
@@ -19,16 +21,21 @@ def run_script(shell: "Shell", script: TextIO | str, source: str = "", keep_goin
     and always stops after Ctrl-C or a failed `\\c`. `source` names the script in error messages.
     """
     succeeded, adapter = True, DumpAdapter(shell.notify_once, is_postgres=shell.postgres is not None)
-    for written in split_statements(_read(script, adapter)):
-        statement = adapter.adapt(written)
-        if statement is None:
-            continue
-        if statement.data is not None and _has_no_rows(script):  # as in `-c "COPY t FROM STDIN" < rows`
-            statement = replace(statement, data=CopyData(_standard_input(adapter), 1))
-        if not shell.try_execute(statement, source):
-            succeeded = False
-            if not keep_going or shell.must_stop:
-                return False
+    is_at_hand = isinstance(script, str) or script.seekable()
+
+    def lift(text: str) -> Lifted | None:  # The writer of a pipe may wait for the effect of a statement.
+        return shell.lift_insert(text) if is_at_hand or adapter.is_sqlite_dump else None
+
+    for run in find_runs(filter(None, map(adapter.adapt, split_statements(_read(script, adapter)))), lift):
+        for position, statement in enumerate(run.statements):
+            if statement.data is not None and _has_no_rows(script):  # as in `-c "COPY t FROM STDIN" < rows`
+                statement = replace(statement, data=CopyData(_standard_input(adapter), 1))
+            if not shell.try_execute(statement, source, None if position or len(run.inserts) < 2 else run):
+                succeeded = False
+                if not keep_going or shell.must_stop:
+                    return False
+            if run.is_done:
+                break
         if shell.quit_requested:
             break
     return succeeded

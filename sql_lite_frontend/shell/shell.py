@@ -17,8 +17,10 @@ from argosy.sql.executor.transaction_state import NO_WORK
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import strip_comments
 from argosy.sql.parser.schema import changes
+from argosy.sql.parser.templates import Lifted
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import SqlEngine
+from argosy.sql.session.transactions.machine import Active
 from argosy.sql.shell.administration import (
     SKIPPED_NOTICE,
     administration_kind,
@@ -31,6 +33,7 @@ from argosy.sql.shell.console.formats import FORMATTERS, format_row_count
 from argosy.sql.shell.console.pager import Screen
 from argosy.sql.shell.console.progress import lazy_progress
 from argosy.sql.shell.console.splitter import Statement, content_start, is_command
+from argosy.sql.shell.insert_runs import Run
 from argosy.txn.protocol.errors import ArgosyError
 lazy from argosy.sql.postgres.direct import DirectSession
 lazy from argosy.sql.shell.console.errors import ShellError, format_error
@@ -167,9 +170,10 @@ class Shell:
             with suppress(ArgosyError, NodeError):
                 self.run(self._administration.close())
 
-    def try_execute(self, statement: Statement, source: str = "") -> bool:
+    def try_execute(self, statement: Statement, source: str = "", run: Run | None = None) -> bool:
         """Run a statement or command, print any error, and return whether it succeeded.
 
+        If it is the first of a `run` of INSERTs, the others may run with it.
         `NodeError` and `BrokenPipeError` are raised instead of printed.
         """
         started, self.connect_failed = self.clock.now(), False
@@ -184,7 +188,7 @@ class Shell:
                     from argosy.sql.shell import meta_commands  # Its importer takes long to load.
 
                     meta_commands.run_command(self, statement.text)
-                else:
+                elif run is None or not self._insert_together(run):
                     self._execute_sql(statement)
         except NodeError, BrokenPipeError:
             raise
@@ -200,6 +204,27 @@ class Shell:
             if self.timing:
                 self.screen.write_error(f"Time: {(self.clock.now() - started) * 1000:.1f} ms\n")
         return True
+
+    def lift_insert(self, text: str) -> Lifted | None:
+        """Return the literals of an INSERT that may wait for the statements after it, and otherwise None."""
+        if not isinstance(self.session.phase, Active) or self.timing or self.tracing:
+            return None
+        templates = self.engine.templates if self.postgres is None else self.postgres.session.engine.postgres_templates
+        return templates.lift_rows(text)
+
+    def _insert_together(self, run: Run) -> bool:
+        rows = [row for each in run.inserts for row in each.rows]
+        try:
+            run.is_done = self.run((self.postgres or self.session).insert_together(run.inserts[0].as_statement(), rows))
+        except SqlError:
+            if self.postgres is not None:
+                self.session.fail()  # Ctrl-C closes the coroutine, which then cannot do this.
+            raise
+        if run.is_done:
+            self.last_statement = run.statements[-1].text
+            for each in run.inserts:
+                self.screen.print_status(f"INSERT: {format_row_count(len(each.rows))}")
+        return run.is_done
 
     def _execute_sql(self, statement: Statement) -> None:
         self.last_statement = text = statement.text

@@ -28,7 +28,7 @@ EXEMPT = {
     "It raises the error later, or undoes the whole statement.": """
         executor/query/interleaving:_until_read
         session/planned:_run_presumed session/statement_runs:run_statement session/transactions/attempts:run
-        session/transactions/machine:commit
+        session/transactions/machine:commit session/session:insert_together
     """,
 }
 

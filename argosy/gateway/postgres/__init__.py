@@ -13,6 +13,7 @@ The drivers, under trio:
 The logic, without I/O:
 
 - `backend`: the state of a connection. It answers messages, and repeats them after a conflict.
+- `pipeline`: the executions of an INSERT that have arrived together, and can run as one.
 - `shares`: the order in which users and their connections get their turns.
 - `activity`: the sessions' states, the statistics of their statements, and the log of slow ones.
 - `databases`: the database and the stored settings that a login gets.

@@ -6,6 +6,9 @@ the answers and repeating the steps.
 
 An unnamed statement whose Execute has arrived with its Parse is described from a cached plan. Those answers wait until
 the statement's own first read has confirmed the schema. If it does not, these steps are repeated too.
+
+The executions of a prepared INSERT that have arrived together may run as one statement, with the first of them. The
+messages of the others are then answered as usual, but execute nothing.
 """
 
 from collections import deque
@@ -19,6 +22,7 @@ from argosy.gateway.postgres import frontend_messages as frontend
 from argosy.gateway.postgres.activity.tracker import Tracker
 from argosy.gateway.postgres.formats import CopyOutput, Formats, expand_codes
 from argosy.gateway.postgres.framing import Message, MessageQueue
+from argosy.gateway.postgres.pipeline import rows_ahead
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Rows
@@ -98,6 +102,8 @@ class Backend:
         self._replay_position = self._replay_bytes = 0  # where their answers start, and their size
         self._unconfirmed = _Unconfirmed([], 0)  # It matters only while the session has a `described_schema`.
         self._is_describing_again = False
+        self._executions_ahead = 0  # the following Executes whose rows have been tried together
+        self._are_ahead_inserted = False
         self._handlers: dict[int, Callable[[Any], Coro[None] | None]] = {
             framing.QUERY: self._query,
             _STATEMENT: self._statement,
@@ -283,6 +289,7 @@ class Backend:
     def _recover(self, raised: Exception) -> Coro[None]:
         """Repeat the transaction after a conflict if that is possible, and otherwise report the error."""
         error, replay = self._to_sql_error(raised), self._replay
+        self._executions_ahead = 0
         if self._session.state.described_schema and (self._running != framing.EXECUTE or error.state == "0A000"):
             self._describe_again()
             return
@@ -339,6 +346,7 @@ class Backend:
         self._write_notices()
         self._output += out.error_response(error, encoding=self._formats.encoding)
         self._running = self._copy = self._replay = None
+        self._executions_ahead = 0
         self._accepted = _ORDINARY
         self._set_timer(0.0)
         if kind == _READY:
@@ -442,7 +450,31 @@ class Backend:
         is_last = bool(following) and following[0][0] == framing.SYNC
         portal = self._session.portal(name)
         self._tracker.begin(portal.prepared.parsed.text)
+        if self._executions_ahead:
+            self._executions_ahead -= 1
+            if self._are_ahead_inserted:
+                portal.count, portal.done = 1, True
+        elif is_usual and following and following[0][0] == framing.BIND and self._may_insert_ahead(portal):
+            return self._insert_ahead((framing.EXECUTE, body), portal)
         return self._run_portal((framing.EXECUTE, body), portal, limit, is_last)
+
+    def _may_insert_ahead(self, portal: Portal) -> bool:
+        is_confirmed = self._session.state.described_schema is None
+        is_active = isinstance(self._transactions.phase, Active)
+        return is_active and is_confirmed and portal.prepared.inserts_one_row and not portal.done
+
+    def _insert_ahead(self, step: Message, portal: Portal) -> Coro[None]:
+        """Execute an INSERT, together with its executions that follow at once if the session can do that."""
+        rows = rows_ahead(portal.prepared, chain(self._steps, self.input.messages), self._session, self._formats)
+        self._tracker.portal = portal
+        if rows:
+            self._are_ahead_inserted = yield from self._session.insert_together(
+                portal.prepared.parsed, [portal.values, *rows]
+            )
+            self._executions_ahead = len(rows)
+            if self._are_ahead_inserted:
+                portal.count, portal.done = 1, True
+        yield from self._run_portal(step, portal, 0, False)
 
     def _close(self, body: bytes) -> None:
         is_portal, name = frontend.read_target(body, self._formats.encoding)

@@ -71,7 +71,7 @@ class RowOperation:
             found = yield from table_links(table, schema, state.transaction)
             links = found if (found.to_parents or found.to_children) and state.enforces_foreign_keys else NO_LINKS
         for change in self._changes:
-            if change.has_outdated_index:  # An INSERT of literals has not been planned.
+            if change.has_outdated_index:
                 yield from state.check_tables((table,))
             for index in change.outdated_keys:
                 if change.event != "DELETE":  # Duplicates must be deleted before a REINDEX.

@@ -16,6 +16,7 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from io import StringIO
+from itertools import chain
 from typing import NamedTuple, TextIO
 
 from argosy.node.base.records import Record
@@ -40,6 +41,9 @@ DUMP_ENDS = {DUMP_START: DUMP_END, "-- PostgreSQL database dump": POSTGRES_DUMP_
 COPY_END = "\\."
 COPY_BLOCK_CHARS = 1 << 16
 _SPACE = re.compile(r"(?>\s+|--[^\r\n]*)*+")
+# A line that is one INSERT without a comment or an unusual quote, as most lines of a dump are.
+_INSERT_LINE = re.compile(r"""(INSERT (?>[^'"`;\\/$\[-]++|(?<![eE])'[^']*+'|"[^"]*+"|-(?!-))*+);\r?\n""")
+_ONLY_LINE_END = (["\n"], ["\r\n"])
 _COPY_FROM_STDIN = re.compile(r"""\\?COPY(?=[\s"])(?>"[^"]*"|--.*|[^"'])*?\bFROM\s+STDIN\b""", re.IGNORECASE)
 # A trigger of SQLite or a function of PostgreSQL, up to the start of a body that has semicolons outside quotes.
 _BODY_START = re.compile(
@@ -116,6 +120,8 @@ class StatementSplitter:
             self._line += line.endswith(LINE_ENDS)
             self._in_long_command = _is_piece(line)
             return []
+        if (insert := self._take_insert(line)) is not None:
+            return [insert]
         statements: list[Statement] = []
         if self.is_idle and previous in LINE_ENDS:
             line = line.removeprefix(BYTE_ORDER_MARK)  # Concatenated files have one at the start of each.
@@ -134,6 +140,14 @@ class StatementSplitter:
         if self._dump_end:  # The last statement may have been cut anywhere, so it must not run.
             return [self._incomplete_dump()]
         return self._scan(self._unscanned, is_piece=False) + self._end_statement()
+
+    def _take_insert(self, line: str) -> Statement | None:
+        """Return the statement of an `_INSERT_LINE` that follows the end of another, without scanning its tokens."""
+        is_between = self._parts in _ONLY_LINE_END and self.is_idle and len(line) < STATEMENT_BYTES_MAX
+        if not is_between or (match := _INSERT_LINE.fullmatch(line)) is None:
+            return None
+        self._line += 1
+        return Statement(match[1], self._line - 1, in_pg_dump=self._dump_end == POSTGRES_DUMP_END)
 
     def _take_command(self, line: str) -> Statement:
         number = self._line
@@ -307,13 +321,9 @@ def split_statements(lines: Iterable[str]) -> Iterator[Statement]:
     """Yield the statements and commands in the output of `read_lines`. The last statement needs no terminator."""
     splitter, remaining = StatementSplitter(), iter(lines)
 
-    def with_data(statements: list[Statement]) -> Iterator[Statement]:
-        for each in statements:
+    for line in chain(remaining, [None]):
+        for each in splitter.flush() if line is None else splitter.feed(line):
             yield each if each.data is None else replace(each, data=splitter.copy_data(remaining))
-
-    for line in remaining:
-        yield from with_data(splitter.feed(line))
-    yield from with_data(splitter.flush())
 
 
 def _fed(text: str) -> StatementSplitter:

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import replace
+from copy import replace
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.shell.console.splitter import Statement, content_start, is_command
@@ -32,6 +32,11 @@ class DumpAdapter:
         self._first_statements: list[str] = []
         self._restrict_key = ""
         self._types = ScriptTypes()
+
+    @property
+    def is_sqlite_dump(self) -> bool:
+        """Whether the script has begun as SQLite's dumps do."""
+        return self._first_statements == SQLITE_DUMP_START
 
     def decode(self, lines: Iterable[str]) -> Iterator[str]:
         """Decode lines again that were read as UTF-8 with `surrogateescape`. Raises `UnicodeError`."""
@@ -69,6 +74,8 @@ class DumpAdapter:
         if notice := skip_notice(text, start):
             self._notify(notice)
             return None
+        if self.is_sqlite_dump and text.startswith("INSERT INTO "):
+            return _LONG_FLOAT.sub(_shortest_float, text)
         if _TYPE_STATEMENT.match(text, start):
             if (definition := self._types.define(text)) is None:
                 self._notify(DOMAIN_NOTICE)
@@ -76,8 +83,6 @@ class DumpAdapter:
         if encoding := _SET_ENCODING.match(text, start):
             self._encoding = codec_name(encoding[1] or "utf-8")
             return "SET client_encoding = 'UTF8'"
-        if self._first_statements == SQLITE_DUMP_START and text.startswith("INSERT INTO "):
-            return _LONG_FLOAT.sub(_shortest_float, text)
         return self._types.expand(text) if _DEFINITION.match(text, start) else text
 
 

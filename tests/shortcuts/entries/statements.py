@@ -260,6 +260,24 @@ SHORTCUTS = (
         together(declining(f"{TEMPLATES}.lift_rows"), declining("sql.parser.templates:lift_parsed")),
     ),
     Shortcut(
+        "inserts-together",
+        "Plain INSERTs that all succeed have the effect of one with all their rows.",
+        "script-inserts",
+        declining("sql.session.session:Session.insert_together", False),
+    ),
+    Shortcut(
+        "insert-lines",
+        "The pattern accepts only lines that are one whole statement.",
+        "script-inserts",
+        declining("sql.shell.console.splitter:StatementSplitter._take_insert"),
+    ),
+    Shortcut(
+        "writes-by-keys",
+        "Writes of different rows that change no key are independent of each other.",
+        "executemany-updates",
+        declining("sql.executor.builder:_bulk_point_plan"),
+    ),
+    Shortcut(
         "uniform-values",
         "One expression converts all cells of one form.",
         "bulk-create",

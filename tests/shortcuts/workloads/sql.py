@@ -15,6 +15,7 @@ from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.shell.catalog_cache import CatalogCache
 from argosy.sql.shell.console.pager import Screen
 from argosy.sql.shell.console.splitter import Statement
+from argosy.sql.shell.script import run_script
 from argosy.sql.shell.shell import Shell
 from argosy.sql.statements.schema import requirements
 from argosy.sql.storage.catalog import all_tables
@@ -84,6 +85,23 @@ def new_statements(lab):
 def dump_inserts(lab):
     _create(lab.run, "dumped")
     return lambda: lab.run(f"INSERT INTO dumped VALUES {_values(lab, 100)}")
+
+
+def script_inserts(lab):
+    _create(lab.run, "scripted")
+    shell = Shell(lab.run.engine, lab.db.runner, Screen(StringIO(), StringIO(), interactive=False))
+
+    def step():
+        inserts = "".join(f"INSERT INTO scripted VALUES {each};\n" for each in _new_rows(lab, 200))
+        return run_script(shell, f"BEGIN;\n{inserts}COMMIT;\n")
+
+    return step
+
+
+def executemany_updates(lab):
+    _create(lab.run, "updated", 200)
+    rows = [(each,) for each in range(200)]
+    return lambda: lab.run.execute_many("UPDATE updated SET kind = kind + 1 WHERE id = ?", rows)
 
 
 def bulk_create(lab):

@@ -3,11 +3,13 @@
 import pytest
 
 from argosy.sql.base.dialect import Dialect
+from argosy.sql.base.errors import SqlError
 from argosy.sql.parser.templates import MARK, SHARED_USES_MAX, Templates
 from argosy.sql.postgres import engine
 from argosy.sql.postgres.direct import DirectSession
 from argosy.sql.postgres.engine import PostgresEngine, parse_one
-from argosy.sql.session import planning, resources
+from argosy.sql.postgres.statements import Prepared
+from argosy.sql.session import planning, resources, templates
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.storage.login_settings import RELEASED_BEHAVIOR
 from tests.sql.postgres.parser.statements_support import answer_lines
@@ -22,9 +24,9 @@ def copies(text: str) -> list[str]:
 
 
 def match(text: str):
-    templates = Templates(Dialect.POSTGRES, parse_one)
-    assert templates.lift(text) is None
-    parsed = templates.lift(text)
+    cache = Templates(Dialect.POSTGRES, parse_one)
+    assert cache.lift(text) is None
+    parsed = cache.lift(text)
     return parsed and parsed.lifted
 
 
@@ -153,3 +155,24 @@ def test_every_path_reads_a_literal_with_its_modifier(pg, kind, literal, expecte
         pg("CREATE INDEX ON t (v)")
         assert [pg(each) for each in copies(f"SELECT v FROM t WHERE v <> {literal}")] == [[]] * 3
         assert [len(pg(each)) for each in copies(f"SELECT v FROM t WHERE v = {literal}")] == [126] * 3
+
+
+@pytest.mark.parametrize("odd_row", [(9, 1), (2, 1), (9, 13), (9, None), (9, "x"), (9, 1.5)])
+def test_executemany_inserts_together_with_the_outcome_of_separate_statements(run, pg, monkeypatch, odd_row):
+    session = DirectSession(pg.engine, "argosy", RELEASED_BEHAVIOR)
+    pg("CREATE TABLE t (k int PRIMARY KEY, n int NOT NULL CHECK (n <> 13))")
+    rows = [*((key, 1) for key in range(4)), odd_row, *((key, "2") for key in range(4, 8))]
+
+    def outcome():
+        pg("DELETE FROM t")
+        try:
+            return run.wait(session.execute_many("INSERT INTO t VALUES ($1, $2)", rows)), pg("SELECT * FROM t")
+        except SqlError as error:
+            return str(error), pg("SELECT * FROM t")
+
+    counts, insert = [], templates._insert_rows
+    monkeypatch.setattr(templates, "_insert_rows", lambda *given: counts.append(len(given[1])) or insert(*given))
+    together = outcome()
+    assert counts[0] >= 3
+    monkeypatch.setattr(Prepared, "inserts_one_row", False)
+    assert together == outcome()

@@ -2,10 +2,12 @@
 
 import datetime as dt
 from decimal import Decimal
+from random import Random
 
 import pytest
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.executor.executable import Executable
 from argosy.sql.executor.writes.statement import WritePlan
 from argosy.sql.session import executemany
 from argosy.sql.storage.catalog import Schema
@@ -181,3 +183,47 @@ def test_timestamp_with_time_zone_is_stored_in_utc(table):
     aware = timestamp.replace(hour=14, tzinfo=dt.timezone(dt.timedelta(hours=2)))
     assert table.execute_many("INSERT INTO u VALUES (?, ?, ?)", [(1, aware, timestamp.date()), (2, None, None)]) == 2
     assert table("SELECT at, day FROM u ORDER BY k") == [(timestamp, timestamp.date()), (None, None)]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "UPDATE m SET n = n + 12 / ? WHERE k = ?",
+        "UPDATE m SET n = n + 1 WHERE n < ? AND k = ?",
+        "UPDATE m SET u = u + ? WHERE k = ?",
+        "UPDATE m SET k = k + ? WHERE k = ?",
+        "DELETE FROM m WHERE 12 / ? > n AND k = ?",
+        "DELETE FROM tree WHERE ? >= 0 AND k = ?",
+    ],
+)
+def test_writes_by_key_have_the_rows_counts_and_errors_of_separate_statements(run, text):
+    run("CREATE TABLE m (k INTEGER PRIMARY KEY, n INTEGER CHECK (n <> 5) CHECK (n < 13), u INTEGER UNIQUE)")
+    run("CREATE INDEX by_n ON m (n)")
+    run("CREATE TABLE tree (k INTEGER PRIMARY KEY, parent INTEGER REFERENCES tree)")
+    run("INSERT INTO m SELECT value, 1, value FROM generate_series(1, 6) AS s(value)")
+    run("INSERT INTO tree VALUES (1, NULL), (2, 1), (3, 1), (4, NULL), (5, 4)")
+
+    def outcome(execute, rows):
+        run("BEGIN")
+        try:
+            return execute(rows), run("SELECT * FROM m"), run("SELECT k FROM m WHERE n > 1"), run("SELECT * FROM tree")
+        except SqlError as error:
+            return str(error)
+        finally:
+            run("ROLLBACK")
+
+    rng = Random(text)
+    for _ in range(40):
+        rows = [(rng.choice([0, 1, 1, 3, 6, 12, 12, 12]), rng.choice([*range(1, 8), None])) for _ in range(4)]
+        separately = outcome(lambda rows: sum(run(text, each) for each in rows), rows)
+        assert outcome(lambda rows: run.execute_many(text, rows), rows) == separately, rows
+
+
+@pytest.mark.parametrize("text", ["UPDATE m SET n = n + 1 WHERE k = ?", "DELETE FROM m WHERE k = ?"])
+def test_writes_of_different_keys_are_one_statement(run, monkeypatch, text):
+    run("CREATE TABLE m (k INTEGER PRIMARY KEY, n INTEGER)")
+    run("INSERT INTO m VALUES (1, 1), (2, 2), (3, 3)")
+    runs, execute = [], Executable.run
+    monkeypatch.setattr(Executable, "run", lambda *given: runs.append(1) or execute(*given))
+    assert run.execute_many(text, [(1,), (2,), (3,), (4,)]) == 3
+    assert len(runs) == 1

@@ -70,6 +70,8 @@ def read_literal(literal: str, dialect: Dialect) -> Value:
         return check_integer(int(literal))
     if dialect is Dialect.POSTGRES:
         return normalize_numeric(Decimal(literal))
+    if "e" not in literal and "E" not in literal:  # It has too few digits to need rounding.
+        return Decimal(literal)
     return from_literal(literal[1:]).copy_negate() if first == "-" else from_literal(literal)
 
 
@@ -80,20 +82,24 @@ def split_literals(text: str) -> tuple[tuple[str, ...], tuple[str, ...]] | None:
     return None if unterminated[count] else (parts[: count + 1], literals[:count])
 
 
+def insert_head(text: str) -> str:
+    """Return the text before the first value of an INSERT with VALUES, and otherwise an empty one."""
+    head = _HEAD.match(text, 0, HEAD_CHARS_MAX)
+    return head[0] if head else ""
+
+
 def split_rows(text: str, dialect: Dialect) -> tuple[str, Rows] | None:
     """Return the text before the first value and the rows, if an INSERT ends with rows of literals of one width.
 
     Raises SqlError as `read_literal` does.
     """
-    head = _HEAD.match(text, 0, HEAD_CHARS_MAX)
-    cells = _CELL.findall(text, head.end()) if head else []
-    if head is None or not 0 < len(cells) <= _CELLS_MAX or cells[-1][1] != ")":
+    head = insert_head(text)
+    cells = _CELL.findall(text, len(head)) if head else []
+    if not 0 < len(cells) <= _CELLS_MAX or cells[-1][1] != ")":
         return None
     values = tuple([read_literal(each, dialect) for each, _ in cells])
     ends = [count for count, (_, separator) in enumerate(cells, 1) if separator != ","]
-    if len(ends) == 1:
-        return head[0], [values]
     width = ends[0]
     if ends != list(range(width, len(values) + 1, width)):
         return None
-    return head[0], [values[end - width : end] for end in ends]
+    return head, [values[end - width : end] for end in ends]

@@ -7,7 +7,6 @@ from dataclasses import replace
 from io import TextIOWrapper, UnsupportedOperation
 from typing import TextIO
 
-from argosy.sql.parser.templates import Lifted
 from argosy.sql.shell.console.splitter import COPY_END, CopyData, read_lines, split_statements
 from argosy.sql.shell.foreign_dumps.adapter import DumpAdapter
 from argosy.sql.shell.insert_runs import find_runs
@@ -23,14 +22,16 @@ def run_script(shell: "Shell", script: TextIO | str, source: str = "", keep_goin
     succeeded, adapter = True, DumpAdapter(shell.notify_once, is_postgres=shell.postgres is not None)
     is_at_hand = isinstance(script, str) or script.seekable()
 
-    def lift(text: str) -> Lifted | None:  # The writer of a pipe may wait for the effect of a statement.
-        return shell.lift_insert(text) if is_at_hand or adapter.is_sqlite_dump else None
+    def may_wait() -> bool:  # The writer of a pipe may wait for the effect of a statement.
+        return (is_at_hand or adapter.is_sqlite_dump) and shell.may_combine_inserts
 
-    for run in find_runs(filter(None, map(adapter.adapt, split_statements(_read(script, adapter)))), lift):
-        for position, statement in enumerate(run.statements):
+    for run in find_runs(split_statements(_read(script, adapter)), may_wait):
+        if len(run.statements) > 1 and (joined := adapter.adapt(run.joined())):
+            run.text = joined.text
+        for position, statement in enumerate(filter(None, map(adapter.adapt, run.statements))):
             if statement.data is not None and _has_no_rows(script):  # as in `-c "COPY t FROM STDIN" < rows`
                 statement = replace(statement, data=CopyData(_standard_input(adapter), 1))
-            if not shell.try_execute(statement, source, None if position or len(run.inserts) < 2 else run):
+            if not shell.try_execute(statement, source, run if run.text and not position else None):
                 succeeded = False
                 if not keep_going or shell.must_stop:
                     return False

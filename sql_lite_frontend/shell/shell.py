@@ -17,7 +17,6 @@ from argosy.sql.executor.transaction_state import NO_WORK
 from argosy.sql.parser import ast
 from argosy.sql.parser.parser import strip_comments
 from argosy.sql.parser.schema import changes
-from argosy.sql.parser.templates import Lifted
 from argosy.sql.session.result import Result
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.session.transactions.machine import Active
@@ -205,25 +204,26 @@ class Shell:
                 self.screen.write_error(f"Time: {(self.clock.now() - started) * 1000:.1f} ms\n")
         return True
 
-    def lift_insert(self, text: str) -> Lifted | None:
-        """Return the literals of an INSERT that may wait for the statements after it, and otherwise None."""
-        if not isinstance(self.session.phase, Active) or self.timing or self.tracing:
-            return None
-        templates = self.engine.templates if self.postgres is None else self.postgres.session.engine.postgres_templates
-        return templates.lift_rows(text)
+    @property
+    def may_combine_inserts(self) -> bool:
+        """Whether the next INSERTs of a script may run as one statement."""
+        return isinstance(self.session.phase, Active) and not (self.timing or self.tracing)
 
     def _insert_together(self, run: Run) -> bool:
-        rows = [row for each in run.inserts for row in each.rows]
+        templates = self.engine.templates if self.postgres is None else self.postgres.session.engine.postgres_templates
+        if (lifted := templates.lift_rows(run.text)) is None:
+            return False
         try:
-            run.is_done = self.run((self.postgres or self.session).insert_together(run.inserts[0].as_statement(), rows))
+            run.is_done = self.run((self.postgres or self.session).insert_together(lifted.as_statement(), lifted.rows))
         except SqlError:
             if self.postgres is not None:
                 self.session.fail()  # Ctrl-C closes the coroutine, which then cannot do this.
             raise
         if run.is_done:
             self.last_statement = run.statements[-1].text
-            for each in run.inserts:
-                self.screen.print_status(f"INSERT: {format_row_count(len(each.rows))}")
+            status = f"INSERT: {format_row_count(1)}"
+            for _ in run.statements:
+                self.screen.print_status(status)
         return run.is_done
 
     def _execute_sql(self, statement: Statement) -> None:

@@ -86,7 +86,7 @@ def test_a_script_has_the_output_of_separate_statements(database, merged, monkey
     text = "".join(f"{each};\n" for each in script(Random(keep_going), has_faults))
     together = transcript(database, dialect, text, keep_going)
     assert max(merged) >= 5
-    monkeypatch.setattr(Shell, "lift_insert", lambda *_: None)
+    monkeypatch.setattr(Shell, "may_combine_inserts", False)
     assert together == transcript(database, dialect, text, keep_going)
 
 

@@ -289,7 +289,6 @@ class Backend:
     def _recover(self, raised: Exception) -> Coro[None]:
         """Repeat the transaction after a conflict if that is possible, and otherwise report the error."""
         error, replay = self._to_sql_error(raised), self._replay
-        self._executions_ahead = 0
         if self._session.state.described_schema and (self._running != framing.EXECUTE or error.state == "0A000"):
             self._describe_again()
             return

@@ -391,22 +391,22 @@ class PointGet:
 
 
 class PointGets:
-    """An operator that reads the rows of many executions of a point plan at once, given the parameters for each key."""
+    """An operator that reads the rows of many executions of a point plan, given the parameters for each key."""
 
     def __init__(self, point_plan: PointPlan, params: dict[bytes, Row], execution: ExecutionContext) -> None:
         self._execution = execution
         self._point_plan = point_plan
-        self._params = params
+        self._params, self._keys, self._lookup = params, list(params), BatchLookup()
         self.exhausted = False
 
     def next(self) -> Coro[Rows | None]:
-        """Return the rows that exist and satisfy the condition."""
+        """Return the next batch of rows that exist and satisfy the condition."""
         if self.exhausted:
             return None
-        self.exhausted = True
-        values = yield from self._execution.get_many(list(self._params))
-        pairs = zip(self._params.items(), values, strict=True)
-        return [row for (key, params), value in pairs for row in self._point_plan.decode_row(key, value, params)]
+        keys, self._keys = self._keys[: self._lookup.size], self._keys[self._lookup.size :]
+        self.exhausted = not self._keys
+        pairs = yield from self._lookup.pairs(self._execution, keys)
+        return [row for key, value in pairs for row in self._point_plan.decode_row(key, value, self._params[key])]
 
 
 class BatchPointGet:

@@ -7,7 +7,9 @@ from random import Random
 import pytest
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.executor import scan
 from argosy.sql.executor.executable import Executable
+from argosy.sql.executor.operators import ExecutionContext
 from argosy.sql.executor.writes.statement import WritePlan
 from argosy.sql.session import executemany
 from argosy.sql.storage.catalog import Schema
@@ -227,3 +229,16 @@ def test_writes_of_different_keys_are_one_statement(run, monkeypatch, text):
     monkeypatch.setattr(Executable, "run", lambda *given: runs.append(1) or execute(*given))
     assert run.execute_many(text, [(1,), (2,), (3,), (4,)]) == 3
     assert len(runs) == 1
+
+
+@pytest.mark.parametrize("text", ["UPDATE m SET n = n + 1 WHERE k = ?", "DELETE FROM m WHERE k = ?"])
+def test_writes_by_key_read_few_large_rows_at_a_time(run, monkeypatch, text):
+    run("CREATE TABLE m (k INTEGER PRIMARY KEY, n INTEGER, s TEXT)")
+    run.execute_many("INSERT INTO m VALUES (?, 0, ?)", [(key, "x" * 1000) for key in range(20)])
+    monkeypatch.setattr(scan, "FIRST_LOOKUP_KEYS", 2)
+    monkeypatch.setattr(scan, "LOOKUP_BYTES", 5000)
+    sizes, get_many = [], ExecutionContext.get_many
+    monkeypatch.setattr(ExecutionContext, "get_many", lambda *given: sizes.append(len(given[1])) or get_many(*given))
+    assert run.execute_many(text, [(key,) for key in range(25)]) == 20
+    assert run("SELECT k FROM m WHERE n <> 1") == []
+    assert max(sizes) == 4

@@ -29,7 +29,7 @@ from argosy.sql.parser.utility.trees import rewrite
 lazy from argosy.sql.parser.query.lowering import NEGATED
 
 LIST_ITEMS_MAX = 16  # A longer IN list is faster as a set of constants.
-RECENT_TEXTS_MAX = 32
+RECENT_CHARS_MAX = 128 << 10
 SHARED_USES_MAX = 64  # A recent text that comes more often than this is worth a plan of its own.
 MARK: Final = "\0"  # It stands for a lifted literal in the text of a template, which therefore is that of no statement.
 
@@ -71,7 +71,8 @@ class Templates:
         # By text and kinds of literals. The entry is True after the first use, and False if there is no template.
         self._templates = StatementCache()
         self._fixed = StatementCache()  # the positions of the fixed literals, by the key that has none of them
-        self._recent: dict[str, CachedStatement] = {}  # Only the oldest text can be a long one.
+        self._recent: dict[str, CachedStatement] = {}
+        self._recent_chars = 0
 
     def lift(self, text: str) -> CachedStatement | None:
         """Return a text as a statement that is `lifted`, or None if it should run as it is written."""
@@ -80,8 +81,9 @@ class Templates:
             parsed.lifted.uses += 1
             return parsed if parsed.lifted.uses <= SHARED_USES_MAX else None
         if lifted := self.lift_rows(text) or self._lift_conditions(text):
-            if len(self._recent) >= RECENT_TEXTS_MAX or len(text) > LONG_STATEMENT_CHARS:
-                self._recent.clear()
+            self._recent_chars += len(text)
+            if len(self._recent) >= STATEMENT_CACHE_SIZE or self._recent_chars > RECENT_CHARS_MAX:
+                self._recent, self._recent_chars = {}, len(text)
             parsed = self._recent[text] = lifted.as_statement()
         return parsed
 

@@ -91,11 +91,13 @@ def test_a_partial_index_serves_every_statement_of_a_shape(run):
         assert any(planned == text for planned, _ in run.engine.schemas.latest.plans)
 
 
-def test_a_text_that_keeps_coming_gets_a_plan_of_its_own(run):
+@pytest.mark.parametrize("count", [1, 100])
+def test_texts_that_keep_coming_get_plans_of_their_own(run, count):
     fresh = SqlEngine(run.engine.database.router)
-    fresh.lift_or_parse("SELECT * FROM t WHERE k = 1")
-    uses = [fresh.lift_or_parse("SELECT * FROM t WHERE k = 2").lifted is not None for _ in range(SHARED_USES_MAX + 2)]
-    assert uses == [True] * SHARED_USES_MAX + [False] * 2
+    first, *texts = [f"SELECT * FROM t WHERE k = {key}" for key in range(count + 1)]
+    fresh.lift_or_parse(first)
+    uses = [{fresh.lift_or_parse(each).lifted is not None for each in texts} for _ in range(SHARED_USES_MAX + 2)]
+    assert uses == [{True}] * SHARED_USES_MAX + [{False}] * 2
 
 
 @pytest.mark.sampled(every=2)

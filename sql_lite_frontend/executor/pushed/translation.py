@@ -43,6 +43,7 @@ lazy from argosy.sql.pushdown.values import DECIMAL_TYPES, STRING_TYPES
 # The partial aggregates from which each aggregate is computed.
 PARTIAL_AGGREGATES = {name: each.pushdown for name, each in PLANNED_AGGREGATES.items() if each.pushdown}
 ARRAY_VALUES_MAX = 256  # A program fixes the length of a list, so a shorter array is padded.
+MEMBER_VALUES_MIN = 3  # Fewer comparisons are as fast as a search of a list.
 PUSHED_SPANS_MAX = 8
 _JOIN_KEY_TYPES = (Type.INTEGER, Type.TEXT, Type.BLOB, Type.DATE, Uuid.storage)
 Partial = tuple[str, Expression | None]  # the name and the input of a partial aggregate
@@ -241,6 +242,25 @@ def _as_list(array: Array | None) -> Row:
     return (*array.items, *array.items[:1] * (ARRAY_VALUES_MAX - len(array.items)))
 
 
+def _listed_arguments(call: Operation) -> tuple[Expression, Operation] | None:
+    """Return the tested value and the list of an IN with parameters, which the binder has made an OR of equalities."""
+    if call.name != "or" or not MEMBER_VALUES_MIN <= len(call.arguments) <= LIST_VALUES_MAX:
+        return None
+    pairs = [each.arguments for each in call.arguments if isinstance(each, Operation) and each.name == "="]
+    if len(pairs) < len(call.arguments) or _is_argument(tested := pairs[0][0]):
+        return None
+    if not all(left == tested and right.type is tested.type and _is_argument(right) for left, right in pairs):
+        return None
+    return tested, Operation("listed", tuple(right for _, right in pairs), tested.type, False, _list_of, strict=False)
+
+
+def _list_of(*values: Value) -> Row:
+    """Return values as a program's list. The error for a NULL leaves the scan to the client."""
+    if None in values:
+        raise SqlError("0A000", "the ranges cannot search a list with NULL")
+    return values
+
+
 def _portable(call: Operation) -> Operation:
     """Return PostgreSQL's `date_trunc` in the form that a program has, and any other operation as it is."""
     if call.name != "date_trunc":
@@ -316,15 +336,13 @@ class _NodeWriter:
         elif expression.name == "in":
             tested, *items = expression.arguments
             values = Constant(tuple(each.value for each in items if isinstance(each, Constant)), items[0].type)
-            self._write_argument(values, Slot(values.type, False, len(items)))
-            self.write(tested)
-            self.nodes.append(Node(MEMBER, 2, Type.BOOLEAN))
+            self._write_member(tested, values, len(items))
         elif expression.name == "= any":
             tested, array = expression.arguments
             listed = Operation("listed", (array,), tested.type, False, _as_list, strict=False)
-            self._write_argument(listed, Slot(tested.type, False, ARRAY_VALUES_MAX))
-            self.write(tested)
-            self.nodes.append(Node(MEMBER, 2, Type.BOOLEAN))
+            self._write_member(tested, listed, ARRAY_VALUES_MAX)
+        elif found := _listed_arguments(expression):
+            self._write_member(*found, len(expression.arguments))
         else:
             expression = _portable(expression)
             for each in expression.arguments:
@@ -332,6 +350,11 @@ class _NodeWriter:
                 if expression.type in DECIMAL_TYPES and isinstance(each, Field):
                     self._restore_zeros(each)
             self.nodes.append(Node(program_name(expression), len(expression.arguments), expression.type))
+
+    def _write_member(self, tested: Expression, values: Expression, length: int) -> None:
+        self._write_argument(values, Slot(values.type, False, length))
+        self.write(tested)
+        self.nodes.append(Node(MEMBER, 2, Type.BOOLEAN))
 
     def _restore_zeros(self, operand: Field) -> None:
         """Give the column that was just written its scale, which a node does not know."""

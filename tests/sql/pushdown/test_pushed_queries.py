@@ -8,6 +8,7 @@ import pytest
 from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.state_machine import Answer
 from argosy.sql.executor import builder
+from argosy.sql.executor.pushed.translation import _NodeWriter
 from argosy.sql.executor.spill.workspace import Workspace
 from argosy.txn.client.reads.compute import SpanComputation
 from argosy.txn.requests.compute import ComputeRequest
@@ -81,6 +82,27 @@ def test_ranges_compute_the_result_of_a_plain_scan(run, parts, monkeypatch, text
     monkeypatch.setattr(SpanComputation, "_is_local", lambda *_: local)
     assert run(text) == without_pushdown(run, text)
     assert parts and all(parts)
+
+
+@pytest.mark.parametrize("test", ["IN", "NOT IN"])
+@pytest.mark.parametrize(
+    ("column", "values"),
+    [
+        ("n", (1, 2, 2)),
+        ("n", (1, 2, None)),
+        ("n", tuple(range(3, 900))),
+        ("r", (0.25, -0.0, 2.0)),
+        ("p", (Decimal("0.50"), Decimal(1), Decimal(99))),
+        ("d", (date(2024, 1, 9), date(2024, 2, 9), date.max)),
+        ("s", ("a1", "a2", "")),
+    ],
+)
+def test_ranges_search_a_list_of_parameters(run, parts, monkeypatch, test, column, values):
+    lengths, write = [], _NodeWriter._write_member
+    monkeypatch.setattr(_NodeWriter, "_write_member", lambda *given: lengths.append(given[3]) or write(*given))
+    text = f"SELECT count(*), sum(k) FROM t WHERE {column} {test} ({', '.join('?' * len(values))})"
+    assert run(text, values) == without_pushdown(lambda text: run(text, values), text)
+    assert None in values or (len(values) in lengths and parts and all(parts))
 
 
 def test_remote_range_answers_an_aggregate_once(run, parts, monkeypatch):

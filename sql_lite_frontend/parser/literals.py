@@ -21,6 +21,8 @@ HEAD_CHARS_MAX = 20_000
 # A value has at most two expression nodes, and five tokens with its share of the punctuation.
 _CELLS_MAX: Final = min(EXPRESSION_NODES_MAX // 2, (TOKENS_MAX - HEAD_CHARS_MAX) // 5)
 
+_SAFE_DIGITS: Final = 19  # Any shorter number fits into 64 bits.
+
 _SPACE = r"[ \t\r\n]"
 _TEXT = r"'(?>[^']++|'')*+'"
 _DIGITS = r"[0-9]{1,40}+(?:\.[0-9]{1,40}+)?+(?:[eE][+-]?[0-9]{1,3}+)?+"
@@ -57,6 +59,8 @@ def literal_type(value: Value, dialect: Dialect) -> TypeInfo:
 
 def read_literal(literal: str, dialect: Dialect) -> Value:
     """Return the value of a literal. Raises SqlError unless its class has the literal's type in `LITERAL_TYPES`."""
+    if len(literal) < _SAFE_DIGITS and literal.isdigit():
+        return int(literal)
     first = literal[0]
     if first == "'":
         return literal[1:-1].replace("''", "'")

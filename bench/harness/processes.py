@@ -25,16 +25,21 @@ def child_pids(pid: int) -> list[int]:
     """Return the ids of a process's live children."""
     pids: list[int] = []
     for thread in Path(f"/proc/{pid}/task").glob("*/children"):
-        pids += map(int, thread.read_text().split())
+        with suppress(FileNotFoundError, ProcessLookupError):  # The thread has just exited.
+            pids += map(int, thread.read_text().split())
     return pids
 
 
 def cpu_seconds(pid: int) -> float:
-    """Return the user and system time of a process, including its live children and those it has waited for."""
+    """Return the user and system time of a process, including its live children and those it has waited for.
+
+    The time of the latter is rounded down to clock ticks.
+    """
+    clock = ~pid << 3 | 2  # The result of clock_getcpuclockid(3), which Python does not expose.
     while True:
         stat = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-        own = sum(map(int, stat[11:15])) / TICKS_PER_SECOND  # utime, stime, cutime, cstime
-        with suppress(FileNotFoundError, ProcessLookupError):  # A child has just exited, and its time is now in `own`.
+        own = time.clock_gettime(clock) + sum(map(int, stat[13:15])) / TICKS_PER_SECOND  # cutime, cstime
+        with suppress(OSError):  # A child has just exited, and its time is now in `own`.
             return own + sum(cpu_seconds(child) for child in child_pids(pid))
 
 

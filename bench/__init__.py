@@ -1,6 +1,7 @@
 """Benchmarks that run real Argosy processes on one machine, over loopback, with every commit synced to disk.
 
     argosy bench suite                                       the main benchmarks in ten minutes, with a report
+    argosy bench features                                    each feature beside its peer, the worst ratio first
     argosy bench scaling --peer etcd                         throughput of 1 to 9 nodes with equal CPU shares
     argosy bench kv --connections 64 --inflight 1 --write    autocommit puts to three nodes
     argosy bench kv --write --peer etcd                      the same, alternating with etcd
@@ -14,7 +15,7 @@
 Nodes, baseline systems and the load share the machine's cores. Each result therefore gives the CPU time per request
 next to the throughput, because CPU time depends little on other activity. Argosy and a baseline are measured in
 alternating runs (A B A B). Only `argosy bench scaling --connect` covers several machines and TLS. The baselines are
-etcd, PostgreSQL, SQLite and LMDB.
+etcd, PostgreSQL, SQLite, LMDB and diskcache.
 
 - `cli`: the entry point and exit codes of `argosy bench`.
 - `commands`: one module per family of commands.

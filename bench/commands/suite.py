@@ -1,4 +1,4 @@
-"""Commands that run the suite, write its report and compare results."""
+"""Commands that run the suite or all features, write a report and compare results."""
 
 import sys
 from pathlib import Path
@@ -6,8 +6,8 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
-from argosy.bench.commands.options import seed_option
-from argosy.bench.commands.output import EXIT_INTERRUPTED, prepare_output_dir
+from argosy.bench.commands.options import json_option, runs_option, seed_option
+from argosy.bench.commands.output import EXIT_INTERRUPTED, prepare_output_dir, run_and_print
 from argosy.bench.suite.sections import SECTION_NAMES
 from argosy.cli.support.options import TimeSpan
 
@@ -48,6 +48,27 @@ def suite(output: Path, full: bool, minutes: float, only: tuple[str, ...], seed:
     click.echo(path)
     if bench_suite.interrupted:
         sys.exit(EXIT_INTERRUPTED)
+
+
+@click.command(short_help="Compare each feature with its peer, the worst first.")
+@click.option("--only", multiple=True, metavar="TEXT", help="Run only cases whose names contain this. May be repeated.")
+@runs_option
+@json_option
+def features(only: tuple[str, ...], runs: int, as_json: bool) -> None:
+    """Compare the CPU time of each feature with that of its natural peer, on a small and a large input.
+
+    The peers are SQLite, diskcache, PostgreSQL and etcd. A case is skipped if its peer is not installed. All cases
+    together take up to five minutes on two cores.
+
+    A case's name starts with its interface: keys, asyncio, trio, shared, objects, dbapi, orm, postgres, program, shell,
+    client or etcd.
+    """
+    from argosy.bench.scenarios.features.run import feature_tables, run, select
+
+    for text in only:
+        if not select([text]):
+            raise click.UsageError(f"no case has {text!r} in its name; try an interface, such as keys or dbapi")
+    run_and_print(as_json, lambda progress: run(select(only), runs, progress), feature_tables)
 
 
 @click.command(short_help="Write a report from the results of a suite or a benchmark.")

@@ -1,5 +1,6 @@
 """The benchmarks. Each module has a `run` function that produces result rows.
 
+- `features`: each feature through each interface, compared with its natural peer.
 - `kv`: single puts and gets, optionally compared with etcd.
 - `ycsb`: the YCSB workloads A to F.
 - `bank`: transactions over two ranges, optionally compared with etcd.

@@ -38,39 +38,6 @@ def space(rows: int, seed: int, as_json: bool) -> None:
     run_and_print(as_json, lambda progress: run(rows, seed, progress))
 
 
-@click.command(short_help="Measure how long a short program takes.")
-@click.option("--runs", default=9, type=click.IntRange(1), help="Report the median of this many runs.")
-@click.option("--baseline", metavar="PYTHON", help="Alternate with the release installed for this interpreter.")
-@json_option
-def startup(runs: int, baseline: str | None, as_json: bool) -> None:
-    """Measure two programs on a new directory, from the start of Python to its exit.
-
-    \b
-    open-write-close  imports argosy, opens a database, puts a key and closes it
-    sql-command       is `argosy sql -c "SELECT 1"`
-    """
-    from argosy.bench.scenarios.local.startup import run
-
-    run_and_print(as_json, lambda progress: run(runs, baseline, progress))
-
-
-@click.command("async", short_help="Compare the async API under asyncio and trio.")
-@click.option("--tasks", default=64, type=click.IntRange(1, 4096), help="Run this many concurrent tasks.")
-@click.option("--seconds", default=2.0, type=SECONDS_TYPE, help="Make each run this long.")
-@click.option("--runs", default=3, type=click.IntRange(1), help="Measure each library this many times.")
-@seed_option
-@json_option
-def event_loops(tasks: int, seconds: float, runs: int, seed: int, as_json: bool) -> None:
-    """Compare gets and durable puts of the async API under asyncio and trio, in alternating runs.
-
-    The tasks share one database: first an embedded one, then a connection to a node in another process. Every value
-    read is verified. `cpu_us_per_request_all` is the CPU time of the process that runs the tasks.
-    """
-    from argosy.bench.scenarios.local.event_loops import run
-
-    run_and_print(as_json, lambda progress: run(tasks, seconds, runs, seed, progress))
-
-
 @click.command(short_help="Measure the pause when a shared directory changes owner.")
 @click.option("--trials", default=10, type=click.IntRange(1, 100), help="Kill the owner this many times.")
 @json_option

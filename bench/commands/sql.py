@@ -176,21 +176,6 @@ def tpcc(as_json: bool, isolation: tuple[str, ...], peer: str | None, **options:
     run_and_print(as_json, lambda progress: rows_of(run(params, progress)))
 
 
-@click.command("sql-async", short_help="Compare async embedded queries with sync ones.")
-@click.option("--seconds", default=1.0, type=SECONDS_TYPE, help="Make each run this long.")
-@click.option("--runs", default=5, type=click.IntRange(1), help="Measure each form this many times.")
-@seed_option
-@json_option
-def sql_async(seconds: float, runs: int, seed: int, as_json: bool) -> None:
-    """Compare embedded queries by primary key under asyncio and trio with sync ones, in alternating runs.
-
-    One connection with autocommit runs one query after the other.
-    """
-    from argosy.bench.scenarios.local.async_sql import run
-
-    run_and_print(as_json, lambda progress: run(seconds, runs, seed, progress))
-
-
 @click.command("table-watch", short_help="Compare a table watch with a watch on keys.")
 @click.option("--events", default=15_000, type=click.IntRange(1), help="Write this many changes for each watch.")
 @click.option("--runs", default=5, type=click.IntRange(1), help="Measure each watch this many times.")

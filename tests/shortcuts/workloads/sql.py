@@ -245,7 +245,7 @@ def spilled_windows(lab):
 
 def long_lists(lab):
     lab.query_tpch("SELECT 1")
-    text = f"SELECT count(*) FROM orders WHERE o_orderkey + 1 IN ({', '.join('?' * 200)})"
+    text = f"SELECT o_orderkey + 1 IN ({', '.join('?' * 200)}) FROM orders"  # The ranges would evaluate a WHERE.
     return lambda: lab.run(text, tuple(range(200)))
 
 

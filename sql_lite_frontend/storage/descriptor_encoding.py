@@ -154,6 +154,8 @@ def _to_plain(value: object) -> object:
 
 
 def _from_plain(kind: object, value: Value) -> Value:
+    if kind in (str, int, bool):
+        return value
     if get_origin(kind) is UnionType:
         return None if value is None else _from_plain(get_args(kind)[0], value)
     if get_origin(kind) is tuple:

@@ -14,7 +14,7 @@ EXEMPTIONS = {
         sql.base.text_formats.zone_versions:coarse_database_version sql.base.zone_files:zone_file
         sql.base.text_formats.zone_versions:coarse_zone_version sql.base.zone_files:load_zone
         sql.functions.pg_library.patterns:word_character_count
-        node.base.optional_calls:_find_preadv2""",
+        sql.parser.utility.trees:_reversed_fields node.base.optional_calls:_find_preadv2""",
     "These only put off building a part of an immutable object.": """
         api.sync:Transaction._twin
         backup.encryption:Passphrase.__init__ gateway.http.console.feed:Document.gzipped

@@ -2,9 +2,12 @@
 
 from collections.abc import Callable
 from dataclasses import fields, is_dataclass, replace
+from functools import cache
 from typing import cast
 
 from argosy.sql.base.pausing import allow_pause
+
+_LEAVES = frozenset((type(None), bool, int, str))
 
 
 def rewrite[T](node: T, replacer: Callable[[object], object]) -> T:
@@ -34,26 +37,21 @@ def find_nodes[T](node: object, kind: type[T]) -> list[T]:
     """Return the parts of an AST that have this type. A shared part, such as the operand of BETWEEN, counts once."""
     visited: set[int] = set()
     found: list[T] = []
-    names: dict[type, list[str] | None] = {}  # the fields of each class, the last one first
     pending = [node]
     while pending:
         allow_pause()
         part = pending.pop()
-        if type(part) not in names:
-            names[type(part)] = _reversed_fields(type(part))
-        if (own := names[type(part)]) is not None:
-            if id(part) in visited:
-                continue
+        if isinstance(part, tuple):
+            pending += reversed(part)
+        elif (names := _reversed_fields(cast(type, type(part)))) is not None and id(part) not in visited:
             visited.add(id(part))
             if isinstance(part, kind):
                 found.append(part)
-            for name in own:
-                pending.append(getattr(part, name))
-        elif isinstance(part, tuple):
-            pending += reversed(part)
+            pending += [each for name in names if type(each := getattr(part, name)) not in _LEAVES]
     return found
 
 
+@cache
 def _reversed_fields(kind: type) -> list[str] | None:
     return [each.name for each in reversed(fields(kind))] if is_dataclass(kind) else None
 

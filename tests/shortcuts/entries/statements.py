@@ -126,10 +126,14 @@ def _audit_template(hook, original, cache, text):
 
 
 def _audit_shared_plan(hook, original, template, schema, state):
-    """Compare the types to which the literals are converted. The plan itself is audited with the others."""
+    """Compare the types to which the literals are converted. The plan itself is audited with the others.
+
+    A template has the locations of whichever text it was made from, and reports no error with them.
+    """
 
     def essence(shared):
-        return shared.parsed, [each._target for each in shared.converters], shared.not_null
+        parsed = replace(shared.parsed, statement=without_locations(shared.parsed.statement))
+        return parsed, [each._target for each in shared.converters], shared.not_null
 
     def plan_again():
         return essence((yield from templates._plan(template, schema, state)))

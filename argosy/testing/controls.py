@@ -16,8 +16,16 @@ from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.recorder import RECORDERS
 from argosy.node.raft.messages import Role
 from argosy.ranges.base.keys import USER_SPACE
-from argosy.ranges.placement.protocol.admin import AdminSplit, ClusterStatusResponse, GetClusterStatus
+from argosy.ranges.placement.protocol.admin import (
+    AdminSplit,
+    ClusterStatusResponse,
+    GetClusterStatus,
+    ListNodes,
+    ListNodesResponse,
+    NodeStatus,
+)
 from argosy.ranges.placement.protocol.config import COOLDOWN_SECONDS
+from argosy.ranges.placement.protocol.decommission import AdminNodeOperation
 from argosy.ranges.placement.protocol.requests import require_labels
 from argosy.ranges.routing.router import Router
 from argosy.ranges.state.state_machine import RangeStateMachine
@@ -33,9 +41,14 @@ NODES_MAX = 20
 DISK_BYTES_MIN = 1 << 20
 CALL_SECONDS_MAX = 600.0  # simulated seconds; far above the deadline of any call
 ADMIN_TIMEOUT_SECONDS = 10.0
-SPLIT_TIMEOUT_SECONDS = 30.0
+CHANGE_TIMEOUT_SECONDS = 30.0  # for the placement driver to accept a split, a join or a decommission
+REMOVAL_TIMEOUT_SECONDS = 300.0  # for the replicas to leave a node
 RETRY_SECONDS = 0.1
 CONVERGE_SECONDS = 3.0  # time to run after the block, with all faults healed, before replicas are compared
+
+NO_ANSWER_REASON = (
+    "the placement driver did not respond; check that a majority of nodes is running and reachable from the client"
+)
 
 NodeLabels = Mapping[int, Mapping[str, str]]  # node -> name -> value
 
@@ -56,6 +69,7 @@ class ReadyCluster:
         simulation = Simulation(seed, nodes=nodes, clients=1, ranges=1)
         self.world = simulation.world
         self.cluster = simulation.cluster
+        self._membership = simulation.membership
         (self.client,) = simulation.clients
         self.core = self.client.open_core()
         self._advancing = False
@@ -71,11 +85,15 @@ class ReadyCluster:
         for node, named in labels.items():
             if node not in range(1, len(self.cluster.nodes) + 1):
                 raise ValueError(f"there is no node {node!r} to label: the nodes are 1 to {len(self.cluster.nodes)}")
-            pairs = tuple(named.items())
-            if not all(isinstance(text, str) and text for pair in pairs for text in pair):
-                raise ValueError(f"the names and values of labels must be strings that are not empty, not {named!r}")
-            require_labels(pairs)
-            self.cluster.nodes[node - 1].given_labels = pairs
+            self.cluster.nodes[node - 1].given_labels = _label_pairs(named)
+
+    def add_node(self, labels: Mapping[str, str] | None) -> Coro[int]:
+        """Start a join, and return the call that waits for the node's first heartbeat and returns its id."""
+        self.require_open()
+        pairs = () if labels is None else _label_pairs(labels)
+        if len(self.cluster.live_nodes()) >= NODES_MAX:
+            raise RuntimeError(f"a simulated cluster has at most {NODES_MAX} nodes: remove one first")
+        return _await_join(self.core.router, self._membership.request_labeled_node(pairs))
 
     @property
     def has_failed(self) -> bool:
@@ -150,19 +168,65 @@ def call_timeout_error() -> Violation:
     return Violation(f"a call did not finish within {CALL_SECONDS_MAX:g} simulated seconds")
 
 
+def _label_pairs(labels: Mapping[str, str]) -> tuple[tuple[str, str], ...]:
+    if not isinstance(labels, Mapping):
+        raise TypeError(f"labels must map names to values, as in {{'region': 'eu'}}, not {labels!r}")
+    pairs = tuple(labels.items())
+    if not all(isinstance(text, str) and text for pair in pairs for text in pair):
+        raise ValueError(f"the names and values of labels must be strings that are not empty, not {labels!r}")
+    require_labels(pairs)
+    return pairs
+
+
 def split_at(router: Router, key: bytes) -> Coro[None]:
     """Split a range at a user key, retrying while other changes to it are in progress. Raises `Unavailable`."""
-    end = router.now() + SPLIT_TIMEOUT_SECONDS
-    reason = (
-        "the placement driver did not respond; check that a majority of nodes is running and reachable from the client"
-    )
+    return _request_change(router, AdminSplit(USER_SPACE + key), f"split at {key!r}")
+
+
+def decommission(router: Router, process: SimNode) -> Coro[None]:
+    """Move all replicas off a node, and shut it down without a replacement. Raises `Unavailable`."""
+    process.needs_replacement = False
+    yield from _request_change(router, AdminNodeOperation(process.node, "decommission"), f"remove node {process.node}")
+    if not (
+        yield from _await_node(router, process.node, lambda each: each.state == "removed", REMOVAL_TIMEOUT_SECONDS)
+    ):
+        raise Unavailable(
+            f"node {process.node} still has replicas after {REMOVAL_TIMEOUT_SECONDS:g} simulated seconds; "
+            "they keep moving once you heal the faults"
+        )
+    process.retire()
+
+
+def _await_join(router: Router, node: int) -> Coro[int]:
+    if not (yield from _await_node(router, node, lambda each: each.incarnation > 0, CHANGE_TIMEOUT_SECONDS)):
+        raise Unavailable(
+            f"node {node} did not join within {CHANGE_TIMEOUT_SECONDS:g} simulated seconds, and keeps trying: "
+            + NO_ANSWER_REASON
+        )
+    return node
+
+
+def _await_node(router: Router, node: int, condition: Callable[[NodeStatus], bool], seconds: float) -> Coro[bool]:
+    """Wait until the status of a node meets a condition. Returns False after `seconds`."""
+    end = router.now() + seconds
     while router.now() < end:
-        reply = yield from router.call_pd(AdminSplit(USER_SPACE + key), ADMIN_TIMEOUT_SECONDS)
+        reply = yield from router.call_pd(ListNodes(), ADMIN_TIMEOUT_SECONDS)
+        if type(reply) is ListNodesResponse and any(each.node == node and condition(each) for each in reply.nodes):
+            return True
+        yield Sleep(RETRY_SECONDS)
+    return False
+
+
+def _request_change(router: Router, request: AdminSplit | AdminNodeOperation, action: str) -> Coro[None]:
+    """Repeat a request until the placement driver accepts it. Raises `Unavailable` with its last refusal."""
+    end, reason = router.now() + CHANGE_TIMEOUT_SECONDS, NO_ANSWER_REASON
+    while router.now() < end:
+        reply = yield from router.call_pd(request, ADMIN_TIMEOUT_SECONDS)
         if type(reply) is Done:
             return
         reason = reply.reason if isinstance(reply, Refused) else reason
         yield Sleep(RETRY_SECONDS)
-    raise Unavailable(f"could not split at {key!r} within {SPLIT_TIMEOUT_SECONDS:g} simulated seconds: {reason}")
+    raise Unavailable(f"could not {action} within {CHANGE_TIMEOUT_SECONDS:g} simulated seconds: {reason}")
 
 
 def _wait_for_replication(router: Router, nodes: int) -> Coro[None]:
@@ -202,8 +266,9 @@ class ClusterControls:
 
     @property
     def nodes(self) -> tuple[int, ...]:
-        """The ids of all nodes."""
-        return tuple(each.node for each in self._ready_cluster.cluster.nodes)
+        """The ids of all nodes, except those that `remove_node` has removed."""
+        nodes = self._ready_cluster.cluster.nodes
+        return tuple(each.node for each in nodes if each.needs_replacement or not each.dead)
 
     @property
     def running(self) -> tuple[int, ...]:
@@ -294,6 +359,8 @@ class ClusterControls:
             raise RuntimeError(f"node {node} is running: only a crashed node can be restarted")
         if process.dead:
             raise RuntimeError(f"node {node} has lost its disk and cannot restart: a new node joins in its place")
+        if not process.start_count:
+            raise RuntimeError(f"node {node} has not joined yet: it starts once the placement driver responds")
         process.restart()
 
     def pause(self, node: int, seconds: Duration) -> None:
@@ -331,9 +398,15 @@ class ClusterControls:
     def _get_node(self, node: Endpoint) -> SimNode:
         self._ready_cluster.require_open()
         for each in self._ready_cluster.cluster.nodes:
-            if each.node == node:
+            if each.node == node and node in self.nodes:
                 return each
         raise ValueError(f"there is no node {node!r}: the nodes are {', '.join(map(str, self.nodes))}")
+
+    def _removal(self, node: int) -> Coro[None]:
+        process = self._get_node(node)
+        if process.dead:
+            raise RuntimeError(f"node {node} has lost its disk, and is being replaced already")
+        return decommission(self._ready_cluster.core.router, process)
 
     def _get_running_node(self, node: int) -> SimNode:
         process = self._get_node(node)

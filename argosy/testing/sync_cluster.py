@@ -1,6 +1,6 @@
 """The sync API of the simulated cluster. Each call advances simulated time until it has its result."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
 from argosy.api.arguments import BytesOrStr, as_bytes
@@ -12,7 +12,7 @@ from argosy.testing.controls import ClusterControls, NodeLabels, ReadyCluster, r
 class SimulatedCluster(ClusterControls):
     """A simulated cluster whose `database` has the same API as `with argosy.connect(...)`. It is single-threaded.
 
-    Time passes only during database calls, `run_for` and `split`.
+    Time passes only during database calls, `run_for`, `split`, `add_node` and `remove_node`.
     """
 
     def __init__(self, ready_cluster: ReadyCluster) -> None:
@@ -26,6 +26,17 @@ class SimulatedCluster(ClusterControls):
     def split(self, key: BytesOrStr) -> None:
         """Split a range at `key`, waiting for other changes to it to finish. Raises `Unavailable`."""
         self._ready_cluster.run(split_at(self._ready_cluster.core.router, as_bytes(key)))
+
+    def add_node(self, labels: Mapping[str, str] | None = None) -> int:
+        """Add an empty node, and return its id once it has joined. Raises `Unavailable`.
+
+        Replicas move to the node as time passes.
+        """
+        return self._ready_cluster.run(self._ready_cluster.add_node(labels))
+
+    def remove_node(self, node: int) -> None:
+        """Decommission a node, running or not, and wait until its replicas have moved. Raises `Unavailable`."""
+        self._ready_cluster.run(self._removal(node))
 
 
 @contextmanager

@@ -82,6 +82,13 @@ class MembershipAdmin:
             self._joining = True
             self._spawn(self._join_pending())
 
+    def request_labeled_node(self, labels: tuple[tuple[str, str], ...]) -> int:
+        """Like `request_new_node`, but give the node labels. Returns the id that it will have."""
+        node_id = len(self._cluster.nodes) + self._pending_joins + 1
+        self._cluster.vacant_labels.append(labels)
+        self.request_new_node()
+        return node_id
+
     def replace_node(self, node: SimNode) -> None:
         """Decommission a node that is permanently gone, and add a new one in its place."""
         self._spawn(self._decommission(node))

@@ -56,6 +56,7 @@ class SimNode(SimProcess):
         self.boot = b""  # With a name, the node knows that its clock runs on across a restart.
         self.wall_offset = 0.0  # the time on its wall clock at the start of the simulation
         self.dead = False
+        self.needs_replacement = True  # whether a new node joins once this one has been removed
         self.has_latent_corruption = False
         self.was_repaired = False  # whether a start has ever repaired its disk
         self.hardware = Hardware()
@@ -295,16 +296,18 @@ class SimNode(SimProcess):
             self.crash()
             self.world.call_later(DOWN_SECONDS, self.restart)
         elif self.store.removed_from_cluster:
-            self._on_removed()
+            self.retire()
         else:
             raise Violation(f"{self.name} stopped unexpectedly: {reason}")
 
-    def _on_removed(self) -> None:
-        """Shut down a removed node, and add a new one so that the cluster does not shrink."""
-        self.crash()
+    def retire(self) -> None:
+        """Shut down a removed node. Unless it needs no replacement, add a new one to keep the cluster's size."""
+        if self.up:
+            self.crash()
         self.dead = True
         self.cluster.log(f"{self.name} has been removed")
-        self.cluster.request_new_node()
+        if self.needs_replacement:
+            self.cluster.request_new_node()
 
     def _crash_during_step(self, effects: Effects, pick: Callable[[int], int]) -> None:
         """Crash in the middle of a step, after sending some of its frames and maybe submitting its log record."""

@@ -301,3 +301,14 @@ def test_as_completed_starts_coroutines_in_their_order():
         return [await each for each in as_completed([asyncio.sleep(0, number) for number in range(50)])]
 
     assert run(main) == list(range(50))
+
+
+def test_nodes_are_added_together_and_removed():
+    async def main(c):
+        assert await asyncio.gather(c.add_node(), c.add_node(), c.add_node()) == [2, 3, 4]
+        await c.remove_node(1)
+        async with argosy.connect("anywhere:1") as db:
+            await db.put("k", "v")
+        assert c.nodes == (2, 3, 4)
+
+    run(main, nodes=1)

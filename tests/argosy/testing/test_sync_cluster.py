@@ -355,3 +355,34 @@ def test_node_that_loses_its_disk_is_replaced():
         assert c.running == (2, 3, 4)
         c.crash(2)
         assert c.database[b"k"] == b"v", "the range has been re-replicated to the new node"
+
+
+def test_added_nodes_take_the_data_of_removed_ones(c):
+    db = c.database
+    db["fruit"] = "apple"
+    assert [c.add_node(), c.add_node({"disk": "ssd"})] == [4, 5]
+    assert c.running == (1, 2, 3, 4, 5) and db.nodes()[4].labels["disk"] == "ssd"
+    c.remove_node(1)
+    c.crash(2)
+    c.remove_node(2)
+    c.run_for(5)
+    assert c.nodes == c.running == (3, 4, 5)
+    assert sorted(db.ranges()[0].replicas) == [3, 4, 5] and db["fruit"] == b"apple"
+    with pytest.raises(ValueError, match="there is no node 1: the nodes are 3, 4, 5"):
+        c.restart(1)
+    with pytest.raises(argosy.Unavailable, match=r"could not remove node 3.*it needs 3 replicas"):
+        c.remove_node(3)
+    with pytest.raises(TypeError, match="labels must map names to values"):
+        c.add_node("ssd")
+    assert c.nodes == (3, 4, 5)
+
+
+def test_a_join_without_the_placement_driver_completes_when_that_returns(c):
+    c.crash(1)
+    c.crash(2)
+    with pytest.raises(argosy.Unavailable, match="node 4 did not join"):
+        c.add_node()
+    with pytest.raises(RuntimeError, match="has not joined yet"):
+        c.restart(4)
+    c.restart(1)
+    assert c.add_node() == 5 and c.running == (1, 3, 4, 5)

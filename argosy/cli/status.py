@@ -2,7 +2,7 @@
 
 import sys
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 import click
@@ -19,22 +19,24 @@ from argosy.node.base.errors import AddressError
 from argosy.node.base.terminal import escape_control_chars, format_groups, format_size
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus, ListNodes, NodeStatus
 from argosy.ranges.placement.protocol.config import NODE_HEARTBEAT_SECONDS
-from argosy.ranges.placement.scheduler.health import format_node_state
+from argosy.ranges.placement.scheduler.health import NodePlanes, format_node_state, planes_of
 from argosy.runtime import remote
 from argosy.txn.protocol.config import RETENTION_SECONDS
 from argosy.txn.protocol.errors import Unavailable
 lazy from argosy.cli.support.cert_expiry import CertificateReport, fetch_certificates
 
-NODE_COLUMNS = ("node", "address", "state", "last heartbeat", "replicas", "leaders", "busy", "labels")
+NODE_COLUMNS = ("node", "address", "state", "last heartbeat", "busy", "labels")
+PLANE_COLUMNS = ("node", "placement driver", "range replicas", "range leaders")
 DISK_COLUMNS = ("node", "stored", "reclaimable", "room", "capacity", "sync", "condition")
 FIRST_TRY_SECONDS = 2.0  # After this long without the placement driver, the nodes are asked whether it has a majority.
+LISTED_LEADERS_MAX = 9  # If more nodes lead ranges, the status gives only the lowest and the highest count.
 LEADER_HEARTBEATS_MAX = 6  # The longest wait for unknown leaders, in intervals between heartbeats.
 
 
 @click.command("status")
 @cluster_options
 def status_command(session: AdminSession) -> None:
-    """Show whether the cluster is healthy, and which failures it survives.
+    """Show whether the cluster is healthy, which failures it survives, and which nodes lead.
 
     The exit status is 1 if the cluster is unhealthy. While the placement driver is down, the nodes say what they know.
     """
@@ -45,9 +47,9 @@ def status_command(session: AdminSession) -> None:
 @click.command("nodes")
 @cluster_options
 def nodes_command(session: AdminSession) -> None:
-    """List the nodes with their state, replicas, leaders, load, disk space and condition.
+    """List the nodes with their state, load, part in each plane, disk space and condition.
 
-    A node holds replicas of ranges, and may also hold a replica of the placement driver.
+    The control plane is the placement driver, and the data plane is the ranges. A node can take part in both.
     """
     print_nodes(session)
 
@@ -71,7 +73,8 @@ def print_status(session: AdminSession) -> bool:
         )
         return status.healthy
     hot_spots = describe_hot_spots(session, status.hot_spots)
-    for line in (*_status_lines(status, certificates), *hot_spots, *describe_holds(holds)):
+    nodes = session.request(ListNodes()).nodes
+    for line in (*_status_lines(status, nodes, certificates), *hot_spots, *describe_holds(holds)):
         click.echo(line)
     return status.healthy
 
@@ -112,14 +115,16 @@ def _fetch_status(session: AdminSession) -> ClusterStatusResponse:
     return status
 
 
-def _status_lines(status: ClusterStatusResponse, certificates: "CertificateReport | None") -> Iterator[str]:
+def _status_lines(
+    status: ClusterStatusResponse, nodes: Sequence[NodeStatus], certificates: "CertificateReport | None"
+) -> Iterator[str]:
     """Yield the summary, followed by one line for each problem or change in progress."""
     count = output.format_count
     health = "healthy" if status.healthy else "NOT HEALTHY"
     yield f"{health}: {count(status.nodes, 'node')}, {count(status.ranges, 'range')}"
     yield f"tolerates {count(status.fault_tolerance, 'more node failure')} before a range becomes unavailable"
     yield from _locality_lines(status)
-    yield from _placement_driver_lines(status)
+    yield from _plane_lines(status, nodes)
     if status.suspect_nodes:
         yield f"silent nodes: {_join_ids(status.suspect_nodes)}; start them, or remove them with `argosy decommission`"
     for one, other in status.broken_links:
@@ -169,12 +174,22 @@ def _locality_lines(status: ClusterStatusResponse) -> Iterator[str]:
         )
 
 
-def _placement_driver_lines(status: ClusterStatusResponse) -> Iterator[str]:
-    """Describe the placement driver's members, unless its leader runs a release that does not report them."""
-    if status.pd_members:
-        members = output.format_ids("node", status.pd_members)
-        spare = output.format_count(status.pd_fault_tolerance, "more member")
-        yield f"placement driver: {members}; {spare} can fail"
+def _plane_lines(status: ClusterStatusResponse, nodes: Sequence[NodeStatus]) -> Iterator[str]:
+    """Describe the placement driver, and then the ranges."""
+    count = output.format_count
+    members, spare = output.format_ids("node", status.pd_members), count(status.pd_fault_tolerance, "more member")
+    yield f"control plane: placement driver on {members}, led by node {status.pd_leader}; {spare} can fail"
+    planes = {each.node: planes_of(each, status) for each in nodes}
+    held = [each.range_replicas for each in planes.values() if each.range_replicas]
+    replicas = f"{count(sum(held), 'replica')} on {count(len(held), 'node')}"
+    yield f"data plane: {count(status.ranges, 'range')} with {replicas}; {_leaders_text(planes)}"
+
+
+def _leaders_text(planes: Mapping[int, NodePlanes]) -> str:
+    led = {node: each.range_leaders for node, each in planes.items() if each.range_leaders}
+    if len(led) > LISTED_LEADERS_MAX:
+        return f"{len(led)} nodes lead {min(led.values())} to {max(led.values())} each"
+    return ", ".join(f"node {node} leads {count}" for node, count in led.items()) or "no leader is known"
 
 
 def _corruption_lines(status: ClusterStatusResponse) -> Iterator[str]:
@@ -223,24 +238,30 @@ def _join_ids(nodes: Sequence[int]) -> str:
 
 
 def print_nodes(session: AdminSession) -> None:
-    """Print every node, and the members of the placement driver."""
+    """Print every node, and its part in each plane."""
     status: ClusterStatusResponse = session.request(GetClusterStatus())
-    if session.as_json:
-        output.print_json([node_json(each, status.pd_members) for each in session.request(ListNodes()).nodes])
-        return
     nodes = session.request(ListNodes()).nodes
+    if session.as_json:
+        output.print_json([node_json(each, status) for each in nodes])
+        return
+    members = [each for each in nodes if each.state != "removed"]
     output.console().print(output.make_table("", NODE_COLUMNS, map(_node_cells, nodes)))
-    if disks := [_disk_cells(each) for each in nodes if each.condition and each.state != "removed"]:
+    if disks := [_disk_cells(each) for each in members if each.condition]:
         output.console().print(output.make_table("", DISK_COLUMNS, disks))
-    for line in _placement_driver_lines(status):
+    output.console().print(output.make_table("", PLANE_COLUMNS, [_plane_cells(each, status) for each in members]))
+    for line in _plane_lines(status, nodes):
         click.echo(line)
 
 
 def _node_cells(node: NodeStatus) -> tuple[object, ...]:
     labels = " ".join(f"{name}={value}" for name, value in node.labels)
     heartbeat = "" if node.state == "removed" else f"{output.format_duration(node.silent_milliseconds)} ago"
-    busy = f"{node.busy_percent}%"
-    return node.node, node.address, format_node_state(node), heartbeat, node.replicas, node.leaders, busy, labels
+    return node.node, node.address, format_node_state(node), heartbeat, f"{node.busy_percent}%", labels
+
+
+def _plane_cells(node: NodeStatus, status: ClusterStatusResponse) -> tuple[object, ...]:
+    planes = planes_of(node, status)
+    return node.node, planes.pd_role or "-", planes.range_replicas, planes.range_leaders
 
 
 def _disk_cells(node: NodeStatus) -> tuple[object, ...]:

@@ -7,7 +7,7 @@ This module holds the command table, the help and the small commands. The larger
 import re
 from collections.abc import Callable
 from difflib import get_close_matches
-from itertools import islice
+from itertools import compress, islice
 from pathlib import Path
 from shutil import get_terminal_size
 from textwrap import wrap
@@ -166,7 +166,11 @@ def _mode(shell: "Shell", argument: str) -> None:
 
 
 def _nodes(shell: "Shell", _: str) -> None:
-    shell.execute("SHOW NODES")
+    """List the nodes. A table omits the counts that add up both planes, which the formats for programs keep."""
+    result = shell.run(shell.session.execute("SHOW NODES"))
+    shown = [shell.mode != "table" or name not in ("replicas", "leads") for name in result.columns]
+    batches = ([tuple(compress(row, shown)) for row in rows] for rows in shell.batches(result))
+    shell.show(list(compress(result.columns, shown)), batches)
 
 
 def _ranges(shell: "Shell", argument: str) -> None:
@@ -251,7 +255,7 @@ COMMANDS: dict[str, MetaCommand] = {
     ".export": MetaCommand(exporter.USAGE, "write a table or a query's result to a file", _export),
     "\\copy": MetaCommand(syntax.USAGE, "copy rows in PostgreSQL's text or CSV format", _copy),
     ".mappings": MetaCommand("[NAME [cbor|json]]", "list the mappings, or the items of one", _mappings),
-    "\\nodes": MetaCommand("", "list the nodes", _nodes),
+    "\\nodes": MetaCommand("", "list the nodes, with their part in each plane", _nodes),
     "\\l": MetaCommand("", "list the databases and their tables", describe.list_databases),
     "\\c": MetaCommand("[DATABASE]", "show the database, or continue in another one", _connect),
     "\\conninfo": MetaCommand("", "show the data directory or the cluster's address", describe.show_connection),

@@ -6,8 +6,14 @@ from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.descriptor import format_replicas
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE
-from argosy.ranges.placement.protocol.admin import ListNodes, NodeStatus, RangeStatus
-from argosy.ranges.placement.scheduler.health import format_node_state
+from argosy.ranges.placement.protocol.admin import (
+    ClusterStatusResponse,
+    GetClusterStatus,
+    ListNodes,
+    NodeStatus,
+    RangeStatus,
+)
+from argosy.ranges.placement.scheduler.health import format_node_state, planes_of
 from argosy.ranges.routing.router import Router
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError, shown
 from argosy.sql.base.rows import Row, Rows
@@ -43,6 +49,9 @@ SHOW_COLUMNS: dict[str, dict[str, TypeInfo]] = {
         "replicas": NUMBER,
         "leads": NUMBER,
         "labels": TEXT,
+        "placement_driver": TEXT,
+        "range_replicas": NUMBER,
+        "range_leaders": NUMBER,
     },
     "ranges": {
         "range": NUMBER,
@@ -62,8 +71,9 @@ def execute_show(statement: ast.Show, router: Router, schema: Schema, transactio
     Raises 42P01 for an unknown table, and Unavailable if the placement driver does not respond.
     """
     if statement.subject == "nodes":
+        status = yield from _request(router, GetClusterStatus())
         reply = yield from _request(router, ListNodes())
-        return [_node_row(each) for each in reply.nodes]
+        return [_node_row(each, status) for each in reply.nodes]
     if statement.subject != "ranges":
         return _catalog_rows(statement, (yield from read_catalog(transaction)))
     table = None
@@ -101,7 +111,7 @@ def _request(router: Router, message: object) -> Coro[Any]:
     return reply
 
 
-def _node_row(node: NodeStatus) -> Row:
+def _node_row(node: NodeStatus, status: ClusterStatusResponse) -> Row:
     labels = " ".join(f"{name}={value}" for name, value in node.labels)
     return (
         node.node,
@@ -111,6 +121,7 @@ def _node_row(node: NodeStatus) -> Row:
         node.replicas,
         node.leaders,
         labels,
+        *planes_of(node, status),
     )
 
 

@@ -11,6 +11,7 @@ from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, NodeStatus, RangeStatus
 from argosy.ranges.placement.protocol.decommission import NodePlanResponse
 from argosy.ranges.placement.protocol.messages import ClusterSettings
+from argosy.ranges.placement.scheduler.health import planes_of
 from argosy.txn.protocol.key_notation import KeyNotation
 
 
@@ -74,8 +75,9 @@ def settings_json(
     }
 
 
-def node_json(status: NodeStatus, pd_members: tuple[int, ...]) -> dict[str, Any]:
+def node_json(status: NodeStatus, cluster: ClusterStatusResponse) -> dict[str, Any]:
     """Return one element of the output of `argosy nodes`."""
+    planes = planes_of(status, cluster)
     return {
         "node": status.node,
         "address": status.address,
@@ -87,7 +89,10 @@ def node_json(status: NodeStatus, pd_members: tuple[int, ...]) -> dict[str, Any]
         "replicas": status.replicas,
         "leaders": status.leaders,
         "short": status.write_stall_reason,
-        "placement_driver": status.node in pd_members,
+        "placement_driver": status.node in cluster.pd_members,
+        "placement_driver_role": planes.pd_role,
+        "range_replicas": planes.range_replicas,
+        "range_leaders": planes.range_leaders,
         "busy_percent": status.busy_percent,
         "condition": status.condition,
         "condition_reason": status.condition_reason,

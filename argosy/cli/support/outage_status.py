@@ -34,12 +34,14 @@ class OutageStatus:
         """Yield the text of `argosy status`."""
         yield "NOT HEALTHY: the placement driver does not respond, so writes and new transactions fail"
         members = output.format_ids("node", self._members)
-        yield f"placement driver: {members}; {self._running_members} running, {len(self._members) // 2 + 1} needed"
+        needed = len(self._members) // 2 + 1
+        yield f"control plane: placement driver on {members}; {self._running_members} running, {needed} needed"
         if self._silent_seconds is not None:
             yield f"a node last reached it {output.format_duration(int(self._silent_seconds * 1000))} ago"
+        ranges = output.format_count(self._ranges, "range")
+        yield f"data plane: the running nodes hold {ranges}, and serve {self._served}"
         for node in self._silent:
             yield f"node {node} at {escape_control_chars(self._addresses[node])} is silent"
-        yield f"the running nodes hold {output.format_count(self._ranges, 'range')}, and serve {self._served}"
         yield from map(escape_control_chars, self._stall_reasons)
         if self.lacks_majority:
             yield "start the silent nodes; if they are permanently lost, see `argosy recover`"

@@ -34,6 +34,9 @@ class NodeStatus(Message, frozen=True, tag=Tag.NODE_STATUS):
 
     `condition` and `condition_reason` are those of `Condition`, and `room` is the node's share of its file system. The
     other figures are as in `NodeVitals`, and are None until the node has reported them.
+
+    `replicas` and `leaders` include the placement driver's group. `pd_role` is "leader", "follower" or "learner" if
+    the node has a replica of that group, and otherwise empty. Release 0.8.0 omits it.
     """
 
     node: int
@@ -55,6 +58,7 @@ class NodeStatus(Message, frozen=True, tag=Tag.NODE_STATUS):
     room: int | None = None
     sync_seconds: float | None = None
     reusable: int | None = None
+    pd_role: str | None = None
 
 
 class ListNodesResponse(Message, frozen=True, tag=Tag.LIST_NODES_RESPONSE):

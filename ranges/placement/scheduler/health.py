@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Iterable, Mapping, Set
 from itertools import chain, islice
+from typing import NamedTuple
 
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.stalls import Stall, decode_stall
@@ -60,6 +61,7 @@ def list_nodes(cluster_view: ClusterView, rows: Mapping[int, NodeRecord]) -> Lis
         leaders[placement.leader] += len(members)
     rooms = cluster_view.space.rooms(cluster_view.nodes)
     conditions = cluster_view.conditions(rooms)
+    pd_placement = cluster_view.effective_placement(PD_GROUP_ID) or Placement(())
     nodes: list[NodeStatus] = []
     for node, row in sorted(rows.items()):
         view = cluster_view.nodes[node]
@@ -81,6 +83,7 @@ def list_nodes(cluster_view: ClusterView, rows: Mapping[int, NodeRecord]) -> Lis
             condition_reason="its connection has closed" if is_lost else conditions[node].reason,
             reusable=view.vitals.reusable if view.vitals is not None and view.vitals.capacity else None,
             sync_seconds=None if view.vitals is None else view.vitals.sync_seconds,
+            pd_role=pd_placement.role_of(node),
         )
         if view.vitals is not None and view.vitals.capacity:
             status = status.replace(capacity=view.vitals.capacity, used=view.vitals.used, room=max(0, rooms[node].free))
@@ -275,6 +278,22 @@ def _count_unhealthy_groups(projection: ProjectedView, alive: set[int]) -> tuple
 def _count_leaderless(placement: Placement, members: set[int], alive: set[int]) -> int:
     """Count the ranges whose leader is down or unknown. The placement driver has a leader, since it is answering."""
     return 0 if placement.leader in alive else len(members - {PD_GROUP_ID})
+
+
+class NodePlanes(NamedTuple):
+    """A node's role in the control plane, and its replicas and leaders in the data plane."""
+
+    pd_role: str
+    range_replicas: int
+    range_leaders: int
+
+
+def planes_of(node: NodeStatus, status: ClusterStatusResponse) -> NodePlanes:
+    """Separate the placement driver from a node's counts. `status` supplies the role if release 0.8.0 has answered."""
+    role = node.pd_role
+    if role is None:
+        role = Placement(status.pd_members, leader=status.pd_leader).role_of(node.node)
+    return NodePlanes(role, max(0, node.replicas - bool(role)), max(0, node.leaders - (role == "leader")))
 
 
 def format_node_state(node: NodeStatus) -> str:

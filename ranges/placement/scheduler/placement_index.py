@@ -28,6 +28,12 @@ class Placement(NamedTuple):
         """The nodes of all voters and learners."""
         return self.voters + self.learners
 
+    def role_of(self, node: int) -> str:
+        """Return "leader", "follower" or "learner", or "" for a node without a replica."""
+        if node == self.leader:
+            return "leader"
+        return "follower" if node in self.voters else "learner" if node in self.learners else ""
+
     def with_voters(self, voters: tuple[int, ...]) -> "Placement":
         """Return a placement with these voters and no learners. The leader is kept if it remains a voter."""
         return Placement(voters, (), self.leader if self.leader in voters else 0, self.policy)

@@ -5,6 +5,7 @@ import resource
 import subprocess
 import sys
 from contextlib import suppress
+from itertools import zip_longest
 
 import pytest
 from click.testing import CliRunner
@@ -21,7 +22,13 @@ from argosy.node.base.terminal import escape_control_chars, format_size
 from argosy.node.protocol.messages import Done, Refused
 from argosy.node.transport.certificates import create_ca, create_certificate
 from argosy.ranges.base.keys import format_key, format_range_key
-from argosy.ranges.placement.protocol.admin import ClusterStatusResponse
+from argosy.ranges.placement.protocol.admin import (
+    ClusterStatusResponse,
+    GetClusterStatus,
+    ListNodes,
+    ListNodesResponse,
+    NodeStatus,
+)
 from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.runtime.remote import ClusterConnection
 
@@ -194,7 +201,8 @@ def test_status_of_a_healthy_single_node(address):
         "tolerates 0 more node failures before a range becomes unavailable",
         "survives no further failure; to survive the loss of a node, add nodes on separate machines: there is 1, and 3 "
         "are needed",
-        "placement driver: node 1; 0 more members can fail",
+        "control plane: placement driver on node 1, led by node 1; 0 more members can fail",
+        "data plane: 1 range with 1 replica on 1 node; node 1 leads 1",
     ]
     assert run_json(address, "status")["healthy"] is True
 
@@ -206,14 +214,51 @@ def test_status_shows_a_non_default_retention_period(address, tmp_path):
     assert text.splitlines()[-1] == "retention period: snapshots can read at least 90 s into the past at every replica"
 
 
+def answer_with(monkeypatch, status, counts=(), roles=()):
+    """Fake a placement driver whose nodes have these replicas and leaders. Without roles, it is one of 0.8.0."""
+    nodes = tuple(
+        NodeStatus(node, f"n{node}:1", (), 1, "up", 0, False, *count, "", pd_role=role)
+        for node, (count, role) in enumerate(zip_longest(counts, roles), 1)
+    )
+    replies = {GetClusterStatus: status, ListNodes: ListNodesResponse(nodes)}
+    monkeypatch.setattr(AdminSession, "request", lambda session, message: replies[type(message)])
+
+
+@pytest.mark.parametrize(
+    ("last_count", "roles"), [((0, 0), ()), ((1, 0), ("follower", "leader", "follower", "learner"))]
+)
+def test_nodes_counts_the_planes_apart_and_json_keeps_the_totals(monkeypatch, last_count, roles):
+    status = ClusterStatusResponse(True, 1, 4, 1, (), (), (), (), 0, 0, 0, 0, (), (), 3_600.0, ClusterSettings())
+    counts = [(2, 1), (2, 1), (2, 0), last_count]
+    answer_with(monkeypatch, status.replace(pd_members=(1, 2, 3), pd_leader=2), counts, roles)
+    *table, _, control, data = run("nodes").output.splitlines()
+    assert [row.replace("│", " ").split() for row in table[-4:]] == [
+        ["1", "follower", "1", "1"],
+        ["2", "leader", "1", "0"],
+        ["3", "follower", "1", "0"],
+        ["4", "learner" if roles else "-", "0", "0"],
+    ]
+    assert "on nodes 1, 2, 3, led by node 2" in control
+    assert data == "data plane: 1 range with 3 replicas on 3 nodes; node 1 leads 1"
+    nodes = run_json("nowhere:1", "nodes")
+    assert [(each["replicas"], each["leaders"]) for each in nodes] == counts
+    assert [nodes[1][key] for key in ("placement_driver_role", "range_replicas", "range_leaders")] == ["leader", 1, 0]
+
+
+def test_many_range_leaders_are_summarized(monkeypatch):
+    status = ClusterStatusResponse(True, 1, 10, 55, (), (), (), (), 0, 0, 0, 0, (), (), 3_600.0, ClusterSettings())
+    answer_with(monkeypatch, status, [(20, leaders) for leaders in range(1, 11)])
+    assert run("nodes").output.endswith("200 replicas on 10 nodes; 10 nodes lead 1 to 10 each\n")
+
+
 def test_status_lists_splits_and_merges_in_progress(monkeypatch):
     splitting = ((2, False), (3, True), (4, False))
     status = ClusterStatusResponse(
         True, 1, 3, 9, (), (), (), (), 0, 0, 0, 5, splitting, ((7, 5),), 3_600.0, ClusterSettings()
     )
     monkeypatch.setattr("argosy.cli.status.fetch_holds", lambda session, status: None)
-    monkeypatch.setattr(AdminSession, "request", lambda session, message: status)
-    assert run("status").output.splitlines()[2:] == [
+    answer_with(monkeypatch, status)
+    assert run("status").output.splitlines()[4:] == [
         "changes in progress in 5 Raft groups",
         "being split: ranges 2, 4",
         "being split by load, if a key divides the requests: range 3",
@@ -227,13 +272,15 @@ def test_unhealthy_status_lists_problems_and_remedies(monkeypatch):
     status = ClusterStatusResponse(
         False, 0, 3, 1, (2, 3), (1,), ((3, 1),), (), 0, 2, 1, 0, (), (), 3_600.0, ClusterSettings()
     )
-    monkeypatch.setattr(AdminSession, "request", lambda session, message: status)
+    answer_with(monkeypatch, status.replace(pd_members=(1, 2, 3), pd_leader=1), [(2, 1), (2, 0), (2, 0)])
     result = run("status")
     assert (result.exit_code, result.output.splitlines()) == (
         1,
         [
             "NOT HEALTHY: 3 nodes, 1 range",
             "tolerates 0 more node failures before a range becomes unavailable",
+            "control plane: placement driver on nodes 1, 2, 3, led by node 1; 0 more members can fail",
+            "data plane: 1 range with 3 replicas on 3 nodes; no leader is known",
             "silent nodes: 2, 3; start them, or remove them with `argosy decommission`",
             "draining nodes: 1; stopping one still counts as a node failure",
             "node 3 is being decommissioned: 1 replica left",
@@ -249,7 +296,10 @@ def test_status_waits_briefly_for_the_leader_of_a_new_range(monkeypatch, unrepor
     healthy = ClusterStatusResponse(True, 1, 3, 2, (), (), (), (), 0, 0, 0, 0, (), (), 3_600.0, ClusterSettings())
     replies = iter([healthy.replace(healthy=False, leaderless=1)] * unreported)
     monkeypatch.setattr("argosy.cli.status.fetch_holds", lambda session, status: None)
-    monkeypatch.setattr(AdminSession, "request", lambda session, message: next(replies, healthy))
+    nodes = ListNodesResponse(())
+    monkeypatch.setattr(
+        AdminSession, "request", lambda _, asked: nodes if asked == ListNodes() else next(replies, healthy)
+    )
     monkeypatch.setattr("argosy.cli.status.NODE_HEARTBEAT_SECONDS", 0.0)
     assert run("status").exit_code == exit_code
 

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from argosy.bench.harness.cluster import wait_for
 from argosy.sql.shell.script import run_script
 from tests.sql.shell.repl_support import type_input
 
@@ -125,3 +126,10 @@ def test_trace_follows_each_statement_while_it_is_on(shell):
     assert "commit" in drawn and "% went to " in drawn
     assert "% went to " in shell.run_command("INSERT INTO t VALUES (1)")  # This one fails.
     assert "went to" not in shell.run_command(".trace off") + shell.run_command("SELECT * FROM t")
+
+
+def test_nodes_are_listed_by_plane_and_programs_keep_the_totals(shell):
+    wait_for("the range's leader", lambda: shell.rows("SHOW NODES")[0][4:] == (2, 2, "", "leader", 1, 1))
+    table = output_of(shell, ".mode table\n\\nodes\n")
+    assert "range_replicas" in table and "leader" in table and "leads" not in table
+    assert '"leads"' in output_of(shell, ".mode json\n\\nodes\n")

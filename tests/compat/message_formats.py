@@ -13,11 +13,11 @@ import msgspec
 from msgspec import inspect
 
 from argosy.node.base.codec import Message
+from argosy.node.protocol.tags import MODULE_BY_TAG
 from tests.compat.contract import Contract
 
-# Between them, these two modules import every message class.
-import_module("argosy.runtime.preload")
-import_module("argosy.ranges.placement.recovery.plan")
+for module in {*MODULE_BY_TAG.values(), "argosy.ranges.placement.recovery.plan"}:
+    import_module(module)
 
 # The number of fields of each tag, by the highest cluster version of each release.
 RELEASED = json.loads(Path(__file__).with_name("released_fields.json").read_text())

@@ -198,10 +198,8 @@ def test_tls_follows_renewals_and_console_needs_an_admin(tmp_path):
         cli("auth", "user", "add", "ada", "--role=admin", "--password-stdin", data, stdin="correct horse")
         cli("auth", "enable", data)
         wait_for("the login", lambda: "log in with a user name" in get("/")[1])
-        assert {get(path)[0] for path in ("/api/overview", "/api/ranges", "/api/activity", "/static/main.js")} <= {
-            401,
-            503,
-        }
+        guarded = ("/api/overview", "/api/ranges", "/api/activity", "/api/find?key=a", "/api/times?range=1")
+        assert {get(path)[0] for path in (*guarded, "/activity", "/static/main.js")} <= {401, 503}
         wait_for("the console", lambda: get("/api/ranges", b"ada:correct horse")[0] == 200)
         wait_for("the sessions", lambda: '"sessions":[]' in get("/api/activity", b"ada:correct horse")[1])
         assert 'argosy_certificate_expiry_timestamp_seconds{file="node.crt"}' in get("/metrics")[1]

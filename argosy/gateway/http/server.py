@@ -6,7 +6,6 @@ from functools import partial
 
 import trio
 
-from argosy.gateway.access.basic import require_login
 from argosy.gateway.access.logins import Logins
 from argosy.gateway.base.asgi import Handler, route
 from argosy.gateway.base.containment import restarting
@@ -14,6 +13,7 @@ from argosy.gateway.base.context import Gateway
 from argosy.gateway.base.server import serve_application
 from argosy.gateway.http.console.activity import activity_query
 from argosy.gateway.http.console.feed import ConsoleFeed
+from argosy.gateway.http.console.lookups import RangeLookups
 from argosy.gateway.http.console.pages import console_handlers, static_file
 from argosy.gateway.http.health import HealthCheck
 from argosy.gateway.http.metrics import ALERT_RULES, DASHBOARD, MetricsPage
@@ -24,14 +24,13 @@ from argosy.txn.protocol.errors import Unavailable
 async def serve(gateway: Gateway, listener: socket.socket) -> None:
     """Serve until cancelled."""
     config, logins, feed = gateway.config, Logins(gateway), ConsoleFeed(gateway)
-    console = console_handlers(feed, activity_query(gateway))
     handlers: dict[str, Handler] = {
         "/health/live": HealthCheck(gateway, readiness=False),
         "/health/ready": HealthCheck(gateway, readiness=True),
         "/metrics": MetricsPage(gateway),
         "/alerts.yml": static_file(ALERT_RULES),
         "/grafana.json": static_file(DASHBOARD),
-        **{path: require_login(logins, handler) for path, handler in console.items()},
+        **console_handlers(logins, feed, RangeLookups(gateway, feed), activity_query(gateway)),
     }
     is_private = config.tls_dir is None and not config.insecure and is_loopback(listener.getsockname()[0])
     local_names = {host.lower() for host in config.hosts} if is_private else None

@@ -155,6 +155,13 @@ def test_quantile_interpolates_within_its_bucket():
     assert quantile([0] * 15 + [1], 0.5) == 10
 
 
+def test_change_that_happens_again_is_listed_again():
+    history = EventHistory()
+    for time, node in enumerate((3, 1, 3), 1):
+        history.add(node, [NodeEvent(time, "became placement driver leader", {})])
+    assert [each["text"] for each in history.to_json()] == [f"Node {n} leads the placement driver" for n in (3, 1, 3)]
+
+
 def test_event_that_every_replica_reports_is_listed_once_and_survives_a_burst():
     history = EventHistory()
     for node in (1, 2, 3):

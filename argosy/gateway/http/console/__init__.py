@@ -2,6 +2,7 @@
 
 - `pages`: the routes, and the Content-Security-Policy.
 - `feed`: the task that polls, and its latest documents.
+- `lookups`: the range of a key, and the times of a range's timestamps, on request.
 - `documents`: the JSON of the status, the nodes and the ranges.
 - `activity`: the document of the sessions and statements.
 - `series`: throughput and latency over time, from the nodes' counters.

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, NodeStatus, RangeStatus
-from argosy.ranges.placement.scheduler.health import format_node_state
+from argosy.ranges.placement.scheduler.health import format_node_state, planes_of
 from argosy.runtime.monitoring.summaries import RangeFigures
 from argosy.txn.contention.messages import ContendedKey
 from argosy.txn.protocol.key_notation import KeyNotation
@@ -29,6 +29,11 @@ def status_json(status: ClusterStatusResponse, notation: KeyNotation) -> dict[st
         "unavailable": status.unavailable,
         "under_replicated": status.under_replicated,
         "changing": status.active_operators,
+        "placement_driver": {
+            "leader": status.pd_leader,
+            "members": status.pd_members,
+            "failures": status.pd_fault_tolerance,
+        },
         "problems": list(_problems(status)),
         "hot_spots": [
             {"range": each.group_id, "pattern": each.pattern, "key": shorten(notation.format(each.key))}
@@ -73,8 +78,6 @@ def node_json(
         "labels": [shorten(escape_control_chars(f"{name}={value}")) for name, value in status.labels] if status else [],
         "state": state,
         "down": is_down,
-        "replicas": status and status.replicas,
-        "leaders": status and status.leaders,
         "busy_percent": status.busy_percent if status and is_current and not is_down else None,
         "per_second": per_second,
         "condition": status.condition if status and is_current and not is_down else "",
@@ -84,8 +87,13 @@ def node_json(
     }
 
 
+def planes_json(node: NodeStatus | None, status: ClusterStatusResponse | None) -> dict[str, Any]:
+    """Return a node's role in the control plane and its counts in the data plane, or nothing if they are unknown."""
+    return {} if node is None or status is None else planes_of(node, status)._asdict()
+
+
 def range_json(status: RangeStatus, figures: RangeFigures, notation: KeyNotation) -> list[Any]:
-    """Return a range as [id, start, leader, voters, learners, bytes, load, figures, rule, met, start in hex]."""
+    """Return a range as [id, start, leader, voters, learners, bytes, load, [live, dead bytes], rule, met]."""
     descriptor = status.descriptor
     voters = [each.node for each in descriptor.replicas if each.is_voter]
     learners = [each.node for each in descriptor.replicas if not each.is_voter]
@@ -97,10 +105,9 @@ def range_json(status: RangeStatus, figures: RangeFigures, notation: KeyNotation
         learners,
         status.size,
         status.load,
-        figures,
+        [figures.live_bytes, figures.dead_bytes],
         shorten(escape_control_chars(status.rule)),
         status.is_rule_met,
-        descriptor.start[:KEY_CHARACTERS_MAX].hex(),
     ]
 
 

@@ -9,7 +9,8 @@ from argosy.ranges.placement.protocol.admin import ClusterStatusResponse
 from argosy.runtime.monitoring.messages import NodeEvent
 
 EVENTS_PER_KIND_MAX: Final = 20  # The limit is per kind, so that a burst of splits does not displace a node's failure.
-DUPLICATE_SECONDS: Final = 10.0  # Every replica reports a change. Equal reports within this time are one event.
+# Every replica reports a change. Equal reports of different nodes within this time are one event.
+DUPLICATE_SECONDS: Final = 10.0
 # The kind and the text of each logged event that the console shows. `reporter` is the node that has logged it.
 TEXTS: Final = {
     "node joined": ("node", "Node {node} joined at {address}"),
@@ -30,6 +31,7 @@ class _Entry(NamedTuple):
     time: float
     kind: str
     text: str
+    reporters: set[int]
 
 
 class EventHistory:
@@ -55,11 +57,14 @@ class EventHistory:
                 fields["reporter"] = str(node)
                 text = template.format_map(fields)
                 text = f"The placement driver{text.removeprefix('Range 0')}" if text.startswith("Range 0 ") else text
-                if not any(
-                    each.text == text and abs(each.time - event.time) < DUPLICATE_SECONDS
-                    for each in self._entries[kind]
-                ):
-                    self._add(event.time, kind, text)
+                self._add_report(node, event.time, kind, text)
+
+    def _add_report(self, node: int, time: float, kind: str, text: str) -> None:
+        for each in self._entries[kind]:
+            if each.text == text and abs(each.time - time) < DUPLICATE_SECONDS and node not in each.reporters:
+                each.reporters.add(node)
+                return
+        self._add(time, kind, text, node)
 
     def observe(self, now: float, status: ClusterStatusResponse | None) -> None:
         """Add the changes since the last poll. `status` is None if the placement driver has not answered."""
@@ -77,10 +82,11 @@ class EventHistory:
             self._add(now, "node", f"Node {node} is no longer silent")
         self._silent, self._has_answered = silent, True
 
-    def _add(self, time: float, kind: str, text: str) -> None:
-        self._entries[kind] = sorted([*self._entries[kind], _Entry(time, kind, text)])[-EVENTS_PER_KIND_MAX:]
+    def _add(self, time: float, kind: str, text: str, *reporters: int) -> None:
+        entry = _Entry(time, kind, text, set(reporters))
+        self._entries[kind] = sorted([*self._entries[kind], entry])[-EVENTS_PER_KIND_MAX:]
 
     def to_json(self) -> list[dict[str, Any]]:
         """Return the events, the newest first."""
         merged = sorted((each for entries in self._entries.values() for each in entries), reverse=True)
-        return [each._asdict() for each in merged]
+        return [{"time": each.time, "kind": each.kind, "text": each.text} for each in merged]

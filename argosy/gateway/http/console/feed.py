@@ -23,7 +23,7 @@ from argosy.ranges.base.keys import MIN_KEY
 from argosy.ranges.placement.protocol import admin
 from argosy.ranges.placement.protocol.config import RANGES_PER_LOOKUP_MAX
 from argosy.runtime.monitoring.messages import GetNodeMetrics, NodeMetricsResponse
-from argosy.runtime.monitoring.summaries import fetch_figures
+from argosy.runtime.monitoring.summaries import RangeFigures, fetch_figures
 from argosy.txn.contention.messages import ContendedKey, ContendedKeysResponse, GetContendedKeys
 from argosy.txn.protocol.key_notation import KeyNotation
 
@@ -61,22 +61,22 @@ class ConsoleFeed:
         self.overview, self.ranges = Document({}), Document({"time": 0, "ranges": []})
         self._gateway = gateway
         self._viewed_until = -inf
-        self._viewer_arrived, self._has_overview = trio.Event(), trio.Event()
+        self._viewer_arrived, self.has_overview = trio.Event(), trio.Event()
         self._series, self._events = RequestSeries(), EventHistory()
         self._status: admin.ClusterStatusResponse | None = None
         self._status_time = self._ranges_time = 0.0
         self._nodes: tuple[admin.NodeStatus, ...] = ()
         self._notation = KeyNotation()
-        self._starts: list[bytes] = []
+        self.starts: list[bytes] = []  # the first keys of the listed ranges
+        self.figures: dict[int, RangeFigures] = {}  # by group id, in the order of `starts`
         self._hot_keys: list[bytes] = []
 
-    async def note_viewer(self) -> None:
-        """Poll at the rate for viewers from now on. Returns as soon as there is an overview."""
+    def note_viewer(self) -> None:
+        """Poll at the rate for viewers from now on."""
         if not self._is_viewed():
             arrived, self._viewer_arrived = self._viewer_arrived, trio.Event()
             arrived.set()
         self._viewed_until = trio.current_time() + VIEWER_SECONDS
-        await self._has_overview.wait()
 
     def _is_viewed(self) -> bool:
         return trio.current_time() < self._viewed_until
@@ -125,6 +125,7 @@ class ConsoleFeed:
                 "status": None if self._status is None else documents.status_json(self._status, self._notation),
                 "nodes": [
                     documents.node_json(node, address, known.get(node), is_current, node in answered, rates.get(node))
+                    | documents.planes_json(known.get(node), self._status)
                     for node, address in sorted(addresses.items())
                 ],
                 "series": list(self._series.points),
@@ -132,7 +133,7 @@ class ConsoleFeed:
                 "events": self._events.to_json(),
             }
         )
-        self._has_overview.set()
+        self.has_overview.set()
 
     async def _poll_names(self) -> None:
         """Read the names of tables for viewers. This is a separate task, so that no document waits for the catalog."""
@@ -140,7 +141,7 @@ class ConsoleFeed:
             if not self._is_viewed():
                 await self._viewer_arrived.wait()
                 await trio.sleep(VIEWED_POLL_SECONDS)  # The ranges are listed meanwhile.
-            keys = self._starts + self._hot_keys
+            keys = self.starts + self._hot_keys
             self._notation = await self._gateway.run(read_notation(self._gateway.database.router, keys))
             await trio.sleep(NAMES_SECONDS)
 
@@ -192,6 +193,7 @@ class ConsoleFeed:
             await trio.sleep(PAGE_PAUSE_SECONDS)
         figures = await self._gateway.run(fetch_figures(self._gateway.database.router, ranges))
         self._ranges_time = wall_time()
-        self._starts = [each.descriptor.start for each in ranges]
+        self.starts = [each.descriptor.start for each in ranges]
+        self.figures = {each.descriptor.group_id: own for each, own in zip(ranges, figures, strict=True)}
         rows = [documents.range_json(*each, self._notation) for each in zip(ranges, figures, strict=True)]
         self.ranges = Document({"time": self._ranges_time, "ranges": rows})

@@ -6,7 +6,7 @@ export async function load(path) {
   // A URL that is relative to a page with a user name in its address could not be fetched.
   const url = new URL(path, location.origin + location.pathname);
   const response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MILLISECONDS) });
-  if (!response.ok) throw new Error(await response.text());
+  if (!response.ok) throw Object.assign(new Error(await response.text()), { status: response.status });
   return response.json();
 }
 
@@ -44,6 +44,12 @@ export const whole = (number) => Math.round(number).toLocaleString("en-US");
 export const rate = (number) => (number > 0 && number < 10 ? number.toFixed(1) : whole(number));
 export const counted = (count, noun) => `${whole(count)} ${noun}${count === 1 ? "" : "s"}`;
 export const clockTime = (seconds) => new Date(seconds * 1000).toLocaleTimeString("en-GB");
+
+/** Format a time of day, with its date unless that is today. */
+export function dateTime(seconds) {
+  const [day, today] = [new Date(seconds * 1000), new Date()].map((each) => each.toLocaleDateString("en-GB", { dateStyle: "medium" }));
+  return day === today ? clockTime(seconds) : `${day} ${clockTime(seconds)}`;
+}
 
 export function duration(seconds) {
   if (seconds === null || seconds === undefined) return "–";

@@ -1,9 +1,11 @@
 // The state of the map, and how the pointer and the keyboard change it.
 
-import { byId, clockTime, counted, element, fill, keyElement, size, whole } from "./common.js";
+import { byId, clockTime, counted, fill, load, whole } from "./common.js";
+import { RangeDetail } from "./detail.js";
 import { CHANGE_MILLISECONDS, GROWTH_MILLISECONDS, drawMap } from "./map_drawing.js";
-import { condition, findChanges, findKey } from "./ranges.js";
+import { findChanges } from "./ranges.js";
 
+const NO_SUCH_KEY = "That is not a key. Write it like pear, sql:argosy.orders(7) or mapping:stock['pear'].";
 const ZOOMED_RANGES_MIN = 4;
 const REVEALED_RANGES = 60;
 const CHANGES_MAX = 300;
@@ -24,6 +26,8 @@ export class RangeMap {
   selected = null;
   animates = !matchMedia("(prefers-reduced-motion: reduce)").matches;
   #canvas = byId("map");
+  #detail = new RangeDetail();
+  #notice = ""; // why the last search has selected nothing
   #timer = 0;
 
   constructor() {
@@ -49,7 +53,7 @@ export class RangeMap {
     byId("zoom-in").addEventListener("click", () => this.#zoom(0.5));
     byId("zoom-out").addEventListener("click", () => this.#zoom(2));
     byId("zoom-all").addEventListener("click", () => this.#show(0, Infinity));
-    byId("find").addEventListener("input", ({ target }) => target.value && this.reveal(findKey(this.ranges, target.value)));
+    byId("find").addEventListener("input", ({ target }) => this.#find(target));
   }
 
   setNodes(nodes, isStale) {
@@ -76,8 +80,21 @@ export class RangeMap {
     this.#show(range.index + 0.5 - count / 2, count);
   }
 
-  #select(range) {
+  /** Select the range of the key in the search field. Only the gateway can encode the values of tables and mappings. */
+  async #find(field) {
+    const key = field.value;
+    if (!key) return this.#select(null);
+    const found = await load(`api/find?${new URLSearchParams({ key })}`).catch(() => null);
+    if (field.value !== key) return;
+    if (!found?.range) return this.#select(null, found ? NO_SUCH_KEY : "The gateway did not answer the search.");
+    this.selected = found.range; // A range that has just split off is missing here until the next list.
+    this.#notice = "";
+    this.reveal(this.byId.get(found.range));
+  }
+
+  #select(range, notice = "") {
     this.selected = range?.id ?? null;
+    this.#notice = notice;
     this.draw();
   }
 
@@ -90,9 +107,11 @@ export class RangeMap {
     else this.#zoom(factor);
   }
 
-  #zoom(factor, anchor = 0.5) {
+  /** Zoom around `anchor`, a fraction of the width. Without one, center the selected range or keep the center. */
+  #zoom(factor, anchor) {
     const count = Math.max(ZOOMED_RANGES_MIN, this.count * factor);
-    this.#show(this.first + anchor * (this.count - count), count);
+    const range = anchor === undefined && this.byId.get(this.selected);
+    this.#show(range ? range.index + 0.5 - count / 2 : this.first + (anchor ?? 0.5) * (this.count - count), count);
   }
 
   #show(first, count) {
@@ -110,27 +129,10 @@ export class RangeMap {
     const age = this.isStale ? `, as of ${clockTime(this.time)}` : "";
     const empty = this.isStale ? "The placement driver has not listed the ranges" : "Listing the ranges";
     fill("extent", [this.time ? `${part}${total} in key order${age}` : empty]);
-    fill("detail", this.#describe(this.byId.get(this.selected)));
+    this.#detail.show(this.byId.get(this.selected), this.down, this.#notice);
     clearTimeout(this.#timer);
     if (!this.changes.length) return;
     const isGrowing = this.animates && now - this.changes.at(-1).at < GROWTH_MILLISECONDS;
     this.#timer = setTimeout(() => this.draw(), isGrowing ? FRAME_MILLISECONDS : FADING_FRAME_MILLISECONDS);
-  }
-
-  #describe(range) {
-    if (!range) return [element("span", "muted", "Point at a range for details. Double-click to zoom, and drag to pan.")];
-    const state = condition(range, this.down);
-    const facts = [range.leader ? `leader ${range.leader}` : "no known leader", `replicas ${range.voters.join(" ")}`];
-    facts.push(size(range.bytes), `${range.load ? whole(range.load) : "≤ 20"}/s`);
-    if (range.rule || range.isRuleMet === false) facts.push(`rule: ${range.rule || "default"}, ${range.isRuleMet ? "met" : "NOT MET"}`);
-    const [live, dead, oldestGarbage, oldestIntent, newestWrite] = range.figures ?? [];
-    if (dead) facts.push(`${size(live)} live, ${size(dead)} dead`);
-    if (oldestGarbage) facts.push(`oldest garbage ${oldestGarbage}`);
-    if (oldestIntent) facts.push(`oldest intent ${oldestIntent}`);
-    if (newestWrite) facts.push(`newest write ${newestWrite}`);
-    return [
-      element("strong", "", `Range ${range.id}${state && ` (${state})`}`), ` · ${facts.join(" · ")} · `,
-      keyElement("span", range.start), " to ", range.end === null ? "the end" : keyElement("span", range.end),
-    ];
   }
 }

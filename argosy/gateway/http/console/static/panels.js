@@ -9,6 +9,8 @@ const HOT_SPOT_TEXTS = {
   sequential: ["Sequential keys near", "A split would not help. The command argosy status prints the remedy."],
 };
 
+export const NO_QUORUM = ["danger", "No quorum", "The placement driver does not answer here. No transaction can start without it."];
+
 export function showVerdict(state, health, explanation, problems) {
   byId("summary").dataset.state = state;
   fill("symbol", [{ good: "✓", warning: "!", danger: "✕" }[state] ?? "?"]);
@@ -22,7 +24,7 @@ function showHealth({ status, stale, status_time: time, nodes }) {
   if (stale) {
     const silent = nodes.filter((each) => each.down).map((each) => `Node ${each.node} does not answer.`);
     const age = status ? [`The map and the counts are from ${clockTime(time)} or before.`] : [];
-    showVerdict("danger", "No quorum", "The placement driver does not answer here. No transaction can start without it.", [...silent, ...age]);
+    showVerdict(...NO_QUORUM, [...silent, ...age]);
   } else if (status.unavailable) {
     showVerdict("danger", "Partly unavailable", "Some keys cannot be read or written.", status.problems);
   } else {
@@ -47,17 +49,29 @@ function showFigures({ status, stale, nodes, series }) {
   fillFigures(figures);
 }
 
-function nodeItem(node) {
+function showControlPlane({ status, stale }) {
+  const { leader, members, failures } = status?.placement_driver ?? {};
+  const place = members ? ` on ${members.length === 1 ? "node" : "nodes"} ${members.join(", ")}` : "";
+  const state = stale
+    ? [element("strong", "danger", "does not answer"), "."]
+    : ["is ", element("strong", "", `led by node ${leader}`), `, and tolerates ${counted(failures, "more failure")}.`];
+  fill("control", [`The placement driver${place} `, ...state]);
+}
+
+function nodeItem(node, isStale) {
   const text = node.state === "up" && !["", "healthy"].includes(node.condition) ? node.condition : node.state;
   const state = element("span", node.down ? "danger" : text === "up" ? "muted" : "warning", `${node.down ? "✕ " : ""}${text}`);
   const disk = node.used_bytes === null ? "" : `${size(node.used_bytes)} · ${size(node.room_bytes)} room · sync ${duration(node.sync_seconds)}`;
   const busy = node.busy_percent === null ? "" : ` · ${node.busy_percent}% busy`;
   const place = [node.address, ...node.labels].join(" · ");
-  const work = node.replicas === null ? [] : [`leads ${whole(node.leaders)} of ${whole(node.replicas)}`];
+  const role = isStale && node.pd_role ? "member" : node.pd_role;
+  const ranges = node.range_replicas ? `leads ${whole(node.range_leaders)} of ${counted(node.range_replicas, "range")}` : "no ranges";
+  const work = node.range_replicas === undefined ? [] : [ranges];
   if (node.per_second !== null) work.push(`${rate(node.per_second)} requests/s`);
   return element("li", "",
     element("div", "", element("strong", "", `Node ${node.node}`), state, element("span", "muted", busy)),
     Object.assign(element("div", "muted", place), { title: place }),
+    element("div", role === "leader" ? "leader" : "muted", role ? `${role} of the placement driver` : ""),
     element("div", "muted", work.join(" · ")),
     Object.assign(element("div", "muted", disk), { title: disk }),
   );
@@ -76,7 +90,8 @@ export function showOverview(overview) {
   fill("identity", [`cluster ${overview.cluster} · seen from node ${overview.node} at ${clockTime(overview.time)}`]);
   showHealth(overview);
   showFigures(overview);
-  fill("nodes", overview.nodes.map(nodeItem));
+  showControlPlane(overview);
+  fill("nodes", overview.nodes.map((node) => nodeItem(node, overview.stale)));
   const contended = overview.contended.map(({ key, waiting, per_second: turns }) =>
     element("tr", "", keyElement("td", key), element("td", "number", waiting.toFixed(2)), element("td", "number", rate(turns))));
   fillTable("contended", contended, 3, "No transaction has had to queue for a key lately.");

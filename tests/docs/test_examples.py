@@ -8,7 +8,7 @@ Each page runs in its own temporary directory:
 - The addresses of the documented local cluster are replaced with the address of a one-node cluster.
 - The `console` blocks need real processes, so tests/live/test_guide.py runs them.
 - docs/guide/postgres.md needs a gateway, so tests/live/postgres/test_frameworks.py runs it.
-- docs/guide/tutorial.md needs three nodes, so tests/live/test_tutorial.py runs it.
+- docs/guide/tutorial.md needs six nodes, so tests/live/test_tutorial.py runs it.
 
 Use a `text` block for a fragment that cannot run.
 """

@@ -5,7 +5,7 @@ import re
 from urllib.parse import urlencode
 
 import argosy
-from argosy.bench.harness.cluster import wait_for
+from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from tests.argosy.gateway.browser import open_browser
 from tests.live.gateway_support import HOSTILE, Cluster, cli
 
@@ -24,6 +24,13 @@ ZOOM = """import("./static/map.js").then(async ({RangeMap}) => {
   document.getElementById("zoom-in").click();
   return [map.first, map.count];
 })"""
+
+
+class OneConsole(Cluster):
+    """A cluster in which only the first node has a gateway, because each takes a while to start."""
+
+    def _spawn(self, slot, extra_args):
+        return (Cluster if slot == 1 else ProcessCluster)._spawn(self, slot, extra_args)
 
 
 def find(browser, key, expected):
@@ -82,7 +89,7 @@ def check_outage(cluster, browser):
 
 
 def test_console(tmp_path):
-    with Cluster() as cluster, open_browser(tmp_path) as browser:
+    with OneConsole() as cluster, open_browser(tmp_path) as browser:
         cluster.start(3)
         connect = f"--connect={cluster.address()}"
         tables = {"people": "TEXT", "levels": "INTEGER", "unsplit": "INTEGER"}

@@ -93,7 +93,7 @@ def planes_json(node: NodeStatus | None, status: ClusterStatusResponse | None) -
 
 
 def range_json(status: RangeStatus, figures: RangeFigures, notation: KeyNotation) -> list[Any]:
-    """Return a range as [id, start, leader, voters, learners, bytes, load, [live, dead bytes], rule, met]."""
+    """Return a range as [id, start, leader, voters, learners, bytes, load, figures, rule, met]."""
     descriptor = status.descriptor
     voters = [each.node for each in descriptor.replicas if each.is_voter]
     learners = [each.node for each in descriptor.replicas if not each.is_voter]
@@ -105,7 +105,7 @@ def range_json(status: RangeStatus, figures: RangeFigures, notation: KeyNotation
         learners,
         status.size,
         status.load,
-        [figures.live_bytes, figures.dead_bytes],
+        figures,
         shorten(escape_control_chars(status.rule)),
         status.is_rule_met,
     ]

@@ -19,7 +19,6 @@ lazy from argosy.sql.storage.key_owners import KeyOwner, all_owners
 
 KEY_TEXT_CHARACTERS_MAX: Final = 1000  # The page's search field has the same limit.
 CATALOG_FRESH_SECONDS: Final = 5.0
-TIMES_MAX: Final = 1000  # The cache of times is emptied at this size.
 TIMESTAMP_FIGURES: Final = ("oldest_garbage", "oldest_intent", "newest_write")
 
 
@@ -31,7 +30,6 @@ class RangeLookups:
         self._database = KvDatabase(gateway.database.router, timeout=QUERY_SECONDS)
         self._owners: list[KeyOwner] = []
         self._sql_notation = SharedQuery(self._read_sql_notation, CATALOG_FRESH_SECONDS)
-        self._times: dict[int, float | None] = {}
         self._times_lock = trio.Lock()
 
     async def find(self, text: str) -> int | None:
@@ -62,13 +60,6 @@ class RangeLookups:
             with suppress(ArgosyError):
                 for name in TIMESTAMP_FIGURES:
                     if figures and (timestamp := getattr(figures, name)):
-                        times[name] = await self._time_of(timestamp)
+                        time = await self._gateway.run(time_of(self._database, timestamp))
+                        times[name] = None if time is None else time.timestamp()
         return times
-
-    async def _time_of(self, timestamp: int) -> float | None:
-        if timestamp not in self._times:
-            if len(self._times) >= TIMES_MAX:
-                self._times.clear()
-            time = await self._gateway.run(time_of(self._database, timestamp))
-            self._times[timestamp] = None if time is None else time.timestamp()
-        return self._times[timestamp]

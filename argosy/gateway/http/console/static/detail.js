@@ -22,7 +22,8 @@ export class RangeDetail {
     const end = range.end === null ? "the end" : keyElement("span", range.end);
     const times = this.#dated?.id === range.id ? this.#times : {};
     fill("detail", [element("p", "", name, " · ", keyElement("span", range.start), " to ", end), element("p", "", facts(range, times).join(" · "))]);
-    if (range !== this.#dated && !this.#isLoading) this.#loadTimes(range);
+    const isDated = this.#dated?.id === range.id && `${this.#dated.figures}` === `${range.figures}`;
+    if (!isDated && !this.#isLoading) this.#loadTimes(range);
   }
 
   /** Load the times of one range at a time, so that a sweep of the pointer sends few requests. */

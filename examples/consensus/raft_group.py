@@ -13,6 +13,7 @@ from argosy.node.raft import messages as m
 from argosy.node.raft.config import RaftSettings
 from argosy.node.raft.core import Raft
 from argosy.node.raft.membership import EMPTY_CONFIGURATION
+from argosy.node.raft.rows import RaftRow, decode_row
 
 SETTINGS = RaftSettings(leases=False, pre_vote=False, check_quorum=False, uninitialized_waits=False)
 ELECTION_MESSAGES = (m.VoteRequest, m.VoteReply)
@@ -35,7 +36,7 @@ class RaftGroup:
         self.traced: tuple[type, ...] = ()
         self._quiet, self._spread, self._rng = quiet, spread, Random(seed)
         self._blocked: set[tuple[int, int]] = set()
-        self._in_flight: list[tuple[float, int, int, int, m.RaftMessage]] = []
+        self._in_flight: list[tuple[float, int, int, int, RaftRow]] = []
         self._sequence = count()
         self._roles: dict[int, tuple[m.Role, int]] = {}
         voters = tuple(m.Member(node, node) for node in range(1, size + 1))
@@ -113,30 +114,36 @@ class RaftGroup:
                 self.step(node, m.Tick(self.now))
         return True
 
-    def _deliver(self, source: int, target: int, message: m.RaftMessage) -> None:
+    def _deliver(self, source: int, target: int, row: RaftRow) -> None:
         if target in self.stopped or (source, target) in self._blocked:
             return
+        message = decode_row(row)
         if isinstance(message, self.traced):
             self.say(f"  {source} -> {target}  term {message.term}  {message}")
         raft = self.nodes[target]
         raft.now = self.now
-        raft.receive(source, message)
+        raft.receive(row)
         self._carry_out(target)
 
     def _carry_out(self, node: int) -> None:
         """Do what the core asks for: store entries, send messages, apply commands and answer reads."""
         raft = self.nodes[node]
         self._report_role(node)
-        while (ready := raft.ready()) is not None:
-            if ready.entries:
-                raft.persisted_to(ready.entries[-1].term, ready.first_index + len(ready.entries) - 1)
-            for target, message in (*ready.messages, *ready.messages_after_append):
+        has_work = True
+        while has_work:
+            change, rows, held_rows, rare = raft.take_output()
+            first_index, committed = raft.applying + 1, raft.take_committed()
+            if change is not None:
+                raft.persisted_to(raft.log.last_term, raft.log.last_index)
+            for row in (*rows, *held_rows):
                 arrival = self.now + self._rng.uniform(0.005, 0.015) + self.delay.get(node, 0.0)
-                heapq.heappush(self._in_flight, (arrival, next(self._sequence), node, target, message))
-            if ready.committed:
-                self.applied[node] += [entry.body.decode() for entry in ready.committed if entry.kind == m.COMMAND]
-                raft.applied_to(ready.first_committed_index + len(ready.committed) - 1)
-            self.confirmed_reads.update(token for token, _ in ready.read_states)
+                heapq.heappush(self._in_flight, (arrival, next(self._sequence), node, row[3], row))
+            if committed:
+                self.applied[node] += [entry.body.decode() for entry in committed if entry.kind == m.COMMAND]
+                raft.applied_to(first_index + len(committed) - 1)
+            if rare is not None:
+                self.confirmed_reads.update(token for token, _ in rare.read_states)
+            has_work = bool(change or committed)
 
     def _report_role(self, node: int) -> None:
         raft = self.nodes[node]

@@ -29,7 +29,7 @@ from argosy.node.protocol.requests import CommandRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.lease import SupportTable
 from argosy.node.raft.membership import all_members
-from argosy.node.raft.messages import Append, Configuration
+from argosy.node.raft.messages import Configuration, Entry
 from argosy.node.raft.quorum import has_quorum
 from argosy.node.replica.context import PeerConnections, StoreContext
 from argosy.node.replica.replica import Replica
@@ -268,18 +268,18 @@ class DiskAdmission:
             store.reply(request, reply)
         return True
 
-    def admit_append(self, group_id: int, append: Append) -> Append | None:
-        """Return the part of an Append for which a follower has room now, or None. The leader resends the rest.
+    def admit_entries(self, group_id: int, entries: tuple[Entry, ...]) -> tuple[Entry, ...] | None:
+        """Return the entries of an Append for which a follower has room now, or None. The leader resends the rest.
 
         A backlog that arrived all at once could take the last free blocks for the log. The log cannot use the free
         pages of the state store, so not even deleting data would then let the node write again.
         """
         own_node = self._store.identity.node
         budget = self._budgets.get(own_node)
-        if budget is None or budget.stalled or budget.delete_headroom >= SCARCE_BYTES or not append.entries:
-            return append
+        if budget is None or budget.stalled or budget.delete_headroom >= SCARCE_BYTES or not entries:
+            return entries
         in_flight, count = budget.in_flight, 0
-        for entry in append.entries:
+        for entry in entries:
             peak = WRITE_AMPLIFICATION * len(entry.body)
             if in_flight > IDLE_IN_FLIGHT_BYTES and in_flight + peak > budget.delete_headroom // 4:
                 break
@@ -288,7 +288,7 @@ class DiskAdmission:
             return None
         self._charged_groups.add(group_id)
         self._budgets[own_node] = budget.replace(in_flight=in_flight)
-        return Append(append.term, append.prev, append.entries[:count], append.commit)
+        return entries[:count]
 
     def _retry_queue(self) -> Coro[None]:
         """Dispatch the queued commands again after a short pause, in their order of arrival."""

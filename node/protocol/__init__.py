@@ -13,6 +13,5 @@ timing.py          the message that reports the time of a traced request
 recorder.py        the recording of a traced operation
 versions.py        the supported wire and cluster versions, and the gate for newer requests
 tags.py            the tags of all message classes
-raft_codec.py      the wire format of Raft messages
 replica_state.py   the stored format of replica states and tombstones
 """

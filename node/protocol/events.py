@@ -24,7 +24,7 @@ class FrameKind(IntEnum):
     REFUSED = 3  # The reason for a failed handshake, as text.
     REQUESTS = 4  # ((request_id, group_id, range_version, body), ...)
     REPLIES = 5  # ((request_id, body), ...)
-    RAFT = 6  # One row for each Raft message (node/protocol/raft_codec.py).
+    RAFT = 6  # One row for each Raft message (node/raft/rows.py).
     SUPPORT = 7  # (body, ...)
     SNAPSHOT = 8  # (group_id, source replica, target replica, piece position, rows or replica state, applied index)
     # The number of missed beats in a probe, or a sign of life that needs no answer (node/transport/heartbeat.py).

@@ -8,21 +8,20 @@ standard library: it has no socket, disk, clock or random source of its own.
 
 Data flow
 ---------
-The store passes in inputs and messages, and then takes a `Ready`. No call blocks.
+The store passes in inputs and messages, and then takes the output. No call blocks.
 
     Tick, Propose, ReadIndex, ...             a message from another replica
                   |                                         |
-          Raft.step(event)                    Raft.receive(source, message)
+          Raft.step(event)                          Raft.receive(row)
                   |                                         |
                   |                           support check, then term check
                   +------ follower, candidate, leader ------+
                                       |
-                        Raft.ready() -> Ready | None
-
-    hard_state, base, entries   -> log store     -> Raft.persisted_to(term, index)
-    messages                    -> sent at once
-    messages_after_append       -> sent when the log write is durable
-    committed                   -> state machine -> Raft.applied_to(index)
+    Raft.take_output()      the log change  -> log store     -> Raft.persisted_to(term, index)
+                            rows            -> sent at once
+                            held rows       -> sent when the log write is durable
+                            rare work       -> reads and snapshots
+    Raft.take_committed()   entries         -> state machine -> Raft.applied_to(index)
 
 - Write: the leader appends a proposal and sends an Append at once. Each follower replies after its disk write. The
   entry commits when a majority holds it durably. The commit index reaches the followers with the next Append or
@@ -30,14 +29,15 @@ The store passes in inputs and messages, and then takes a `Ready`. No call block
 - Read: the leader answers locally until `lease_until`. Without a lease it runs a ReadIndex round, in which a quorum
   answers a numbered heartbeat.
 - Steady group: with support enabled, a leader under a lease and its followers end their timers. The store then calls
-  `on_pass` in place of ticks, and may handle plain replication without messages or a `Ready` (rules Z10 to Z12).
+  `on_pass` in place of ticks (rules Z10 to Z12).
 - Idle group: the leader quiesces the group after `idle_seconds`. The group then has no messages and no timers, and
   keeps its lease. Without support, heartbeats and election timers always run.
 
 Modules
 -------
     core.py         the `Raft` class, dispatch, and the support and term checks (paper 5.1; thesis 4.2.2, 4.2.3)
-    messages.py     messages, inputs and `Ready`
+    messages.py     messages, inputs and outputs
+    rows.py         the form in which messages enter and leave the core, and cross the network
     config.py       settings
     follower.py     handling of appends, heartbeats and snapshots (paper 5.3, 7)
     candidate.py    pre-vote and elections (paper 5.2, 5.4.1; thesis 9.6)
@@ -78,7 +78,7 @@ Duties of the store
   quiesced leader has no deadline, so also step a Tick when a member node's support for this node expires (rule Z6).
 - Call `on_pass` once in each heartbeat interval for every leader that is steady and not quiesced (rule Z12).
 - Write the records of a group in order, and call `persisted_to` with the last entry of each record.
-- Send `messages_after_append` only when everything given to the log store before them is durable.
+- Send held rows only when everything given to the log store before them is durable.
 - Deliver a SnapshotOffer only when all its rows have arrived, and SnapshotApplied only when they are durable. After a
   crash between the state write and the log write, restart the log at the snapshot's position, unless the log holds that
   exact entry.

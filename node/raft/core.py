@@ -18,8 +18,6 @@ from argosy.node.raft.log import RaftLog
 from argosy.node.raft.membership import decode_configuration, is_voter
 from argosy.node.raft.messages import (
     Append,
-    AppendReject,
-    AppendReply,
     Configuration,
     Entry,
     EntryId,
@@ -27,11 +25,12 @@ from argosy.node.raft.messages import (
     HardState,
     Heartbeat,
     HeartbeatReply,
+    LogChange,
     ProbeLeader,
     Quiesce,
     RaftMessage,
     RaftStatus,
-    Ready,
+    RareWork,
     Role,
     SnapshotOffer,
     SteppedDown,
@@ -41,9 +40,10 @@ from argosy.node.raft.messages import (
 )
 from argosy.node.raft.progress import LeaderState
 from argosy.node.raft.quiescence import contact_follower
+from argosy.node.raft.rows import APPEND, APPEND_REPLY, HEARTBEAT, HEARTBEAT_REPLY, RaftRow, decode_row, encode_row
 lazy from argosy.node.raft import leader_tick
 
-_new_tuple: Final[Any] = tuple.__new__  # This builds a HardState in half the time of its constructor.
+_new_tuple: Final[Any] = tuple.__new__  # This builds an Entry in half the time of its constructor.
 
 
 class Raft:
@@ -75,18 +75,21 @@ class Raft:
         "election_timeout",
         "fortified_leader",
         "grace_until",
+        "group_id",
         "hard_state_dirty",
+        "held_rows",
         "leader",
         "leader_state",
         "log",
         "now",
-        "pending_ready",
+        "pending_rare_work",
         "pending_snapshot",
         "pre_voting",
         "prior_configurations",
         "quiesced",
         "replica_id",
         "rng",
+        "rows",
         "settings",
         "steady",
         "stepped_down_term",
@@ -108,10 +111,11 @@ class Raft:
         rng: Callable[[], float],
         now: float,
         support: SupportTable | None = None,
+        group_id: int = 0,
     ) -> None:
         """Load the durable state. `configuration` is the one at `applied`, and `rng` returns numbers in [0, 1)."""
         assert base.index <= applied <= base.index + len(entries), "applied index is outside the log"
-        self.replica_id = replica_id
+        self.group_id, self.replica_id = group_id, replica_id
         self.settings = settings
         self.rng = rng
         self.now = now
@@ -131,14 +135,13 @@ class Raft:
         self.stepped_down_term = 0  # The highest term whose leader announced that it stepped down (rule Z2).
         self.support = SupportTable() if support is None else support
         self.pending_snapshot: m.SnapshotOffer | None = None
-        self.pending_ready: Ready | None = None
-        self.hard_state_dirty = False  # The term or vote has not been given to the log store yet.
+        self.pending_rare_work: RareWork | None = None
+        # The messages to send at once, and after the log write. Empty tuples cost an idle group no memory.
+        self.rows: tuple[RaftRow, ...] = ()
+        self.held_rows: tuple[RaftRow, ...] = ()
+        self.hard_state_dirty = False  # The term, the vote or the base has not been given to the log store yet.
         self.steady = self.quiesced = self.pre_voting = False
-        for offset, entry in enumerate(entries):
-            if entry[1] == EntryKind.CONFIGURATION:
-                decoded = decode_configuration(entry[2])
-                if decoded.version > self.configuration.version:
-                    self.push_configuration(base.index + offset + 1, decoded)
+        self._load_configurations(base.index + 1, entries)
         self.grace_until = lease.restart_grace_until(self, now)
         self.reset_election_timer()
         # Whether `deadline` is this replica's turn to campaign, as opposed to the timeout of a running election (rule
@@ -147,25 +150,40 @@ class Raft:
         if lease.is_sole_voter(self):
             self.deadline = now  # No other replica could lead, so there is no reason to wait.
 
+    def _load_configurations(self, first_index: int, entries: Sequence[Entry]) -> None:
+        """Activate the configurations in the durable log that are newer than the applied one."""
+        for index, entry in enumerate(entries, first_index):
+            if entry[1] == EntryKind.CONFIGURATION:
+                decoded = decode_configuration(entry[2])
+                if decoded.version > self.configuration.version:
+                    self.push_configuration(index, decoded)
+
     # -- inputs ------------------------------------------------------------------------------------------------------
 
     def step(self, event: m.RaftInput) -> str | None:
-        """Handle one input, whose effects appear in the next `ready()`.
+        """Handle one input, whose effects appear in the next output.
 
         Returns the reason if a membership change or leadership transfer is refused, and None otherwise.
         """
         return INPUT_HANDLERS[type(event)](self, event)
 
-    def receive(self, source: int, message: m.RaftMessage) -> None:
+    def receive(self, row: RaftRow) -> None:
         """Handle a message from another replica of this group, if it passes the support and term checks."""
-        kind = type(message)
-        # Replication within the term of a known leader is subject to neither check.
-        is_settled = message.term == self.term and self.leader != 0 and kind in _REPLICATION_MESSAGES
-        if is_settled or accept_message(self, source, message):
-            MESSAGE_HANDLERS[kind](self, source, message)
+        tag, _, source, _, term, first, second, third, entries = row
+        # Replication within the term of a known leader passes both checks, and is not worth decoding.
+        is_settled = term == self.term and self.leader != 0 and tag in _REPLICATION_TAGS
+        if not (is_settled or accept_message(self, source, decode_row(row))):
+            return
+        if tag == APPEND:
+            follower.on_append(self, source, first, second, third, entries)
+        elif tag == APPEND_REPLY:
+            leader.on_append_reply(self, source, first, second)
+        else:
+            message = decode_row(row)
+            MESSAGE_HANDLERS[type(message)](self, source, message)
 
     def propose(self, bodies: Sequence[bytes]) -> None:
-        """Append commands to the leader's log. The next `ready()` sends all new entries together."""
+        """Append commands to the leader's log. The next output sends all new entries together."""
         leader_state = self.leader_state
         assert leader_state is not None and not leader_state.transferee, "replica does not accept proposals"
         entries = []
@@ -179,7 +197,7 @@ class Raft:
     def persisted_to(self, term: int, index: int) -> bool:
         """Record that the hard state, and the log up to the entry with this term and index, are durable.
 
-        Returns whether that may have given `ready` work, which is rare: most entries still wait for a quorum.
+        Returns whether that may have given the store work, which is rare: most entries still wait for a quorum.
         """
         self.log.stable_to(term, index)
         if self.leader_state is not None:
@@ -216,82 +234,64 @@ class Raft:
 
     # -- output ------------------------------------------------------------------------------------------------------
 
-    def ready(self) -> Ready | None:
-        """Take the work that has accumulated since the last call. Returns None if there is none."""
+    def take_output(self) -> tuple[LogChange | None, Sequence[RaftRow], Sequence[RaftRow], RareWork | None]:
+        """Take what has accumulated since the last call, apart from the committed entries.
+
+        Returns the change for the log store, the messages to send at once, the messages to send when that change and
+        all earlier ones are durable, and the rare work. Appends need not wait for the leader's disk (thesis 10.2.1).
+        """
         leader_state, log = self.leader_state, self.log
-        if leader_state is not None:
+        if leader_state is not None:  # The leader has put this off, so that many inputs share one round of messages.
             reads = leader_state.reads
-            if leader_state.needs_broadcast or reads.waiting or reads.confirmed:
-                self._flush_leader_work(leader_state)
-        applying = self.applying
-        has_unsubmitted = log.submitted < log.last_index
-        committed = self.commit > applying and log.stable > applying and self.pending_snapshot is None
-        ready = self.pending_ready
-        if ready is None:
-            if not (has_unsubmitted or committed or self.hard_state_dirty):
-                return None
-            ready = Ready()
-        self.pending_ready = None
-        if has_unsubmitted:
-            ready.first_index, ready.entries = log.take_unsubmitted()
-        if has_unsubmitted or self.hard_state_dirty or ready.base is not None:
-            ready.hard_state = _new_tuple(HardState, (self.term, self.vote, self.commit))
+            if reads.waiting:
+                leader.start_read_round(self, leader_state)
+            if leader_state.needs_broadcast:
+                leader.broadcast_append(self, leader_state)
+            if reads.confirmed and (rounds := reads.take_ready(self.applied)):
+                self.rare_work().read_states = rounds
+        rare = self.pending_rare_work
+        change: LogChange | None = None
+        has_entries = log.submitted < log.last_index
+        if has_entries or self.hard_state_dirty:
+            first_index, entries = log.take_unsubmitted() if has_entries else (0, ())
+            change = (self.term, self.vote, self.commit), first_index, entries, None if rare is None else rare.base
             self.hard_state_dirty = False
-        if committed:
-            ready.first_committed_index, ready.committed = applying + 1, self.take_committed()
-        return ready
+        output = change, self.rows, self.held_rows, rare
+        self.rows = self.held_rows = ()
+        self.pending_rare_work = None
+        return output
 
     def take_committed(self) -> list[Entry]:
-        """Hand out the entries after `applying` that are committed and locally durable."""
+        """Hand out the entries that are committed and locally durable. They end at the new value of `applying`."""
         first, log = self.applying + 1, self.log
-        self.applying = self.commit if self.commit < log.stable else log.stable
+        if self.pending_snapshot is None:
+            self.applying = self.commit if self.commit < log.stable else log.stable
         return log.slice(first, self.applying)
 
-    def has_ready(self) -> bool:
-        """Return whether `ready` may have work to hand out."""
-        if (
-            self.pending_ready is not None
-            or self.hard_state_dirty
-            or (self.commit > self.applying and self.log.stable > self.applying)
-        ):
+    def has_output(self) -> bool:
+        """Return whether `take_output` or `take_committed` may have work to hand out."""
+        if self.commit > self.applying and self.log.stable > self.applying:
+            return True
+        if self.rows or self.held_rows or self.hard_state_dirty or self.pending_rare_work is not None:
             return True
         leader_state = self.leader_state
         return leader_state is not None and (
             leader_state.needs_broadcast or len(leader_state.reads.confirmed or leader_state.reads.waiting) > 0
         )
 
-    def _flush_leader_work(self, leader_state: LeaderState) -> None:
-        """Do the leader's deferred work, so that many inputs share one Append and one ReadIndex round."""
-        reads = leader_state.reads
-        if reads.waiting:
-            leader.start_read_round(self, leader_state)
-        if leader_state.needs_broadcast:
-            leader.broadcast_append(self, leader_state)
-        if reads.confirmed:
-            rounds = reads.take_ready(self.applied)
-            if rounds:
-                self.uncommon_ready().read_states = rounds
-
-    def uncommon_ready(self) -> Ready:
-        """Return the pending Ready, marked as having fields set that most steps leave empty."""
-        if self.pending_ready is None:
-            self.pending_ready = Ready()
-        self.pending_ready.has_uncommon = True
-        return self.pending_ready
+    def rare_work(self) -> RareWork:
+        """Return the rare work of the next output, for the caller to add to."""
+        if self.pending_rare_work is None:
+            self.pending_rare_work = RareWork()
+        return self.pending_rare_work
 
     def send(self, target: int, message: m.RaftMessage) -> None:
         """Queue a message that may be sent at once."""
-        ready = self.pending_ready
-        if ready is None:
-            ready = self.pending_ready = Ready()
-        ready.messages.append((target, message))
+        self.rows += (encode_row(self.group_id, self.replica_id, target, message),)
 
     def send_after_append(self, target: int, message: m.RaftMessage) -> None:
         """Queue a message that must wait until everything given to the log store is durable."""
-        ready = self.pending_ready
-        if ready is None:
-            ready = self.pending_ready = Ready()
-        ready.messages_after_append.append((target, message))
+        self.held_rows += (encode_row(self.group_id, self.replica_id, target, message),)
 
     # -- transitions that several roles share ------------------------------------------------------------------------
 
@@ -430,8 +430,6 @@ INPUT_HANDLERS: dict[type, Callable[[Raft, Any], str | None]] = {
 MESSAGE_HANDLERS: dict[type, Callable[[Raft, int, Any], None]] = {
     m.VoteRequest: candidate.on_vote_request,
     m.VoteReply: candidate.on_vote_reply,
-    m.Append: follower.on_append,
-    m.AppendReply: leader.on_append_reply,
     m.AppendReject: leader.on_append_reject,
     m.Heartbeat: follower.on_heartbeat,
     m.HeartbeatReply: leader.on_heartbeat_reply,
@@ -443,7 +441,7 @@ MESSAGE_HANDLERS: dict[type, Callable[[Raft, int, Any], None]] = {
 }
 
 _LEADER_MESSAGES = frozenset((Append, Heartbeat, SnapshotOffer, Quiesce))
-_REPLICATION_MESSAGES = _LEADER_MESSAGES | {AppendReply, AppendReject, HeartbeatReply}
+_REPLICATION_TAGS: Final = frozenset((APPEND, APPEND_REPLY, HEARTBEAT, HEARTBEAT_REPLY))
 # These messages name the term that they refer to, and never change the receiver's term.
 _TERM_EXEMPT_MESSAGES = (ProbeLeader, SteppedDown)
 

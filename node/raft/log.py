@@ -64,17 +64,17 @@ class RaftLog:
         """Return the entries from `first` to `last`, inclusive."""
         return self.entries[first - self.offset - 1 : last - self.offset]
 
-    def limited_slice(self, first: int, entries_max: int, bytes_max: int) -> list[Entry]:
+    def limited_slice(self, first: int, entries_max: int, bytes_max: int) -> tuple[Entry, ...]:
         """Return the entries from `first` on that fit into one Append. The first is included whatever its size."""
         if first == self.last_index:
-            return [self.entries[-1]]
+            return (self.entries[-1],)
         entries = self.entries[first - self.offset - 1 : first - self.offset - 1 + entries_max]
         total = 0
         for count, entry in enumerate(entries):
             total += len(entry[2])
             if total > bytes_max and count:
-                return entries[:count]
-        return entries
+                return tuple(entries[:count])
+        return tuple(entries)
 
     def extend(self, entries: Sequence[Entry]) -> None:
         """Append entries at the end of the log."""
@@ -94,11 +94,11 @@ class RaftLog:
         """
         index, existing = prev[0], self.entries
         position = index - self.offset
-        if self.term(index) != prev[1]:
-            return None
-        if position == len(existing):
+        if index == self.last_index and prev[1] == self.last_term:
             self.extend(entries)
             return index + 1 if entries else 0
+        if self.term(index) != prev[1]:
+            return None
         for entry in entries:
             if position == len(existing):
                 break

@@ -1,11 +1,11 @@
-"""The data types of the Raft core: messages between replicas, other inputs, `Ready` and status records.
+"""The data types of the Raft core: messages between replicas, other inputs, `RareWork` and status records.
 
 Every message carries a term. Messages print as one line for golden scripts and logs, for example `Append prev=3@1 [4@2]
 commit=3`. The line omits the term, which traces show separately.
 """
 
 from collections.abc import Sequence
-from dataclasses import MISSING, dataclass, fields
+from dataclasses import MISSING, dataclass, field, fields
 from enum import IntEnum
 from typing import Any, Final, NamedTuple
 
@@ -129,10 +129,6 @@ class Append(TraceFormat):
     entries: Sequence[Entry]
     commit: int
 
-    def __init__(self, term: int, prev: EntryId, entries: Sequence[Entry], commit: int) -> None:
-        self.term, self.prev = term, prev
-        self.entries, self.commit = entries, commit
-
     def _format_field(self, name: str, value: Any) -> str:
         if name != "entries":
             return f"{name}={value}"
@@ -150,9 +146,6 @@ class AppendReply(TraceFormat):
     term: int
     matched: int
     support_epoch: int = 0
-
-    def __init__(self, term: int, matched: int, support_epoch: int = 0) -> None:
-        self.term, self.matched, self.support_epoch = term, matched, support_epoch
 
 
 @dataclass(frozen=True, slots=True)
@@ -366,50 +359,20 @@ RaftInput = (
 )  # fmt: skip
 
 
-class Ready:
-    """The work that the core asks of the store, in this order. `Raft.ready()` returns each Ready once.
+# The arguments of a write to the log store: the hard state, the index from which the entries replace the log, the
+# entries, and the base at which the log restarts, if it does.
+LogChange = tuple[tuple[int, int, int], int, Sequence[Entry], EntryId | None]
 
-    1. Write `hard_state` and the log changes to the log store. `entries` replace everything from `first_index` on, and
-       `base` restarts the log.
-    2. Send `messages` at once. Appends need not wait for the leader's disk (thesis 10.2.1).
-    3. Send `messages_after_append` (votes and acknowledgements) when step 1 is durable.
-    4. Apply `committed`, which starts at `first_committed_index`, in order. These entries are locally durable.
-    5. Serve the reads in `read_states`, which are confirmed (token, read index) pairs. The tokens in `dropped_reads`
-       will never be confirmed.
-    6. Send a snapshot to each follower in `snapshot_targets`. Apply `snapshot`, an offer that this follower accepted.
 
-    Steps 5 and 6 have nothing to do unless `has_uncommon` is set.
-    """
+@dataclass(slots=True)
+class RareWork:
+    """The work that most steps do not have. The store does it after it has applied the committed entries."""
 
-    __slots__ = (
-        "base",
-        "committed",
-        "dropped_reads",
-        "entries",
-        "first_committed_index",
-        "first_index",
-        "hard_state",
-        "has_uncommon",
-        "messages",
-        "messages_after_append",
-        "read_states",
-        "snapshot",
-        "snapshot_targets",
-    )  # fmt: skip
-
-    def __init__(self) -> None:
-        self.messages: list[tuple[int, RaftMessage]] = []
-        self.messages_after_append: list[tuple[int, RaftMessage]] = []
-        self.hard_state: HardState | None = None
-        self.base: EntryId | None = None
-        self.first_index = self.first_committed_index = 0
-        self.entries: Sequence[Entry] = ()
-        self.committed: Sequence[Entry] = ()
-        self.read_states: Sequence[tuple[int, int]] = ()
-        self.dropped_reads: Sequence[int] = ()
-        self.snapshot_targets: Sequence[int] = ()
-        self.snapshot: SnapshotOffer | None = None
-        self.has_uncommon = False
+    read_states: Sequence[tuple[int, int]] = ()  # The confirmed reads, as (token, read index).
+    dropped_reads: list[int] = field(default_factory=list)  # The tokens that will never be confirmed.
+    snapshot_targets: list[int] = field(default_factory=list)  # The followers that need a snapshot.
+    snapshot: SnapshotOffer | None = None  # An offer that this follower has accepted, and that is to be applied.
+    base: EntryId | None = None  # The position of an applied snapshot, for the `LogChange` of the same output.
 
 
 class Role(IntEnum):

@@ -1,6 +1,6 @@
 """The fast path for queries that a node's own coroutines send to a group that it leads.
 
-The query is answered inside the coroutine, without a request id, a frame or a `Ready`. The answer is the one that
+The query is answered inside the coroutine, without a request id, a frame or a step. The answer is the one that
 `Replica.handle_request` gives under a lease. Commands, and queries that would have to wait, take the normal path.
 """
 
@@ -23,7 +23,7 @@ class LocalReader:
 
     1. The lease check, the timestamp and the read all happen in one step (rules L3 and L4). The timestamp is taken
        after the query was made (rules O3 and C2a). If any of the three would have to wait, there is no answer.
-    2. Coroutines never run while a replica handles a `Ready`, so a state machine is never read in the middle of an
+    2. Coroutines never run while a replica advances, so a state machine is never read in the middle of an
        apply.
     """
 
@@ -65,7 +65,7 @@ class LocalReader:
         except Exception as error:
             outcome = Answer(store.failure_reply(request, error, machine))
         store.keys_scanned += request.keys_scanned
-        # A replica that serves only local reads never handles a `Ready`, which would start these tasks.
+        # A replica that serves only local reads never advances, which would start these tasks.
         if machine.may_have_tasks:
             for coroutine in machine.background_tasks(now):
                 store.start_task(coroutine)

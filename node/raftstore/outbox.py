@@ -12,8 +12,8 @@ from argosy.node.base.codec import encode
 from argosy.node.base.config import DIAL_SLOW_SECONDS, MESSAGE_BYTES_MAX
 from argosy.node.protocol.events import HEARTBEAT, RAFT, REPLIES, REQUESTS, SUPPORT, Effects, FrameKind
 from argosy.node.protocol.messages import OVERLOADED, Refused
-from argosy.node.protocol.raft_codec import RaftRow
 from argosy.node.protocol.versions import VersionGate
+from argosy.node.raft.rows import RaftRow
 from argosy.node.raftstore.proxy import wrap_for_proxy
 from argosy.node.raftstore.send_gate import SendGate, Withheld
 from argosy.node.replica.context import PeerConnections

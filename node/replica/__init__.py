@@ -3,8 +3,8 @@
 - `context`: the interface through which replicas use the store.
 - `observer`: the interface that reports splits, merges, and changes of leaders and members.
 - `replica`: connects a Raft core to a state machine, and tracks requests until they are answered.
-- `ready`: persists, sends and applies the work of all scheduled replicas, stage by stage.
-- `steady`: does the same for steady groups without a `Ready`, and replaces their timers with one pass.
+- `advance`: persists, sends and applies the work of all scheduled replicas, stage by stage.
+- `steady`: replaces the timers of steady leaders with one pass.
 - `proposal_batch`: combines several commands into one log entry.
 - `follower_reads`: serves reads on a replica that is not the leader.
 - `admin`: membership changes, leadership transfers and progress queries.

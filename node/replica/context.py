@@ -15,9 +15,9 @@ from argosy.node.base.coroutine import Coro, DoneCallback
 from argosy.node.protocol.denials import Denied, internal_error_reply
 from argosy.node.protocol.messages import Busy, NotLeader
 from argosy.node.protocol.ports import NodeIdentity, StateStorePort
-from argosy.node.protocol.raft_codec import RaftRow
 from argosy.node.protocol.state_machine import Request, StateMachine
-from argosy.node.raft.messages import Entry, RaftMessage
+from argosy.node.raft.messages import Entry
+from argosy.node.raft.rows import RaftRow
 from argosy.node.replica.observer import ReplicaObserver
 from argosy.node.replica.reply_budget import ReplyBudget
 
@@ -28,8 +28,7 @@ if TYPE_CHECKING:
     from argosy.node.replica.snapshots import SnapshotManager
     from argosy.node.replica.timers import ReplicaTimers
 
-AddressedMessages = Sequence[tuple[int, RaftMessage]]  # Each message has the id of its target replica.
-OutgoingMessages = tuple["Replica", AddressedMessages]
+OutgoingRows = tuple["Replica", Sequence[RaftRow]]  # Raft messages, with their sender.
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)  # The simulator subclasses the store.
@@ -40,7 +39,7 @@ class StoreContext:
     only if it serves each replica. Pass a collaborator that only a manager needs to that manager's constructor.
     """
 
-    # The managers that a replica calls while it handles a `Ready`. They are here so that each of 10,000 replicas does
+    # The managers that a replica calls while it advances. They are here so that each of 10,000 replicas does
     # not need four more references. The subclass creates them, because they take the context as an argument.
     log_batcher: "LogWriteBatcher"  # Collects the step's log write.
     replicas: "ReplicaManager"  # Finds, splits, merges and destroys replicas.
@@ -66,15 +65,11 @@ class StoreContext:
     # -- scheduling ------------------------------------------------------------------------------------------------
 
     def schedule(self, replica: "Replica") -> None:
-        """Update a replica's clock, and have it handle its `Ready` before this step ends."""
+        """Update a replica's clock, and have it advance before this step ends."""
         raise NotImplementedError
 
     def schedule_after_input(self, acknowledged: list["Replica"], advanced: list["Replica"]) -> None:
         """Note the replicas that have received an acknowledgement, and schedule the `advanced` ones."""
-        raise NotImplementedError
-
-    def on_applied(self, replica: "Replica") -> None:
-        """Start the work that has waited for a steady replica to apply its entries."""
         raise NotImplementedError
 
     def hold_entries(self, replica: "Replica", first_index: int, entries: Sequence[Entry]) -> None:
@@ -90,17 +85,13 @@ class StoreContext:
         raise NotImplementedError
 
     def start_task(self, coroutine: Coro[Any], done: DoneCallback | None = None) -> None:
-        """Run a coroutine in the background. It never runs while a replica handles a `Ready`."""
+        """Run a coroutine in the background. It never runs while a replica advances."""
         raise NotImplementedError
 
     # -- messages --------------------------------------------------------------------------------------------------
 
-    def send_raft(self, outgoing: Sequence[OutgoingMessages]) -> None:
+    def send_raft(self, outgoing: Sequence[OutgoingRows]) -> None:
         """Send the Raft messages of these replicas when this step ends."""
-        raise NotImplementedError
-
-    def send_raft_rows(self, rows_by_node: dict[int, list[RaftRow]]) -> None:
-        """Send encoded Raft messages when this step ends."""
         raise NotImplementedError
 
     def reply(self, request: Request, reply: Dispatchable) -> None:

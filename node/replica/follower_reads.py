@@ -37,6 +37,7 @@ from argosy.node.protocol.messages import ReadIndexGrant
 from argosy.node.protocol.requests import FollowerReadRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.messages import ProbeLeader
+from argosy.node.raft.rows import encode_row
 from argosy.node.replica.context import StoreContext
 from argosy.node.replica.replica import Replica
 lazy from argosy.node.base.containment import contain
@@ -122,13 +123,16 @@ class FollowerReads:
         replica.raft.commit_awaited = max(replica.raft.commit_awaited, grant.index)
         # The leader responds with its commit index, which would otherwise wait for its next heartbeat.
         if replica.raft.leader:
-            self._store.send_raft([(replica, [(replica.raft.leader, ProbeLeader(replica.raft.term))])])
+            probe = encode_row(
+                replica.group_id, replica.replica_id, replica.raft.leader, ProbeLeader(replica.raft.term)
+            )
+            self._store.send_raft([(replica, [probe])])
         yield Sleep(READ_INDEX_TIMEOUT_SECONDS)
         if grant.requests:
             self._remove_grant(replica, grant)
             self._redirect_to_leader(replica, grant.requests)
 
-    def on_ready_handled(self, replica: Replica) -> None:
+    def on_advanced(self, replica: Replica) -> None:
         """Serve the reads whose granted index the replica has just applied."""
         for grant in self.awaiting_apply.get(replica, [])[:]:
             if self._try_serve_grant(replica, grant):

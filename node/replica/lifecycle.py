@@ -19,7 +19,6 @@ from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import RECOVERY_ADVICE, DiskError
 from argosy.node.protocol.events import TOMBSTONE_INDEX, GroupRecord, RecoveredLog
 from argosy.node.protocol.ports import LogStorePort, StateStorePort, StoreHooks
-from argosy.node.protocol.raft_codec import RoutedMessage
 from argosy.node.protocol.replica_state import (
     decode_quarantine,
     decode_replica_state,
@@ -92,7 +91,7 @@ class ReplicaManager:
 
     def contains(self, replica: Replica) -> bool:
         """Return whether this replica still exists. It may have been removed or replaced since the caller got it."""
-        return self.by_group.get(replica.group_id) is replica
+        return not replica.is_removed
 
     # -- creation ----------------------------------------------------------------------------------------------------
 
@@ -185,7 +184,7 @@ class ReplicaManager:
         store = self._store
         raft = Raft(
             replica_id, configuration, HardState(*log.hard_state), EntryId(*log.base), log.entries, applied,
-            store.settings if group_id else self._pd_settings, self._rng, store.now, self._liveness.table,
+            store.settings if group_id else self._pd_settings, self._rng, store.now, self._liveness.table, group_id,
         )  # fmt: skip
         state_machine = (
             None if machine_state is None else self._hooks.create_machine(group_id, machine_state, self._state)
@@ -195,6 +194,7 @@ class ReplicaManager:
         # The new replica replaces an uninitialized one, and inherits its entry in the liveness index.
         if previous is not None:
             replica.indexed_configuration = previous.indexed_configuration
+            previous.is_removed = True
         self.by_group[group_id] = replica
         store.schedule(replica)
         store.timers.reschedule(replica)  # A sole voter elects itself in the first step.
@@ -252,18 +252,6 @@ class ReplicaManager:
         if self.contains(replica):
             self._store.schedule(replica)
             replica.raft.step(Campaign())
-
-    def recipients(self, messages: list[RoutedMessage]) -> list[Replica | None]:
-        """Return the recipient of each Raft message, or None for a message that must be dropped."""
-        recipients: list[Replica | None] = []
-        for group_id, _, replica_id, _ in messages:
-            replica = self.by_group.get(group_id)
-            if replica is None:
-                replica = self.create_uninitialized(group_id, replica_id)
-            elif replica.replica_id != replica_id or replica.restoring:
-                replica = None
-            recipients.append(replica)
-        return recipients
 
     def create_uninitialized(self, group_id: int, replica_id: int) -> Replica | None:
         """Create a replica that is addressed for the first time. Returns None if it must not be created."""
@@ -339,6 +327,7 @@ class ReplicaManager:
         group_id = replica.group_id
         replica.stop()
         del self.by_group[group_id]
+        replica.is_removed = True
         self._store.mark_changed(group_id)
         self.tombstones[group_id] = replica_id + 1
         self.destroying[group_id] = 0

@@ -6,9 +6,9 @@ from typing import Final, NamedTuple
 
 from argosy.node.base.config import BATCH_WAIT_SECONDS
 from argosy.node.protocol.events import GroupRecord, LogRecord
-from argosy.node.protocol.raft_codec import RaftRow
 from argosy.node.protocol.recorder import Recorder
-from argosy.node.replica.context import AddressedMessages, OutgoingMessages, StoreContext
+from argosy.node.raft.rows import RaftRow
+from argosy.node.replica.context import OutgoingRows, StoreContext
 from argosy.node.replica.replica import Replica
 
 # With a lower limit, the replicas of a group would wait for one disk after another. Without a limit, a stalled disk
@@ -20,9 +20,7 @@ GATHER_FRACTION: Final = 0.1  # of a sync, for which a slow disk waits for such 
 HEALTHY_BYTES_PER_SECOND: Final = 16e6  # A disk that writes this much is busy, and not slow (rule SN1).
 LONG_SYNC_SECONDS: Final = 0.025  # A shorter sync is no symptom, so its bytes need not be counted.
 # Each waiter is a replica, its last term and index at the time of the write, and the messages to send after the sync.
-SyncWaiters = list[tuple[Replica, int, int, AddressedMessages]]
-LogWrite = tuple[Replica, GroupRecord, AddressedMessages]  # A change, and the messages to send when it is durable.
-_Acknowledgements = tuple[int, list[Replica], list[RaftRow]]  # A node, and the sender and the row of each reply to it.
+SyncWaiters = list[tuple[Replica, int, int, Sequence[RaftRow]]]
 
 
 class SyncTime(NamedTuple):
@@ -40,7 +38,7 @@ def _write_seconds(record: LogRecord) -> float:
 class LogWriteBatcher:
     """The log records of one node that are being collected or written.
 
-    1. A replica's after-append messages are sent only when every record with changes of that replica is synced. A vote
+    1. A replica's held messages are sent only when every record with changes of that replica is synced. A vote
        or an acknowledgement therefore never depends on state that a crash could lose.
     2. Records are synced in order. `_in_flight` holds the waiters of the records that are not synced yet.
     """
@@ -56,7 +54,6 @@ class LogWriteBatcher:
         self._in_flight: dict[int, SyncWaiters] = {}
         self._last_progress_at = 0.0  # The time of the last sync, or of the first write after the log store was idle.
         self._batch_waiters: SyncWaiters = []
-        self._acknowledgements: dict[int, list[_Acknowledgements]] = {}  # by the sequence of their record
         self._sync_count = 0  # The syncs since the last `take_sync_time`, and their total time.
         self._sync_total = 0.0
         self._sync_mean = 0.0
@@ -135,7 +132,7 @@ class LogWriteBatcher:
 
     def on_synced(self, synced_sequence: int) -> None:
         """Notify the replicas that all records up to `synced_sequence` are durable, and send their held messages."""
-        store, replicas = self._store, self._store.replicas.by_group
+        store = self._store
         if store.now > self._last_progress_at:  # One sync can be reported by several events.
             self._sync_count += 1
             seconds = store.now - self._last_progress_at
@@ -147,7 +144,7 @@ class LogWriteBatcher:
         self.last_sync_step = store.steps
         synced: list[Replica] = []
         advanced: list[Replica] = []
-        outgoing: list[OutgoingMessages] = []
+        outgoing: list[OutgoingRows] = []
         for sequence in range(self._next_sequence - len(self._in_flight), synced_sequence + 1):
             record = self._unsynced.pop(sequence)
             if self._excess_seconds > 0:
@@ -155,7 +152,7 @@ class LogWriteBatcher:
                 self._excess_seconds -= explained
                 self._explained_total += explained
             for replica, term, index, messages in self._in_flight.pop(sequence):
-                if replicas.get(replica.group_id) is replica:
+                if not replica.is_removed:
                     raft = replica.raft
                     raft.now = now
                     synced.append(replica)
@@ -163,9 +160,6 @@ class LogWriteBatcher:
                         advanced.append(replica)
                     if messages:
                         outgoing.append((replica, messages))
-            for node, senders, rows in self._acknowledgements.pop(sequence, ()):
-                alive = [row for sender, row in zip(senders, rows, strict=True) if replicas.get(row[1]) is sender]
-                store.send_raft_rows({node: alive})
         if self._timed:
             self._end_timed_syncs(synced_sequence)
         store.schedule_after_input(synced, advanced)
@@ -173,23 +167,14 @@ class LogWriteBatcher:
             store.send_raft(outgoing)
         self.is_busy = len(self._in_flight) >= RECORDS_IN_FLIGHT_MAX
 
-    def persist(self, replica: Replica, change: GroupRecord, messages: AddressedMessages) -> None:
+    def persist(self, replica: Replica, change: GroupRecord, messages: Sequence[RaftRow]) -> None:
         """Add a change to this step's record, and send `messages` when that record is durable."""
         self.batch.append(change)
         log = replica.raft.log
         self._batch_waiters.append((replica, log.last_term, log.last_index, messages))
         replica.last_log_sequence = self._next_sequence
 
-    def persist_all(self, writes: Sequence[LogWrite]) -> None:
-        """Add the changes of several replicas to this step's record."""
-        for replica, change, messages in writes:
-            self.persist(replica, change, messages)
-
-    def acknowledge_after_sync(self, node: int, replicas: list[Replica], rows: list[RaftRow]) -> None:
-        """Send a row of each replica to a node when this step's record is durable."""
-        self._acknowledgements.setdefault(self._next_sequence, []).append((node, replicas, rows))
-
-    def send_after_sync(self, replica: Replica, messages: AddressedMessages) -> None:
+    def send_after_sync(self, replica: Replica, messages: Sequence[RaftRow]) -> None:
         """Send `messages` once all of the replica's earlier changes are durable."""
         if replica.last_log_sequence == self._next_sequence:
             waiters = self._batch_waiters

@@ -11,14 +11,15 @@ in `PAYLOAD_SCHEMAS`.
 
 from collections.abc import Callable, Iterable
 from struct import Struct
-from typing import Any, Final
+from typing import Annotated, Any, Final
 from zlib import crc32
 
-from argosy.node.base.codec import UInt, decode_plain, encode, encode_plain, typed_decoder
+from argosy.node.base.codec import UInt, decode_plain, encode, encode_plain, max_length, typed_decoder
 from argosy.node.base.config import FRAME_BYTES_MAX, MESSAGE_BYTES_MAX, OUTBOX_BYTES_MAX
 from argosy.node.base.errors import Malformed, VersionMismatch
 from argosy.node.protocol.events import RAFT, REQUESTS, FrameKind
-from argosy.node.protocol.raft_codec import RaftRow
+from argosy.node.raft.config import ENTRIES_PER_APPEND_MAX
+from argosy.node.raft.messages import Entry
 
 # The version of the header and the handshake. It stays as it is, because all else is negotiated in the handshake.
 # Releases that could not negotiate have lower numbers with the same upper four bits.
@@ -33,10 +34,11 @@ BATCH_BYTES_MIN: Final = 2 << 10
 BATCH_BYTES_MAX: Final = 128 << 10
 # The kinds whose payload is a list of independent rows, which may be split across frames.
 SPLITTABLE_KINDS: Final = frozenset((FrameKind.REQUESTS, FrameKind.REPLIES, FrameKind.RAFT, FrameKind.SUPPORT))
+_Entries = Annotated[tuple[Entry, ...], max_length(ENTRIES_PER_APPEND_MAX)]
 PAYLOAD_SCHEMAS: Final = {
     FrameKind.REQUESTS: tuple[tuple[UInt, UInt, UInt, bytes], ...],
     FrameKind.REPLIES: tuple[tuple[UInt, bytes], ...],
-    FrameKind.RAFT: tuple[RaftRow, ...],
+    FrameKind.RAFT: tuple[tuple[UInt, UInt, UInt, UInt, UInt, UInt, UInt, UInt, _Entries], ...],
     FrameKind.SUPPORT: tuple[bytes, ...],
     FrameKind.SNAPSHOT: tuple[UInt, UInt, UInt, int, bytes, UInt],
     FrameKind.HEARTBEAT: UInt,

@@ -8,7 +8,7 @@ from functools import partial
 from argosy.node.base.codec import Message, decode
 from argosy.node.protocol.events import RAFT, REPLIES, REQUESTS, Frame
 from argosy.node.protocol.messages import TransferLeader
-from argosy.node.protocol.raft_codec import decode_raft_messages
+from argosy.node.raft.rows import decode_row
 from argosy.testing.checkers.adds import Add, AddChecker
 from argosy.testing.checkers.history import Outcome, Violation
 from argosy.testing.checkers.serializability import SerializabilityChecker
@@ -254,9 +254,8 @@ class Play:
 
 def _describe(now: float, end: ConnectionEnd, frame: Frame) -> Sent:
     if frame.kind == RAFT:
-        rows = list(decode_raft_messages(frame.payload))
-        messages = [message for *_, message in rows]
-        groups = frozenset(group_id for group_id, *_ in rows)
+        messages = list(map(decode_row, frame.payload))
+        groups = frozenset(row[1] for row in frame.payload)
     else:
         messages = [decode(body) for *_, body in frame.payload]
         groups = frozenset()

@@ -17,6 +17,7 @@ from argosy.node.raft.messages import AppendReply, Entry, EntryKind, RaftMessage
 from argosy.testing.checkers.history import Violation
 from tests.explore.raft_bounds import SEARCHES, SETTINGS, Bounds, Input
 from tests.node.raft.cluster import RaftCluster, RaftNode
+from tests.node.raft.single_replica import receive
 
 PENDING_WRITES_MAX = 1  # A slow disk needs a bound, because each copy of a message can add a write.
 
@@ -141,7 +142,7 @@ class _Search:
         cluster.read_min_indexes = self._start.read_min_indexes
         node = cluster.nodes[event.replica_id] = pickle.loads(replica)
         if isinstance(event, Delivery):
-            node.raft.receive(event.source, event.message)
+            receive(node.raft, event.source, event.message)
             cluster.process_ready(node)
         else:
             event.action(cluster, event.replica_id)

@@ -20,9 +20,10 @@ from msgspec import inspect
 
 from argosy.node.base import codec
 from argosy.node.base.errors import DiskError, Malformed
-from argosy.node.protocol import raft_codec
 from argosy.node.protocol.events import FrameKind, GroupRecord, Hello, PeerRole
 from argosy.node.raft import messages as raft
+from argosy.node.raft.rows import decode_row, encode_row
+from argosy.node.raftstore.inbox import check_raft_rows
 from argosy.node.storage.disk.lmdb_pages import BRANCH, HEADER_BYTES, LEAF, META_BYTES, CorruptPageError, check_pages
 from argosy.node.storage.log.batch import LogBatch, encode_group_records
 from argosy.node.storage.log.record import GroupHeader, decode_record, encode_record, make_entry_run, record_key
@@ -140,16 +141,15 @@ def raft_rows(rng: Random, _: Path) -> None:
         raft.Quiesce(term, one),
         *(cls(term) for cls in (raft.TimeoutNow, raft.SteppedDown, raft.ProbeLeader)),
     )
-    sent = natural(rng), natural(rng), natural(rng), rng.choice(choices)
-    row = raft_codec.encode_raft_row(*sent)
+    route, sent = (natural(rng), natural(rng), natural(rng)), rng.choice(choices)
+    row = encode_row(*route, sent)
     body = frame.encode_payload(FrameKind.RAFT, (row,))
-    assert [raft_codec.decode_raft_row(each) for each in frame.decode_payload(FrameKind.RAFT, body)] == [sent]
+    assert [(each[1:4], decode_row(each)) for each in frame.decode_payload(FrameKind.RAFT, body)] == [(route, sent)]
     for rows in ((mutate_tree(rng, row),), ((rng.randrange(14), *row[1:]),), None):
         with suppress(Malformed):
-            for each in frame.decode_payload(
-                FrameKind.RAFT, frame.encode_payload(FrameKind.RAFT, rows) if rows else mutate(rng, body)
-            ):
-                raft_codec.decode_raft_row(each)
+            damaged = frame.encode_payload(FrameKind.RAFT, rows) if rows else mutate(rng, body)
+            for each in check_raft_rows(frame.decode_payload(FrameKind.RAFT, damaged)):
+                decode_row(each)
 
 
 def handshakes(rng: Random, _: Path) -> None:

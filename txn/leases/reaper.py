@@ -198,7 +198,7 @@ def _load_pages(table: LeaseTable, may_defer: bool) -> Coro[None]:
         for prefix in prefixes:
             if lease_id := record_id(decode_key(prefix)[1:]):
                 table.find(lease_id)
-        # The replica starts a requested reaper only when it next handles a `Ready`, which an idle one never does.
+        # The replica starts a requested reaper only when it next advances, which an idle one never does.
         for task in table.machine.background_tasks(table.now()):
             yield Spawn(task)
         if first < last:

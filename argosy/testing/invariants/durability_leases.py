@@ -19,7 +19,6 @@ from functools import partial
 from typing import Any
 
 from argosy.node.protocol.messages import NotLeader
-from argosy.node.protocol.raft_codec import RaftRow, decode_raft_messages
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.lease import voter_support_until
 from argosy.node.raft.messages import (
@@ -32,8 +31,9 @@ from argosy.node.raft.messages import (
     VoteReply,
     VoteRequest,
 )
+from argosy.node.raft.rows import decode_row
 from argosy.node.raftstore.store import Store
-from argosy.node.replica.context import OutgoingMessages
+from argosy.node.replica.context import OutgoingRows
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.cluster import SimCluster, SimNode
 from argosy.txn.protocol.replies import (
@@ -69,22 +69,13 @@ class DurabilityLeaseChecker:
         """Intercept the Raft messages and replies of a newly started `ObservedStore`."""
         send = store.send_raft
 
-        def checked_send(outgoing: Sequence[OutgoingMessages]) -> None:
-            for replica, messages in outgoing:
-                for target, message in messages:
-                    self._check_message(process, replica, target, message)
+        def checked_send(outgoing: Sequence[OutgoingRows]) -> None:
+            for replica, rows in outgoing:
+                for row in rows:
+                    self._check_message(process, replica, row[3], decode_row(row))
             send(outgoing)
 
         store.send_raft = checked_send
-        send_rows = store.send_raft_rows
-
-        def checked_send_rows(rows_by_node: dict[int, list[RaftRow]]) -> None:
-            for rows in rows_by_node.values():
-                for group_id, _, target, message in decode_raft_messages(rows):
-                    self._check_message(process, store.replicas.by_group[group_id], target, message)
-            send_rows(rows_by_node)
-
-        store.send_raft_rows = checked_send_rows
         reply = store.reply
 
         def checked_reply(request: Request, response: Any) -> None:

@@ -26,11 +26,11 @@ from argosy.node.base.pauses import MARGIN_SECONDS_MAX
 from argosy.node.liveness.support import ECHO_AGE_FACTOR, LOAD_MARGIN_SECONDS_MAX, SupportGrant
 from argosy.node.protocol.events import RAFT, SUPPORT, Frame
 from argosy.node.protocol.messages import Done, NotLeader
-from argosy.node.protocol.raft_codec import decode_raft_messages
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.lease import is_fortifying
 from argosy.node.raft.membership import node_of
 from argosy.node.raft.messages import VoteRequest
+from argosy.node.raft.rows import decode_row
 from argosy.node.raftstore.inbox import decode_support_messages
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.node.replica.lifecycle import initialized_replicas
@@ -223,11 +223,11 @@ def _check_term_increase(process: SimNode, replica: Any) -> None:
     ):
         return  # The support may have begun after the vote request.
     forbidden = [
-        type(message) is VoteRequest and not message.forced and is_fortifying(raft, source)
+        type(message) is VoteRequest and not message.forced and is_fortifying(raft, row[2])
         for frame in frames
         if frame.kind == RAFT
-        for group_id, source, _, message in decode_raft_messages(frame.payload)
-        if group_id == replica.group_id and message.term == raft.term
+        for row in frame.payload
+        if row[1] == replica.group_id and (message := decode_row(row)).term == raft.term
     ]
     if forbidden and all(forbidden):
         raise Violation(

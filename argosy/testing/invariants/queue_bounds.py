@@ -102,7 +102,7 @@ RETAINED_WHEN_IDLE = {
     "RangeLeaderState.write_pauses": "a bounded number of expired pauses, until the next write",
     "Scrubber._digests": "the latest digests",
     "CatalogLeaderState.replaced": "the latest replacements",
-    "ReplicaManager._lagging": "groups, until their next Ready",
+    "ReplicaManager._lagging": "groups, until they next advance",
     "CoroutineRunner._sleeping": "background tasks that run on every node",
     "CoroutineRunner._signal_waits": "those of the tasks that wait for a signal",
     "CoroutineRunner._timers": "the timers of those tasks, and those of finished waits until the next sweep",

@@ -14,8 +14,8 @@ from typing import Any
 
 from argosy.node.base.codec import Message, decode
 from argosy.node.protocol.events import Frame, FrameKind
-from argosy.node.protocol.raft_codec import decode_raft_row
 from argosy.node.raft.messages import Role, TraceFormat
+from argosy.node.raft.rows import decode_row
 from argosy.ranges.base.config import TXN_ID_BYTES
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.testing.runner.simulation import Simulation
@@ -89,7 +89,8 @@ def _format_frame(frame: Frame) -> Iterator[str]:
     payload: Any = frame.payload
     match frame.kind:
         case FrameKind.RAFT:
-            for group_id, source, target, message in map(decode_raft_row, payload):
+            for row in payload:
+                (group_id, source, target), message = row[1:4], decode_row(row)
                 name, *rest = str(message).split(" ", 1)
                 yield " ".join((name, f"g{group_id} {source}→{target} t{message.term}", *rest))
         case FrameKind.REQUESTS:

@@ -17,7 +17,7 @@ therefore replaces the old one and discards its frames in flight.
 """
 
 from collections.abc import Callable, Collection
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import partial
 from heapq import heappush
 from random import Random
@@ -36,8 +36,7 @@ from argosy.node.protocol.events import (
     Frame,
     FrameKind,
 )
-from argosy.node.protocol.raft_codec import RaftRow, decode_raft_row, encode_raft_row
-from argosy.node.raft.messages import Append
+from argosy.node.raft.rows import APPEND, RaftRow
 from argosy.node.transport.frame import decode_payload, encode_payload
 from argosy.node.transport.heartbeat import reason_to_close
 from argosy.node.transport.large_messages import LargeMessageQueue
@@ -509,5 +508,4 @@ def _contains_write_reply(frame: Frame) -> bool:
 
 
 def _strip_entries(row: RaftRow) -> RaftRow:
-    group_id, source, target, message = decode_raft_row(row)
-    return encode_raft_row(group_id, source, target, replace(message, entries=())) if type(message) is Append else row
+    return (*row[:8], ()) if row[0] == APPEND else row

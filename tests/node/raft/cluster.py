@@ -16,7 +16,8 @@ from argosy.node.raft import messages as m
 from argosy.node.raft.config import RaftSettings
 from argosy.node.raft.core import Raft
 from argosy.node.raft.membership import EMPTY_CONFIGURATION, decode_configuration, node_of
-from argosy.node.raft.messages import Configuration, Entry, EntryId, HardState, Member, Ready
+from argosy.node.raft.messages import Configuration, Entry, EntryId, HardState, Member
+from tests.node.raft.single_replica import Ready, receive, take_work
 
 INITIAL_HARD_STATE = HardState(0, 0, 0)
 LOG_START = EntryId(0, 0)
@@ -143,7 +144,7 @@ class RaftCluster:
     def process_ready(self, node: RaftNode) -> None:
         """Handle a core's Readys until it has no more work."""
         self._check_leader(node)
-        while (ready := node.raft.ready()) is not None:
+        while (ready := take_work(node.raft)) is not None:
             self._trace_ready(node, ready)
             self._handle_ready(node, ready)
             self._check_leader(node)
@@ -195,7 +196,7 @@ class RaftCluster:
         if target not in self.nodes:
             self.add(target)
         node = self.nodes[target]
-        node.raft.receive(source, message)
+        receive(node.raft, source, message)
         self.process_ready(node)
 
     def deliver_all(self, steps_max: int = 10_000) -> None:

@@ -1,13 +1,29 @@
 """Helpers that drive a single Raft core, for tests of one claim at a time."""
 
+from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from argosy.node.raft import messages as m
 from argosy.node.raft.config import RaftSettings
 from argosy.node.raft.core import Raft
-from argosy.node.raft.messages import Configuration, Entry, EntryId, HardState, Member, Ready, Role
+from argosy.node.raft.messages import Configuration, Entry, EntryId, HardState, Member, Role
+from argosy.node.raft.rows import decode_row, encode_row
 
 THREE_VOTERS = Configuration(1, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
+
+
+@dataclass(slots=True, kw_only=True)
+class Ready(m.RareWork):
+    """All that a core hands out at one time. Each message is decoded, and comes with its target."""
+
+    hard_state: HardState | None
+    first_index: int
+    entries: Sequence[Entry]
+    messages: list[tuple[int, Any]]
+    messages_after_append: list[tuple[int, Any]]
+    first_committed_index: int
+    committed: Sequence[Entry]
 
 
 def make_raft(
@@ -27,8 +43,37 @@ def make_raft(
 
 
 def take_ready(raft: Raft) -> Ready:
-    """Take the pending Ready, or return an empty one if there is no work."""
-    return raft.ready() or Ready()
+    """Take a core's output and its committed entries, as a node does."""
+    change, rows, held_rows, rare = raft.take_output()
+    hard_state, first_index, entries, base = change or (None, 0, (), None)
+    rare = rare or m.RareWork()
+    return Ready(
+        rare.read_states,
+        rare.dropped_reads,
+        rare.snapshot_targets,
+        rare.snapshot,
+        base,
+        hard_state=hard_state and HardState(*hard_state),
+        first_index=first_index,
+        entries=entries,
+        messages=[(row[3], decode_row(row)) for row in rows],
+        messages_after_append=[(row[3], decode_row(row)) for row in held_rows],
+        first_committed_index=raft.applying + 1,
+        committed=raft.take_committed(),
+    )
+
+
+def take_work(raft: Raft) -> Ready | None:
+    """Take a core's Ready, or return None if that is empty."""
+    ready = take_ready(raft)
+    has_rare_work = ready.read_states or ready.dropped_reads or ready.snapshot_targets or ready.snapshot
+    has_messages = ready.messages or ready.messages_after_append
+    return ready if ready.hard_state or ready.committed or has_messages or has_rare_work else None
+
+
+def receive(raft: Raft, source: int, message: Any) -> None:
+    """Deliver one message as its row."""
+    raft.receive(encode_row(raft.group_id, source, raft.replica_id, message))
 
 
 def give_support(raft: Raft, node: int, epoch: int) -> None:
@@ -50,7 +95,7 @@ def receive_support(raft: Raft, node: int, epoch: int, until: float) -> m.Suppor
 
 def deliver(raft: Raft, source: int, message: Any) -> Ready:
     """Deliver one message, and return the resulting Ready."""
-    raft.receive(source, message)
+    receive(raft, source, message)
     return take_ready(raft)
 
 
@@ -72,9 +117,9 @@ def elect(raft: Raft, voters: tuple[int, ...] = (2,)) -> Raft:
     raft.deadline = raft.now
     raft.step(m.Tick(raft.now))
     for voter in voters:
-        raft.receive(voter, m.VoteReply(raft.term + 1, True, pre_vote=True))
+        receive(raft, voter, m.VoteReply(raft.term + 1, True, pre_vote=True))
     for voter in voters:
-        raft.receive(voter, m.VoteReply(raft.term, True))
+        receive(raft, voter, m.VoteReply(raft.term, True))
     assert raft.role is Role.LEADER, "the replica was not elected"
     persist(raft)
     return raft
@@ -84,7 +129,7 @@ def make_leader(**options: Any) -> Raft:
     """Create a leader whose whole log is replicated and applied."""
     raft = elect(make_raft(**options))
     for each in (2, 3):
-        raft.receive(each, m.AppendReply(raft.term, raft.last_entry_id.index))
+        receive(raft, each, m.AppendReply(raft.term, raft.last_entry_id.index))
     apply(raft, raft.commit)
     take_ready(raft)
     return raft

@@ -10,6 +10,7 @@ from tests.node.raft.single_replica import (
     elect,
     give_support,
     make_raft,
+    receive,
     receive_support,
     take_ready,
 )
@@ -32,7 +33,7 @@ def make_supported_leader(acknowledged: tuple[int, ...] = (2, 3)) -> Raft:
         raft.step(receive_support(raft, node, 1, 100.0))
     elect(raft)
     for each in (2, 3):
-        raft.receive(each, m.AppendReply(1, 1, 1 if each in acknowledged else 0))
+        receive(raft, each, m.AppendReply(1, 1, 1 if each in acknowledged else 0))
     apply(raft, 1)
     take_ready(raft)
     return raft

@@ -10,8 +10,10 @@ from tests.node.raft.single_replica import (
     deliver,
     make_raft,
     messages_of_type,
+    receive,
     receive_support,
     take_ready,
+    take_work,
     withdraw_support,
 )
 from tests.node.raft.support_rules_support import make_fortifying_follower, make_quiesced_leader
@@ -27,7 +29,7 @@ def test_unanswered_candidate_backs_off_exponentially() -> None:
         assert messages_of_type(take_ready(raft), m.VoteRequest)
         waits.append(raft.deadline - raft.now)
     assert waits == pytest.approx([0.9, 1.8, 3.6, 4.0, 4.0, 4.0])
-    raft.receive(3, m.VoteReply(0, False, pre_vote=True))
+    receive(raft, 3, m.VoteReply(0, False, pre_vote=True))
     deliver(raft, 2, m.Heartbeat(1, 0, 0))
     raft.step(withdraw_support(raft, 2))
     raft.step(m.Tick(raft.deadline))
@@ -52,7 +54,7 @@ def test_follower_without_reachable_quorum_backs_off_until_grant() -> None:
     for wait in (0.9, 1.8, 3.6, 4.0):
         assert raft.deadline - raft.now == pytest.approx(wait)
         raft.step(m.Tick(raft.deadline))
-        assert raft.ready() is None and raft.role is Role.FOLLOWER
+        assert take_work(raft) is None and raft.role is Role.FOLLOWER
     raft.step(receive_support(raft, 3, 1, 1000.0))
     assert raft.deadline <= raft.now + 0.3
 

@@ -7,9 +7,10 @@ import pytest
 from argosy.node.raft import messages as m
 from argosy.node.raft.core import Raft
 from argosy.node.raft.membership import EMPTY_CONFIGURATION
-from argosy.node.raft.messages import Configuration, Entry, EntryId, Member, Ready, Role
+from argosy.node.raft.messages import Configuration, Entry, EntryId, Member, Role
 from tests.node.raft.single_replica import (
     THREE_VOTERS,
+    Ready,
     apply,
     deliver,
     elect,
@@ -17,7 +18,9 @@ from tests.node.raft.single_replica import (
     make_raft,
     messages_of_type,
     persist,
+    receive,
     take_ready,
+    take_work,
 )
 
 SOLE_VOTER = Configuration(1, 2, (Member(1, 1),))
@@ -59,7 +62,7 @@ def test_committed_entries_are_applied_only_when_locally_durable() -> None:
     raft.persisted_to(1, 1)
     ready = take_ready(raft)
     assert (ready.first_committed_index, list(ready.committed)) == (1, [entry(1)])
-    assert raft.ready() is None, "each entry is handed out exactly once"
+    assert take_work(raft) is None, "each entry is handed out exactly once"
 
 
 def test_entry_is_acknowledged_only_after_its_disk_write() -> None:
@@ -91,7 +94,7 @@ def test_leader_with_stalled_disk_steps_down(heartbeat_stretch: int) -> None:
     for tick in range(1, 20):
         raft.step(m.Tick(tick / 10 + EPSILON))
         for each in (2, 3):
-            raft.receive(each, m.HeartbeatReply(1, 0))
+            receive(raft, each, m.HeartbeatReply(1, 0))
         ready = take_ready(raft)
         if raft.role is not Role.LEADER:
             break
@@ -115,7 +118,7 @@ def test_one_responsive_follower_satisfies_check_quorum() -> None:
     raft = make_leader()
     for tick in range(1, 30):
         raft.step(m.Tick(tick / 10))
-        raft.receive(3, m.HeartbeatReply(1, 0))
+        receive(raft, 3, m.HeartbeatReply(1, 0))
     assert raft.role is Role.LEADER
 
 
@@ -143,7 +146,7 @@ def test_heartbeats_of_all_groups_are_aligned() -> None:
         now = raft.deadline
         for each in (raft, other):
             each.step(m.Tick(now))
-            each.receive(2, m.HeartbeatReply(each.term, 0))
+            receive(each, 2, m.HeartbeatReply(each.term, 0))
         assert raft.deadline == other.deadline and abs(raft.deadline - now - 0.1) < EPSILON, (
             f"after heartbeat {heartbeat}"
         )

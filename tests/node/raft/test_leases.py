@@ -12,7 +12,7 @@ from argosy.node.raft.lease import SupportTable
 from argosy.node.raft.membership import encode_configuration
 from argosy.node.raft.messages import Configuration, Entry, EntryId, EntryKind, HardState, Role
 from tests.node.raft.safety_support import Schedule
-from tests.node.raft.single_replica import THREE_VOTERS
+from tests.node.raft.single_replica import THREE_VOTERS, receive
 from tests.node.raft.support_cluster import SUPPORT_SECONDS, SupportCluster
 
 STEPS = 1_200
@@ -77,7 +77,7 @@ def test_replica_without_term_uses_grace_period_of_node(grace_until: float) -> N
     support.grace_until = grace_until
     raft = Raft(1, THREE_VOTERS, HardState(0, 0, 0), EntryId(0, 0), (), 0, SETTINGS, lambda: 0.5, 0.0, support)
     raft.now = 0.1
-    raft.receive(2, m.VoteRequest(3, EntryId(0, 0)))
+    receive(raft, 2, m.VoteRequest(3, EntryId(0, 0)))
     assert raft.vote == (0 if grace_until else 2)
 
 

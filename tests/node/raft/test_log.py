@@ -123,7 +123,7 @@ def test_limited_slice_respects_limits_but_includes_first_entry() -> None:
     assert len(log.limited_slice(1, 3, 1000)) == 3
     assert len(log.limited_slice(1, 5, 25)) == 2
     assert len(log.limited_slice(1, 5, 1)) == 1
-    assert log.limited_slice(6, 5, 1) == []
+    assert log.limited_slice(6, 5, 1) == ()
 
 
 def test_count_within_bytes_counts_back_from_index() -> None:

@@ -20,8 +20,10 @@ from tests.node.raft.single_replica import (
     make_raft,
     messages_of_type,
     persist,
+    receive,
     receive_support,
     take_ready,
+    take_work,
     withdraw_support,
 )
 from tests.node.raft.support_rules_support import make_fortifying_follower, make_quiesced_leader, make_supported_leader
@@ -319,7 +321,7 @@ def test_z6_quiesced_leader_steps_down_if_support_stays_expired() -> None:
     raft = make_quiesced_leader()
     raft.step(m.Tick(101.0))
     assert raft.role is Role.LEADER and raft.deadline == 101.5
-    assert raft.ready() is None, "the leader sends nothing while it waits"
+    assert take_work(raft) is None, "the leader sends nothing while it waits"
     raft.step(m.Tick(101.5))
     assert raft.role is Role.FOLLOWER and messages_of_type(take_ready(raft), m.SteppedDown)
 
@@ -330,7 +332,7 @@ def test_z6_leader_stays_quiesced_if_support_returns() -> None:
     raft.support.record_grant(2, 1, 120.0)
     raft.step(m.Tick(101.5))
     assert raft.role is Role.LEADER and raft.quiesced and raft.deadline == inf and raft.lease_until > 101.5
-    assert raft.ready() is None, "the epoch continues, so no message is needed"
+    assert take_work(raft) is None, "the epoch continues, so no message is needed"
 
 
 def test_z7_returning_node_is_contacted_without_waking_group() -> None:
@@ -391,8 +393,8 @@ def test_uninitialized_replica_ignores_leader_until_first_timeout() -> None:
     """A split is probably about to initialize the replica, and a reply would only cause a needless snapshot."""
     raft = make_raft(configuration=m.Configuration(0, 1, ()), leases=True)
     append = m.Append(1, EntryId(1, 1), [], 0)
-    raft.receive(2, append)
-    assert raft.ready() is None and raft.term == 0
+    receive(raft, 2, append)
+    assert take_work(raft) is None and raft.term == 0
     raft.step(m.Tick(raft.deadline))
     assert [type(each) for _, each in deliver(raft, 2, append).messages_after_append] == [m.AppendReject]
     assert deliver(raft, 2, m.Heartbeat(1, 0, 0)).messages, "the replica keeps answering the leader"

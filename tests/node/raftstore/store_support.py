@@ -16,7 +16,6 @@ from argosy.node.protocol.events import (
 )
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.ports import NodeIdentity, StoreHooks
-from argosy.node.protocol.raft_codec import decode_raft_row, encode_raft_row
 from argosy.node.protocol.replica_state import encode_replica_state
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal
 from argosy.node.raft.messages import (
@@ -28,6 +27,7 @@ from argosy.node.raft.messages import (
     Member,
 )
 from argosy.node.raft.progress import Progress, ProgressState
+from argosy.node.raft.rows import decode_row, encode_row
 from argosy.node.raftstore.store import Store
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
 from argosy.testing.sim.disk import MemoryLogStore, SimDisk
@@ -134,13 +134,11 @@ class Node:
         return self.store.step(0.0, events)
 
     def append(self, base: EntryId, *entries: Entry, commit: int = 1) -> Any:
-        return self.step(
-            Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 2, Append(1, base, entries, commit)),))
-        )
+        return self.step(Frame(CONN_ID, FrameKind.RAFT, (encode_row(GROUP, 1, 2, Append(1, base, entries, commit)),)))
 
 
 def sent_raft_messages(effects: Any) -> list[Any]:
-    return [decode_raft_row(row)[3] for _, kind, rows in effects.sends if kind == FrameKind.RAFT for row in rows]
+    return [decode_row(row) for _, kind, rows in effects.sends if kind == FrameKind.RAFT for row in rows]
 
 
 def sent_replies(effects: Any) -> list[Any]:

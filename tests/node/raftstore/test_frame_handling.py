@@ -6,7 +6,6 @@ import pytest
 
 from argosy.node.base.config import FOLLOWER_LOAD_MAX
 from argosy.node.protocol.events import Frame, FrameKind, LogSynced
-from argosy.node.protocol.raft_codec import encode_raft_row
 from argosy.node.raft.messages import (
     Append,
     Compact,
@@ -18,6 +17,7 @@ from argosy.node.raft.messages import (
     RaftMessage,
     SnapshotOffer,
 )
+from argosy.node.raft.rows import encode_row
 from argosy.node.raftstore import inbox
 from tests.node.raftstore.store_support import CONN_ID, GROUP, TWO_VOTERS, Node
 
@@ -33,9 +33,7 @@ def test_node_stops_if_it_lost_acknowledged_entries(make_message: Callable[[int]
     node.append(EntryId(1, 1), Entry(1, EntryKind.COMMAND, b"x"))
     for commit in (2, 3):
         assert node.store.stop_reason is None
-        stop = node.step(
-            Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 2, make_message(commit)),))
-        ).stop_reason
+        stop = node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_row(GROUP, 1, 2, make_message(commit)),))).stop_reason
     assert stop is not None and f"has lost log entries that it acknowledged in group {GROUP}" in stop
 
 
@@ -76,7 +74,7 @@ def test_node_stops_before_a_leader_replaces_committed_entries(
     if compacted:
         raft.step(Compact(3))
     assert (raft.commit, raft.log.offset) == (3, 3 if compacted else 1)
-    effects = node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 2, message),)))
+    effects = node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_row(GROUP, 1, 2, message),)))
     assert node.store.holds_lost_writes == (effects.stop_reason is not None) == stops
     if stops:
         assert "Do not delete this data directory" in effects.stop_reason

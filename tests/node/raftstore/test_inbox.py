@@ -6,9 +6,9 @@ from argosy.node.base.codec import encode
 from argosy.node.base.errors import Malformed
 from argosy.node.liveness.support import GetQuiesced
 from argosy.node.protocol.messages import Busy, Done
-from argosy.node.protocol.raft_codec import decode_raft_messages, encode_raft_row
 from argosy.node.raft.messages import Heartbeat
-from argosy.node.raftstore.inbox import decode_replies, decode_requests, decode_support_messages
+from argosy.node.raft.rows import encode_row
+from argosy.node.raftstore.inbox import check_raft_rows, decode_replies, decode_requests, decode_support_messages
 
 BODY = encode(Done())
 
@@ -28,7 +28,7 @@ def test_decoded_request_has_connection_and_arrival_time():
 def test_replies_raft_and_support_messages_are_decoded():
     heartbeat, query = Heartbeat(3, 4, 5), GetQuiesced(9)
     assert decode_replies(((1, encode(Busy())),)) == [(1, Busy())]
-    assert decode_raft_messages((encode_raft_row(2, 1, 3, heartbeat),)) == [(2, 1, 3, heartbeat)]
+    assert check_raft_rows((encode_row(2, 1, 3, heartbeat),)) == ((6, 2, 1, 3, 3, 4, 5, 0, ()),)
     assert decode_support_messages((encode(query),)) == [query]
 
 
@@ -37,8 +37,8 @@ def test_replies_raft_and_support_messages_are_decoded():
     [
         (lambda rows: decode_requests(1, rows, 0.0), ((1, 2, 3, b"\xff"),)),
         (decode_replies, ((1, b"\xff"),)),
-        (decode_raft_messages, ((99, 2, 1, 3, 0, 0, 0, 0, ()),)),
-        (decode_raft_messages, ((5, 2, 1, 3, 0, 0, 0, 0, ()),)),
+        (check_raft_rows, ((99, 2, 1, 3, 0, 0, 0, 0, ()),)),
+        (check_raft_rows, ((5, 2, 1, 3, 0, 0, 0, 0, ()),)),
         (decode_support_messages, (BODY,)),
         (decode_support_messages, (b"\xff",)),
     ],

@@ -150,7 +150,7 @@ def test_command_makes_step_due_and_is_answered_after_sync() -> None:
 
 
 def test_started_task_runs_in_the_next_step() -> None:
-    """A task never runs inside `start_task`, whose caller may be handling a `Ready` or running another coroutine."""
+    """A task never runs inside `start_task`, whose caller may be advancing a replica or running another coroutine."""
     node = SingleNode()
     node.elect()
     node.store.start_task(_run_instructions(send(TIMED_READ)), lambda value, error: node.results.append(value))
@@ -229,13 +229,13 @@ def test_step_handles_replicas_until_none_is_scheduled(monkeypatch: pytest.Monke
     node, handled = SingleNode(), list[Any]()
     node.elect()
 
-    def handle_readies(store: Any, scheduled: list[Any]) -> list[Any]:
+    def advance(store: Any, scheduled: Any) -> Any:
         handled.extend(scheduled)
         if len(handled) < 2 * COROUTINE_ROUNDS_MAX:
             store.schedule(*scheduled)
         return scheduled
 
-    monkeypatch.setattr("argosy.node.raftstore.store.handle_readies", handle_readies)
+    monkeypatch.setattr("argosy.node.raftstore.store.advance", advance)
     node.store.schedule(node.store.replicas.by_group[GROUP])
     node.step()
     assert len(handled) == 2 * COROUTINE_ROUNDS_MAX

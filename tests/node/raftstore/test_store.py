@@ -17,7 +17,6 @@ from argosy.node.protocol.events import (
     StateFlushed,
 )
 from argosy.node.protocol.messages import GroupNotFound, NotLeader
-from argosy.node.protocol.raft_codec import decode_raft_row, encode_raft_row
 from argosy.node.protocol.replica_state import encode_replica_state, encode_tombstone
 from argosy.node.protocol.state_machine import StartGroup
 from argosy.node.raft.membership import encode_configuration
@@ -33,6 +32,7 @@ from argosy.node.raft.messages import (
     SteppedDown,
 )
 from argosy.node.raft.progress import ProgressState
+from argosy.node.raft.rows import encode_row
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
 from tests.node.raftstore.store_support import (
     CONN_ID,
@@ -74,11 +74,9 @@ def test_append_is_acknowledged_only_after_sync():
 def test_leader_missing_from_configuration_is_answered_on_its_connection():
     node = Node()
     append = Append(1, EntryId(1, 1), (Entry(1, EntryKind.COMMAND, b"x"),), 1)
-    effects = node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(GROUP, 9, 2, append),)))
+    effects = node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_row(GROUP, 9, 2, append),)))
     sends = node.step(LogSynced(effects.record.sequence)).sends
-    assert [(kind, decode_raft_row(rows[0])[2]) for conn_id, kind, rows in sends if conn_id == CONN_ID] == [
-        (FrameKind.RAFT, 9)
-    ]
+    assert [(kind, rows[0][3]) for conn_id, kind, rows in sends if conn_id == CONN_ID] == [(FrameKind.RAFT, 9)]
 
 
 def test_entry_is_applied_only_after_local_sync():
@@ -130,7 +128,7 @@ def test_late_message_does_not_recreate_removed_replica():
 
 def frame_for_next_replica() -> Frame:
     """Return a message for the group's next replica on this node."""
-    return Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 3, Append(1, EntryId(1, 1), (), 1)),))
+    return Frame(CONN_ID, FrameKind.RAFT, (encode_row(GROUP, 1, 3, Append(1, EntryId(1, 1), (), 1)),))
 
 
 def test_new_replica_waits_for_durable_deletion_of_old_log():
@@ -163,17 +161,17 @@ def test_new_replica_waits_for_log_deletion_after_crash():
 
 def test_probe_of_removed_replica_gets_stepped_down():
     node = Node()
-    probe = Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 2, ProbeLeader(7)),))
+    probe = Frame(CONN_ID, FrameKind.RAFT, (encode_row(GROUP, 1, 2, ProbeLeader(7)),))
     assert not [each for each in sent_raft_messages(node.step(probe)) if type(each) is SteppedDown], (
         "an existing replica answers for itself"
     )
     node.store.replicas.remove(GROUP, 2)
     assert sent_raft_messages(node.step(probe)) == [SteppedDown(7)], "the tombstone need not be durable"
-    later_probe = Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 3, ProbeLeader(7)),))
+    later_probe = Frame(CONN_ID, FrameKind.RAFT, (encode_row(GROUP, 1, 3, ProbeLeader(7)),))
     assert sent_raft_messages(node.step(later_probe)) == [], "a later replica may be the leader"
     node.step(StateFlushed(((GROUP, TOMBSTONE_INDEX),)))
     assert sent_raft_messages(node.step(probe)) == [SteppedDown(7)]
-    unknown_probe = Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(GROUP, 1, 9, ProbeLeader(7)),))
+    unknown_probe = Frame(CONN_ID, FrameKind.RAFT, (encode_row(GROUP, 1, 9, ProbeLeader(7)),))
     assert sent_raft_messages(node.step(unknown_probe)) == [], (
         "nothing is known about a replica that was never on this node"
     )
@@ -191,7 +189,7 @@ def test_replica_removed_mid_step_stops_support_requests():
 
 def test_vote_survives_without_durable_replica_state():
     node = Node(g7=RecoveredLog((4, 1, 0)))
-    node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(7, 1, 2, Append(1, EntryId(1, 1), (), 1)),)))
+    node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_row(7, 1, 2, Append(1, EntryId(1, 1), (), 1)),)))
     raft = node.store.replicas.by_group[7].raft
     assert (raft.term, raft.vote) == (4, 1)
 
@@ -201,7 +199,7 @@ def test_vote_survives_without_durable_replica_state():
 )
 def test_replayed_split_restores_right_side_with_its_log(entries, last):
     left = RecoveredLog((1, 0, 2), INITIAL_ENTRY_ID, [Entry(1, EntryKind.COMMAND, b"split")])
-    early = Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(7, 1, 2, Append(4, EntryId(1, 1), (), 1)),))
+    early = Frame(CONN_ID, FrameKind.RAFT, (encode_row(7, 1, 2, Append(4, EntryId(1, 1), (), 1)),))
     node = Node(frames=[early], g7=RecoveredLog((4, 1, 1), INITIAL_ENTRY_ID, entries), **{f"g{GROUP}": left})
     assert 7 not in node.store.replicas.by_group, "only the replayed split can recreate the replica"
     parent = node.store.replicas.by_group[GROUP]
@@ -261,7 +259,7 @@ def test_large_snapshot_stops_on_leadership_loss():
         Frame(
             CONN_ID,
             FrameKind.RAFT,
-            (encode_raft_row(GROUP, 1, 2, Append(replica.raft.term + 1, EntryId(1, 1), (), 1)),),
+            (encode_row(GROUP, 1, 2, Append(replica.raft.term + 1, EntryId(1, 1), (), 1)),),
         )
     )
     effects = node.step(Frame(CONN_ID, FrameKind.REPLIES, ((request_id, encode(NotLeader(GROUP, 2))),)))

@@ -3,7 +3,7 @@
 from argosy.node.protocol.replica_state import ReplicaStateTemplate, encode_replica_state
 from argosy.node.protocol.state_machine import ApplyResult, StartGroup
 from argosy.node.raft.messages import Append, Configuration, EntryId, Member
-from tests.node.replica.handle_ready_support import WITHOUT_REPLICA_1, append_committed, configuration_entry, entry
+from tests.node.replica.advance_support import WITHOUT_REPLICA_1, append_committed, configuration_entry, entry
 from tests.node.support.replica_harness import ReplicaHarness
 
 

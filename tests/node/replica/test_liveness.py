@@ -33,7 +33,7 @@ class FakeRaft:
     store: Any = None
     now: float = 0.0
     deadline: float = inf
-    has_ready: Callable[[], bool] = lambda: False
+    has_output: Callable[[], bool] = lambda: False
     on_step: Callable[[], None] = lambda: None
 
     def step(self, event: Any) -> None:
@@ -51,7 +51,6 @@ class FakeReplica:
     raft: FakeRaft
     replica_id: int = 1
     scheduled_at: float = inf
-    liveness_configuration: Any = None
     indexed_configuration: Any = None
 
 
@@ -93,7 +92,7 @@ class FakeLivenessStore:
             )
             replica = FakeReplica(group_id, FakeRaft(store=self, fortified_leader=fortified_leader))
             self.replicas.by_group[group_id] = replica
-            self.liveness.on_ready_handled(replica)  # type: ignore[arg-type]
+            self.liveness.reindex(replica)  # type: ignore[arg-type]
 
     def schedule(self, replica: FakeReplica) -> None:
         self.scheduled.append(replica.group_id)
@@ -167,7 +166,7 @@ def test_grant_notifies_groups_in_batches(node: FakeLivenessStore) -> None:
 def test_grant_schedules_only_groups_that_have_work(node: FakeLivenessStore) -> None:
     """On an overloaded node, each late grant concerns all groups. Scheduling them all would prolong the overload."""
     rafts = {group_id: node.replicas.by_group[group_id].raft for group_id in range(5)}
-    rafts[1].on_step = lambda: setattr(rafts[1], "has_ready", lambda: True)
+    rafts[1].on_step = lambda: setattr(rafts[1], "has_output", lambda: True)
     rafts[2].on_step = lambda: setattr(rafts[2], "quiesced", True)
     rafts[3].on_step = lambda: setattr(rafts[3], "fortified_leader", None)
     rafts[4].on_step = lambda: setattr(rafts[4], "deadline", 0.8)
@@ -199,7 +198,7 @@ def test_z3_quiescence_mismatch_unquiesces_the_group(node: FakeLivenessStore) ->
     for group_id in (3, 4):
         raft = node.replicas.by_group[group_id].raft
         raft.quiesced, raft.fortified_leader = True, FortifiedLeader(2, 2, 1)
-        node.liveness.on_ready_handled(node.replicas.by_group[group_id])  # type: ignore[arg-type]
+        node.liveness.reindex(node.replicas.by_group[group_id])  # type: ignore[arg-type]
     node.step(0.75, node.support_request(0.75))
     assert node.step(0.76, QuiescedResponse(1, ((3, 1),))) == [Unquiesce()]
     assert node.notified == [node.replicas.by_group[4].raft]
@@ -209,10 +208,10 @@ def test_support_table_counts_active_groups() -> None:
     node = FakeLivenessStore(5)
     assert node.liveness.table.active_groups == 5
     node.replicas.by_group[3].raft.quiesced = True
-    node.liveness.on_ready_handled(node.replicas.by_group[3])  # type: ignore[arg-type]
+    node.liveness.reindex(node.replicas.by_group[3])  # type: ignore[arg-type]
     assert node.liveness.table.active_groups == 4
     node.replicas.by_group[3].raft.quiesced = False
-    node.liveness.on_ready_handled(node.replicas.by_group[3])  # type: ignore[arg-type]
+    node.liveness.reindex(node.replicas.by_group[3])  # type: ignore[arg-type]
     assert node.liveness.table.active_groups == 5
 
 
@@ -227,7 +226,7 @@ def test_support_is_requested_while_a_group_shares_the_node() -> None:
     assert sorted(to for to, _ in node.outbox.sent) == [2, 3]
     node.remove_replica(0)
     node.replicas.by_group[1].raft.configuration = Configuration(2, 4, (Member(1, 1), Member(3, 3)))
-    node.liveness.on_ready_handled(node.replicas.by_group[1])  # type: ignore[arg-type]
+    node.liveness.reindex(node.replicas.by_group[1])  # type: ignore[arg-type]
     node.outbox.sent.clear()
     node.step(0.4)
     assert [to for to, _ in node.outbox.sent] == [3]
@@ -241,7 +240,7 @@ def test_groups_without_quorum_are_reported_with_missing_nodes() -> None:
     node = FakeLivenessStore(groups=3)
     alone = Configuration(1, 4, (Member(1, 1),), learners=(Member(4, 4),))
     node.replicas.by_group[2].raft.configuration = alone
-    node.liveness.on_ready_handled(node.replicas.by_group[2])  # type: ignore[arg-type]
+    node.liveness.reindex(node.replicas.by_group[2])  # type: ignore[arg-type]
     assert node.liveness.unavailable_groups() == ((0, 1), (2, 3)), "no node has granted support yet"
     node.liveness.table.record_grant(3, 1, 1.0)
     assert node.liveness.unavailable_groups() == ((), ())
@@ -256,5 +255,5 @@ def test_z3_quiesced_leader_entry_tracks_role_and_term() -> None:
     for role, term, led in ((Role.FOLLOWER, 1, ()), (Role.LEADER, 1, ((1, 1),)), (Role.LEADER, 2, ((1, 2),))):
         replica.raft.role, replica.raft.term = role, term
         for _ in range(2):
-            node.liveness.on_ready_handled(replica)  # type: ignore[arg-type]
+            node.liveness.reindex(replica)  # type: ignore[arg-type]
             assert quiesced.led_groups(2) == led

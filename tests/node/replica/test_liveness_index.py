@@ -9,7 +9,6 @@ from argosy.node.liveness.quiesced_set import hash_group
 from argosy.node.liveness.support import GetQuiesced, QuiescedResponse, SupportGrant, SupportRequest
 from argosy.node.protocol.events import Frame, FrameKind
 from argosy.node.protocol.ports import NodeIdentity
-from argosy.node.protocol.raft_codec import encode_raft_row
 from argosy.node.protocol.state_machine import StartGroup
 from argosy.node.raft.config import RaftSettings
 from argosy.node.raft.core import Raft
@@ -29,8 +28,10 @@ from argosy.node.raft.messages import (
     Tick,
     Unquiesce,
 )
+from argosy.node.raft.rows import encode_row
 from argosy.node.replica.liveness import ReplicaLiveness
 from argosy.node.replica.replica import Replica
+from tests.node.raft.single_replica import receive
 from tests.node.raftstore.store_support import CONN_ID, GROUP, TWO_VOTERS, Node
 from tests.node.support.replica_harness import INITIAL_ENTRY_ID, FakeStore, ScriptedMachine
 
@@ -87,7 +88,7 @@ class LivenessHarness:
         replica = self.by_group[group_id] = Replica(
             replica_store, group_id, 1, raft, ScriptedMachine(replica_store.calls)
         )  # type: ignore[arg-type]
-        self.liveness.on_ready_handled(replica)
+        self.liveness.reindex(replica)
         return replica
 
     def add_leader(self, group_id: int, *learners: int) -> Replica:
@@ -100,17 +101,17 @@ class LivenessHarness:
     def add_follower(self, group_id: int, *voters: int) -> Replica:
         """Add a group whose leader in term 1 is on the first node of `voters`."""
         replica = self.add(group_id, (NODE_ID, *voters))
-        replica.raft.receive(voters[0] - 10, Append(1, INITIAL_ENTRY_ID, (), 1))
+        receive(replica.raft, voters[0] - 10, Append(1, INITIAL_ENTRY_ID, (), 1))
         return replica
 
     def set_quiesced(self, *replicas: Replica, quiesced: bool = True) -> None:
         for replica in replicas:
             replica.raft.quiesced = quiesced
-            self.liveness.on_ready_handled(replica)
+            self.liveness.reindex(replica)
 
     def reconfigure(self, replica: Replica, *configuration: Any) -> None:
         replica.raft.configuration = Configuration(*configuration)
-        self.liveness.on_ready_handled(replica)
+        self.liveness.reindex(replica)
 
     def advance(self, seconds: float) -> None:
         """Advance the clock in steps that are too short to count as a pause."""
@@ -223,7 +224,7 @@ def test_removing_unindexed_replica_changes_nothing():
 
 def test_split_replaces_index_entry_of_uninitialized_replica():
     node = Node(leases=True)
-    node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(7, 1, 2, Append(4, EntryId(1, 1), (), 1)),)))
+    node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_row(7, 1, 2, Append(4, EntryId(1, 1), (), 1)),)))
     replicas, groups_by_nodes = node.store.replicas, node.store.liveness._groups_by_nodes
     assert 7 in groups_by_nodes[()], "an uninitialized replica has no members"
     replicas.apply_split(replicas.by_group[GROUP], StartGroup(7, 0, encode_configuration(TWO_VOTERS), b"echo"))

@@ -18,16 +18,16 @@ from argosy.node.protocol.events import (
 )
 from argosy.node.protocol.messages import Done, DurableStateResponse, GetDurableState
 from argosy.node.protocol.ports import NodeIdentity, StoreHooks
-from argosy.node.protocol.raft_codec import encode_raft_row
 from argosy.node.protocol.replica_state import decode_tombstone, encode_replica_state
 from argosy.node.protocol.state_machine import ApplyResult, StopGroup
 from argosy.node.raft.messages import Append, Entry, EntryId, EntryKind, SnapshotOffer
+from argosy.node.raft.rows import encode_row
 from argosy.node.raftstore.store import Store
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
 from argosy.testing.sim.disk import MemoryLogStore, SimDisk
 from argosy.testing.sim.state_store import MemoryStateStore
 from tests.node.raftstore.store_support import CONN_ID, TWO_VOTERS, EchoMachine, FakeRoutes, sent_replies
-from tests.node.replica.handle_ready_support import append_committed, entry
+from tests.node.replica.advance_support import append_committed, entry
 from tests.node.support.replica_harness import ReplicaHarness
 
 LEFT, RIGHT, MERGE_ID = 5, 7, 3
@@ -108,14 +108,14 @@ class MergeNode:
         """Deliver committed entries from the left side's leader."""
         entries = tuple(Entry(1, EntryKind.COMMAND, body) for body in bodies)
         message = Append(1, EntryId(after, 1), entries, after + len(entries))
-        self.step(Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(LEFT, 1, 2, message),)))
+        self.step(Frame(CONN_ID, FrameKind.RAFT, (encode_row(LEFT, 1, 2, message),)))
 
     def snapshot(self, encoded_state: bytes, index: int = 9) -> None:
         """Deliver a snapshot without rows from the left side's leader, followed by its offer."""
         rows = (LEFT, 1, 2, -1, encode_replica_state(1, TWO_VOTERS, encoded_state, INITIAL_ENTRY_ID), index)
         self.step(Frame(CONN_ID, FrameKind.SNAPSHOT, rows))
         offer = SnapshotOffer(1, EntryId(index, 1), TWO_VOTERS)
-        self.step(Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(LEFT, 1, 2, offer),)))
+        self.step(Frame(CONN_ID, FrameKind.RAFT, (encode_row(LEFT, 1, 2, offer),)))
 
     @property
     def groups(self) -> list[int]:
@@ -137,7 +137,7 @@ def test_merge_destroys_right_side_and_keeps_its_rows():
     assert right_is_destroyed(node)
     assert sorted(node.disk.rows) == [b"a", b"b"]
     message = Append(1, EntryId(1, 1), (), 1)
-    node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(RIGHT, 1, 2, message),)))
+    node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_row(RIGHT, 1, 2, message),)))
     assert node.groups == [LEFT], "a late message must not recreate the replica"
 
 
@@ -145,7 +145,7 @@ def test_right_side_applies_nothing_after_a_merge_in_the_same_step():
     """Its replica state would otherwise replace its tombstone."""
     node = MergeNode()
     rows = tuple(
-        encode_raft_row(group_id, 1, 2, Append(1, EntryId(1, 1), (Entry(1, EntryKind.COMMAND, body),), 2))
+        encode_row(group_id, 1, 2, Append(1, EntryId(1, 1), (Entry(1, EntryKind.COMMAND, body),), 2))
         for group_id, body in ((LEFT, MERGED_STATE), (RIGHT, RIGHT_STATE + b"*"))
     )
     node.step(Frame(CONN_ID, FrameKind.RAFT, rows))
@@ -168,7 +168,7 @@ def test_state_change_after_snapshot_is_saved_despite_version_reset():
 def test_offer_with_lost_chunks_does_not_block_next_snapshot():
     node = MergeNode()
     offer = SnapshotOffer(1, EntryId(9, 1), TWO_VOTERS)
-    node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(LEFT, 1, 2, offer),)))
+    node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_row(LEFT, 1, 2, offer),)))
     assert not node.store.replicas.by_group[LEFT].restoring
     node.snapshot(MERGED_STATE)
     node.complete_io()
@@ -185,13 +185,13 @@ def test_snapshot_with_missing_chunks_is_not_restored():
         node = MergeNode()
         for sent in (*sequence, None):  # None stands for the offer, which may arrive twice.
             if sent is None:
-                node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(LEFT, 1, 2, offer),)))
+                node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_row(LEFT, 1, 2, offer),)))
             else:
                 node.step(Frame(CONN_ID, FrameKind.SNAPSHOT, (LEFT, 1, 2, *sent)))
         assert not node.store.replicas.by_group[LEFT].restoring, sequence
         for position, body, index in (first, second, end):
             node.step(Frame(CONN_ID, FrameKind.SNAPSHOT, (LEFT, 1, 2, position, body, index)))
-        node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(LEFT, 1, 2, offer),)))
+        node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_row(LEFT, 1, 2, offer),)))
         node.complete_io()
         assert node.disk.rows[b"a"] == ((b"a", b"", b"new"),), "the next snapshot is complete"
 
@@ -313,7 +313,7 @@ def test_durable_state_reports_only_flushed_freeze():
     node.step(LogSynced(0))
     entry = Entry(1, EntryKind.COMMAND, RIGHT_STATE + b"*")
     message = Append(1, EntryId(1, 1), (entry,), 2)
-    node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(RIGHT, 1, 2, message),)))
+    node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_row(RIGHT, 1, 2, message),)))
     while right.raft.applied < 2:
         node.step(node.pending_io.pop(0)())
     assert durable_state(RIGHT) == DurableStateResponse(2, 1, 0), (
@@ -326,7 +326,7 @@ def test_durable_state_reports_only_flushed_freeze():
 def test_uninitialized_replica_reports_no_durable_state():
     node = MergeNode()
     message = Append(1, EntryId(1, 1), (), 1)
-    node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_raft_row(9, 1, 2, message),)))
+    node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_row(9, 1, 2, message),)))
     assert sent_replies(node.step(Frame(9, FrameKind.REQUESTS, ((1, 9, 0, encode(GetDurableState())),))))[
         0
     ] == DurableStateResponse(2, 0, 0)

@@ -8,9 +8,10 @@ import pytest
 from argosy.node.base.config import BATCH_WAIT_SECONDS, REQUEST_TIMEOUT_SECONDS
 from argosy.node.protocol.messages import OVERLOADED, NotLeader
 from argosy.node.protocol.state_machine import Answer, Wait
-from argosy.node.raft.messages import Append, Heartbeat, HeartbeatReply, Ready, Role, TransferLeadership
+from argosy.node.raft.messages import Append, Heartbeat, HeartbeatReply, RareWork, Role, TransferLeadership
 from argosy.node.replica import replica
 from argosy.node.replica.proposal_batch import BatchWindow
+from tests.node.raft.single_replica import receive
 from tests.node.support.replica_harness import (
     GROUP,
     INITIAL_ENTRY_ID,
@@ -34,7 +35,7 @@ NO_LEADER = NotLeader(GROUP, 0, "")
 def test_read_under_lease_is_answered_without_messages():
     harness = ReplicaHarness(3, support=True).serve(SUPPORT_EPOCH)
     harness.submit(get(1))
-    assert harness.replies == {1: "read"}, "the reply does not wait for a Ready"
+    assert harness.replies == {1: "read"}, "the reply does not wait for the end of the step"
     harness.run_until_idle()
     assert not harness.sent_messages
 
@@ -84,9 +85,7 @@ def test_reads_of_a_dropped_round_are_redirected():
     harness = ReplicaHarness(3).serve()
     harness.submit_and_run(get(1))
     (token,) = harness.replica.pending().reads_by_round
-    ready = Ready()
-    ready.dropped_reads, ready.has_uncommon = [token], True
-    harness.replica.handle_uncommon(ready)
+    harness.replica.handle_rare_work(RareWork(dropped_reads=[token]))
     assert (harness.request_queues, harness.replies) == ({}, {1: NO_LEADER})
 
 
@@ -173,7 +172,7 @@ def test_request_unparked_after_leadership_loss_is_redirected():
     harness.machine.outcomes[1] = [Wait("token", wait_for_signal(signal))]
     harness.submit_and_run(put(1))
     harness.store.schedule(harness.replica)
-    harness.raft.receive(3, Append(3, INITIAL_ENTRY_ID, (), 1))
+    receive(harness.raft, 3, Append(3, INITIAL_ENTRY_ID, (), 1))
     assert harness.raft.role is Role.FOLLOWER
     harness.store.set_signal(signal)
     assert harness.replies == {1: REDIRECT}, "the redirect precedes on_step_down"

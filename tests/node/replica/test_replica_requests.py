@@ -1,7 +1,7 @@
 """Requests on a replica: before the leader serves (rule L1), commands, and the loss of leadership (rule F3).
 
 Reads and wait tokens are tested in tests/node/replica/test_parked_requests.py, and admin requests and applying in
-tests/node/replica/test_handle_ready.py.
+tests/node/replica/test_advance.py.
 """
 
 import pytest
@@ -28,6 +28,7 @@ from argosy.node.raft.messages import (
 )
 from argosy.node.replica.replica import LEADER_KNOWN_TOKEN, LEADER_READY_TOKEN, PendingRequests, Replica
 from argosy.ranges.base.config import VALUE_BYTES_MAX
+from tests.node.raft.single_replica import receive
 from tests.node.support.replica_harness import GROUP, INITIAL_ENTRY_ID, SUPPORT_EPOCH, ReplicaHarness, get, put
 
 REDIRECT = NotLeader(GROUP, 13, "n13")  # Replica 3 is the leader.
@@ -310,7 +311,7 @@ def test_f3_leadership_regained_within_a_step_resets_requests():
     harness.submit_and_run(put(1))
     harness.submit(put(2))
     for source, message in ((3, Append(3, INITIAL_ENTRY_ID, (), 1)), (3, TimeoutNow(3)), (2, VoteReply(4, True))):
-        harness.raft.receive(source, message)
+        receive(harness.raft, source, message)
     assert harness.raft.role is Role.LEADER
     harness.submit_and_run(put(3), get(4))
     assert harness.replies == dict.fromkeys((2, 3, 4), NO_LEADER)

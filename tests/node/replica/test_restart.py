@@ -39,7 +39,7 @@ def split_off(node: Node, group_id: int):
 
 def test_split_keeps_the_vote_of_an_uninitialized_right_side():
     node = Node(g7=RecoveredLog((4, 1, 0)))
-    assert node.store.replicas.recipients([(7, 1, 2, None)])[0].machine is None
+    assert node.store.replicas.create_uninitialized(7, 2).machine is None
     raft = split_off(node, 7)
     assert (raft.term, raft.vote) == (4, 1)
 

@@ -4,8 +4,8 @@ from collections.abc import Callable
 from typing import Any
 
 from argosy.node.protocol.events import Connected, Disconnected, Frame, Hello, PeerRole
-from argosy.node.protocol.raft_codec import encode_raft_row
 from argosy.node.raft.messages import Append, Entry, EntryId
+from argosy.node.raft.rows import encode_row
 from argosy.node.transport.tls import TlsContexts
 from argosy.node.transport.transport import Transport
 
@@ -23,7 +23,7 @@ def client_hello(cluster: bytes = b"") -> Hello:
 
 def raft_row(body: bytes) -> Any:
     """Return an `Append` with one entry, encoded as a row of a Raft frame."""
-    return encode_raft_row(5, 1, 2, Append(7, EntryId(9, 6), (Entry(7, 0, body),), 8))
+    return encode_row(5, 1, 2, Append(7, EntryId(9, 6), (Entry(7, 0, body),), 8))
 
 
 class LoopbackEndpoint:

@@ -7,6 +7,7 @@ from typing import Any
 from argosy.node.admission.requests import RequestAdmission
 from argosy.node.base.config import NodeSettings
 from argosy.node.base.coroutine import Coro, CoroutineRunner, Send
+from argosy.node.protocol.events import GroupRecord
 from argosy.node.protocol.messages import OVERLOADED, Busy, ChangeMembers, NotLeader, TransferLeader
 from argosy.node.protocol.requests import CommandRequest, QueryRequest
 from argosy.node.protocol.state_machine import Answer, ApplyResult, Proposal, Request, StartGroup, StopGroup, Wait
@@ -25,13 +26,14 @@ from argosy.node.raft.messages import (
     Tick,
     VoteReply,
 )
+from argosy.node.raft.rows import RaftRow, decode_row
 from argosy.node.replica.admin import handle_admin_request
-from argosy.node.replica.context import OutgoingMessages
-from argosy.node.replica.log_writes import LogWrite
+from argosy.node.replica.advance import advance
+from argosy.node.replica.context import OutgoingRows
 from argosy.node.replica.observer import ReplicaObserver
-from argosy.node.replica.ready import handle_readies
 from argosy.node.replica.replica import Replica
 from argosy.node.replica.reply_budget import ReplyBudget
+from tests.node.raft.single_replica import receive
 
 GROUP = 7
 INITIAL_ENTRY_ID = EntryId(1, 1)
@@ -165,7 +167,7 @@ class FakeStore:
         self.by_group: dict[int, Replica] = {}
         self.has_ample_room = False
         self.ready_queue: dict[Replica, None] = {}
-        self.written: list[tuple[EntryId, Sequence[tuple[int, RaftMessage]]]] = []
+        self.written: list[tuple[EntryId, Sequence[RaftRow]]] = []
 
     def reply(self, request: Request, reply: Any) -> None:
         self.calls.append(("reply", request.request_id, reply))
@@ -193,17 +195,16 @@ class FakeStore:
         self.calls.append(("start_task",))
         self.coroutines.start(coroutine, done)
 
-    def send_raft(self, outgoing: Sequence[OutgoingMessages]) -> None:
-        self.calls += [("send", *each) for _, messages in outgoing for each in messages]
+    def send_raft(self, outgoing: Sequence[OutgoingRows]) -> None:
+        self.calls += [("send", row[3], decode_row(row)) for _, rows in outgoing for row in rows]
 
-    def persist_all(self, writes: Sequence[LogWrite]) -> None:
-        for replica, change, messages in writes:
-            assert change.group_id == replica.group_id
-            self.calls.append(("persist", change))
-            self.written.append((replica.raft.last_entry_id, messages))
+    def persist(self, replica: Replica, change: GroupRecord, rows: Sequence[RaftRow]) -> None:
+        assert change.group_id == replica.group_id
+        self.calls.append(("persist", change))
+        self.written.append((replica.raft.last_entry_id, rows))
 
-    def send_after_sync(self, replica: Replica, messages: Sequence[tuple[int, RaftMessage]]) -> None:
-        self.calls.append(("send_after_sync", list(messages)))
+    def send_after_sync(self, replica: Replica, rows: Sequence[RaftRow]) -> None:
+        self.calls.append(("send_after_sync", [(row[3], decode_row(row)) for row in rows]))
 
     def schedule_apply(self, replica: Replica) -> None:
         self.calls.append(("schedule_apply",))
@@ -313,7 +314,7 @@ class ReplicaHarness:
         """Handle the scheduled replicas until none is left."""
         while self.store.ready_queue:
             scheduled, self.store.ready_queue = self.store.ready_queue, {}
-            handle_readies(self.store, list(scheduled))
+            advance(self.store, scheduled)
 
     def submit(self, *requests: Request) -> None:
         """Deliver requests without finishing the step."""
@@ -328,7 +329,7 @@ class ReplicaHarness:
     def receive(self, source: int, *messages: RaftMessage) -> None:
         self.store.schedule(self.replica)
         for message in messages:
-            self.raft.receive(source, message)
+            receive(self.raft, source, message)
         self.run_until_idle()
 
     def sync(self) -> None:

@@ -9,12 +9,10 @@ from tests.shortcuts.hooks import (
     dict_cache,
     never,
     recomputing,
-    replaced,
     together,
 )
 
 READER = "node.storage.state.reader:StateReader"
-STEADY = "node.replica.steady:SteadyGroups"
 
 
 def _audit_first_row(hook, original, reader, prefix, cut=False):
@@ -69,15 +67,6 @@ SHORTCUTS = (
         "Commands have the same effects in one log entry as in several.",
         "concurrent-puts",
         always("node.replica.proposal_batch:build_entries", "len(batch) == BATCH_REQUESTS_MAX"),
-    ),
-    Shortcut(
-        "steady-rows",
-        "A steady replica that has queued no message has only entries to send, persist and apply (rule Z11).",
-        "replicated-commits",
-        together(
-            replaced(f"{STEADY}.receive_appends", lambda _groups, _node, rows: rows),
-            replaced(f"{STEADY}.advance", lambda _groups, scheduled: scheduled),
-        ),
     ),
     Shortcut(
         "seeks",

@@ -142,12 +142,11 @@ SHORTCUTS = (
     ),
     Shortcut(
         "replicated-commits",
-        "Records sort before versions, resolutions commute with admission, and acknowledgements may overtake.",
+        "Records sort before versions, and resolutions commute with admission.",
         "replicated-commits",
         together(
             never(f"{INTENTS}:apply_prewrite", "writes[0][0] == primary"),
             never("txn.requests.resolve:ResolveIntents.admit", "size <= SHARED_VALUE_BYTES_MAX"),
-            never("node.raftstore.inbox:_handle_acknowledgements", "replica.raft.term == term"),
         ),
     ),
     Shortcut(

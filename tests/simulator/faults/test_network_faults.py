@@ -10,8 +10,8 @@ from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro
 from argosy.node.protocol.events import FrameKind
 from argosy.node.protocol.messages import TransferLeader
-from argosy.node.protocol.raft_codec import encode_raft_row
 from argosy.node.raft.messages import Append, Entry, EntryId
+from argosy.node.raft.rows import encode_row
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.routing.router import Router
 from argosy.testing.controls import split_at
@@ -108,7 +108,7 @@ def test_write_reply_to_a_client_is_not_reset() -> None:
 def test_support_frames_and_append_entries_are_dropped_selectively() -> None:
     world, first, second = connected_pair()
     world.network.fault_probabilities.update({SUPPORT_DROPPED: 1.0, ENTRIES_DROPPED: 1.0})
-    full, empty = (encode_raft_row(7, 1, 2, Append(3, EntryId(4, 2), each, 9)) for each in ([Entry(3, 0, b"x")], []))
+    full, empty = (encode_row(7, 1, 2, Append(3, EntryId(4, 2), each, 9)) for each in ([Entry(3, 0, b"x")], []))
     first.emit(sends=[(first.conn_id(), FrameKind.SUPPORT, "ask"), (first.conn_id(), FrameKind.RAFT, (full,))])
     world.run(5)
     assert second.frames() == [(empty,)]

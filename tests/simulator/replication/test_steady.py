@@ -11,8 +11,6 @@ import pytest
 from argosy.node.base.coroutine import Send
 from argosy.node.liveness.support import SupportGrant
 from argosy.node.protocol.messages import ChangeMembers
-from argosy.node.protocol.raft_codec import decode_raft_row
-from argosy.node.raft.core import Raft
 from argosy.node.raft.messages import (
     STEADY,
     Append,
@@ -23,7 +21,9 @@ from argosy.node.raft.messages import (
     Quiesce,
     SteppedDown,
 )
+from argosy.node.raft.rows import decode_row
 from argosy.node.replica import steady
+from argosy.node.replica.liveness import ReplicaLiveness
 from argosy.testing.runner.simulation import SimClient
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
 from tests.simulator.cluster_harness import RANGE_ID, ClusterHarness
@@ -47,7 +47,7 @@ class Group(ClusterHarness):
         send = outbox.send_raft
 
         def send_some(node, rows, now):
-            kinds = [type(decode_raft_row(row)[3]) if row[1] == RANGE_ID else None for row in rows]
+            kinds = [type(decode_row(row)) if row[1] == RANGE_ID else None for row in rows]
             self.sent.update(kinds)
             send(node, [row for row, kind in zip(rows, kinds, strict=True) if (kind, node) not in self.lost], now)
 
@@ -303,16 +303,16 @@ def test_scenario(name):
     SCENARIOS[name](1)
 
 
-def test_only_passes_need_a_ready(monkeypatch):
+def test_writes_of_a_steady_group_update_no_index_or_timer(monkeypatch):
     group = Group(1)
     group.keep_writing()
-    readies = []
-    ready = Raft.ready
-    monkeypatch.setattr(Raft, "ready", lambda raft: readies.append(raft) or ready(raft))
+    changed = []
+    reindex = ReplicaLiveness.reindex
+    monkeypatch.setattr(ReplicaLiveness, "reindex", lambda self, each: changed.append(each.raft) or reindex(self, each))
     before = group.raft(group.leading).commit
     group.world.run(1.0)
     assert group.raft(group.leading).commit - before > 100
-    assert sum(each in group.rafts() for each in readies) <= 30
+    assert sum(each in group.rafts() for each in changed) <= 30
 
 
 @pytest.mark.extended

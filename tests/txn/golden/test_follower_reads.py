@@ -188,7 +188,7 @@ def test_no_read_is_served_during_a_snapshot_restore() -> None:
     assert list(harness.on_grant())[1:] == ["r1' waits for the read index, probes the leader"]
     assert list(harness.on_catch_up()) == ["r1' ⇨ 2"]
     replica.restoring = False
-    harness.follower_reads.on_ready_handled(replica)
+    harness.follower_reads.on_advanced(replica)
     assert list(harness.drain_output()) == ["r1' → ReadRequest: 1 at 11"]
 
 

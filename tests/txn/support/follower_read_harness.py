@@ -13,6 +13,7 @@ from argosy.node.base.coroutine import Coro, CoroutineRunner, Send
 from argosy.node.protocol.messages import NotLeader, ReadIndexGrant
 from argosy.node.protocol.state_machine import Answer, GrantReadIndex, Request, StopGroup, Wait
 from argosy.node.raft.messages import ProbeLeader
+from argosy.node.raft.rows import decode_row
 from argosy.node.replica.follower_reads import READ_INDEX_TIMEOUT_SECONDS, FollowerReads
 from argosy.node.replica.proposal_batch import split_outcomes
 from argosy.node.replica.reply_budget import ReplyBudget
@@ -42,7 +43,7 @@ VERBS = (
 class FakeFollower:
     """A fake of the follower's Replica."""
 
-    restoring, is_follower = False, True
+    restoring, is_follower, replica_id = False, True, 2
 
     def __init__(self, lagging_range: "LaggingRange") -> None:
         self.group_id, self.machine, self.range = lagging_range.group_id, lagging_range.follower, lagging_range
@@ -94,7 +95,7 @@ class LaggingRange(ReplicaPair):
                 next(each for each in self.harness.ranges if each.group_id == effect.group_id).present = True
         self.follower_replica.raft.applied += 1
         yield f"r{self.group_id}' ⇨ {self.follower_replica.raft.applied}"
-        self.harness.follower_reads.on_ready_handled(self.follower_replica)
+        self.harness.follower_reads.on_advanced(self.follower_replica)
         yield from self.harness.drain_output()
         if not self.unapplied:
             assert self.leader.encode_state() == self.follower.encode_state()
@@ -142,8 +143,8 @@ class FollowerReadHarness(ScriptHarness):
         return request.message.is_long
 
     def send_raft(self, outgoing: Any) -> None:
-        ((replica, ((target, message),)),) = outgoing
-        assert (target, message) == (1, ProbeLeader(1))
+        ((replica, (row,)),) = outgoing
+        assert (row[3], decode_row(row)) == (1, ProbeLeader(1))
         self.lines.append(f"r{replica.group_id}' waits for the read index, probes the leader")
 
     def _send(self, request_id: int, instruction: Send) -> None:

@@ -9,6 +9,7 @@ from argosy.node.protocol.messages import NotLeader
 from argosy.node.raft.lease import SupportTable
 from argosy.node.raft.messages import Append, AppendReply, Configuration, EntryId, Heartbeat, Member, VoteReply
 from argosy.node.raft.progress import Progress
+from argosy.node.raft.rows import encode_row
 from argosy.testing.checkers.history import Violation
 from argosy.testing.invariants.durability_leases import DurabilityLeaseChecker
 from argosy.txn.protocol.replies import ReadResponse
@@ -51,9 +52,11 @@ class FakeNode:
         self.store = self.port = SimpleNamespace(
             replicas=replicas,
             send_raft=lambda *sent: self.sent.append(sent),
-            send_raft_rows=self.sent.append,
             reply=lambda *sent: self.sent.append(sent),
         )
+
+    def send(self, target, message):
+        self.store.send_raft([(self.replica, [encode_row(7, self.node, target, message)])])
 
     def __str__(self):
         return self.name
@@ -75,10 +78,10 @@ def test_election_during_a_valid_lease_is_detected():
 def test_announcing_an_unapplied_commit_index_is_detected(make):
     checker, node = DurabilityLeaseChecker(None), FakeNode("n1", 2, 0.0)
     checker.attach(node, node.store)
-    node.store.send_raft([(node.replica, [(2, make(4))])])
+    node.send(2, make(4))
     assert len(node.sent) == 1
     with pytest.raises(Violation, match="n1 announced a commit index of group 7 that it has not applied"):
-        node.store.send_raft([(node.replica, [(2, make(5))])])
+        node.send(2, make(5))
 
 
 def attach_checker(*nodes, leader=1):
@@ -94,9 +97,9 @@ def attach_checker(*nodes, leader=1):
 def test_acknowledgement_in_a_term_that_is_not_durable_is_detected():
     node = FakeNode("n1", 3)
     attach_checker(node)
-    node.store.send_raft([(node.replica, [(2, AppendReply(2, 4, 0))])])
+    node.send(2, AppendReply(2, 4, 0))
     with pytest.raises(Violation, match="n1 acknowledged an Append of group 7 in term 3, but its durable term is 2"):
-        node.store.send_raft([(node.replica, [(2, AppendReply(3, 4, 0))])])
+        node.send(2, AppendReply(3, 4, 0))
 
 
 def test_vote_while_supporting_the_leader_is_detected():
@@ -104,12 +107,12 @@ def test_vote_while_supporting_the_leader_is_detected():
     attach_checker(leader, voter)
     vote = VoteReply(2, True)
     leader.raft.support.record_grant(2, 4, 11.0)  # an earlier support epoch than that of the acknowledgement
-    voter.store.send_raft([(voter.replica, [(3, vote)])])
+    voter.send(3, vote)
     leader.raft.support.record_grant(2, 5, 11.0)
     with pytest.raises(Violation, match=r"replica 3 .* but the leader n1 relies on its support for another 1\.000 s"):
-        voter.store.send_raft([(voter.replica, [(3, vote)])])
+        voter.send(3, vote)
     leader.clock = 11.0
-    voter.store.send_raft([(voter.replica, [(3, vote)])])
+    voter.send(3, vote)
 
 
 @pytest.mark.parametrize(("term_start_index", "change_index", "prior_index"), [(3, 6, 5), (5, 6, 2)])
@@ -158,7 +161,7 @@ def test_deleted_log_counts_only_if_it_had_the_entry_and_its_range_is_merging(ac
     raft.configuration_at, raft.log = lambda _: raft.configuration, SimpleNamespace(term=lambda _: 2)
     raft.commit, leader.replica.machine.frozen_merge_id = 3, merge_id
     checker.after_step(leader, [leader.replica])
-    follower.store.send_raft([(follower.replica, [(1, AppendReply(2, acknowledged, 0))])])
+    follower.send(1, AppendReply(2, acknowledged, 0))
     follower.disk.logs.clear()
     raft.commit, follower.dead = 4, False
     with nullcontext() if acknowledged == 4 and merge_id else pytest.raises(Violation, match="not durable"):

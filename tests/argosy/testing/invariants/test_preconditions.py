@@ -8,9 +8,9 @@ from argosy.node.base.codec import encode
 from argosy.node.liveness.support import SupportGrant
 from argosy.node.protocol.events import RAFT, SUPPORT, Frame, RecoveredLog
 from argosy.node.protocol.messages import Done, NotLeader
-from argosy.node.protocol.raft_codec import encode_raft_row
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.messages import EntryId, SnapshotOffer, VoteRequest
+from argosy.node.raft.rows import encode_row
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
 from argosy.ranges.base.keys import encode_key
@@ -129,7 +129,7 @@ def test_fortifying_follower_adopts_a_term_only_for_a_transfer():
     subject = CheckedReplica(leads=False)
     subject.raft.term += 1
     forced, other = (
-        encode_raft_row(RANGE_ID, 9, 1, VoteRequest(subject.raft.term, INITIAL_ENTRY_ID, forced=each))
+        encode_row(RANGE_ID, 9, 1, VoteRequest(subject.raft.term, INITIAL_ENTRY_ID, forced=each))
         for each in (True, False)
     )
     subject.node.stepper.last_events = [Frame(1, RAFT, (forced, other))]

@@ -1,4 +1,4 @@
-"""The helpers that test_handle_ready.py shares with other tests."""
+"""The helpers that test_advance.py shares with other tests."""
 
 from argosy.node.raft.membership import encode_configuration
 from argosy.node.raft.messages import Append, Configuration, Entry, EntryKind, Member

@@ -8,7 +8,6 @@ from hypothesis import strategies as st
 
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.events import FrameKind
-from argosy.node.protocol.raft_codec import decode_raft_messages, encode_raft_row
 from argosy.node.raft.config import ENTRIES_PER_APPEND_MAX
 from argosy.node.raft.messages import (
     Append,
@@ -28,6 +27,8 @@ from argosy.node.raft.messages import (
     VoteReply,
     VoteRequest,
 )
+from argosy.node.raft.rows import decode_row, encode_row
+from argosy.node.raftstore.inbox import check_raft_rows
 from argosy.node.transport.frame import decode_payload, encode_payload
 
 CONFIGURATION = Configuration(3, 5, (Member(1, 1), Member(2, 2)), (Member(1, 1),), (Member(4, 9),))
@@ -55,19 +56,20 @@ ROUTE = (5, 2, 3)  # The group and the two replicas.
 
 def round_trip(*rows: Any) -> list[Any]:
     """Encode rows as a frame, and return the messages that the receiver decodes."""
-    return decode_raft_messages(decode_payload(FrameKind.RAFT, encode_payload(FrameKind.RAFT, rows)))
+    received = check_raft_rows(decode_payload(FrameKind.RAFT, encode_payload(FrameKind.RAFT, rows)))
+    return [(*row[1:4], decode_row(row)) for row in received]
 
 
 @pytest.mark.parametrize("sent", MESSAGES, ids=str)
 def test_raft_message_round_trip(sent: Any) -> None:
-    ((*route, received),) = round_trip(encode_raft_row(*ROUTE, sent))
+    ((*route, received),) = round_trip(encode_row(*ROUTE, sent))
     assert (tuple(route), received) == (ROUTE, sent)
     assert type(received) is type(sent)
 
 
 def test_named_tuples_keep_their_types() -> None:
     (append, offer) = (
-        each[3] for each in round_trip(*(encode_raft_row(*ROUTE, MESSAGES[position]) for position in (4, 10)))
+        each[3] for each in round_trip(*(encode_row(*ROUTE, MESSAGES[position]) for position in (4, 10)))
     )
     assert [type(each) for each in append.entries] == [Entry] * 3
     assert type(append.prev) is EntryId
@@ -75,7 +77,7 @@ def test_named_tuples_keep_their_types() -> None:
 
 
 def test_first_number_identifies_message_class() -> None:
-    assert {encode_raft_row(*ROUTE, sent)[0]: type(sent).__name__ for sent in MESSAGES} == {
+    assert {encode_row(*ROUTE, sent)[0]: type(sent).__name__ for sent in MESSAGES} == {
         1: "VoteRequest", 2: "VoteReply", 3: "Append", 4: "AppendReply", 5: "AppendReject", 6: "Heartbeat",
         7: "HeartbeatReply", 8: "SnapshotOffer", 9: "TimeoutNow", 10: "Quiesce", 11: "SteppedDown", 12: "ProbeLeader",
     }  # fmt: skip
@@ -127,4 +129,4 @@ ENTRIES = st.lists(
 def test_arbitrary_entries_round_trip(entries: list[Entry]) -> None:
     entries.sort(key=lambda each: each.term)
     sent = Append(3, EntryId(1, 0), tuple(entries), 0)
-    assert round_trip(encode_raft_row(*ROUTE, sent)) == [(*ROUTE, sent)]
+    assert round_trip(encode_row(*ROUTE, sent)) == [(*ROUTE, sent)]

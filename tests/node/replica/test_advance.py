@@ -1,4 +1,4 @@
-"""A replica's handling of a `Ready`: the order of its steps, admin requests, wait tokens and background tasks."""
+"""How a replica advances: the order of its stages, admin requests, wait tokens and background tasks."""
 
 from argosy.node.protocol.messages import Busy, Done, NotLeader, Refused
 from argosy.node.protocol.state_machine import ApplyResult, Wait
@@ -19,7 +19,7 @@ from argosy.node.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from tests.node.replica.handle_ready_support import WITHOUT_REPLICA_1, append_committed, configuration_entry, entry
+from tests.node.replica.advance_support import WITHOUT_REPLICA_1, append_committed, configuration_entry, entry
 from tests.node.support.replica_harness import (
     GROUP,
     INITIAL_ENTRY_ID,

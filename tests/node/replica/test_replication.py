@@ -1,6 +1,6 @@
-"""The checks and the stored fields of the steady path (rule Z11), on one store whose peers and disk the test plays.
+"""The checks and the stored fields of replication (rule Z11), on one store whose peers and disk the test plays.
 
-Ids, terms and indexes all differ, so that no field can stand in for another. `tests/mutants/steady_rows.txt` has a bug
+Ids, terms and indexes all differ, so that no field can stand in for another. `tests/mutants/replication.txt` has a bug
 for each check and each field.
 """
 
@@ -20,7 +20,6 @@ from argosy.node.protocol.events import (
     RecoveredLog,
 )
 from argosy.node.protocol.messages import Done
-from argosy.node.protocol.raft_codec import decode_raft_row, encode_raft_row
 from argosy.node.protocol.replica_state import encode_replica_state
 from argosy.node.protocol.state_machine import Request, Wait
 from argosy.node.raft.membership import encode_configuration
@@ -43,6 +42,8 @@ from argosy.node.raft.messages import (
     SteppedDown,
     VoteReply,
 )
+from argosy.node.raft.rows import decode_row, encode_row
+from argosy.node.replica.advance import advance
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
 from argosy.node.replica.replica import LEADER_KNOWN_TOKEN
 from tests.node.raftstore.store_support import CONN_ID, GROUP, EchoMachine, Node, sent_replies
@@ -77,9 +78,10 @@ class ScriptedNode(Node):
             self.sequence = effects.record.sequence
             self.records += effects.record.groups
         for conn_id, kind, rows in effects.sends:
-            for group_id, source, target, message in map(decode_raft_row, rows if kind == FrameKind.RAFT else ()):
+            for row in rows if kind == FrameKind.RAFT else ():
+                group_id, source, target = row[1:4]
                 assert group_id != GROUP or (source, conn_id) == (OWN, CONNECTIONS[target])
-                self.sent.append((target, message))
+                self.sent.append((target, decode_row(row)))
         self.replies += sent_replies(effects)
         return effects
 
@@ -87,10 +89,9 @@ class ScriptedNode(Node):
         self.step(*[frame(source, each) for each in messages])
 
     def prepare(self, source, message):
-        """Deliver a message and sync its writes, without the code for rows."""
+        """Deliver a message, sync its writes, and forget the output."""
         self.store.schedule(self.replica)
-        self.raft.receive(source, message)
-        self.step()
+        self.receive(source, message)
         self.sync()
         self.take()
 
@@ -109,7 +110,7 @@ class ScriptedNode(Node):
 
 
 def frame(source, message, target=OWN, group_id=GROUP):
-    return Frame(CONNECTIONS[source], FrameKind.RAFT, (encode_raft_row(group_id, source, target, message),))
+    return Frame(CONNECTIONS[source], FrameKind.RAFT, (encode_row(group_id, source, target, message),))
 
 
 @pytest.fixture(autouse=True)
@@ -226,7 +227,7 @@ def test_append_restarts_the_timer_of_a_follower_that_is_not_steady(follower):
     assert follower.raft.deadline > deadline
 
 
-def test_append_does_not_overtake_a_write_that_the_general_path_has_yet_to_make(follower):
+def test_appends_of_one_step_share_a_write(follower):
     follower.receive(FIRST, Append(TERM, EntryId(3, OLD_TERM), (NEW,), 2), Append(TERM, EntryId(4, TERM), (NEW,), 2))
     assert follower.take() == ([GroupRecord(GROUP, (TERM, THIRD, 2), 4, [NEW, NEW])], [])
     follower.sync()
@@ -253,16 +254,15 @@ def test_replica_that_a_merge_removes_in_the_same_step_applies_nothing(follower,
     other = ScriptedNode(TERM, THIRD)
     other.raft.support.supporting[1] = EPOCH
     other.prepare(FIRST, Heartbeat(TERM, 2, 0, STEADY))
-    by_group, apply = follower.store.replicas.by_group, EchoMachine.apply
-    other.replica.group_id, by_group[GROUP + 1] = GROUP + 1, other.replica
+    apply = EchoMachine.apply
     follower.raft.commit = other.raft.commit = 3
 
     def merge(*arguments):
-        by_group.pop(GROUP + 1, None)
+        other.store.replicas.remove(GROUP, OWN)
         return apply(*arguments)
 
     monkeypatch.setattr(EchoMachine, "apply", merge)
-    assert not follower.store.steady.advance([follower.replica, other.replica])
+    advance(follower.store, [follower.replica, other.replica])
     assert (follower.raft.applying, other.raft.applying) == (3, 2)
 
 
@@ -274,7 +274,7 @@ def test_append_is_dropped_while_the_memtable_is_overfull(follower, monkeypatch)
 
 def test_append_is_dropped_while_the_disk_has_no_room(follower, monkeypatch):
     monkeypatch.setattr(follower.store.dispatcher.disk, "active", True)
-    monkeypatch.setattr(type(follower.store.dispatcher.disk), "admit_append", lambda *_: None)
+    monkeypatch.setattr(type(follower.store.dispatcher.disk), "admit_entries", lambda *_: None)
     follower.receive(FIRST, Append(TERM, LAST, (NEW,), 2))
     assert follower.take() == ([], [])
 
@@ -293,8 +293,10 @@ def test_follower_whose_leader_has_stepped_down_gets_its_timer_back(follower):
     follower.now = 5.0
     follower.step()
     follower.raft.support.record_grant(3, EPOCH, 50.0)
+    quiesced = follower.store.liveness.support.quiesced.groups
+    assert GROUP in quiesced
     follower.receive(FIRST, SteppedDown(TERM))
-    assert follower.replica.scheduled_at == follower.raft.deadline < inf
+    assert follower.replica.scheduled_at == follower.raft.deadline < inf and GROUP not in quiesced
 
 
 def test_quiesced_follower_frees_its_queues(follower):

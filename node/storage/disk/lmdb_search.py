@@ -7,7 +7,7 @@ SEARCH_ERRORS only means that the caller must ask `TreeReader`.
 
 import struct
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from struct import Struct
 from typing import Final
 
@@ -119,11 +119,12 @@ class TreeSearch(TreeReader):
         """Read one page."""
         return RawPage(number, kind, self.file.read_one(number * self._page_bytes, self._page_bytes))
 
-    def read_pages(self, numbers: Iterable[int]) -> Iterator[bytes]:
-        """Read several pages, with one call for each run of neighbours."""
-        size = self._page_bytes
-        runs = self.file.read(join_extents([(number * size, size) for number in numbers]))
-        return (run[offset : offset + size] for run in runs for offset in range(0, len(run), size))
+    def read_pages(self, numbers: Sequence[int]) -> list[bytes]:
+        """Read several pages, with one call for each run of neighbours in the file."""
+        size, ascending = self._page_bytes, sorted(numbers)
+        runs = self.file.read(join_extents([(number * size, size) for number in ascending]))
+        pages = [run[offset : offset + size] for run in runs for offset in range(0, len(run), size)]
+        return list(map(dict(zip(ascending, pages, strict=True)).__getitem__, numbers))
 
     def nodes_around(self, tree: Tree, key: bytes) -> list[tuple[RawPage, int]]:
         """Return the leaf and offset of the last row below a key and of the next row, as far as they exist."""

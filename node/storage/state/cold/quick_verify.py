@@ -8,10 +8,10 @@ from typing import Final, NamedTuple
 
 from argosy.node.base.errors import CorruptionError
 from argosy.node.storage.disk.lmdb_btree import KEYS_END
-from argosy.node.storage.disk.lmdb_search import SEARCH_ERRORS, LeafBounds, TreeSearch
+from argosy.node.storage.disk.lmdb_search import SEARCH_ERRORS, LeafBounds, RawPage, TreeSearch
 from argosy.node.storage.disk.page_cache import CachedFile, NotCached
 from argosy.node.storage.state.cold.leaf_check import CheckedRows
-from argosy.node.storage.state.digests import KEY_PREFIX, DigestSegment, decode_digest
+from argosy.node.storage.state.digests import KEY_PREFIX, SEGMENT_BYTES_MAX, Digest, DigestSegment, decode_digest
 from argosy.node.storage.state.format import DIGESTS_TREE, ROWS_TREE
 from argosy.node.storage.state.long_keys import MARKER_BYTES, NODES_START
 
@@ -28,19 +28,25 @@ class IntactSpan(NamedTuple):
 
 
 class QuickVerifier(TreeSearch):
-    """The segments of the newest commit."""
+    """The segments of the newest commit.
+
+    Finding a segment costs as much as checking it. A reader that moves from one segment to the next therefore gets
+    further ones in the same direction verified with it, up to half of what it has passed.
+    """
 
     def __init__(self, file: CachedFile) -> None:
         super().__init__(file)
         # The places of the segments whose leaves are being fetched, by the key that was asked for.
         self._postponed: dict[bytes, tuple[DigestSegment, list[LeafBounds]]] = {}
+        self._latest = IntactSpan(b"", KEYS_END, [])
+        self._passed_bytes = 0  # in the adjacent segments that were verified in a row
 
     def confirm(self, key: bytes, bytes_min: int = 0) -> IntactSpan | None:
         """Verify a key's segment, and following ones up to `bytes_min`. Returns None in doubt. Raises `NotCached`."""
         place = None
         try:
             place = self._postponed.pop(key, None) or self._locate(key, bytes_min)
-            return self._check(*place) if place[0].start <= key < place[0].end else None
+            span = self._check(*place) if place[0].start <= key < place[0].end else None
         except NotCached:
             if len(self._postponed) >= POSTPONED_MAX:
                 self._postponed.clear()
@@ -48,16 +54,41 @@ class QuickVerifier(TreeSearch):
                 self._postponed[key] = place
             raise
         except DOUBTS:
-            return None
+            span = None
+        is_adjacent = span and (span.start == self._latest.end or span.end == self._latest.start)
+        self._passed_bytes = self._passed_bytes + place[0].digest.size if place and is_adjacent else 0
+        self._latest = span or self._latest
+        return span
 
     def _locate(self, key: bytes, bytes_min: int) -> tuple[DigestSegment, list[LeafBounds]]:
-        segment = _find_segments(self, key, bytes_min)
+        segment = self._find_segments(key, bytes_min)
         leaves = []
         for leaf in self.leaves_from(self.tree(ROWS_TREE), segment.start):
             leaves.append(leaf)
             if leaf[2] > segment.end or len(leaves) > segment.digest.rows + 1:
                 break
         return segment, leaves
+
+    def _find_segments(self, key: bytes, bytes_min: int) -> DigestSegment:
+        """Return the segment of a key, joined with further ones as far as one leaf has their records."""
+        nodes = self.nodes_around(self.tree(DIGESTS_TREE), KEY_PREFIX + key + b"\0")
+        start, digest = _record(*nodes[0])
+        end, following = _record(*nodes[1]) if len(nodes) > 1 else (KEYS_END, digest)
+        is_reverse = end == self._latest.start
+        if is_reverse or start == self._latest.end:
+            bytes_min = max(bytes_min, min(self._passed_bytes // 2, SEGMENT_BYTES_MAX))
+        if digest.size < bytes_min and (is_reverse or end < KEYS_END):
+            page, offset = nodes[0 if is_reverse else 1]
+            slot = page.offsets.tolist().index(offset)
+            for each in page.offsets[:slot][::-1] if is_reverse else page.offsets[slot + 1 :]:
+                if is_reverse:
+                    start, added = _record(page, each)
+                else:
+                    added, (end, following) = following, _record(page, each)
+                digest = digest.plus(added)
+                if digest.size >= bytes_min:
+                    break
+        return DigestSegment(start, end, digest)
 
     def _check(self, segment: DigestSegment, leaves: list[LeafBounds]) -> IntactSpan | None:
         """Check a segment, and the leaf of the row on each side, where a cursor may also land."""
@@ -82,20 +113,5 @@ class QuickVerifier(TreeSearch):
         return CheckedRows(self, [leaf], b"", b"").keys[-1 if reverse else 0]
 
 
-def _find_segments(search: TreeSearch, key: bytes, bytes_min: int) -> DigestSegment:
-    """Return the segment of a key, joined with following ones as far as one leaf has their records."""
-    tree = search.tree(DIGESTS_TREE)
-    nodes = search.nodes_around(tree, KEY_PREFIX + key + b"\0")
-    if bytes_min and len(nodes) > 1:
-        page, offset = nodes[1]
-        nodes += [(page, each) for each in page.offsets[page.offsets.tolist().index(offset) + 1 :]]
-    records = (decode_digest(page.key(offset), page.value(offset), "") for page, offset in nodes)
-    start, digest = next(records)
-    end, following = next(records, (KEYS_END, digest))
-    for next_end, next_digest in records:
-        if digest.size >= bytes_min:
-            break
-        digest = digest.plus(following)
-        end = next_end
-        following = next_digest
-    return DigestSegment(start, end, digest)
+def _record(page: RawPage, offset: int) -> tuple[bytes, Digest]:
+    return decode_digest(page.key(offset), page.value(offset), "")

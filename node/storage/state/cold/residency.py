@@ -47,7 +47,7 @@ def touch_window(search: TreeSearch, window: ScanWindow) -> bytes:
     )
     walk = _Walk(search, window, may_have_large_values=tree.overflow_pages > 0)
     while numbers := [leaf[0] for leaf in islice(leaves, walk.leaves_wanted())]:
-        for number, data in zip(numbers, search.read_pages(numbers), strict=False):
+        for number, data in zip(numbers, search.read_pages(numbers), strict=True):
             walk.add(RawPage(number, LEAF, data))
     search.file.read(join_extents(sorted(walk.large_values)))
     if walk.is_full:

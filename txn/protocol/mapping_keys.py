@@ -63,6 +63,8 @@ def pack_prefix(prefix: Key) -> bytes:
 
 
 def _pack(key: object, depth: int) -> bytes:
+    if type(key) is int:
+        return _pack_integer(key)
     if isinstance(key, str):
         # Lone surrogates occur in file names. Their three-byte form keeps the order of code points.
         return b"%c%b\x00" % (TEXT, _escape(key.encode("utf-8", "surrogatepass")))
@@ -74,7 +76,7 @@ def _pack(key: object, depth: int) -> bytes:
         return b"%c%b\x00" % (TUPLE, b"".join([_pack(each, depth + 1) for each in key]))
     if isinstance(key, UUID):
         return b"%c%b" % (UUID_TAG, key.bytes)
-    if isinstance(key, int | SupportsIndex) and not isinstance(key, bool):  # This also accepts NumPy integers.
+    if isinstance(key, SupportsIndex) and not isinstance(key, bool):  # This also accepts NumPy integers.
         try:
             return _pack_integer(index(key))
         except TypeError:  # An array has `__index__` too.

@@ -192,22 +192,25 @@ def _find_classes(value: object) -> set[type]:
     Raises ValueError if encoding would overflow the stack, or would visit more elements than a value can hold.
     """
     # Each level has its containers by id, with how often they occur. A shared one is thus visited once per level.
-    level, element_count = {id(value): (value, 1)}, 0
+    level: dict[int, tuple[Any, int]] = {id(value): (value, 1)}
+    element_count = 0
     classes: set[type] = set()
     for depth in count(1):
         below: dict[int, tuple[object, int]] = {}
         for each, times in level.values():
-            classes.add(tuple if isinstance(each, tuple) else type(each))
-            if not isinstance(each, Collection) or isinstance(each, str | bytes | bytearray):
+            classes.add(kind := tuple if isinstance(each, tuple) else type(each))
+            is_common = kind is dict or kind is list  # The abstract classes take ten times as long to test.
+            if not is_common and (not isinstance(each, Collection) or isinstance(each, str | bytes | bytearray)):
                 continue
             if depth > DEPTH_MAX:
                 raise ValueError(f"it contains itself, or is nested more than {DEPTH_MAX} deep")
             element_count += times * len(each)
             if element_count > VALUE_BYTES_MAX:
                 raise ValueError(f"value too large (the limit is {VALUE_BYTES_MAX} bytes)")
-            for child in [*each, *each.values()] if isinstance(each, Mapping) else each:
+            for child in [*each, *each.values()] if kind is not list and isinstance(each, (dict, Mapping)) else each:
                 if type(child) not in _COMMON_SCALARS:
-                    below[id(child)] = (child, times + below.get(id(child), (child, 0))[1])
+                    known = below.get(identity := id(child))
+                    below[identity] = (child, times if known is None else times + known[1])
         if not (level := below):
             break
     return classes - _COMMON_SCALARS

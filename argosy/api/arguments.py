@@ -20,14 +20,14 @@ def as_bytes(value: BytesOrStr) -> bytes:
         return value
     if isinstance(value, str):
         return value.encode("utf-8")
-    if isinstance(value, bytes | bytearray | memoryview):
+    if isinstance(value, (bytes, bytearray, memoryview)):
         return bytes(value)
     raise BadType(f"keys and values must be bytes or str, not {type(value).__name__}")
 
 
 def as_keys(keys: Iterable[BytesOrStr]) -> list[bytes]:
     """Convert several keys to bytes. Raises BadType for a single key, which would be iterated by character."""
-    if isinstance(keys, str | bytes):
+    if isinstance(keys, (str, bytes)):
         raise BadType(f"expected an iterable of keys, not the single key {keys!r}; put it in a list")
     return [as_bytes(key) for key in keys]
 

@@ -127,7 +127,7 @@ class AsyncBackupMethods:
 
 
 def _retained_seconds(retain: Duration | None) -> float | None:
-    if isinstance(retain, int | float) and 0 <= retain < PLAIN_RETAIN_SECONDS_MIN:
+    if isinstance(retain, (int, float)) and 0 <= retain < PLAIN_RETAIN_SECONDS_MIN:
         raise BadInput(f"retain={retain} would keep only the backups of the last {retain} seconds; pass a timedelta")
     return to_seconds(retain)
 

@@ -34,12 +34,12 @@ def transactional(function: Callable[..., Any]) -> Callable[..., Any]:
 
     @wraps(function)
     def call(target: Any, *arguments: Any, **named: Any) -> Any:
-        if isinstance(target, Database | AsyncDatabase):
+        if isinstance(target, (Database, AsyncDatabase)):
             return target.run(function, *arguments, **named)
         if isinstance(target, AsyncTransaction) and iscoroutinefunction(function):
             body = partial(function, target, *arguments, **named)
             return unfinished_calls(target._txn).track(function.__qualname__, body)
-        if isinstance(target, Transaction | AsyncTransaction):
+        if isinstance(target, (Transaction, AsyncTransaction)):
             return function(target, *arguments, **named)
         raise TypeError(
             f"the first argument of the transactional function {function.__qualname__} must be a database or "

@@ -105,7 +105,7 @@ def wait_for_rules(
     database: KvDatabase, name: str | None, progress: Progress | None, timeout: float | None
 ) -> Job[None]:
     """Wait until the rule with this name is met, or all. Raises BadInput or Unavailable."""
-    if timeout is not None and not (isinstance(timeout, int | float) and timeout >= 0):
+    if timeout is not None and not (isinstance(timeout, (int, float)) and timeout >= 0):
         raise BadInput(f"the timeout must be a number of seconds or None, not {timeout!r}")
     exported: ExportedRules = yield _export_rules(database)
     rules = [each for each in exported.rules if name in (None, each.name)]

@@ -258,7 +258,7 @@ def connect_async(
             return await _async_connection(
                 dsn, None, target, nearest, dsn._core.timeout if timeout is None else seconds, autocommit
             )
-        if not isinstance(dsn, str | PathLike) or is_address(dsn):
+        if not isinstance(dsn, (str, PathLike)) or is_address(dsn):
             owner = databases.SharedDatabase()
             open_database = partial(argosy.connect, _seeds(dsn), tls_dir=tls_dir, timeout=seconds)
         else:
@@ -345,7 +345,7 @@ def _check_options(dsn: object, tls_dir: str | PathLike[str] | None, shared: boo
             f"dsn must be a directory path, addresses or an argosy.{kind.__name__}, not {type(dsn).__name__}; "
             "dbapi.connect takes a database from `with`, and dbapi.connect_async one from `async with`"
         )
-    is_local = isinstance(dsn, str | PathLike) and not is_address(dsn)
+    is_local = isinstance(dsn, (str, PathLike)) and not is_address(dsn)
     if tls_dir is not None and is_local:
         raise InterfaceError(
             f"tls_dir applies only to cluster addresses, but {str(dsn)!r} is a data directory; omit tls_dir", "08001"
@@ -363,7 +363,7 @@ def _open_database(
     stack: ExitStack,
 ) -> Database:
     """Return the database that `dsn` names. It stays open until `stack` is closed."""
-    if not isinstance(dsn, str | PathLike) or is_address(dsn):
+    if not isinstance(dsn, (str, PathLike)) or is_address(dsn):
         return stack.enter_context(argosy.connect(_seeds(dsn), tls_dir=tls_dir, timeout=timeout))
     open_database = _opener(dsn, shared, read_only, timeout)
     if dsn in (MEMORY_PATH, ""):  # The empty path is an error, although its real path is the current directory.

@@ -73,7 +73,7 @@ class ArgosyCompiler(PGCompiler):
         if keys is None:
             return ""
         target = self.index_target(clause)
-        if clause.inferred_target_whereclause is not None or not all(isinstance(each, str | Column) for each in keys):
+        if clause.inferred_target_whereclause is not None or not all(isinstance(each, (str, Column)) for each in keys):
             self.literal_conflict_target = target
         return target
 

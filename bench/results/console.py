@@ -52,7 +52,7 @@ def format_ranges(count: int) -> str:
 
 
 def _format_value(value: Any) -> str:
-    return json.dumps(value) if isinstance(value, dict | list) else str(value)
+    return json.dumps(value) if isinstance(value, (dict, list)) else str(value)
 
 
 def print_changes(changes: Sequence[MetricChange], as_json: bool, include_unchanged: bool) -> None:

@@ -19,9 +19,9 @@ def format_cell(value: object) -> str:
     """Format a field of a row for people."""
     if isinstance(value, bool):
         return "yes" if value else "no"
-    if isinstance(value, int | float):
+    if isinstance(value, (int, float)):
         return f"{value:,}"
-    if isinstance(value, list | tuple):
+    if isinstance(value, (list, tuple)):
         return ", ".join(map(format_cell, value))
     if isinstance(value, dict):
         return ", ".join(f"{heading_of(str(name))}: {format_cell(each)}" for name, each in value.items())

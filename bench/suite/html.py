@@ -186,6 +186,6 @@ def _table(headings: Sequence[str], rows: Iterable[Sequence[Any]]) -> str:
 
 
 def _cell(value: Any) -> str:
-    if isinstance(value, int | float):
+    if isinstance(value, (int, float)):
         return f'<td class="number">{format_cell(value)}</td>'
     return f"<td>{escape(format_cell(value))}</td>"

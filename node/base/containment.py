@@ -30,7 +30,7 @@ def origin_of(error: BaseException) -> str:
 
 def is_storage_failure(error: BaseException) -> bool:
     """Return whether an error comes from the node's files, so that the node must stop."""
-    return isinstance(error, NodeError | OSError) or type(error).__module__ == "lmdb"
+    return isinstance(error, (NodeError, OSError)) or type(error).__module__ == "lmdb"
 
 
 def count_error(origin: str) -> int:

@@ -467,5 +467,5 @@ def _fail(error: Exception) -> Coro[None]:
 def _raise_on_error(_: Any, error: BaseException | None) -> None:
     # A client's background work ends when its user loses a role, or a node reports a bug. The application's next call
     # gets the same error.
-    if error is not None and not isinstance(error, PermissionDenied | InternalError):
+    if error is not None and not isinstance(error, (PermissionDenied, InternalError)):
         raise error

@@ -67,4 +67,4 @@ class SendGate:
         if needed > known_version:
             reason = f"{type(message).__name__} needs cluster version {needed}; {FINALIZE_ADVICE}"
             return Withheld(row, message, Unsupported(reason))
-        return self._check(row, message.body, known_version) if isinstance(message, ProxyRequest | ActAs) else None
+        return self._check(row, message.body, known_version) if isinstance(message, (ProxyRequest, ActAs)) else None

@@ -92,7 +92,7 @@ def _hosts(certificate: x509.Certificate) -> tuple[str, ...]:
         names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:
         return ()
-    return tuple(str(each.value) for each in names if isinstance(each, x509.DNSName | x509.IPAddress))
+    return tuple(str(each.value) for each in names if isinstance(each, (x509.DNSName, x509.IPAddress)))
 
 
 def _alternative_name(host: str) -> x509.GeneralName:

@@ -17,9 +17,9 @@ def value_identity(value: object) -> Hashable:
     kind: object = type(value)
     if kind is int or kind is str or value is None:
         return value
-    if isinstance(value, tuple | list):
+    if isinstance(value, (tuple, list)):
         return tuple, *map(value_identity, value)
-    if isinstance(value, Decimal | float):
+    if isinstance(value, (Decimal, float)):
         return kind, str(value)
     if isinstance(value, Interval):
         return kind, value.parts

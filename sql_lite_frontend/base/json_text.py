@@ -68,7 +68,7 @@ def load(text: str) -> Value:
 
 def dump(value: Value, canonical: bool = False, depth: int = 0) -> str:
     """Write a loaded value, either as canonical JSONB or without spaces, as SQLite does."""
-    if not isinstance(value, dict | list):
+    if not isinstance(value, (dict, list)):
         return f"{value:f}" if isinstance(value, Decimal) else quote(value)
     if depth >= DEPTH_MAX:
         raise too_deep()

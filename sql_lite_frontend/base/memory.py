@@ -19,7 +19,7 @@ POLL_SECONDS = 0.05
 def estimate_row_bytes(row: Row) -> int:
     """Estimate the memory that a row takes, in bytes."""
     return ROW_OVERHEAD_BYTES + sum(
-        len(each) if isinstance(each, str | bytes) else 32 if type(each) is not Array else _array_bytes(each)
+        len(each) if isinstance(each, (str, bytes)) else 32 if type(each) is not Array else _array_bytes(each)
         for each in row
     )
 

@@ -275,7 +275,7 @@ def _type_infos(expressions: Sequence[Expression]) -> tuple[TypeInfo, ...]:
 
 def _point_span(node: plan.Root) -> SpanEvaluator | None:
     """Return the span evaluator of the plan's leaf scan if that scan reads a single key, or else None."""
-    while not isinstance(node, plan.Leaf | plan.Binary):
+    while not isinstance(node, (plan.Leaf, plan.Binary)):
         node = node.source
     return SpanEvaluator(node) if isinstance(node, plan.Scan) and node.is_point and node.span.is_single else None
 
@@ -287,7 +287,7 @@ def _first_row(prepared: plan.PreparedPlan) -> FirstRow | None:
         node = node.source
     if isinstance(node, plan.Scan) and node.index.is_primary:
         return FirstRow(node.table, mode=None, is_only_read=not _uses_unlocked_objects(prepared))
-    if isinstance(node, plan.Update | plan.Delete):
+    if isinstance(node, (plan.Update, plan.Delete)):
         mode = ROW_MODES["update" if isinstance(node, plan.Delete) else "no key update"]
     elif isinstance(node, plan.Lock) and node.limit is None and [each.policy for each in node.targets] == ["wait"]:
         mode = ROW_MODES[node.targets[0].mode]

@@ -37,7 +37,7 @@ class Portions:
         """Begin a run, or begin it again. A query that cannot be divided returns all its rows in the first."""
         self._present = []
         node = prepared.root
-        while isinstance(node, plan.Project | plan.Apply):
+        while isinstance(node, (plan.Project, plan.Apply)):
             node = node.source
         self.node = node if isinstance(node, plan.Lock) else None
         if self._returned:
@@ -76,7 +76,7 @@ def _can_repeat(prepared: plan.PreparedPlan, lock: plan.Lock) -> bool:
         any(each.volatile and each.name not in _REPEATABLE for each in plan.operations_in(query))
         or effects.reads_positions(query)
         or effects.may_write(candidates)
-        or any(isinstance(each, plan.Limit | plan.DistinctOn) for each in plan.contents(candidates))
+        or any(isinstance(each, (plan.Limit, plan.DistinctOn)) for each in plan.contents(candidates))
     )
 
 

@@ -75,7 +75,7 @@ def _is_plain_read(code: ast.expr) -> bool:
     """Return whether code is a constant, a variable or a fixed item of one, and can therefore be repeated."""
     if isinstance(code, ast.Subscript):
         return isinstance(code.value, ast.Name) and isinstance(code.slice, ast.Constant)
-    return isinstance(code, ast.Name | ast.Constant)
+    return isinstance(code, (ast.Name, ast.Constant))
 
 
 def _set_locations(root: ast.AST) -> None:
@@ -234,7 +234,7 @@ class CodeGenerator:
     def _null_checked(self, expr: Expression) -> tuple[ast.expr, ast.expr]:
         """Return code that reads a nullable expression, and the not-NULL test that must run before that code."""
         code = self.value(expr)
-        if isinstance(code, ast.Name | ast.Constant):
+        if isinstance(code, (ast.Name, ast.Constant)):
             return code, is_none(code, negated=True)
         name = self.new_temp()
         return load(name), is_none(ast.NamedExpr(ast.Name(name, ast.Store()), code), negated=True)

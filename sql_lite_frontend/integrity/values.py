@@ -19,7 +19,7 @@ def stored_form(typed: Typed) -> Converter | None:
 
     The function raises SqlError for a text that is too long, and for a label that its enum type lacks.
     """
-    return _for_each_scalar(typed, lambda kind: kind.fit("") if isinstance(kind, Varchar | Enumeration) else None)
+    return _for_each_scalar(typed, lambda kind: kind.fit("") if isinstance(kind, (Varchar, Enumeration)) else None)
 
 
 def compared_form(typed: Typed) -> Converter | None:

@@ -39,7 +39,7 @@ def _prune(node: plan.Node, needed: dict[Field, None]) -> plan.Node:
                 return _prune(node.source, needed)
             source = _prune(node.source, needed | nodes.referenced_fields(*node.arguments))
             return replace(node, source=source, query=prune_columns(node.query))
-    if isinstance(node, plan.Leaf | plan.Binary | plan.Distinct):  # Any input of these is used as a whole.
+    if isinstance(node, (plan.Leaf, plan.Binary, plan.Distinct)):  # Any input of these is used as a whole.
         return map_children(node, prune_columns)
     return map_children(node, partial(_prune, needed=needed | nodes.referenced_fields(*plan.row_expressions(node))))
 

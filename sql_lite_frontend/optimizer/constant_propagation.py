@@ -14,7 +14,7 @@ PROPAGATED_OPERATORS = ("=", "<", "<=", ">", ">=", "in", "= any")
 
 def propagate_constants(root: plan.Node) -> plan.Node:
     """Derive `a.k = 5` from `a.k = b.k AND b.k = 5`, so that both tables can use their keys."""
-    return transform_up(root, lambda node: _propagate(node) if isinstance(node, plan.Filter | plan.Join) else node)
+    return transform_up(root, lambda node: _propagate(node) if isinstance(node, (plan.Filter, plan.Join)) else node)
 
 
 def _propagate(node: plan.Filter | plan.Join) -> plan.Node:

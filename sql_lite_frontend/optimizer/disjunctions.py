@@ -22,7 +22,7 @@ def factor_disjunctions(root: plan.Node) -> plan.Node:
 
 
 def _factor_node(node: plan.Node) -> plan.Node:
-    if not isinstance(node, plan.Filter | plan.Join) or not any(map(_is_or, split_conjuncts(node.condition))):
+    if not isinstance(node, (plan.Filter, plan.Join)) or not any(map(_is_or, split_conjuncts(node.condition))):
         return node
     inputs = [each for child in plan.children(node) for each in _inputs(child)]
     parts = (

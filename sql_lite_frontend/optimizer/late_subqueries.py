@@ -20,7 +20,7 @@ def postpone_subqueries(root: plan.Node) -> plan.Node:
 
 
 def _postpone(node: plan.Node) -> plan.Node:
-    if not isinstance(node, plan.Join | plan.Filter | plan.Limit):
+    if not isinstance(node, (plan.Join, plan.Filter, plan.Limit)):
         return map_children(node, _postpone)
     steps: list[Step] = []
     early = _without_unused(node, frozenset(), steps, is_repeated=False)

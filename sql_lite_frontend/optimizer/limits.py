@@ -52,7 +52,7 @@ def _with_hint(node: plan.Node, count: Expression, is_exact: bool) -> plan.Node:
             if is_exact and node.limit is None:
                 node = replace(node, limit=count, offset=None)
             return replace(node, source=_with_hint(node.source, count, is_exact and not skips), may_stop_early=True)
-    if isinstance(node, plan.Leaf | plan.Binary | plan.Limit | plan.CachedScan):
+    if isinstance(node, (plan.Leaf, plan.Binary, plan.Limit, plan.CachedScan)):
         return node
     return replace(node, source=_with_hint(node.source, count, is_exact=False))
 

@@ -123,7 +123,7 @@ def _correlated_equality(part: Expression, outer_params: OuterParams) -> tuple[E
 
 
 def _is_one_row(node: plan.Node) -> bool:
-    while isinstance(node, plan.Filter | plan.Project | plan.Apply):
+    while isinstance(node, (plan.Filter, plan.Project, plan.Apply)):
         node = node.source
     if isinstance(node, plan.Scan):
         return node.is_point and node.span.is_single

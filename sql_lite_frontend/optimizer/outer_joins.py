@@ -25,7 +25,7 @@ def simplify_outer_joins(node: plan.Node, rejected: Set[Field] = frozenset()) ->
         case plan.Apply() | plan.Lateral():
             source = simplify_outer_joins(node.source, rejected)
             return replace(node, source=source, query=simplify_outer_joins(node.query))
-        case _ if not isinstance(node, plan.Sort | plan.Distinct):
+        case _ if not isinstance(node, (plan.Sort, plan.Distinct)):
             rejected = frozenset()
     return map_children(node, lambda each: simplify_outer_joins(each, rejected))
 

@@ -54,5 +54,5 @@ def trivial_outputs(node: plan.Project) -> dict[Expression, Expression]:
     return {
         field: each
         for field, each in zip(node.fields, node.expressions, strict=True)
-        if isinstance(each, Field | Constant | Parameter)
+        if isinstance(each, (Field, Constant, Parameter))
     }

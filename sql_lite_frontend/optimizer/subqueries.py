@@ -37,7 +37,7 @@ def join_subqueries(node: plan.Node, uncorrelated: Mapping[int, plan.Node], abov
     Those stay where they are in any part of the plan that runs repeatedly. `above` has the conditions of the
     enclosing nodes, which can move into a flattened LATERAL and then see the rows without a partner.
     """
-    if isinstance(node, plan.Filter | plan.Join):
+    if isinstance(node, (plan.Filter, plan.Join)):
         above += split_conjuncts(node.condition)
     if isinstance(node, plan.Correlated):
         source = join_subqueries(node.source, uncorrelated, above)
@@ -48,7 +48,7 @@ def join_subqueries(node: plan.Node, uncorrelated: Mapping[int, plan.Node], abov
             renamed = trivial_outputs(node)
             above = tuple(nodes.substitute(each, renamed.get) for each in above)
         return _project_from(node, join_subqueries(node.source, uncorrelated, above))
-    follows_join = isinstance(node, plan.Join) and isinstance(node.left, plan.Lateral | plan.Join) and not node.full
+    follows_join = isinstance(node, plan.Join) and isinstance(node.left, (plan.Lateral, plan.Join)) and not node.full
     node = map_children(
         node, lambda each: join_subqueries(each, {} if isinstance(node, plan.Recursive) else uncorrelated, above)
     )
@@ -78,7 +78,7 @@ def _project_from(node: plan.Project, source: plan.Node) -> plan.Project:
 
 def _is_sorted(node: plan.Node) -> bool:
     """Return whether rows come from a subquery with ORDER BY. A filter keeps that order, and a join might not."""
-    while isinstance(node, plan.Filter | plan.Project | plan.Apply | plan.Limit | plan.DistinctOn | plan.Lock):
+    while isinstance(node, (plan.Filter, plan.Project, plan.Apply, plan.Limit, plan.DistinctOn, plan.Lock)):
         node = node.source
     return isinstance(node, plan.Sort)
 
@@ -167,7 +167,7 @@ def _with_outer_values(conjunct: Expression, outer: Mapping[int, Expression]) ->
 
 def _as_set(query: plan.Node) -> plan.Node:
     """Return a query without the nodes that only order its rows or remove duplicates."""
-    return _as_set(query.source) if isinstance(query, plan.Sort | plan.Distinct) else query
+    return _as_set(query.source) if isinstance(query, (plan.Sort, plan.Distinct)) else query
 
 
 def _without_outputs(query: plan.Node) -> plan.Node:

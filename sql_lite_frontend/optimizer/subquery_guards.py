@@ -82,7 +82,7 @@ def _guard(conditions: Iterable[Expression], fields: Container[Field], known: Co
 
 def _note_uses(value: Expression, holding: Conditions, uses: Uses) -> None:
     """Record the fields and parameters of an expression that is evaluated only if all of `holding` are true."""
-    if isinstance(value, Field | Parameter):
+    if isinstance(value, (Field, Parameter)):
         key = value if isinstance(value, Field) else value.position
         uses[key] = tuple([each for each in uses[key] if each in holding]) if key in uses else holding
     elif isinstance(value, Operation):

@@ -54,7 +54,7 @@ def is_bound_by(expression: Expression, node: plan.Node) -> bool:
 
 def original_value(node: plan.Node, value: Expression) -> Expression:
     """Return the field of which `value` is a copy for a window, or else `value`. `node` is the window or its sort."""
-    while isinstance(node, plan.Window | plan.Sort | plan.Filter):
+    while isinstance(node, (plan.Window, plan.Sort, plan.Filter)):
         node = node.source
     if isinstance(node, plan.Project) and value in node.fields:
         original = node.expressions[node.fields.index(value)]

@@ -117,7 +117,7 @@ def _assignments(query_parser: QueryParser, parsed: Sequence[exp.Expr]) -> tuple
     """Convert the assignments of a SET clause."""
     assignments: list[Assignment] = []
     for each in parsed:
-        if isinstance(each, exp.EQ) and isinstance(each.this, exp.Tuple | exp.Paren):
+        if isinstance(each, exp.EQ) and isinstance(each.this, (exp.Tuple, exp.Paren)):
             assignments += _row_assignment(query_parser, each)
         elif isinstance(each, exp.EQ):
             assignments.append((_target(query_parser, each.this), _value(query_parser, each.expression)))

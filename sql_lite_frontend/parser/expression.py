@@ -239,7 +239,7 @@ class ExpressionParser(ExpressionBudget):
     def _in(self, parsed: exp.Expr) -> ast.Call | ast.Subquery:
         check_args(parsed, "IN", "this", "expressions", "query")
         query = parsed.args.get("query")
-        if len(parsed.expressions) == 1 and isinstance(parsed.expressions[0], exp.Query | exp.Values):
+        if len(parsed.expressions) == 1 and isinstance(parsed.expressions[0], (exp.Query, exp.Values)):
             (query,) = parsed.expressions
         if query is not None:
             test = self.parse(parsed.this)
@@ -262,7 +262,7 @@ class ExpressionParser(ExpressionBudget):
         return ast.Call("not", (call,), call.location) if parsed.args.get("negate") else call
 
     def _escape(self, parsed: exp.Expr) -> ast.Call:
-        if not isinstance(parsed.this, exp.Like | exp.ILike):
+        if not isinstance(parsed.this, (exp.Like, exp.ILike)):
             raise unsupported(parsed, "ESCAPE without LIKE")
         return self._like(parsed.this, parsed.expression)
 

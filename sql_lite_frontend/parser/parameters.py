@@ -39,7 +39,7 @@ class ParameterSpec(Record):
             if missing:
                 raise SqlError("22023", f"no value was supplied for parameter :{missing[0]}")
             return [params[name] for name in self.positions]
-        if type(params) is not tuple and (isinstance(params, str | bytes | Mapping) or not _is_sequence(params)):
+        if type(params) is not tuple and (isinstance(params, (str, bytes, Mapping)) or not _is_sequence(params)):
             if isinstance(params, Mapping) and not self.count:
                 return ()
             raise SqlError(

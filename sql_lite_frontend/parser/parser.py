@@ -239,7 +239,7 @@ def tokenize(text: str) -> list[Token]:
         tokens: list[Token] = quoting.tokenize(text, _dialect.tokenize)
     except TokenError as error:
         cause = error.__cause__
-        if cause is not None and not isinstance(cause, TokenError | LookupError | ValueError | RecursionError):
+        if cause is not None and not isinstance(cause, (TokenError, LookupError, ValueError, RecursionError)):
             raise cause from None  # sqlglot also wraps the exception of a signal handler.
         terminated = _TERMINATED_PREFIX.match(text)
         raise unterminated(terminated.end() if terminated else 0) from None
@@ -356,7 +356,7 @@ def _syntax_error(error: ParseError, text: str) -> SqlError:
 
 
 def _convert_statement(query_parser: QueryParser, parsed: exp.Expr) -> ast.Query | ast.Write:
-    if isinstance(parsed, exp.Query | exp.Values):
+    if isinstance(parsed, (exp.Query, exp.Values)):
         return query_parser.parse(parsed)
     with query_parser.cte_scope(parsed):
         parsed.set("with_", None)

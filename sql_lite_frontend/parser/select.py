@@ -148,7 +148,7 @@ class QueryParser(QueryBudget):
 
     def _parse_cte(self, parsed: exp.Expr, recursive: bool) -> None:
         check_args(parsed, "WITH", "this", "alias", "materialized")
-        if not isinstance(parsed.this, exp.Query | exp.Values):
+        if not isinstance(parsed.this, (exp.Query, exp.Values)):
             raise unsupported(parsed, f"{node_name(parsed.this)} in WITH")
         name, columns = _parse_alias(parsed)
         materialized = bool(parsed.args.get("materialized"))
@@ -231,7 +231,7 @@ class QueryParser(QueryBudget):
             parsed = parsed.this
         if isinstance(parsed, exp.Table):
             return self._table_function(parsed) if isinstance(parsed.this, exp.Anonymous) else self._named_item(parsed)
-        if not isinstance(parsed, exp.Subquery | exp.Values):
+        if not isinstance(parsed, (exp.Subquery, exp.Values)):
             raise unsupported(parsed, f"{node_name(parsed)} in FROM")
         location = location_of(parsed)
         if _is_bracketed_join(parsed):
@@ -285,7 +285,7 @@ class QueryParser(QueryBudget):
     def _limit_or_offset(self, parsed: exp.Expr | None, name: str) -> ast.Expression | None:
         if parsed is None:
             return None
-        if not isinstance(parsed, exp.Limit | exp.Offset):
+        if not isinstance(parsed, (exp.Limit, exp.Offset)):
             raise unsupported(parsed, node_name(parsed))
         check_args(parsed, name, "expression")
         count = parsed.expression

@@ -224,7 +224,7 @@ def _liftable(statement: object, dialect: Dialect) -> Iterator[ast.Constant]:
                 values += [each for each in _beside_column(value) if getattr(each, "type", None) is not Type.TEXT]
             else:
                 values.append(value)
-    if isinstance(statement, ast.Select | ast.Update | ast.Delete):
+    if isinstance(statement, (ast.Select, ast.Update, ast.Delete)):
         values += _in_condition(statement.where)
     for each in values:
         is_cast = dialect is Dialect.POSTGRES and isinstance(each, ast.Cast) and each.location > each.argument.location

@@ -332,7 +332,7 @@ def _compared_operands(node: ast.Expression) -> Iterator[ast.Expression]:
             inner = each
             while isinstance(inner, ast.Cast):
                 inner = inner.argument
-            if isinstance(inner, ast.Call | ast.Subquery):
+            if isinstance(inner, (ast.Call, ast.Subquery)):
                 yield each
 
 

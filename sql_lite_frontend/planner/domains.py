@@ -26,7 +26,7 @@ def bind_domain_check(domain: Domain, text: str) -> tuple[Field, Expression]:
 @lru_cache(256)
 def validator(storage: Type, declared: DataType | None) -> Validator | None:
     """Return a function that raises 23502 or 23514 for an invalid value, or None if all values are valid."""
-    if not isinstance(declared, Domain | Composite):
+    if not isinstance(declared, (Domain, Composite)):
         return None
     if storage is not declared.storage:
         return _for_elements(validator(declared.storage, declared))
@@ -73,7 +73,9 @@ def _for_domain(domain: Domain) -> Validator | None:
 
 def within_domains(value: Expression, target: Typed) -> Expression:
     """Return a value of the base type of `target`, with the checks of all domains in that type."""
-    if not isinstance(target.declared, Domain | Composite) or not (validate := validator(target.type, target.declared)):
+    if not isinstance(target.declared, (Domain, Composite)) or not (
+        validate := validator(target.type, target.declared)
+    ):
         return value
 
     def checked(same: Value) -> Value:

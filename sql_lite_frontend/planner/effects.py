@@ -140,7 +140,7 @@ def needs_guard(part: object) -> bool:
 
 def runs_code(part: object) -> bool:
     """Return whether an evaluation can start a stored function, which can take any time and can call itself."""
-    return any(isinstance(each, StoredCall | SubqueryRun) for each in plan.contents(part))
+    return any(isinstance(each, (StoredCall, SubqueryRun)) for each in plan.contents(part))
 
 
 def runs_statements(part: object) -> bool:
@@ -176,7 +176,7 @@ def _observes(operation: Operation) -> bool:
 def _session_use(operation: Operation, hidden: SessionUse) -> SessionUse:
     if isinstance(operation.variant, Slot) and not operation.variant.observes:
         return NO_USE
-    if isinstance(operation, StoredCall | SubqueryRun):
+    if isinstance(operation, (StoredCall, SubqueryRun)):
         return hidden
     if not operation.volatile:
         return NO_USE
@@ -202,7 +202,7 @@ def _sequence_name(read: _NamedRead) -> str | None:
 def _runs_statements(operation: Operation) -> bool:
     if isinstance(operation.variant, Slot):
         return operation.variant.runs_statements
-    return isinstance(operation, TableCall | SubqueryRun)
+    return isinstance(operation, (TableCall, SubqueryRun))
 
 
 def _is_volatile(item: object) -> bool:

@@ -838,7 +838,7 @@ def contents(part: object, within_expressions: bool = True) -> Iterator[object]:
         elif isinstance(each, Operation):
             yield each
             stack += each.arguments if within_expressions else ()
-        elif isinstance(each, Parameter | Constant):
+        elif isinstance(each, (Parameter, Constant)):
             yield each
         elif not isinstance(each, _OPAQUE) and is_dataclass(each):
             yield each
@@ -854,7 +854,7 @@ def estimate_bytes(part: object) -> int:
     """Estimate the memory of a compiled plan. Views, WITH queries and folded constants make it far exceed its text."""
     size = 0
     for each in contents(part):
-        if isinstance(each, Constant | Parameter):
+        if isinstance(each, (Constant, Parameter)):
             size += estimate_row_bytes((each.value,) if isinstance(each, Constant) else ())
         elif isinstance(each, Operation):
             size += OPERATION_BYTES
@@ -886,7 +886,7 @@ def work_tables_read(node: Root) -> set[int]:
 
 def reads_work_table(node: Root) -> bool:
     """Return whether the rows of `node` differ between the iterations of the enclosing recursive query."""
-    if isinstance(node, WorkTable | Recursive):
+    if isinstance(node, (WorkTable, Recursive)):
         return isinstance(node, WorkTable) or reads_work_table(node.left)
     return any(map(reads_work_table, children(node)))
 

@@ -324,7 +324,7 @@ def _without_select_list(query: ast.Query, root: plan.Node) -> plan.Node:
     source = root.source
     while isinstance(source, plan.Apply):
         source = source.source
-    return root if isinstance(source, plan.GroupBy | plan.Window | plan.ProjectSet) else source
+    return root if isinstance(source, (plan.GroupBy, plan.Window, plan.ProjectSet)) else source
 
 
 def _is_aggregate(node: ast.Expression) -> TypeGuard[ast.Call]:
@@ -338,7 +338,7 @@ def _aggregate_operands(node: ast.Call) -> list[ast.Expression]:
     operands = [each.expression for each in node.order_by]
     for each in node.arguments:
         operands += each.arguments if isinstance(each, ast.Call) and each.name == "filter" else (each,)
-    return [each for each in operands if not isinstance(each, ast.Star | ast.Constant)]
+    return [each for each in operands if not isinstance(each, (ast.Star, ast.Constant))]
 
 
 def _subquery_result(holder: Expression) -> Operation:

@@ -259,7 +259,7 @@ def _convert(converter: Converter, value: Value) -> Value:
 
 def _oid_of(value: Value) -> int:
     """Return the type of a parameter. As for a quoted literal, that of a string or a list follows from its use."""
-    if value is None or isinstance(value, str | list):
+    if value is None or isinstance(value, (str, list)):
         return INFERRED_OID
     if type(value) is int and -(1 << 31) <= value < 1 << 31:
         return INT4_OID
@@ -277,7 +277,7 @@ def _oid_of(value: Value) -> int:
 def _text_of(value: Value) -> str:
     if isinstance(value, list):
         return "{" + ",".join(map(_element_text, value)) + "}"
-    if isinstance(value, datetime | Decimal | float):
+    if isinstance(value, (datetime, Decimal, float)):
         return str(value)
     if type(value) is int:
         return str(Decimal(value))  # `str` limits the digits of an int.

@@ -109,7 +109,7 @@ def planned_part(statement: Statement | None) -> Planned | None:
     """Return the query, INSERT, UPDATE or DELETE that is or is inside the statement, if it can have parameters."""
     if isinstance(statement, ast.Explain):
         statement = statement.statement
-    if isinstance(statement, DeclareCursor | CreateTableAs):
+    if isinstance(statement, (DeclareCursor, CreateTableAs)):
         statement = statement.query
     return statement if isinstance(statement, PLANNED_STATEMENTS) else None
 

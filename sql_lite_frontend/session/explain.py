@@ -76,7 +76,7 @@ def _estimates(prepared: PreparedPlan, estimator: Estimator) -> Annotator:
     looked_up = {id(each.right) for each in parts if isinstance(each, plan.Join) and each.lookup}
     notes = {}
     for node in reversed(parts):
-        if not isinstance(node, plan.Write | plan.Project | plan.Values) and id(node) not in looked_up:
+        if not isinstance(node, (plan.Write, plan.Project, plan.Values)) and id(node) not in looked_up:
             notes[id(node)] = f"about {counted(round(estimator.rows(node)), 'row')}"
     return lambda node: notes.get(id(node), "")
 

@@ -218,7 +218,7 @@ def _run_presumed(
 
 
 def _writes_sqlite_sequence(statement: Any, schema: Schema, state: TransactionState) -> Coro[bool]:
-    if isinstance(statement, ast.Query | ast.WithWrites | ast.Merge) or statement.table.name != ast.SQLITE_SEQUENCE:
+    if isinstance(statement, (ast.Query, ast.WithWrites, ast.Merge)) or statement.table.name != ast.SQLITE_SEQUENCE:
         return False
     return (yield from schema.table(state.transaction, ast.SQLITE_SEQUENCE)) is None
 

@@ -85,7 +85,7 @@ def change_schema(parsed: CachedStatement, params: tuple[Any, ...], context: Sch
         unbound = error.with_traceback(None)
     stored = (yield from load_functions(context.schema, context.transaction)).bare_names
     called = bare_name(unbound.message.removeprefix("function ").partition("(")[0].replace(".", SEPARATOR))
-    if called not in stored or isinstance(parsed.statement, changes.CreateView | changes.CreateTableAs):
+    if called not in stored or isinstance(parsed.statement, (changes.CreateView, changes.CreateTableAs)):
         try:
             raise unbound
         finally:

@@ -118,7 +118,7 @@ class Session(Transactions):
     def prepare_many(self, text: str) -> RowReader:
         """Do the part of `execute_many` that uses the session's state, and return the rest. Raises SqlError."""
         parsed = call_in_own_context(self._engine.parse, text)
-        if not isinstance(parsed.statement, ast.Insert | ast.Update | ast.Delete):
+        if not isinstance(parsed.statement, (ast.Insert, ast.Update, ast.Delete)):
             raise SqlError("0A000", "executemany supports only INSERT, UPDATE and DELETE")
         if returning := parsed.statement.returning:
             message = "RETURNING is not supported in executemany"

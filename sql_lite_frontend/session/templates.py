@@ -200,7 +200,7 @@ def _computations(expression: nodes.Expression) -> Iterator[nodes.Operation]:
     """Yield the largest parts of an expression that depend on nothing but the statement's parameters."""
     if not isinstance(expression, nodes.Operation):
         return
-    inputs = [each for each in nodes.walk(expression) if not isinstance(each, nodes.Operation | nodes.Constant)]
+    inputs = [each for each in nodes.walk(expression) if not isinstance(each, (nodes.Operation, nodes.Constant))]
     if effects.is_volatile(expression) or any(type(each) is not nodes.Parameter or each.name for each in inputs):
         for each in expression.arguments:
             yield from _computations(each)

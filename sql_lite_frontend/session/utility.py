@@ -43,7 +43,7 @@ def execute_utility(
     parsed: CachedStatement, params: tuple[Any, ...], engine: EngineResources, state: TransactionState
 ) -> Coro[Result]:
     """Execute a schema change, EXPLAIN, SHOW or a statement about notifications."""
-    if isinstance(parsed.statement, Listen | Notify):
+    if isinstance(parsed.statement, (Listen, Notify)):
         return _use_channel(parsed.statement, state)
     transaction = state.transaction
     schema = yield from state.current_schema()
@@ -66,7 +66,7 @@ def execute_utility(
         case ast.LockTables() as statement:
             yield from _lock_tables(statement, schema, state)
             return Result(())
-    if isinstance(parsed.statement, privileges.RoleChange | privileges.PrivilegeChange | privileges.WithOwner):
+    if isinstance(parsed.statement, (privileges.RoleChange, privileges.PrivilegeChange, privileges.WithOwner)):
         result = yield from _change_privileges(parsed, engine, state)
     else:
         result = yield from _execute_schema_change(parsed, params, engine, state)

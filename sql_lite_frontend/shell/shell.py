@@ -337,8 +337,8 @@ def command_tag(statement: Statement) -> str:
     """Return the statement's name for the status line, such as `CREATE TABLE`. It derives from the AST class name."""
     if isinstance(statement, ast.TransactionStmt):
         return statement.action.upper()
-    if isinstance(statement, changes.Drop | changes.Alter):
+    if isinstance(statement, (changes.Drop, changes.Alter)):
         return f"{type(statement).__name__} {statement.kind}".upper()
-    if isinstance(statement, ast.RollbackTo | ast.SetTransaction):
+    if isinstance(statement, (ast.RollbackTo, ast.SetTransaction)):
         return "ROLLBACK" if isinstance(statement, ast.RollbackTo) else "SET"
     return re.sub(r"(?<!^)(?=[A-Z])", " ", type(statement).__name__).upper()

@@ -33,7 +33,7 @@ def format_literal(value: Value) -> str:
         return f"non_finite('{value}')"
     if isinstance(value, str):
         return _text_literal(with_padding(value))
-    if isinstance(value, Array | Infinity):
+    if isinstance(value, (Array, Infinity)):
         return _text_literal(to_text(value))
     match sql_type := Type.TIMESTAMPTZ if getattr(value, "tzinfo", None) else SQL_TYPES[type(value)]:
         case Type.BLOB:

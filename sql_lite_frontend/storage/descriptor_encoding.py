@@ -69,7 +69,7 @@ def _too_new(feature: str) -> SqlError:
 
 def spell_declared(declared: DataType | None) -> str:
     """Return the stored spelling of a declared type. For a built-in type, that is its SQL."""
-    if isinstance(declared, Composite | Domain):
+    if isinstance(declared, (Composite, Domain)):
         return _USER_TYPE + _to_json(_type_parts(declared))
     if not isinstance(declared, Enumeration):
         return str(declared or "")

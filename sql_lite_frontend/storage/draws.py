@@ -46,7 +46,7 @@ def draw(database: KvDatabase, request: DrawValues, guard: Guard | None) -> Coro
                 raise blocked_error(request.key)
             yield Sleep(LOCKED_RETRY_SECONDS)
             continue
-        if not isinstance(reply, DrawnValues | LateDraw):
+        if not isinstance(reply, (DrawnValues, LateDraw)):
             raise read_error(result)
         newest_ts = max(reply.read_ts, reply.version)
         router.observe_timestamp(newest_ts)

@@ -77,7 +77,7 @@ def format_key(table: Table, columns: Sequence[int], values: Row, postgres: bool
 def format_values(names: str, values: Row, postgres: bool) -> str:
     """Format values like `format_key`, given the names of their columns or expressions."""
     values = tuple(each[1] if isinstance(each, tuple) else each for each in values)  # A tuple has the type ANY.
-    texts = [repr(each) if isinstance(each, str | bytes) else str(each) for each in values]
+    texts = [repr(each) if isinstance(each, (str, bytes)) else str(each) for each in values]
     texts = list(map(_postgres_text, values)) if postgres else texts
     truncated = (each if len(each) <= SHOWN_CHARS_MAX else f"{each[:SHOWN_CHARS_MAX]}…" for each in texts)
     return f"({names}){'=' if postgres else ' = '}({', '.join(truncated)})"

@@ -88,7 +88,7 @@ def _path_terms(text: str) -> Iterator[bytes]:
 
 def _path_and_key_terms(text: str) -> set[bytes]:
     document = json_text.load(text)
-    return _key_terms(document if isinstance(document, dict | list) else [document]).union(_leaf_terms(document))
+    return _key_terms(document if isinstance(document, (dict, list)) else [document]).union(_leaf_terms(document))
 
 
 def _containment_query(text: str) -> TermQuery:

@@ -54,7 +54,7 @@ def type_functions(kind: PgType) -> TypeFunctions:
     name = "array" if kind.name.startswith("_") else {"money": "cash", "polygon": "poly"}.get(kind.name, kind.name)
     if (kind.element or kind).category == "E" or kind.name == "anyenum":
         name = "array" if kind.element else "enum"
-    elif kind.oid not in TYPES_BY_OID and isinstance(kind.declared, Composite | Domain):
+    elif kind.oid not in TYPES_BY_OID and isinstance(kind.declared, (Composite, Domain)):
         name = "array" if kind.name.startswith("_") else "record"
         if isinstance(kind.declared, Domain):
             return type_functions(pg_type_of(kind.info))

@@ -57,7 +57,7 @@ def system_terms(descriptor: Descriptor) -> Iterator[tuple[Term, Hashable]]:
         yield Term.NAME, name
         yield Term.QUALIFIED_NAME, (schema, name)
     yield from ((Term.BLOCK, oid // BLOCK_OIDS) for oid in wanted_oids(descriptor).values())
-    if isinstance(descriptor, Table | View | TypeDescriptor):
+    if isinstance(descriptor, (Table, View, TypeDescriptor)):
         yield from ((Term.USES_TYPE, each) for each in used_type_ids(descriptor))
     if isinstance(descriptor, Table):
         yield from ((Term.OID, FIRST_OBJECT_OID + each.id) for each in descriptor.triggers)

@@ -250,7 +250,7 @@ class UserCaller:
     def _may_monitor(self, message: Message) -> bool:
         """Return whether pg_monitor permits a request. The bounds of blocks are keys, so only a gateway gets those."""
         is_size = isinstance(message, ChooseBlocks) or (isinstance(message, ReadBlocks) and not message.rank_limit)
-        is_listing = isinstance(message, ListSessions | ListStatements)
+        is_listing = isinstance(message, (ListSessions, ListStatements))
         return (is_listing or (is_size and self._sender.is_sql_gateway)) and self._is_monitor()
 
     def _filter_changes(self, rights: Rights, answer: Any) -> Any:

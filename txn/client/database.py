@@ -141,7 +141,7 @@ class KvDatabase:
             remaining = deadline - router.now()
             result = yield from self._call(keys[0], message, remaining, follow_range_change=len(keys) == 1)
             reply = result.reply
-            if isinstance(reply, ReadResponse | VersionedResponse):
+            if isinstance(reply, (ReadResponse, VersionedResponse)):
                 router.observe_timestamp(reply.read_ts)
                 return reply
             if reply is not MOVED and type(reply) is not BelowSafePoint:

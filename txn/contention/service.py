@@ -283,7 +283,7 @@ class LockService:
 
     def _unlock_or_renew(self, request: Request) -> Coro[Message]:
         message = request.message
-        assert isinstance(message, UnlockKeys | RenewLocks), f"unexpected request for held locks: {message!r}"
+        assert isinstance(message, (UnlockKeys, RenewLocks)), f"unexpected request for held locks: {message!r}"
         gate = self._find_gate(request, message.at)
         if not isinstance(gate, RangeGate):
             return gate

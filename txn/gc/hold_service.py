@@ -65,7 +65,7 @@ class HoldService:
 
     def _write(self, request: Request) -> Coro[Message]:
         message = request.message
-        assert isinstance(message, RenewHold | ReleaseHold), f"unexpected request for a hold: {message!r}"
+        assert isinstance(message, (RenewHold, ReleaseHold)), f"unexpected request for a hold: {message!r}"
         return self.write(message)
 
     def write(self, message: RenewHold | ReleaseHold) -> Coro[Message]:

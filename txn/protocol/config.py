@@ -94,7 +94,7 @@ def _gc_interval(retention_seconds: float) -> float:
 
 def retention_for(seconds: float | None, max_hold_seconds: float = MAX_HOLD_SECONDS) -> Retention:
     """Return the retention for a node's options. Raises ValueError or TypeError."""
-    if not isinstance(seconds, int | float | None):
+    if not isinstance(seconds, (int, float, type(None))):
         raise TypeError(f"retention_seconds must be a number, not {seconds!r}")
     if not isinstance(max_hold_seconds, (int, float)):
         raise TypeError(f"max_hold_seconds must be a number, not {max_hold_seconds!r}")

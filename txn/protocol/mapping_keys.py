@@ -68,7 +68,7 @@ def _pack(key: object, depth: int) -> bytes:
     if isinstance(key, str):
         # Lone surrogates occur in file names. Their three-byte form keeps the order of code points.
         return b"%c%b\x00" % (TEXT, _escape(key.encode("utf-8", "surrogatepass")))
-    if isinstance(key, bytes | bytearray | memoryview):
+    if isinstance(key, (bytes, bytearray, memoryview)):
         return b"%c%b\x00" % (BYTES, _escape(bytes(key)))
     if isinstance(key, tuple):
         if depth >= DEPTH_MAX:
@@ -118,7 +118,7 @@ def _escape(data: bytes) -> bytes:
 
 def unpack(data: bytes | bytearray | memoryview) -> Any:
     """Return the key that `pack` encoded as `data`. Raises `DecodeError` for bytes that `pack` cannot produce."""
-    if not isinstance(data, bytes | bytearray | memoryview):
+    if not isinstance(data, (bytes, bytearray, memoryview)):
         raise BadType(f"unpack takes bytes, not {type(data).__name__}")
     data = bytes(data)
     try:

@@ -37,7 +37,7 @@ def unpack_ticket(data: object) -> Ticket:
 
     The checksum matters, because a damaged ticket would name a transaction that never existed, and so never committed.
     """
-    if not isinstance(data, bytes | bytearray | memoryview):
+    if not isinstance(data, (bytes, bytearray, memoryview)):
         raise BadType(f"a ticket must be the bytes of OutcomeUnknown.ticket, not {type(data).__name__}")
     body, checksum = bytes(data)[:-_CHECKSUM_BYTES], bytes(data)[-_CHECKSUM_BYTES:]
     if len(body) > _HEADER.size and checksum == _checksum(body):

@@ -152,7 +152,7 @@ class KeepingCommand(ConditionalCommand):
         """Write, and name the lease unless an earlier attempt has written the version."""
         lease_id = self._kept_lease(machine)
         result = self.write(machine, commit_ts, request_ts, writers, NeedsTransaction() if lease_id is None else None)
-        if lease_id and isinstance(result.reply, Committed | Added) and result.reply.commit_ts == commit_ts:
+        if lease_id and isinstance(result.reply, (Committed, Added)) and result.reply.commit_ts == commit_ts:
             machine.mvcc.name_version(encode_key(self.key), commit_ts, lease_id, KEPT)
         return result
 

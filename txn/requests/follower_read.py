@@ -97,7 +97,7 @@ class FollowerQuery(FollowerReadRequest, WrappingQuery, Message, frozen=True, ta
             query, read_ts = message.query, message.query.read_ts or request.ts
             if message.stale_read:
                 closed_ts = max(closed_ts, read_ts)
-            elif isinstance(query, ScanRequest | ScanSpans | CountRequest | ComputeRequest):
+            elif isinstance(query, (ScanRequest, ScanSpans, CountRequest, ComputeRequest)):
                 span = query.clip_to_range(machine)
                 spans[span] = max(read_ts, spans.get(span, 0))
             elif len(query.keys) > count_fitting(query.keys, POINT_KEYS_MAX):

@@ -89,7 +89,7 @@ class ClientRecorder(Recorder):
         if self._format_key and (access := send.message.key_access()) is not None:
             keys = [key for key, _ in (*access.writes[:1], *access.spans[:1])] or access.reads
             attempt.key = keys[0][: 1 + KEY_BYTES_SHOWN] if keys else None  # The first byte is the keyspace.
-        if isinstance(reply, ReadConflict | TxnAborted):
+        if isinstance(reply, (ReadConflict, TxnAborted)):
             self._count_conflict(self._shares_before.pop(getattr(send.message, "start_ts", 0), before))
         elif timestamp := getattr(reply, "read_ts", 0) or getattr(send.message, "read_ts", 0):
             self._shares_before.setdefault(timestamp, before)

@@ -71,7 +71,7 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
 
     async def get_many(self, keys: Iterable[K]) -> list[V | None]:
         """Return the values of `keys` in the same order, from one snapshot. A missing key gives None."""
-        if isinstance(keys, str | bytes):
+        if isinstance(keys, (str, bytes)):
             raise BadType(f"expected an iterable of keys, not the single key {keys!r}; put it in a list")
         wanted = list(keys)
         found = await self._owner.get_many(map(self._format.encode_key, wanted))

@@ -156,7 +156,7 @@ def _choose_plain_codec(choice: CodecChoice) -> tuple[str, Codec]:
 
 
 def _needs_type(each: type) -> bool:
-    return not issubclass(each, str | int | float) and (is_dataclass(each) or issubclass(each, msgspec.Struct | Enum))
+    return not issubclass(each, (str, int, float)) and (is_dataclass(each) or issubclass(each, (msgspec.Struct, Enum)))
 
 
 def _require_equal(read: object, written: object) -> None:
@@ -175,7 +175,7 @@ def _is_equal(read: Any, written: Any) -> bool:
         read, written = list(read.items()), list(written.items())
     if not isinstance(written, type(read)):
         return False
-    if isinstance(read, list | tuple):
+    if isinstance(read, (list, tuple)):
         return len(read) == len(written) and all(map(_is_equal, read, written))
     if is_dataclass(read) or hasattr(read, "__attrs_attrs__"):
         names = [each.name for each in (fields(read) if is_dataclass(read) else read.__attrs_attrs__)]
@@ -200,7 +200,7 @@ def _find_classes(value: object) -> set[type]:
         for each, times in level.values():
             classes.add(kind := tuple if isinstance(each, tuple) else type(each))
             is_common = kind is dict or kind is list  # The abstract classes take ten times as long to test.
-            if not is_common and (not isinstance(each, Collection) or isinstance(each, str | bytes | bytearray)):
+            if not is_common and (not isinstance(each, Collection) or isinstance(each, (str, bytes, bytearray))):
                 continue
             if depth > DEPTH_MAX:
                 raise ValueError(f"it contains itself, or is nested more than {DEPTH_MAX} deep")

@@ -39,6 +39,6 @@ def _plain(value: Value | list[Value]) -> object:
         return list(map(_plain, value))
     if isinstance(value, bytes):
         return base64.b64encode(value).decode("ascii")
-    if value is None or isinstance(value, int | str) or (isinstance(value, float) and isfinite(value)):
+    if value is None or isinstance(value, (int, str)) or (isinstance(value, float) and isfinite(value)):
         return value
     return to_text(value)

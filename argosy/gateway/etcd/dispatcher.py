@@ -211,7 +211,7 @@ def _requires_leader(call: Call) -> bool:
 
 def _status_of(error: BaseException) -> RpcError:
     error = first_error(error)
-    if isinstance(error, RpcError | ArgosyError):
+    if isinstance(error, (RpcError, ArgosyError)):
         return as_rpc_error(error)
     _log.error("an etcd request failed unexpectedly", exc_info=error)
     return RpcError(Code.INTERNAL, "argosy: internal error; see the node's log")

@@ -142,7 +142,7 @@ class MetricsPage:
 
     async def _scrape_gateway(self, node: int, protocol: GatewayName, families: list[Metric]) -> None:
         reply = await self._gateway.ask_node(node, GetGatewayMetrics(protocol), SCRAPE_TIMEOUT_SECONDS)
-        if isinstance(reply, GatewayMetrics | Refused):
+        if isinstance(reply, (GatewayMetrics, Refused)):
             text = "Whether the gateway for a protocol has answered this scrape."
             up = GaugeMetricFamily("argosy_gateway_up", text, labels=["protocol"])
             up.add_metric([protocol], isinstance(reply, GatewayMetrics))

@@ -57,7 +57,7 @@ class Shared:
 
     def log_internal_error(self, error: Exception) -> None:
         """Log an error without its message. A statement that is too large for the gateway is not its fault."""
-        if isinstance(error, MemoryError | RecursionError):
+        if isinstance(error, (MemoryError, RecursionError)):
             self.gateway.log.warning(TOO_LARGE_MESSAGE, why=type(error).__name__, where=origin_of(error))
         else:
             log_internal_error(self.gateway.log, CONNECTION, error)

@@ -132,7 +132,7 @@ class _Client:
 
 
 def _log_unexpected(error: Exception) -> None:
-    if not isinstance(error, Disconnected | OSError):
+    if not isinstance(error, (Disconnected, OSError)):
         _log.warning("the gateway closed a connection after an error", exc_info=error)
 
 

@@ -117,7 +117,7 @@ class RequestMeter:
 
     def placement_requests(self) -> int:
         """Return the number of replies to requests for the placement driver."""
-        meters = (meter for each, meter in self._classes.items() if issubclass(each, PdRequest | PdService))
+        meters = (meter for each, meter in self._classes.items() if issubclass(each, (PdRequest, PdService)))
         return sum(sum(meter.replies.values()) for meter in meters)
 
     def aborts(self) -> dict[str, int]:

@@ -70,7 +70,7 @@ def compact(
     Raises `DirectoryError` if the directory is in use, and `DiskError` if it is damaged or the disk has no room for a
     copy of the live data.
     """
-    if retention_seconds is not None and not (isinstance(retention_seconds, int | float) and retention_seconds >= 0):
+    if retention_seconds is not None and not (isinstance(retention_seconds, (int, float)) and retention_seconds >= 0):
         raise BadInput(f"retention_seconds must be a number of seconds, 0 or more, not {retention_seconds!r}")
     with pinned(Path(directory).absolute()) as root:
         return _compact(root, retention_seconds, progress or (lambda stage, done, total: None))

@@ -83,7 +83,7 @@ class AddChecker:
             if txn.timestamp:
                 explained.update([(key, txn.timestamp) for key in _check_replay(txn, history)])
             elif txn.outcome is not Outcome.FAILED:
-                possible.update({each.key for each in txn.steps if isinstance(each, Put | Add)})
+                possible.update({each.key for each in txn.steps if isinstance(each, (Put, Add))})
         for key in self._counters:
             changes = [ts for ts, value in history.get(key, {}).items() if value != _value_below(history, key, ts)]
             unexplained = [ts for ts in changes if (key, ts) not in explained]

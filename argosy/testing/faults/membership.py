@@ -150,6 +150,6 @@ class MembershipAdmin:
         """Send a request until the placement driver responds. All of these requests are safe to repeat."""
         while True:
             reply = yield from self._router.call_pd(message, ADMIN_TIMEOUT_SECONDS)
-            if isinstance(reply, JoinResponse | DrainProgressResponse | Done | Refused):
+            if isinstance(reply, (JoinResponse, DrainProgressResponse, Done, Refused)):
                 return reply
             yield Sleep(RETRY_SECONDS)

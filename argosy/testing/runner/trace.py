@@ -119,7 +119,7 @@ def format_value(value: Any) -> str:
         return str(value)
     if isinstance(value, Message):
         return " ".join((type(value).__name__, *_format_fields(value)))
-    if isinstance(value, tuple | list):
+    if isinstance(value, (tuple, list)):
         ellipsis = (f"… {len(value)} in all",) if len(value) > ITEMS_MAX else ()
         return f"({', '.join((*map(format_value, value[:ITEMS_MAX]), *ellipsis))})"
     return f"{value:.4f}" if isinstance(value, float) else str(value)

@@ -39,7 +39,7 @@ class GetPositions:
         if type(request.message) is not GetRequest:
             return response
         read_ts = self._newest_at_arrival.pop((store.identity.node, request.conn_id, request.request_id), 0)
-        if not isinstance(response, ReadResponse | VersionedResponse) or response.read_ts:
+        if not isinstance(response, (ReadResponse, VersionedResponse)) or response.read_ts:
             return response
         self.count += 1
         machine = store.replicas.by_group[request.group_id].machine

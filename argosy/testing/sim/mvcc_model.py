@@ -207,7 +207,7 @@ class MvccModel:
 
     def _on_read(self, request: Request, response: Any) -> None:
         message = request.message
-        query: object = message.query if isinstance(message, FollowerQuery | ProbeScan) else message
+        query: object = message.query if isinstance(message, (FollowerQuery, ProbeScan)) else message
         self._reads += (
             zip(query.scans(), response.pages, strict=False) if type(query) is ScanSpans else [(query, response)]
         )
@@ -243,7 +243,7 @@ class MvccModel:
             terms = LockedCommit(commit, dependencies, message.owner_id, message.max_commit_ts)
             self._locked_commits.append((terms, response.commit_ts))
         if (
-            not isinstance(message, Put | ConditionalCommand)
+            not isinstance(message, (Put, ConditionalCommand))
             and self._range_versions.setdefault(message.txn_id, request.range_version) != request.range_version
         ):
             raise Violation(f"transaction {message.txn_id.hex()} was committed, and sent again after its range changed")
@@ -341,7 +341,7 @@ class MvccModel:
                 "record"
             )
         for message, response in self._commits:
-            if isinstance(message, OnePhaseCommit | CommitRequest) and response.commit_ts > message.start_ts:
+            if isinstance(message, (OnePhaseCommit, CommitRequest)) and response.commit_ts > message.start_ts:
                 history.check_read_set_unchanged(message, response.commit_ts)
         for locked_commit, commit_ts in self._locked_commits:
             history.check_dependencies(locked_commit, commit_ts)
@@ -384,7 +384,7 @@ class MvccModel:
         for message, _ in self._commits:
             write_sets[message.txn_id] = (
                 (message.key,)
-                if isinstance(message, Put | ConditionalCommand)
+                if isinstance(message, (Put, ConditionalCommand))
                 else tuple(key for key, _ in message.writes)
             )
         for txn_id, keys in write_sets.items():

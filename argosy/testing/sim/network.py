@@ -121,7 +121,7 @@ def frame_bytes(payload: Any) -> int:
     """Return the approximate size of a frame's payload on the wire."""
     if isinstance(payload, bytes):
         return ROW_OVERHEAD_BYTES + len(payload)
-    if isinstance(payload, tuple | list):
+    if isinstance(payload, (tuple, list)):
         return sum(frame_bytes(each) for each in payload if not isinstance(each, int)) or ROW_OVERHEAD_BYTES
     return ROW_OVERHEAD_BYTES
 

@@ -148,7 +148,7 @@ class PlacementModel:
 
     def _target_placement(self, operator: Operator) -> Placement | None:
         placement = self.cluster_view.placement(operator.group_id)
-        if placement is None or not isinstance(operator, ChangeReplicas | MoveLeader):
+        if placement is None or not isinstance(operator, (ChangeReplicas, MoveLeader)):
             raise BenchFailed(f"the scheduler proposed the unnecessary operator {operator}")
         if isinstance(operator, MoveLeader):
             return placement._replace(leader=operator.node)

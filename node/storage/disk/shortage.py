@@ -22,7 +22,7 @@ def shortage_error(error: BaseException) -> DiskError:
 
 def _lacks_memory(error: BaseException) -> bool:
     is_from_system = isinstance(error, OSError) and error.errno in _MEMORY_ERRNOS
-    return is_from_system or isinstance(error, MemoryError | lmdb.MemoryError)
+    return is_from_system or isinstance(error, (MemoryError, lmdb.MemoryError))
 
 
 def is_shortage(error: BaseException) -> bool:

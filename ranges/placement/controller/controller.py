@@ -156,9 +156,9 @@ class OperatorController:
         if context is None:
             return NotLeader(PD_GROUP_ID, self._router.range_cache.leaders.get(PD_GROUP_ID, 0))
         message = request.message
-        if isinstance(message, GetPlacementPlan | ListPlacementRules):
+        if isinstance(message, (GetPlacementPlan, ListPlacementRules)):
             return (yield from report_rules(context, message, self._repeats))
-        if isinstance(message, GetLossPlan | AdminGiveUp):
+        if isinstance(message, (GetLossPlan, AdminGiveUp)):
             return (yield from handle_loss(context, message))
         if isinstance(message, GetNodePlan):
             return (yield from self._decommissioner.handle(context, message))
@@ -177,7 +177,7 @@ class OperatorController:
                     f"range {group_id} is being changed or has just been changed; try again in a few seconds", True
                 )
         # The catalog shows a split or a merge at once, but a move only in the course of its cooldown.
-        keep_seconds = COOLDOWN_SECONDS if isinstance(message, MoveReplica | MoveLeader) else 0.0
+        keep_seconds = COOLDOWN_SECONDS if isinstance(message, (MoveReplica, MoveLeader)) else 0.0
         action = self._execute_and_reply(context, operator)
         return (yield from self._repeats.execute(context, message, action, keep_seconds))
 
@@ -234,7 +234,7 @@ class OperatorController:
         """
         cluster_view = context.catalog.cluster_view
         needs_cooldown = not (isinstance(operator, SplitBySize) and operator.split_key is not None)
-        yields_to_repair = isinstance(operator, MoveLeader | MoveByLoad | SplitByLoad)
+        yields_to_repair = isinstance(operator, (MoveLeader, MoveByLoad, SplitByLoad))
         for group_id, target in targets.items():
             cluster_view.begin_operator(group_id, target, operator)
         done = yield from _contained(action)
@@ -465,7 +465,7 @@ class OperatorController:
             context, group_id, FindLoadSplitKey(parts), LOAD_SPLIT_KEY_ATTEMPTS, POLL_SECONDS
         )
         load = context.catalog.cluster_view.load
-        if context.is_current and isinstance(reply, HotSpot | Refused):
+        if context.is_current and isinstance(reply, (HotSpot, Refused)):
             load.record_no_split_key(group_id, reply if isinstance(reply, HotSpot) else None)
         if type(reply) is not SplitKeyResponse:
             return False

@@ -152,7 +152,7 @@ def _all_replicas_durable(
 
 def _call_leader(context: LeaderContext, group_id: int, message: Any) -> Coro[Any]:
     """Send a request to the group's leader, following changes of its range version. Returns None without a reply."""
-    if group_id in context.catalog.merges.merged and isinstance(message, AbortMerge | RollbackMerge):
+    if group_id in context.catalog.merges.merged and isinstance(message, (AbortMerge, RollbackMerge)):
         return Done()  # A range that was given up takes no further part in its merge (rule LR7).
     entry = context.catalog.range_index.get(group_id)
     descriptor = None if entry is None else entry.descriptor

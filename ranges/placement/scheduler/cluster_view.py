@@ -431,7 +431,7 @@ class ClusterView:
             self.operators[group_id] = operator
         if isinstance(operator, MoveByLoad):
             self.load.record_move(group_id)
-        if isinstance(operator, ChangeReplicas | MoveByLoad):
+        if isinstance(operator, (ChangeReplicas, MoveByLoad)):
             self._record_departures(group_id, operator.voters)
         self._refresh(group_id)
 

@@ -221,7 +221,7 @@ def cluster_status(
     stall_reasons = tuple(view.write_stall_reason for node, view in views if view.write_stall_reason and node in alive)
     damaged = cluster_view.quarantined or cluster_view.inconsistent
     splits = [
-        operator for operator in cluster_view.operators.values() if isinstance(operator, SplitBySize | SplitByLoad)
+        operator for operator in cluster_view.operators.values() if isinstance(operator, (SplitBySize, SplitByLoad))
     ]
     status = ClusterStatusResponse(
         healthy=not (

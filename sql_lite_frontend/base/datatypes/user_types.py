@@ -270,7 +270,7 @@ class TypeDescriptor:
 
 def nested_types(declared: DataType | None) -> Iterator[Enumeration | Composite | Domain]:
     """Yield a type if a user has defined it, and then those that its definition uses."""
-    if isinstance(declared, Enumeration | Composite | Domain):
+    if isinstance(declared, (Enumeration, Composite, Domain)):
         yield declared
     if isinstance(declared, Domain):
         yield from nested_types(declared.base.declared)

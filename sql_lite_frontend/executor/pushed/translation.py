@@ -214,7 +214,7 @@ def partial_aggregates(node: plan.GroupBy) -> list[Partial]:
 def _is_argument(expression: Expression) -> bool:
     """Return whether the client can evaluate the expression once for all rows."""
     parts = (each for each in nodes.walk(expression) if type(each) is not nodes.UnguardedSubqueryRun)
-    needs_row = any(isinstance(each, nodes.Field | nodes.SubqueryRun) for each in parts)
+    needs_row = any(isinstance(each, (nodes.Field, nodes.SubqueryRun)) for each in parts)
     return not needs_row and not effects.is_volatile(expression)
 
 

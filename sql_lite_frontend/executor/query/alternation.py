@@ -101,6 +101,6 @@ def _streams(node: plan.Node, child: plan.Node) -> bool:
     """Return whether every plan of PostgreSQL would pass on a row of `child` before it asks for the next."""
     if isinstance(node, plan.SetOperation):
         return node.operator == "union" and node.all and not node.order
-    return isinstance(node, plan.Project | plan.ProjectSet | plan.Filter | plan.Limit | plan.Correlated) and (
+    return isinstance(node, (plan.Project, plan.ProjectSet, plan.Filter, plan.Limit, plan.Correlated)) and (
         child is node.source
     )

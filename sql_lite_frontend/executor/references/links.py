@@ -44,7 +44,7 @@ NUMBER_CONVERTERS: dict[Type, Callable[[Any], Any]] = {Type.INTEGER: int, Type.N
 def convert(value: Any, kind: Type) -> Any:
     """Return a number in another number type, and any other value unchanged."""
     converter = NUMBER_CONVERTERS.get(kind)
-    return value if converter is None or not isinstance(value, int | Decimal | float) else converter(value)
+    return value if converter is None or not isinstance(value, (int, Decimal, float)) else converter(value)
 
 
 def referenced_key(child: Table, key: ForeignKey, parent: Table, location: int = -1) -> tuple[tuple[int, ...], Index]:

@@ -61,7 +61,7 @@ def _sources(root: plan.Node) -> Sources:
     for node in reversed(list(plan.walk(root))):
         if isinstance(node, plan.Scan):
             sources |= {each: (node.table, each.position) for each in node.fields}
-        elif isinstance(node, plan.Project | plan.GroupBy):
+        elif isinstance(node, (plan.Project, plan.GroupBy)):
             inputs = node.expressions if isinstance(node, plan.Project) else node.keys
             pairs = zip(node.fields, map(_unpadded, inputs), strict=False)
             sources |= {field: sources[each] for field, each in pairs if isinstance(each, Field) and each in sources}

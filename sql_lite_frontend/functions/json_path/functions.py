@@ -66,7 +66,7 @@ def _exists(document: str, path: str, variables: str = "{}", silent: bool = Fals
 
 def _match(document: str, path: str, variables: str = "{}", silent: bool = False) -> bool | None:
     first, count = _first_of(_query(document, path, variables, silent))
-    if count == 1 and isinstance(first, bool | None):
+    if count == 1 and isinstance(first, (bool, type(None))):
         return first
     if silent:
         return None

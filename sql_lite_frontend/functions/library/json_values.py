@@ -43,7 +43,7 @@ def part_at(kind: Type, text: str, path: Path, as_text: bool = False) -> str | N
         return None
     if as_text and isinstance(value, str):
         return value
-    if kind is JSON and isinstance(value, dict | list | Decimal):
+    if kind is JSON and isinstance(value, (dict, list, Decimal)):
         return json_paths.source_text(text, path)
     return dump(value, canonical=kind is JSONB)
 
@@ -52,7 +52,7 @@ def _sql_value(text: str, path: Path) -> Value:
     value = follow(load(text), path)
     if value is MISSING or value is None:
         return None
-    return to_any(dump(value) if isinstance(value, dict | list) else value)
+    return to_any(dump(value) if isinstance(value, (dict, list)) else value)
 
 
 def _extract(text: str, *paths: str) -> Value:
@@ -85,12 +85,12 @@ def _contains(outer: Value, inner: Value) -> bool:
 def _document_contains(outer_text: str, inner_text: str) -> bool:
     """Evaluate `@>`. At the top level only, an array also contains its scalar elements."""
     outer, inner = load(outer_text), load(inner_text)
-    return _contains(outer, [inner] if isinstance(outer, list) and not isinstance(inner, dict | list) else inner)
+    return _contains(outer, [inner] if isinstance(outer, list) and not isinstance(inner, (dict, list)) else inner)
 
 
 def _has_keys(combine: Callable[[Iterable[bool]], bool], text: str, keys: Path) -> bool:
     value = load(text)
-    return combine(key in (value if isinstance(value, dict | list) else [value]) for key in paced(keys))
+    return combine(key in (value if isinstance(value, (dict, list)) else [value]) for key in paced(keys))
 
 
 def concatenate(*texts: str) -> str:
@@ -179,7 +179,7 @@ def from_sql(value: Value) -> str:
     """Return the JSON text of a SQL value that is not itself JSON. None becomes null."""
     if value is None:
         return json_text.NULL
-    if isinstance(value, int | float | Decimal):
+    if isinstance(value, (int, float, Decimal)):
         return to_text(value)
     if isinstance(value, bytes):
         return json_text.quote("\\x" + value.hex())

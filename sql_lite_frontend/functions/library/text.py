@@ -90,7 +90,7 @@ def quote(value: Value) -> str:
         return "NULL"
     if isinstance(value, bytes):
         return check_text_length(f"X'{value.hex().upper()}'")
-    return to_text(value) if isinstance(value, int | float | Decimal) else _quote_text(to_text(value))
+    return to_text(value) if isinstance(value, (int, float, Decimal)) else _quote_text(to_text(value))
 
 
 def any_type_name(value: tuple[int, Value] | None) -> str:
@@ -154,7 +154,7 @@ def _format_field(field: re.Match[str], value: Value) -> str:
     if not code or code not in "diuxXofeEgG":
         hint = "use %s, %d, %f, %e, %g, %x, %o, %c, %q, %Q, %L or %I, and %% for a percent sign"
         raise SqlError("22023", f"unknown format code {field[0][:40]!r}", hint=hint)
-    if not isinstance(value, int | float | Decimal):
+    if not isinstance(value, (int, float, Decimal)):
         value = 0 if value is None else CASTS[Type.NUMERIC](to_text(value))
     return _format_number(value, flags, width, places, code)
 

@@ -84,7 +84,7 @@ def _at_array(kind: Type, as_text: bool, text: str, keys: Array) -> str | None:
 
 def _container(text: str, action: str) -> Value:
     document = load(text)
-    if not isinstance(document, dict | list):
+    if not isinstance(document, (dict, list)):
         raise SqlError("22023", f"cannot {action} scalar")
     return document
 
@@ -212,7 +212,7 @@ def _delete_index(text: str, index: int) -> str:
 
 def _has_keys(combine: Callable[[Iterable[bool]], bool], text: str, keys: Array) -> bool:
     value = load(text)
-    members = value if isinstance(value, dict | list) else [value]
+    members = value if isinstance(value, (dict, list)) else [value]
     return combine(each in members for each in paced(keys.items) if each is not None)
 
 
@@ -225,7 +225,7 @@ def _array_length(text: str) -> int:
 
 def _pretty(value: Value, indent: str = "") -> str:
     allow_pause()
-    if not isinstance(value, dict | list):
+    if not isinstance(value, (dict, list)):
         return dump(value)
     inner = indent + "    "
     labels = [f"{quote(each)}: " for each in value] if isinstance(value, dict) else [""] * len(value)

@@ -68,7 +68,7 @@ class JoinGraph:
 
     def _collect(self, node: plan.Node) -> list[Expression]:
         """Add the inputs of a tree, and return the conjuncts of its inner joins and filters."""
-        if not isinstance(node, plan.Join | plan.Filter) or not is_join_tree(node):
+        if not isinstance(node, (plan.Join, plan.Filter)) or not is_join_tree(node):
             self.inputs.append(Input(node))
             return []
         own = split_conjuncts(node.condition)

@@ -42,7 +42,7 @@ def alternatives(search: Search, node: plan.Node, goal: Goal) -> Iterable[Path]:
 def _without_order(search: Search, node: plan.Node, share: float) -> Path:
     if isinstance(node, plan.Join):
         return written_join_path(search, node)
-    if isinstance(node, plan.SetOperation | plan.Recursive):
+    if isinstance(node, (plan.SetOperation, plan.Recursive)):
         is_union = isinstance(node, plan.SetOperation) and node.operator == "union"
         left = search.unordered(node.left, share)
         right = search.unordered(node.right, share if is_union else 1.0)

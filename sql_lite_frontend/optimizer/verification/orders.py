@@ -55,7 +55,7 @@ def verify_input_order(node: plan.Node) -> None:
 
 
 def _has_ordered_input(node: _OrderUser) -> bool:
-    if isinstance(node, plan.Window | plan.DistinctOn):
+    if isinstance(node, (plan.Window, plan.DistinctOn)):
         wanted = _runs_of(node)
     else:
         wanted = _wanted(order_of(node.keys[: node.presorted] if isinstance(node, plan.Sort) else node.order))
@@ -99,7 +99,7 @@ def _without_large(equal_values: Sequence[Expression]) -> set[Expression]:
 def _has_order(node: plan.Node, wanted: Sequence[_Key], promises: Mapping[int, Sequence[Promise]]) -> bool:
     equalities: _Equalities = {}
     while True:
-        if isinstance(node, plan.Window | plan.DistinctOn) and _runs_of(node)[: len(wanted)] == wanted:
+        if isinstance(node, (plan.Window, plan.DistinctOn)) and _runs_of(node)[: len(wanted)] == wanted:
             return True
         if isinstance(node, plan.Project):
             wanted = _through(_with_equals(wanted, equalities), node.fields, node.expressions)
@@ -240,7 +240,7 @@ def _has_nulls_apart(union: plan.SetOperation, wanted: Sequence[_Key]) -> bool:
             isinstance(operand, plan.Project) and operand.expressions == operand.fields
         ):
             operand = operand.source
-        if not isinstance(operand, plan.Scan | plan.CachedScan):
+        if not isinstance(operand, (plan.Scan, plan.CachedScan)):
             return False
         scans.append(_ScanOrder(operand))
     left, right = scans

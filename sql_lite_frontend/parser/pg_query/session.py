@@ -107,7 +107,7 @@ def _set(_: Translator, fields: Node) -> Tagged:
 
 def _alter_database(translator: Translator, fields: Node) -> Tagged:
     change, _ = _set(translator, fields["setstmt"])
-    if not isinstance(change, ast.Set | ast.Reset):
+    if not isinstance(change, (ast.Set, ast.Reset)):
         raise unsupported("ALTER DATABASE with transaction modes", hint="SET default_transaction_isolation instead")
     value = change.value if isinstance(change, ast.Set) else None
     return postgres_ast.AlterDatabase(fields["dbname"], change.name, value), "ALTER DATABASE"
@@ -115,7 +115,7 @@ def _alter_database(translator: Translator, fields: Node) -> Tagged:
 
 def _set_role_default(translator: Translator, fields: Node) -> Tagged:
     change, _ = _set(translator, fields["setstmt"])
-    if "database" in fields or "role" not in fields or not isinstance(change, ast.Set | ast.Reset):
+    if "database" in fields or "role" not in fields or not isinstance(change, (ast.Set, ast.Reset)):
         raise unsupported("this form of ALTER ROLE", hint="use ALTER ROLE name SET or ALTER DATABASE name SET")
     value = change.value if isinstance(change, ast.Set) else None
     return SetRoleDefault(role_name(fields["role"]), change.name, value), "ALTER ROLE"

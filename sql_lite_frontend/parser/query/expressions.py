@@ -61,7 +61,7 @@ class QueryExpressionParser(ExpressionParser):
     def _row_in(self, parsed: exp.Expr) -> ast.Expression:
         check_args(parsed, "IN", "this", "expressions", "query")
         query, items, width = parsed.args.get("query"), parsed.expressions, _width(parsed.this)
-        if len(items) == 1 and isinstance(items[0], exp.Query | exp.Values):
+        if len(items) == 1 and isinstance(items[0], (exp.Query, exp.Values)):
             (query,) = items
         if query is not None:
             row = self._row(parsed.this, width, 1)
@@ -148,7 +148,7 @@ def _width(parsed: exp.Expr) -> int:
 
 def _quantifier(parsed: exp.Expr) -> tuple[bool, exp.Expr] | None:
     """Return whether the quantifier is ALL, and its query, or None if `parsed` is not ANY, SOME or ALL of a query."""
-    if isinstance(parsed, exp.Any | exp.All):
+    if isinstance(parsed, (exp.Any, exp.All)):
         is_all, operands = isinstance(parsed, exp.All), [parsed.this]
     elif isinstance(parsed, exp.Anonymous) and parsed.name.lower() in ("any", "some", "all"):
         is_all, operands = parsed.name.lower() == "all", parsed.expressions
@@ -157,4 +157,4 @@ def _quantifier(parsed: exp.Expr) -> tuple[bool, exp.Expr] | None:
     query = operands[0] if len(operands) == 1 else None
     while isinstance(query, exp.Paren):
         query = query.this
-    return (is_all, query) if isinstance(query, exp.Query | exp.Values) else None
+    return (is_all, query) if isinstance(query, (exp.Query, exp.Values)) else None

@@ -114,7 +114,7 @@ def unknown_as_text(expression: Expression) -> Expression:
     """Return an UNKNOWN value as TEXT. Another use of a parameter can still decide on its type."""
     if expression.type is not Type.UNKNOWN:
         return expression
-    if isinstance(expression, Constant | nodes.Parameter):
+    if isinstance(expression, (Constant, nodes.Parameter)):
         return replace(expression, type=Type.TEXT)
     return Operation("coalesce", (expression,), Type.TEXT, expression.nullable)
 

@@ -19,7 +19,7 @@ ORDERINGS = ("<", "<=", ">", ">=")
 
 def ordered_type(*values: Typed) -> Enumeration | Inet | None:
     """Return the first enum or inet type of the values, or of their elements."""
-    return next((each.declared for each in values if isinstance(each.declared, Enumeration | Inet)), None)
+    return next((each.declared for each in values if isinstance(each.declared, (Enumeration, Inet))), None)
 
 
 def in_type_order(value: Expression) -> Expression:
@@ -66,7 +66,7 @@ def with_canonical_addresses(values: Sequence[Expression]) -> tuple[Expression, 
 
 
 def _is_written(value: Expression) -> bool:
-    return isinstance(value, Constant | Parameter) and is_literal(value)
+    return isinstance(value, (Constant, Parameter)) and is_literal(value)
 
 
 def _fitted(value: Expression, kind: Enumeration | Inet | None) -> Expression:

@@ -109,7 +109,7 @@ def unify_operands(parts: Sequence[QueryPlan], rules: DialectRules, site: Site) 
 def _literals_or_fields(root: plan.Node) -> list[Expression]:
     cells = root.expressions if isinstance(root, plan.Project) else root.fields
     return [
-        cell if isinstance(cell, Constant | Parameter) else own for cell, own in zip(cells, root.fields, strict=True)
+        cell if isinstance(cell, (Constant, Parameter)) else own for cell, own in zip(cells, root.fields, strict=True)
     ]
 
 

@@ -88,7 +88,7 @@ def _written_type(node: ast.Expression, binder: Binder) -> Typed | None:
     """Return the type of an argument with any domain, or None if that is unknown. An expression has only the base."""
     if isinstance(node, ast.Cast) and (reference := reference_of(node)):
         raise reference.unresolved()
-    if isinstance(node, ast.Cast | ast.Constant):
+    if isinstance(node, (ast.Cast, ast.Constant)):
         return node
     field = binder.scope.try_resolve(node) if type(node) is ast.Column else None
     if isinstance(field, Field) and field.position >= 0 and (table := binder.scope.sources.get(field.table)):

@@ -96,9 +96,9 @@ def resolve_enums[T](statement: T, enums: Sequence[NamedType]) -> T:
     """
 
     def resolve(node: object) -> object:
-        if isinstance(node, ast.CheckDef | changes.CreateIndex | changes.SetDefault):
+        if isinstance(node, (ast.CheckDef, changes.CreateIndex, changes.SetDefault)):
             return node
-        if not isinstance(node, ast.Cast | ast.ColumnDef):
+        if not isinstance(node, (ast.Cast, ast.ColumnDef)):
             return None
         found = resolved_type(node, enums) if reference_of(node) else None
         typed = replace(node, type=found.type, declared=found.declared) if found else node

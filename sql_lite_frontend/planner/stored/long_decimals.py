@@ -61,7 +61,7 @@ def _computes_in_path(call: Expression) -> bool:
 
 def _size(value: Expression) -> _Size:
     if isinstance(value, Constant):
-        if isinstance(value.value, Decimal | int):
+        if isinstance(value.value, (Decimal, int)):
             return _Size(max(Decimal(value.value).adjusted() + 1, 0), scale_of(value.value), _is_long(value.value))
         return _Size(0, 0) if value.value is None else _Size(inf, inf, _is_long(value.value))
     if value.type in (Type.INTEGER, Type.BOOLEAN):
@@ -104,6 +104,6 @@ def _places(rounding: Operation) -> float:
 
 
 def _is_long(value: Value) -> bool:
-    if isinstance(value, Array | tuple):
+    if isinstance(value, (Array, tuple)):
         return any(map(_is_long, value.items if isinstance(value, Array) else value))
     return isinstance(value, Decimal) and len(value.as_tuple().digits) > SHORT_DIGITS

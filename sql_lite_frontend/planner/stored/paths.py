@@ -38,7 +38,7 @@ def use_in(node: object, with_literals: bool = False) -> tuple[Use, int] | None:
     """
     if isinstance(node, ast.TableName):
         return (Use(RELATIONS, node.written), node.location) if node.dialect is Dialect.POSTGRES else None
-    if isinstance(node, ast.Cast | ast.ColumnDef) and (wanted := reference_of(node)) and not wanted.id:
+    if isinstance(node, (ast.Cast, ast.ColumnDef)) and (wanted := reference_of(node)) and not wanted.id:
         schema = schema_of(wanted.name) if wanted.is_qualified else ""
         return Use(NAMED_TYPES, written_name(schema, bare_name(wanted.name))), wanted.location
     if with_literals and (literal := relation_literal(node)):
@@ -76,7 +76,7 @@ def with_names[T](tree: T, names: Mapping[Use, str], with_literals: bool = False
             return None
         if isinstance(node, ast.TableName):
             return node.resolved(name)
-        if not isinstance(node, ast.Cast | ast.ColumnDef) or (wanted := reference_of(node)) is None:
+        if not isinstance(node, (ast.Cast, ast.ColumnDef)) or (wanted := reference_of(node)) is None:
             return with_relation_literal(node, name)
         typed = replace(node, declared=None)  # The other parts of the node can have names too.
         return replace(rewrite(typed, resolve), declared=replace(wanted, name=name, is_qualified=True))

@@ -83,7 +83,7 @@ class Commands:
         elif planned_part(statement) is not None:
             yield from self._transactions.within(partial(describe_plan, prepared, self._engine))
         require_parameter_types(prepared)
-        prepared.is_described = not isinstance(statement, pg.Fetch | pg.Execute)
+        prepared.is_described = not isinstance(statement, (pg.Fetch, pg.Execute))
         if prepared.columns is None:
             prepared.columns, prepared.column_types = self.columns_of(statement)
 
@@ -381,7 +381,7 @@ class Commands:
     def _copy(self, portal: Portal, statement: pg.Copy) -> Coro[Result | None]:
         self._transactions.open()
         style, text = self._state.settings.text_style, portal.prepared.parsed.text
-        if statement.is_from or not isinstance(statement.query, ast.Query | None):
+        if statement.is_from or not isinstance(statement.query, (ast.Query, type(None))):
             yield from self._objects.detach_portals()
         if not statement.is_from:
             try:
@@ -418,7 +418,7 @@ class Commands:
 
 
 def _name_target(error: SqlError, statement: Statement | None) -> None:
-    if isinstance(statement, ast.Insert | ast.Update | ast.Merge):
+    if isinstance(statement, (ast.Insert, ast.Update, ast.Merge)):
         name_table(error, statement.table.name)
 
 
@@ -427,7 +427,7 @@ def _runs_outside_blocks(statement: Statement | None) -> bool:
         return statement.refuses_blocks
     if isinstance(statement, pg.Discard):
         return statement.target == "all"
-    return isinstance(statement, pg.CreateDatabase | pg.DropDatabase)
+    return isinstance(statement, (pg.CreateDatabase, pg.DropDatabase))
 
 
 _HANDLERS: dict[type, Callable[[Commands, Portal, Any], Coro[Result | None]]] = {

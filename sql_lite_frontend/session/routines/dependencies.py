@@ -36,7 +36,7 @@ _ALTERS = (
 
 def keeping_bodies_valid[T](context: SchemaContext, statement: Statement, change: Coro[T]) -> Coro[T]:
     """Make a schema change. With CASCADE, drop the functions that it breaks. Otherwise raise 2BP01 or 0A000."""
-    if not isinstance(statement, _DROPS | _ALTERS) or (yield from context.transaction.get(BOUND_BODIES_KEY)) is None:
+    if not isinstance(statement, (_DROPS, _ALTERS)) or (yield from context.transaction.get(BOUND_BODIES_KEY)) is None:
         return (yield from change)
     earlier = {each.routine.id for each in (yield from _broken(context))}
     result = yield from change

@@ -231,7 +231,7 @@ class Evaluator:
 
     def _execute(self, parsed: CachedStatement, values: Row, limit: int | None, loop: LoopQuery | None) -> Coro[Output]:
         state, statement = self.state, parsed.statement
-        if isinstance(statement, ast.Set | ast.Reset) and statement.name:
+        if isinstance(statement, (ast.Set, ast.Reset)) and statement.name:
             value, is_local = (statement.value, statement.local) if isinstance(statement, ast.Set) else (None, False)
             state.session.set_config(statement.name, value, is_local, state)
             output = Output((), (), [], 0)

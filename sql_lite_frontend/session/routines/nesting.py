@@ -84,11 +84,11 @@ def execute_inside(
         raise statement.error.copy()
     if isinstance(statement, Maintenance) and statement.refuses_blocks:
         raise SqlError("25001", f"{parsed.text.split()[0].upper()} cannot be executed from a function")
-    if not isinstance(statement, PLANNED_STATEMENTS | Definition | _UTILITIES):
+    if not isinstance(statement, (PLANNED_STATEMENTS, Definition, _UTILITIES)):
         raise SqlError(
             "0A000", f"{' '.join(parsed.text.split()[:1]).upper()} is not supported in a function or a DO block"
         )
-    if isinstance(statement, Definition | ast.Write | ast.WithWrites):
+    if isinstance(statement, (Definition, ast.Write, ast.WithWrites)):
         if not is_volatile:
             raise SqlError("0A000", "a function that is not VOLATILE cannot change the database")
         yield from require_writable_targets(statement, state)

@@ -133,7 +133,7 @@ class Transaction:
         is_survived = isinstance(error, Deadlock) and rules.survives_deadlock
         if self.scope.autocommit:
             self.end_attempt()
-        elif not isinstance(error, Aborted | Unavailable | PermissionDenied) or is_survived:
+        elif not isinstance(error, (Aborted, Unavailable, PermissionDenied)) or is_survived:
             return
         self.state.give_up_locks(0)
         self.failure = Failure()

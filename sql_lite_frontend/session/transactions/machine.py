@@ -153,7 +153,7 @@ class Transactions:
 
     def _sql_error(self, error: ArgosyError, text: str = "") -> ArgosyError:
         """Translate an error, and name the row or table of a conflict."""
-        key = error.key if isinstance(error, Aborted | LockTimeout) else b""
+        key = error.key if isinstance(error, (Aborted, LockTimeout)) else b""
         if key and (subject := describe_key(key, self._engine.schemas.known_tables())):
             error.add_note(subject)
         if isinstance(error, Aborted) and error.space:

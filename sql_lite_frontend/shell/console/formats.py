@@ -158,7 +158,7 @@ def format_json_lines(
 def _json_value(value: Value) -> Value:
     if isinstance(value, bytes):
         return base64.b64encode(value).decode("ascii")
-    return value if value is None or isinstance(value, int | float | str) else to_text(value)
+    return value if value is None or isinstance(value, (int, float, str)) else to_text(value)
 
 
 FORMATTERS: dict[str, Formatter] = {

@@ -124,7 +124,7 @@ def _insert_long_row(table: Table, row: Sequence[Value], staging: str) -> Iterat
         if len(literal.encode()) <= INLINE_BYTES_MAX:
             outputs.append(f"CAST({literal} AS {column.type})")
             continue
-        name, whole = f"c{position}", value if isinstance(value, str | bytes) else to_text(value)
+        name, whole = f"c{position}", value if isinstance(value, (str, bytes)) else to_text(value)
         outputs.append(name if whole is value or column.type.element else f"CAST({name} AS {column.type})")
         definitions.append(f"{name} {SQL_TYPES[type(whole)]} DEFAULT {format_literal(whole[:0])}")
         pieces += [(name, each) for each in _literal_pieces(whole)]

@@ -69,7 +69,7 @@ def _new_positions(
 
 
 def _refuse_subquery(node: object) -> None:
-    if isinstance(node, ast.Subquery | ast.Default):
+    if isinstance(node, (ast.Subquery, ast.Default)):
         raise _unsupported()
 
 

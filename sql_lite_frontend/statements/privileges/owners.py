@@ -53,7 +53,7 @@ def run_with_owner[T](context: SchemaContext, statement: privileges.WithOwner, r
     owner = _new_owner(state, statement.owner, access)
     if owner == records[0].owner or (owner == p.NO_OWNER and access.database is UNMANAGED_DATABASE):
         return result
-    if isinstance(inner, changes.Alter | ast.AlterSequence) and records[0].kind == "sequence":
+    if isinstance(inner, (changes.Alter, ast.AlterSequence)) and records[0].kind == "sequence":
         sequence = yield from context.schema.sequence(context.transaction, records[0].name)
         if sequence is not None and sequence.owner_id:
             state.session.warn(f'sequence "{sequence.name}" keeps the owner of its table')

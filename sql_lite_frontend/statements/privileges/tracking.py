@@ -111,7 +111,7 @@ class Tracker:
             name = statement.table.name
             self._require_creation(Record(0, "table", name, schema_id=(yield from schema_id_of(self._context, name))))
         is_drop = isinstance(
-            statement, changes.Drop | ast.DropSequence | enums_and_extensions.DropEnum | routines.DropFunction
+            statement, (changes.Drop, ast.DropSequence, enums_and_extensions.DropEnum, routines.DropFunction)
         )
         targets = [each for each in (yield from self._targets(statement)) if each is not None]
         for each in targets:

@@ -28,7 +28,7 @@ BOUND_BODIES_KEY = row_type_use_key(CATALOG_TABLE_ID)  # It is present once a fu
 
 def statements_of(program: Program) -> list[Sql]:
     """Return the statements of a function in SQL."""
-    steps = (each for each in program.block.body if isinstance(each, block_ast.Run | block_ast.ReturnQuery))
+    steps = (each for each in program.block.body if isinstance(each, (block_ast.Run, block_ast.ReturnQuery)))
     return [each.source for each in steps if isinstance(each.source, Sql)]
 
 

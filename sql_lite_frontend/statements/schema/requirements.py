@@ -86,7 +86,7 @@ def _stored_requirements(kind: Kind[object], key: bytes, stored: bytes) -> froze
 def _requirements(descriptor: object) -> Iterator[Requirement]:
     for value, field, since in _parts_of(descriptor):
         yield Requirement(since, field)
-        if isinstance(value, Type | DataType):
+        if isinstance(value, (Type, DataType)):
             yield from _type_requirements(value)
         elif isinstance(value, int) and field.endswith("_oid") and (kind := TYPES_BY_OID.get(value)):
             yield from _type_requirements(kind.declared or kind.type)

@@ -228,12 +228,12 @@ def _flatten(node: object, parts: Meaning, identities: dict[Field, object]) -> N
             {each: (len(parts), node.table.id, node.table.columns[each.position].id) for each in node.fields}
         )
         parts.append(node.table.id)
-    elif isinstance(node, Field | Constant):
+    elif isinstance(node, (Field, Constant)):
         parts.append(node)
     elif isinstance(node, Operation):
         parts.append(node.name)
         _flatten(node.arguments, parts, identities)
-    elif isinstance(node, tuple | list):
+    elif isinstance(node, (tuple, list)):
         parts.append(len(node))
         for each in node:
             _flatten(each, parts, identities)

@@ -94,7 +94,7 @@ def _changed(context: SchemaContext, old: NamedType, statement: AlterEnum) -> Co
         context.transaction.delete(type_key(old))
         if isinstance(old, EnumType):
             return replace(old, name=name)
-        assert isinstance(old.declared, Composite | Domain), "no other type has such a descriptor"
+        assert isinstance(old.declared, (Composite, Domain)), "no other type has such a descriptor"
         return replace(old, name=name, declared=replace(old.declared, name=name))
     if action is None:
         return old if statement.comment is None else replace(old, comment=statement.comment)

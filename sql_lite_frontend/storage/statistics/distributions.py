@@ -96,6 +96,6 @@ def _histogram(values: list[Value], buckets: int) -> tuple[Value, ...]:
     values.sort()
     buckets = min(buckets, last)
     bounds = [values[each * last // buckets] for each in range(buckets + 1)]
-    if isinstance(bounds[0], str | bytes):
+    if isinstance(bounds[0], (str, bytes)):
         return tuple(each[:BOUND_LENGTH_MAX] for each in bounds)
     return tuple(bounds) if max(map(_width, bounds)) <= VALUE_BYTES_MAX else ()

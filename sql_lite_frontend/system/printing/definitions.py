@@ -74,7 +74,7 @@ def default_text(table: Relation, attribute: Attribute, style: Style = PLAIN) ->
         return f"nextval({relation_literal(PUBLIC, column.sequence, style)})"
     value = column_default(column).value
     value = value[1] if column.type is Type.ANY and value is not None else value
-    if isinstance(value, float | Decimal) and Decimal(value).is_finite():  # Its literal had one of the exact types.
+    if isinstance(value, (float, Decimal)) and Decimal(value).is_finite():  # Its literal had one of the exact types.
         value = Decimal(text_encoder(column)(value)) if isinstance(value, float) else value
         value = int(value) if int(value.as_tuple().exponent) >= 0 and abs(value) < 1 << 63 else value
         return constant_text(value, number_oid(value))

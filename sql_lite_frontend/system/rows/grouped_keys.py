@@ -41,7 +41,7 @@ def _outside_aggregates(node: object) -> list[ast.Expression]:
     found: list[ast.Expression] = []
 
     def visit(each: object) -> object:
-        if isinstance(each, ast.Column | ast.Star):
+        if isinstance(each, (ast.Column, ast.Star)):
             found.append(each)
         return each if isinstance(each, ast.Call) and each.name in (*AGGREGATES, "array_agg") else None
 
@@ -51,6 +51,6 @@ def _outside_aggregates(node: object) -> list[ast.Expression]:
 
 def _columns(nodes: list[ast.Expression], table: Relation, alias: str) -> set[int]:
     """Return the numbers of the table's columns that are among the nodes."""
-    own = [each for each in nodes if isinstance(each, ast.Column | ast.Star) and each.table in ("", alias)]
+    own = [each for each in nodes if isinstance(each, (ast.Column, ast.Star)) and each.table in ("", alias)]
     names = {each.name if isinstance(each, ast.Column) else None for each in own}
     return {each.number for each in table.attributes if None in names or each.column.name in names}

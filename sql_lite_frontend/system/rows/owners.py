@@ -70,7 +70,7 @@ def _schema_name(objects: CatalogObjects, oid: int) -> str:
 
 
 def _with_readers(objects: CatalogObjects, owners: list[Owner]) -> list[Owner]:
-    names = (each.descriptor.name for each in owners if isinstance(each.descriptor, Table | View | Sequence))
+    names = (each.descriptor.name for each in owners if isinstance(each.descriptor, (Table, View, Sequence)))
     return owners + [each for name in names for each in objects.owners(Term.READS, name)]
 
 
@@ -85,7 +85,7 @@ def _dependents(objects: CatalogObjects, oid: int) -> list[Owner] | None:
         found += objects.owners(Term.USES_TYPE, object_id(used))
         if isinstance(used, Overloads):  # Any stored text can call a function.
             return None
-        if isinstance(used, Table | View | Sequence):
+        if isinstance(used, (Table, View, Sequence)):
             found += objects.sections.tables.find(relations_in_defaults, used.name)
             found += objects.sections.views.find(named_by_view, used.name)
             found += objects.sections.user_types.find(named_by_type, used.name)

@@ -202,7 +202,7 @@ class Snapshot:
         if reply is None:
             make_query = partial(_scan_query, wrap, min(limit, SCAN_ROWS_MAX), reverse, first, last)
             reply = yield from self.query(key_before(last) if reverse else first, make_query)
-        assert isinstance(reply, ScanResponse | VersionedResponse), "the request was a scan"
+        assert isinstance(reply, (ScanResponse, VersionedResponse)), "the request was a scan"
         page = reply if type(reply) is ScanResponse else scan_of(reply)
         if page.resume_key is None or len(page.rows) == limit > 0:
             if ahead is not None:

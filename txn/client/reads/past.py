@@ -27,7 +27,7 @@ class Snapshot(NamedTuple):
 
 def open_snapshot(database: KvDatabase, at: PointInTime | None, staleness: Duration = 0.0) -> Coro[Snapshot]:
     """Begin a snapshot like `KvDatabase.snapshot`. A time can also raise HistoryCollected."""
-    if staleness or not isinstance(at, datetime | timedelta):
+    if staleness or not isinstance(at, (datetime, timedelta)):
         return Snapshot((yield from database.snapshot(at, staleness)), time=None)
     wall_time = database.context.wall_clock()
     age = age_of(at, wall_time)

@@ -166,7 +166,7 @@ class ReadAhead:
         reply = yield from self._send(page, self._query_at(page.position))
         page.size = 0
         page.may_be_sparse = False
-        if isinstance(reply, ScanResponse | VersionedResponse) or (
+        if isinstance(reply, (ScanResponse, VersionedResponse)) or (
             isinstance(reply, ComputeResponse) and reply.result is not None
         ):
             page.reply = reply
@@ -198,7 +198,7 @@ class ReadAhead:
             follower, message = (0, query) if self._selector is None else self._selector.route(descriptor, query)
             page.node = follower or self._router.range_cache.leader(descriptor)
             reply = yield Send(page.node, descriptor.group_id, descriptor.range_version, message, FETCH_TIMEOUT_SECONDS)
-            if follower or not isinstance(reply, NotLeader | EpochNotMatch):
+            if follower or not isinstance(reply, (NotLeader, EpochNotMatch)):
                 return reply
             self._router.record_failure(descriptor, page.node, reply)
         return None

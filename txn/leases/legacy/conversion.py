@@ -206,5 +206,5 @@ def _require_informed_nodes(database: KvDatabase) -> Coro[None]:
             reply = yield Send(
                 node, descriptor.group_id, descriptor.range_version, ReadConversion(), RPC_TIMEOUT_SECONDS
             )
-            if not isinstance(reply, ConversionPosition | NotLeader | GroupNotFound):
+            if not isinstance(reply, (ConversionPosition, NotLeader, GroupNotFound)):
                 raise Unavailable(f"node {node} has not confirmed cluster version {LEASE_NAMES_VERSION}")

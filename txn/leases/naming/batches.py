@@ -229,7 +229,7 @@ class BatchSender:
                 if not (yield from self.send(kind, batch[:half])):
                     return (yield from self.send(kind, batch[half:]))
                 break
-            if reply is None or isinstance(reply, DiskFull | Refused):
+            if reply is None or isinstance(reply, (DiskFull, Refused)):
                 break
         return {key for key, _, _ in batch}
 

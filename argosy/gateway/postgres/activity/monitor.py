@@ -104,6 +104,6 @@ class Monitor:
 def _quoted(value: Value, limit: int) -> str:
     if value is None:
         return "NULL"
-    text = to_text(value[: limit + 1] if isinstance(value, str | bytes) else value)
+    text = to_text(value[: limit + 1] if isinstance(value, (str, bytes)) else value)
     start = text.encode(errors="replace")[:limit].decode(errors="ignore")
     return "'" + start.replace("'", "''") + ("'" if start == text else "...'")

@@ -181,6 +181,6 @@ def _is_calm(projection: ProjectedView) -> bool:
     view = projection.cluster_view
     if projection.target_placements or view.load.overloaded or projection.pd_voters_nearer_to_demand():
         return False
-    is_copying = any(isinstance(each, ChangeReplicas | MoveByLoad) for each in view.operators.values())
+    is_copying = any(isinstance(each, (ChangeReplicas, MoveByLoad)) for each in view.operators.values())
     absent = [each for each in view.nodes.values() if not each.is_responsive and each.state != "removed"]
     return not is_copying and all(view.is_dead(each) and each.silent_seconds > TEAM_WAIT_SECONDS for each in absent)

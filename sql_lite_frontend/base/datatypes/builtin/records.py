@@ -112,13 +112,13 @@ class RecordType(DataType):
     def _to_plain(self, value: Value) -> Value:
         if isinstance(value, str):
             return str(value)  # It may be of a subclass.
-        if value is None or isinstance(value, bytes | int):
+        if value is None or isinstance(value, (bytes, int)):
             return value if type(value) is bool or not isinstance(value, int) else int(value)
         if isinstance(value, Array):
             return "", tuple(map(self._to_plain, value.items)), value.shape
         if isinstance(value, float):
             return Type.REAL.value, pack("<d", value)
-        if isinstance(value, datetime | Infinity):
+        if isinstance(value, (datetime, Infinity)):
             storage = Type.TIMESTAMP if value.tzinfo is None else Type.TIMESTAMPTZ
         else:
             storage = RECORD if isinstance(value, tuple) else self._classes[type(value)]

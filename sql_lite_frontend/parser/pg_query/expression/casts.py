@@ -80,7 +80,7 @@ def _is_array(value: ast.Expression) -> TypeGuard[ast.Call]:
 
 
 def _is_leaf(value: ast.Expression) -> bool:
-    return isinstance(value, ast.Constant | ast.Parameter) or (isinstance(value, ast.Call) and value.name == "row of")
+    return isinstance(value, (ast.Constant, ast.Parameter)) or (isinstance(value, ast.Call) and value.name == "row of")
 
 
 def _collate(translator: "Translator", fields: Node) -> ast.Expression:

@@ -47,7 +47,7 @@ def _options(translator: Translator, nodes: list[Node]) -> Iterator[tuple[str, o
             yield name, value["Boolean"].get("boolval", False)
         elif name == "set":
             change, _ = translator.apply(session.RULES, value)
-            if not isinstance(change, ast.Set | ast.Reset):
+            if not isinstance(change, (ast.Set, ast.Reset)):
                 raise unsupported("a function that sets transaction modes")
             yield "setting", (change.name, change.value if isinstance(change, ast.Set) else None)
         elif name != "security" and name not in _HINTS_TO_THE_PLANNER:

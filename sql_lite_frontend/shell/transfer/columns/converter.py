@@ -158,7 +158,7 @@ class ColumnConverter:
         sql_type = self.column.type
         if isinstance(value, str):
             return self._parse_text(value)
-        if isinstance(value, list | dict):
+        if isinstance(value, (list, dict)):
             return self._parse_text(_json_text(value))
         source_type = SQL_TYPES[type(value)]
         if sql_type is Type.ANY:

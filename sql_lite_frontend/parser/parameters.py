@@ -1,9 +1,10 @@
 """Parsed statements, and the matching of a caller's values to their `?` or `:name` parameters."""
 
 from collections.abc import Hashable, Mapping, Sequence
-from dataclasses import dataclass, field
 from enum import IntEnum, auto
 from typing import Any
+
+from msgspec.structs import force_setattr
 
 from argosy.node.base.records import Record
 from argosy.sql.base.arrays import Array
@@ -88,8 +89,7 @@ def _kind_of(statement: object) -> Kind:
     return Kind.PROGRAM if isinstance(statement, Program) else Kind.DEFINITION
 
 
-@dataclass(frozen=True, slots=True)
-class CachedStatement:
+class CachedStatement(Record):
     """A parsed statement with its text and its parameter specification.
 
     With `param_types`, it is planned for those types whatever the values are.
@@ -107,14 +107,14 @@ class CachedStatement:
     for_client: bool = True  # Otherwise stored code gets the rows, and they must not be converted for display.
     packed: "PackedList | None" = None  # the statement that runs in this one's place
     lifted: "Lifted | None" = None  # the template that runs in this one's place, and whose tree `statement` is
-    kind: Kind = field(init=False)
-    identity: Hashable = field(init=False)
+    kind: Kind = Kind.QUERY  # This and `identity` are derived from the other fields.
+    identity: Hashable = None
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "kind", _kind_of(self.statement))
+        force_setattr(self, "kind", _kind_of(self.statement))
         tree = self.statement if not self.is_verbatim and isinstance(self.statement, _PLANNED) else None
         inputs = self.dialect is Dialect.POSTGRES, self.param_types, self.for_client, tree
-        object.__setattr__(self, "identity", frozenset((inputs,)))
+        force_setattr(self, "identity", frozenset((inputs,)))
 
     def to_positional(self, params: Parameters) -> Sequence[Value]:
         """Return the values in parameter order. EXPLAIN without ANALYZE may omit them. Raises 22023."""

@@ -37,6 +37,7 @@ lazy from argosy.ranges.state.owed_reads import OwedReads
 lazy from argosy.ranges.state.span_cache import RUN_KEYS_MIN, UNCHANGED_KEYS_MIN, CachedSpan
 
 HEAD_ROWS: Final = 64  # A forward scan reads in bulk once it has found this many rows, if it may return many more.
+NEW_KEYS_MIN: Final = 32  # A read of this many keys first tests whether all are new.
 Values = tuple[bytes | None, ...]
 
 
@@ -118,6 +119,9 @@ def read_values(machine: RangeStateMachine, keys: tuple[bytes, ...], read_ts: in
         return (value,) if row is None else decode_intent(keys[0], row)
     result: list[bytes | None] = []
     bytes_left = READ_BYTES_MAX
+    # The keys of a large INSERT have no rows, which is much faster to establish for all at once.
+    if len(keys) >= NEW_KEYS_MIN and not any(any(machine.mvcc.heads_of(each)) for each in (keys[:2], keys)):
+        return (None,) * len(keys)
     for key in keys:
         row, value = machine.mvcc.get(encode_key(key), read_ts)
         if row is not None:

@@ -88,8 +88,26 @@ def test_intact_segments_without_long_keys_are_confirmed(path):
         *segments, last = StateVerifier(path, fd).segments(b"")
         shared_leaf, _ = corruption.locate(path, LONG_KEY[:100])
         for segment in [each for each in segments if each.end < shared_leaf.keys[0]]:
-            assert verifier.confirm(segment.start)[:2] == segment[:2]
+            assert QuickVerifier(CachedFile(fd)).confirm(segment.start)[:2] == segment[:2]
         assert verifier.confirm(last.start) is None
+
+
+@pytest.mark.parametrize("step", [1, -1])
+@pytest.mark.parametrize("is_damaged", [False, True])
+def test_adjacent_segments_are_confirmed_in_growing_runs_that_stop_at_damage(path, step, is_damaged):
+    with open_data_file(path) as fd:
+        segments = [each for each in StateVerifier(path, fd).segments(b"") if each.end < prefix(3_000)]
+        damaged = [prefix(1_500)] * is_damaged
+        for key in damaged:
+            corruption.flip_key(path, key)
+        verifier, spans = QuickVerifier(CachedFile(fd)), []
+        for segment in segments[::step]:
+            if not any(each.start <= segment.start < each.end for each in spans):
+                spans += filter(None, [verifier.confirm(segment.start)])
+    assert len(spans) < len(segments) - 4
+    assert not any(each.start <= key < each.end for each in spans for key in damaged)
+    unconfirmed = [each for each in segments if not any(span.start <= each.start < span.end for span in spans)]
+    assert bool(unconfirmed) == is_damaged
 
 
 @pytest.mark.sampled(every=3)

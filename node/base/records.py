@@ -16,6 +16,9 @@ class _Fields:
         return fields
 
 
+set_derived = msgspec.structs.force_setattr  # `__post_init__` fills the fields that follow from the others with this.
+
+
 @dataclass_transform(frozen_default=True)
 class Record(msgspec.Struct, frozen=True):
     """A replacement for a frozen dataclass with slots. The functions of `dataclasses` see the names of its fields."""

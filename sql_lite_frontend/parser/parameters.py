@@ -4,9 +4,7 @@ from collections.abc import Hashable, Mapping, Sequence
 from enum import IntEnum, auto
 from typing import Any
 
-from msgspec.structs import force_setattr
-
-from argosy.node.base.records import Record
+from argosy.node.base.records import Record, set_derived
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.base.errors import SqlError
@@ -111,10 +109,10 @@ class CachedStatement(Record):
     identity: Hashable = None
 
     def __post_init__(self) -> None:
-        force_setattr(self, "kind", _kind_of(self.statement))
+        set_derived(self, "kind", _kind_of(self.statement))
         tree = self.statement if not self.is_verbatim and isinstance(self.statement, _PLANNED) else None
         inputs = self.dialect is Dialect.POSTGRES, self.param_types, self.for_client, tree
-        force_setattr(self, "identity", frozenset((inputs,)))
+        set_derived(self, "identity", frozenset((inputs,)))
 
     def to_positional(self, params: Parameters) -> Sequence[Value]:
         """Return the values in parameter order. EXPLAIN without ANALYZE may omit them. Raises 22023."""

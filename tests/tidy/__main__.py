@@ -1,5 +1,6 @@
 """Runs all checks and prints their findings. The exit status is 1 if there are any."""
 
+import gc
 import sys
 from pathlib import Path
 
@@ -25,6 +26,7 @@ CHECKS = (
 
 def main() -> int:
     """Print all findings, and return the exit status."""
+    gc.disable()  # The syntax trees of all files stay in use, and each collection would visit them.
     root = Path(__file__).resolve().parents[2]
     findings = [finding for check in CHECKS for finding in check(root)]
     for finding in findings:

@@ -2,7 +2,7 @@
 
 import ast
 from collections.abc import Iterator
-from functools import lru_cache
+from functools import cache
 from pathlib import Path
 
 # `argosy` has a link to each of these. The checks do not follow links, so they see each file once.
@@ -25,7 +25,7 @@ def engine_modules(root: Path) -> Iterator[tuple[str, str, Path]]:
             yield name, module.removesuffix(".__init__"), path
 
 
-@lru_cache(maxsize=2048)
+@cache
 def _parse(path: Path, _stamp: int) -> ast.Module:
     return ast.parse(path.read_text(encoding="utf-8"), str(path))
 

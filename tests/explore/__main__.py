@@ -28,7 +28,7 @@ def main(arguments: list[str]) -> int:
     try:
         if options.departures == 1:
             for name in names:
-                print(f"{name}: {explore_once(name):,} schedules (all)", flush=True)
+                print(f"{name}: {explore_once(name, options.every):,} schedules", flush=True)
         elif names:
             campaign = Campaign(names, options.progress)
             campaign.run(60 * options.minutes, options.jobs)
@@ -64,6 +64,7 @@ def _parse(arguments: list[str]) -> argparse.Namespace:
         default=2,
         help="Depart this often in a schedule, and once less in a group of shapes.",
     )
+    parser.add_argument("--every", type=int, default=1, help="With one departure, run one in so many shapes.")
     parser.add_argument("--minutes", type=float, default=10.0, help="Limit the time for two departures.")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="Use this many processes for two departures.")
     parser.add_argument("--progress", type=Path, default=ROOT / "build/explore.json", help="Resume from this file.")

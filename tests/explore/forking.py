@@ -80,15 +80,16 @@ def run(name: str, schedule: Schedule = (), branches: Sequence[Departure] = ()) 
     return result
 
 
-def explore_once(name: str) -> int:
+def explore_once(name: str, every: int = 1) -> int:
     """Run a scenario's calm schedule and all with one departure. Returns their number, or raises `Failure`.
 
-    For a group of shapes, it runs only the calm schedule of each.
+    For a group of shapes, it runs only the calm schedule of one in `every` shapes.
     """
     if name in shapes.GROUPS:
-        for each in shapes.GROUPS[name]:
+        sample = list(shapes.GROUPS[name])[::every]
+        for each in sample:
             run(each)
-        return len(shapes.GROUPS[name])
+        return len(sample)
     departures = list(next_departures(run(name), (), is_last=True))
     run(name, (), departures)
     return 1 + len(departures)

@@ -28,8 +28,14 @@ def explore(*arguments, program=("-m", "tests.explore"), status=0):
     return process
 
 
-@pytest.mark.parametrize("group", ["plain", "locked", "narrow", "adding", "raft", *GROUPS])
+@pytest.mark.parametrize("group", ["plain", "locked", "narrow", "adding", "raft", "shapes"])
 def test_nothing_fails_within_the_bounds(group):
+    explore("--only", group, "--departures", "1", "--every", "7")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("group", GROUPS)
+def test_every_shape_passes(group):
     explore("--only", group, "--departures", "1")
 
 

@@ -29,7 +29,7 @@ NODE_COLUMNS = ("node", "address", "state", "last heartbeat", "busy", "labels")
 PLANE_COLUMNS = ("node", "placement driver", "range replicas", "range leaders")
 DISK_COLUMNS = ("node", "stored", "reclaimable", "room", "capacity", "sync", "condition")
 FIRST_TRY_SECONDS = 2.0  # After this long without the placement driver, the nodes are asked whether it has a majority.
-LISTED_LEADERS_MAX = 9  # If more nodes lead ranges, the status gives only the lowest and the highest count.
+LISTED_LEADERS_MAX = 6  # If more nodes lead ranges, the status gives only the lowest and the highest count.
 LEADER_HEARTBEATS_MAX = 6  # The longest wait for unknown leaders, in intervals between heartbeats.
 
 
@@ -188,8 +188,9 @@ def _plane_lines(status: ClusterStatusResponse, nodes: Sequence[NodeStatus]) -> 
 def _leaders_text(planes: Mapping[int, NodePlanes]) -> str:
     led = {node: each.range_leaders for node, each in planes.items() if each.range_leaders}
     if len(led) > LISTED_LEADERS_MAX:
-        return f"{len(led)} nodes lead {min(led.values())} to {max(led.values())} each"
-    return ", ".join(f"node {node} leads {count}" for node, count in led.items()) or "no leader is known"
+        return f"{len(led)} nodes lead {min(led.values())} to {max(led.values())} ranges each"
+    counts = (f"node {node} leads {output.format_count(count, 'range')}" for node, count in led.items())
+    return ", ".join(counts) or "no leader is known"
 
 
 def _corruption_lines(status: ClusterStatusResponse) -> Iterator[str]:

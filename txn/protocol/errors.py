@@ -16,7 +16,7 @@ SNAPSHOT_TOO_OLD_MESSAGE = (
     "idle, outlasted max_hold_seconds or met a full disk; "
     "retry with a shorter transaction or scan, or increase the retention period"
 )
-QUORUM_HINT = "check that a majority of the nodes is running and reachable"
+QUORUM_HINT = "check with `argosy status` that each Raft group can reach a majority of its replicas"
 NO_TIMESTAMP_MESSAGE = f"timed out waiting for a timestamp from the placement driver; {QUORUM_HINT}"
 
 

@@ -202,7 +202,7 @@ def test_status_of_a_healthy_single_node(address):
         "survives no further failure; to survive the loss of a node, add nodes on separate machines: there is 1, and 3 "
         "are needed",
         "control plane: placement driver on node 1, led by node 1; 0 more members can fail",
-        "data plane: 1 range with 1 replica on 1 node; node 1 leads 1",
+        "data plane: 1 range with 1 replica on 1 node; node 1 leads 1 range",
     ]
     assert run_json(address, "status")["healthy"] is True
 
@@ -239,7 +239,7 @@ def test_nodes_counts_the_planes_apart_and_json_keeps_the_totals(monkeypatch, la
         ["4", "learner" if roles else "-", "0", "0"],
     ]
     assert "on nodes 1, 2, 3, led by node 2" in control
-    assert data == "data plane: 1 range with 3 replicas on 3 nodes; node 1 leads 1"
+    assert data == "data plane: 1 range with 3 replicas on 3 nodes; node 1 leads 1 range"
     nodes = run_json("nowhere:1", "nodes")
     assert [(each["replicas"], each["leaders"]) for each in nodes] == counts
     assert [nodes[1][key] for key in ("placement_driver_role", "range_replicas", "range_leaders")] == ["leader", 1, 0]
@@ -248,7 +248,7 @@ def test_nodes_counts_the_planes_apart_and_json_keeps_the_totals(monkeypatch, la
 def test_many_range_leaders_are_summarized(monkeypatch):
     status = ClusterStatusResponse(True, 1, 10, 55, (), (), (), (), 0, 0, 0, 0, (), (), 3_600.0, ClusterSettings())
     answer_with(monkeypatch, status, [(20, leaders) for leaders in range(1, 11)])
-    assert run("nodes").output.endswith("200 replicas on 10 nodes; 10 nodes lead 1 to 10 each\n")
+    assert run("nodes").output.endswith("200 replicas on 10 nodes; 10 nodes lead 1 to 10 ranges each\n")
 
 
 def test_status_lists_splits_and_merges_in_progress(monkeypatch):

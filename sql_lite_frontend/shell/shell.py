@@ -28,7 +28,7 @@ from argosy.sql.shell.administration import (
 )
 from argosy.sql.shell.cancellation import Canceller, Runner
 from argosy.sql.shell.catalog_cache import CatalogCache
-from argosy.sql.shell.console.formats import FORMATTERS, format_row_count
+from argosy.sql.shell.console.formats import FORMATTERS, format_plan, format_row_count
 from argosy.sql.shell.console.pager import Screen
 from argosy.sql.shell.console.progress import lazy_progress
 from argosy.sql.shell.console.splitter import Statement, content_start, is_command
@@ -300,10 +300,12 @@ class Shell:
                 self.screen.write_error(escape_control_chars(f"{notice.severity}: {notice.message}") + "\n")
 
     def _show_result(self, name: str, result: Result) -> None:
-        if result.columns:
+        if name == "EXPLAIN" and self.mode == "table" and len(result.columns) == 1:
+            self.screen.show(format_plan(self.batches(result), self.screen.shows_on_terminal))
+        elif result.columns:
             self.show(result.columns, self.batches(result))
-            return
-        self.screen.print_status(name if result.count < 0 else f"{name}: {format_row_count(result.count)}")
+        else:
+            self.screen.print_status(name if result.count < 0 else f"{name}: {format_row_count(result.count)}")
 
     def batches(self, result: Result) -> Iterator[Rows]:
         """Yield the rows of a result in batches, as they are fetched."""

@@ -11,6 +11,8 @@ from collections.abc import Callable, Container, Iterator, Sequence
 from decimal import Decimal
 from io import StringIO
 lazy import html
+lazy import shutil
+lazy import textwrap
 
 lazy from rich.console import Console
 lazy from rich.table import Table
@@ -23,6 +25,8 @@ from argosy.sql.base.rows import Rows, Value
 TABLE_ROWS = 500  # The rows per table. A longer result is printed as several tables.
 CELL_CHARS_MAX = 1_000  # The table format cuts longer values. The other formats do not.
 CONSOLE_WIDTH = 1_000_000  # Effectively unlimited, because the pager scrolls sideways.
+PLAN_CONTINUATION = "  … "  # The mark tells the rest of a line from the line of an input.
+PLAN_CHARS_MIN = 30  # A deeply indented line keeps this much room, even beyond the edge of the terminal.
 NUMBERS = (int, float, Decimal)
 NULL = "NULL"
 # Readers detect the delimiter, so all common ones are quoted. PostgreSQL's COPY can take a bare `\.` as the end.
@@ -78,6 +82,18 @@ def _cell(value: Value) -> str:
     if len(text) > CELL_CHARS_MAX:
         text = f"{text[:CELL_CHARS_MAX]}… ({len(text)} characters)"
     return escape_control_chars(text)
+
+
+def format_plan(batches: Iterator[Rows], terminal: bool) -> Iterator[str]:
+    """Format the result of EXPLAIN without borders. On a terminal, a long line continues below its own start."""
+    width = shutil.get_terminal_size().columns
+    for text in (format_value(value) for batch in batches for (value,) in batch):
+        for line in map(escape_control_chars, text.split("\n")):
+            indent = " " * (len(line) - len(line.lstrip())) + PLAN_CONTINUATION
+            if terminal:
+                room = max(width, len(indent) + PLAN_CHARS_MIN)
+                line = textwrap.fill(line, room, subsequent_indent=indent, break_on_hyphens=False)
+            yield line + "\n"
 
 
 def format_expanded(columns: Sequence[str], batches: Iterator[Rows], _: bool) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""Tests that Markdown output renders as the original text."""
+"""Tests that Markdown output renders as the original text, and of the format of plans."""
 
 from itertools import product
 
@@ -33,3 +33,17 @@ def test_short_combinations_of_special_characters_render_as_text():
 def test_ordinary_text_stays_readable():
     lines = markdown("first_name", [-1.5, "$5 (net)", "$x$", "a\nb", "a\\nb"]).splitlines()
     assert lines == ["| first_name |", "| --- |", "| -1.5 |", "| $5 (net) |", r"| \$x$ |", r"| a\nb |", r"| a\\nb |"]
+
+
+def test_a_plan_has_no_box_and_fits_a_terminal(shell, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "50")
+    shell.run_command("CREATE TABLE t (k INTEGER PRIMARY KEY, v TEXT)")
+    query, out = "EXPLAIN SELECT v, count(*) FROM t WHERE v > 'a' GROUP BY 1", shell.screen.out
+    shell.mode, lines = "table", [line for (line,) in shell.rows(query)]
+    shell.run_command(query)
+    assert out.getvalue().splitlines() == lines
+    shell.screen.is_terminal, start = True, out.tell()
+    shell.run_command(query)
+    wrapped = out.getvalue()[start:]
+    assert max(map(len, wrapped.splitlines())) <= 50 < max(map(len, lines))
+    assert wrapped.replace("…", "").split() == " ".join(lines).split()

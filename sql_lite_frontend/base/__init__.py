@@ -10,6 +10,7 @@ floats.py      NaN and single precision
 identity.py    the definition of "the same value", which is stricter than equality
 infinity.py    the dates and timestamps `infinity` and `-infinity`
 interval.py    INTERVAL values and their text formats
+json_objects.py  the conversion of Python objects to JSON
 json_text.py   reading and writing of JSON
 lexical.py     the quoting of names and strings
 limits.py      size limits and tuning constants, and the checks that run before parsing

@@ -279,6 +279,9 @@ class WorkTable:
     location: int = -1
 
 
+KEY_FUNCTIONS = ("argosy_keys", "argosy_mapping")  # These read the keys of the key-value API.
+
+
 class TableFunction(Record):
     """A function in FROM."""
 
@@ -287,6 +290,11 @@ class TableFunction(Record):
     columns: tuple[str, ...]
     location: int = -1
     ordinality: bool = False  # whether a last column numbers the rows
+
+    @property
+    def reads_keys(self) -> bool:
+        """Whether the function is one of KEY_FUNCTIONS, and not a stored one with such a name."""
+        return self.call.name in KEY_FUNCTIONS and self.call.schema != "public"
 
 
 class JoinedTable(Record):

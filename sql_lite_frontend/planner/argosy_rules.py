@@ -23,6 +23,7 @@ from argosy.sql.planner.binding.rules import DialectRules, Pair
 from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.query.aggregates import AggregateBinder
 from argosy.sql.planner.query.generators import plan_series
+from argosy.sql.planner.sets import user_keys
 from argosy.sql.storage.catalog import Column
 lazy from argosy.sql.planner.binding.formulas import join_operands
 lazy from argosy.sql.planner.binding.own_order import (
@@ -36,7 +37,7 @@ lazy from argosy.sql.planner.binding.own_order import (
 )
 lazy from argosy.sql.planner.columns import coerce_to_column
 
-_MODULES = (builtin, argosy_operations, clock, json_forms, session)
+_MODULES = (builtin, argosy_operations, clock, json_forms, session, user_keys)
 
 
 def _bind_ordered(args: Arguments, site: Site) -> Expression:

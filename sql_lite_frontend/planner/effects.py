@@ -35,7 +35,7 @@ _READ_ONLY = _SESSION_READS | _STABLE_IN_POSTGRES | _RANDOM_AND_CLOCK
 _TOTAL = frozenset((
     "in", "= any", "@>", "<@", "&&", "@@", "?", "?|", "?&", "length", "octet_length", "lower", "upper",
     "starts_with", "rtrim", "without_padding", "least", "greatest", "to_TEXT", "relation_names", plan.NORMALIZED,
-    "trim", "btrim", "ltrim", "left", "right", "replace", "reverse", "concat", "md5",
+    "trim", "btrim", "ltrim", "left", "right", "replace", "reverse", "concat", "md5", "key_text", "value_json",
 ))  # fmt: skip
 # These reject only their later arguments: a divisor, a pattern or a position.
 _TOTAL_IN_FIRST = frozenset(("%", "like", "ilike", "~", "~*", "!~", "!~*", "substr", "text_substr", "split_part"))

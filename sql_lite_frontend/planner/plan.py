@@ -583,6 +583,7 @@ class SetCall:
     strict: bool = True
     is_scalar: bool = False  # The only row holds the only argument, which is the call of an ordinary function.
     stored: Operation | None = None  # for a stored function, its call without the arguments, which shows its effects
+    reads_keys: bool = False  # In place of its rows, `function` returns the `KeyScan` that reads them.
 
     def __str__(self) -> str:
         return f"{self.name}({', '.join(map(str, self.arguments))})"

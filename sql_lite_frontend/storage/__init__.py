@@ -31,6 +31,7 @@ terms.py                the operator classes of GIN indexes
 long_keys.py            the keys of index entries whose values are too long for a key
 relocation.py           the keys of a table's copy
 transaction.py          the transaction of a SQL session, over published and unpublished storage
+user_keys.py            the keys and mappings of the key-value API as rows
 legacy/                 the readers that only the stored data of old releases needs
 statistics/             the samples and statistics of tables
 unpublished/            the storage that a transaction fills before its commit publishes it

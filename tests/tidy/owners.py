@@ -235,6 +235,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "txn/protocol/mapping_keys.py",
         "sql_lite_frontend/base/datatypes/parameters.py",
         "sql_lite_frontend/base/datatypes/builtin/uuid.py",
+        "sql_lite_frontend/base/json_objects.py",
         "sql_lite_frontend/functions/environment.py",
         "sql_lite_frontend/functions/pg_library/extensions.py",
     ),

@@ -2,7 +2,7 @@
 
 from collections import deque
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import islice, zip_longest
 
 from argosy.node.base.coroutine import Coro
@@ -57,9 +57,43 @@ def _or_padding(part: Row | None, padding: Row) -> Row:
     return padding if part is None else part
 
 
+class KeyScanOperator:
+    """An operator that reads a call of `argosy_keys` or `argosy_mapping`. Each source row ends with its `KeyScan`."""
+
+    def __init__(self, execution: ExecutionContext, source: Operator, is_numbered: bool) -> None:
+        self._execution = execution
+        self._source = source
+        self._is_numbered = is_numbered
+        self._pending = deque[Row]()
+        self.exhausted = False
+
+    def next(self) -> Coro[Rows | None]:
+        """Return the rows of the next page."""
+        if not self._pending:
+            self._pending += (rows := (yield from self._source.next())) or ()
+            if not rows:
+                self.exhausted = self._source.exhausted
+                return rows
+        row, scan = self._pending[0][:-1], self._pending[0][-1]
+        first_number = scan.row_count + 1
+        page: Rows = yield from self._execution.read(scan.next_page(self._execution.transaction))
+        if scan.is_done:
+            self._pending.popleft()
+        self.exhausted = self._source.exhausted and not self._pending
+        if self._is_numbered:
+            page = [(*each, number) for number, each in enumerate(page, first_number)]
+        yield from self._execution.workspace.pace(len(page), self._execution.transaction)
+        return [row + each for each in page]
+
+
 def build_project_set(node: plan.ProjectSet, source: OperatorFactory) -> OperatorFactory:
     """Return the operator factory for a ProjectSet node."""
     arguments = [compile_projection(call.arguments, node.source.fields) for call in node.calls]
+    if node.calls[0].reads_keys:
+        scans, is_numbered = replace(node, ordinality=None), node.ordinality is not None
+        return lambda execution: KeyScanOperator(
+            execution, ProjectSetOperator(execution, source(execution), scans, arguments), is_numbered
+        )
     return lambda execution: ProjectSetOperator(execution, source(execution), node, arguments)
 
 

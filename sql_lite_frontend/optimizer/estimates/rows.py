@@ -150,6 +150,8 @@ class Estimator:
                 rows /= self.groups(node.source, node.keys)
             case plan.Limit():
                 rows = min(rows - self.row_count(node.offset, absent=0), self.row_count(node.limit, absent=rows))
+            case plan.ProjectSet(calls=(call,)) if call.reads_keys:
+                rows *= UNKNOWN_ROWS
             case plan.ProjectSet():
                 rows *= max(map(self.over({}).size_of, node.arguments), default=LIST_VALUES)
         return Profile(rows, source.columns)

@@ -18,6 +18,7 @@ from argosy.sql.planner.subquery import ClauseBinder
 lazy from argosy.sql.planner.query.joins import Relation, common_columns, make_nullable, merge_columns
 lazy from argosy.sql.planner.query.with_queries import plan_with_query
 lazy from argosy.sql.planner.sets.lateral import LateralScope, is_lateral
+lazy from argosy.sql.planner.sets.user_keys import plan_key_function
 lazy from argosy.sql.planner.system.tables import system_scan
 
 
@@ -144,7 +145,8 @@ class FromPlanner:
 
     def _query(self, item: ast.DerivedTable | ast.TableFunction, outer_scope: OuterScope | None) -> QueryPlan:
         if isinstance(item, ast.TableFunction):
-            return rules_of(item.call.dialect).plan_table_function(self._context, item, outer_scope)
+            plan_function = plan_key_function if item.reads_keys else rules_of(item.call.dialect).plan_table_function
+            return plan_function(self._context, item, outer_scope)
         if item.lateral:  # For the WITH queries that it reads, it is one level further in, like any other subquery.
             own_scope = OuterScope(self._context, QueryScope(outer_scope))
             query = self._query(replace(item, lateral=False), own_scope)

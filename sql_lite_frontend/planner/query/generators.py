@@ -73,10 +73,10 @@ def _plan_step(
 
 
 def plan_series(context: PlanContext, item: ast.TableFunction, outer_scope: OuterScope | None) -> QueryPlan:
-    """Plan `generate_series`, the only function in FROM that Argosy's dialect has."""
+    """Plan `generate_series`, in Argosy's dialect."""
     name, location = item.call.name, item.location
     if name != "generate_series":
-        hint = "generate_series is the only function that returns rows"
+        hint = "the functions that return rows are generate_series, argosy_keys and argosy_mapping"
         raise SqlError("0A000", f"function {name[:60]} in FROM is not supported", location, hint)
     if len(item.call.arguments) not in (2, 3):
         raise SqlError("42883", "generate_series takes a start, an end and an optional step", location)

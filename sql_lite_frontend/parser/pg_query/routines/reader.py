@@ -162,6 +162,7 @@ class Reader:
             self.relations.update(bare_name(each.name) for each in find_nodes(statement, ast.TableName))
             self.session_uses.update(map(_session_use, calls))
         self.uses_tables |= not isinstance(statement, ast.Query) or bool(find_nodes(statement, ast.TableName))
+        self.uses_tables |= any(each.reads_keys for each in find_nodes(statement, ast.TableFunction))
         return Sql(text, statement, self.names)
 
     def expression(self, tokens: Tokens) -> Sql:

@@ -89,6 +89,7 @@ share_option = click.option(
 @click.option(
     "--settle", default=90.0, type=SECONDS_TYPE, help="Give insert and tpcc-auto this many seconds to balance."
 )
+@click.option("--keep-going", is_flag=True, help="Go on even if this machine is saturated.")
 @seed_option
 @plot_option("scaling")
 @json_option
@@ -99,6 +100,8 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
     This needs no root. The speed-up is relative to three nodes, because a single node keeps only one copy. `limit`
     names the bottleneck, which should be "cap", the nodes' shares. With --json or in a pipe, `share_used` is what each
     node really used, and `limited_by_load` is true if the load or this machine could not keep up.
+
+    The benchmark stops and says why if other programs leave too little CPU, at the start or during the runs.
 
     The defaults show the best case: few ranges, placed by hand, and large batches. See --realistic.
 
@@ -112,7 +115,7 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
 
     \b
     Examples:
-      argosy bench scaling --realistic --nodes 3,9 --workload put --plot scaling.png
+      argosy bench scaling --realistic --nodes 3,6,9 --workload put --plot scaling.png
       argosy bench scaling --nodes 3,9 --workload put --peer etcd
       argosy bench scaling --workload tpcc
       argosy bench scaling --connect db1:4480 --tls-dir certs --processes 8
@@ -122,7 +125,8 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
         reject_ignored_options(() if peer else ("etcd_sizes",), "without --peer")
     else:
         reject_ignored_options(
-            ("sizes", "share", "peer", "etcd_sizes", "settle", "realistic", "extra_seconds"), "with --connect"
+            ("sizes", "share", "peer", "etcd_sizes", "settle", "realistic", "extra_seconds", "keep_going"),
+            "with --connect",
         )
         for name in SQL_WORKLOAD_NAMES:
             if name in options["workloads"]:

@@ -117,9 +117,14 @@ def free_ports(count: int) -> list[int]:
 
 
 def system_busy_seconds() -> float:
-    """Return the total busy time of all cores since boot."""
-    user, nice, system, _, _, interrupts, soft = map(int, Path("/proc/stat").read_text().split()[1:8])
-    return (user + nice + system + interrupts + soft) / TICKS_PER_SECOND
+    """Return the total busy time since boot of the cores that this process may use."""
+    lines = {name: ticks for name, *ticks in map(str.split, Path("/proc/stat").read_text().splitlines())}
+    own = [lines.get(f"cpu{each}") for each in os.sched_getaffinity(0)]
+    total = 0
+    for ticks in filter(None, own) if all(own) else [lines["cpu"]]:  # A container may number its cores anew.
+        user, nice, system, _, _, interrupts, soft = map(int, ticks[:7])
+        total += user + nice + system + interrupts + soft
+    return total / TICKS_PER_SECOND
 
 
 @dataclass(frozen=True, slots=True)

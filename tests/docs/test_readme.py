@@ -83,6 +83,6 @@ def test_the_gateways_that_the_benchmark_suite_starts_are_installed(python):
 
 @pytest.mark.long
 def test_the_benchmark_draws_its_plot(python, tmp_path):
-    shorter = ["--nodes", "1,3", "--ranges", "2", "--runs", "1", "--seconds", "0.5"]
+    shorter = ["--nodes", "1,3", "--ranges", "2", "--runs", "1", "--seconds", "0.5", "--keep-going"]
     python("-m", *command_words("bench"), *shorter)
     assert (tmp_path / "scaling.png").read_bytes().startswith(b"\x89PNG")

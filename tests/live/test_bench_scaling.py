@@ -50,7 +50,7 @@ def tls_node(tmp_path_factory):
 
 @pytest.mark.long
 def test_capped_node_is_measured():
-    put, get = scaling("--nodes", "1", "--share", "0.3", "--workload", "put", "--workload", "get")
+    put, get = scaling("--keep-going", "--nodes", "1", "--share", "0.3", "--workload", "put", "--workload", "get")
     assert (put["operation"], get["operation"]) == ("scaling-put", "scaling-get")
     for row in (put, get):
         assert row["per_second"] > 0
@@ -59,7 +59,9 @@ def test_capped_node_is_measured():
 
 @pytest.mark.long
 def test_realistic_run_adds_the_latency_at_half_load():
-    (row,) = scaling("--realistic", "--nodes", "1", "--ranges", "4", "--share", "0.3", "--workload", "put")
+    (row,) = scaling(
+        "--keep-going", "--realistic", "--nodes", "1", "--ranges", "4", "--share", "0.3", "--workload", "put"
+    )
     assert row["shape"]["realistic"] and "best_case" not in row
     assert min(row["half_load_p50_us"], row["uncapped_p50_us"]) > 0
     assert row.keys() >= {"retries", "elections"}

@@ -112,7 +112,7 @@ def measurements() -> list[Step]:
         return Step(name, " && ".join(commands))
 
     headline = [f"{each} --seconds {PUBLISHED_RUN_SECONDS}" for each in HEADLINE_BENCHMARKS]
-    curve = "scaling --realistic --seconds 4"
+    curve = "scaling --realistic --keep-going --seconds 4"
     puts = f"{curve} --workload put --nodes 3,6,9 --peer etcd --members 3,7 --runs 8 --extra-seconds 300"
     # Their rate varies more, so they need many rounds, and leave out the size that the speed-up does not use.
     transfers = f"{curve} --workload transfer --nodes 3,9 --runs 16 --extra-seconds 900"
@@ -132,7 +132,7 @@ def measurements() -> list[Step]:
         section("elasticity"),
         single("sql-bulk", "sql-bulk --rows 100000"),
         single("analytics", "tpch --scale 0.01"),
-        single("sql-scaling", "scaling --workload tpcc --nodes 3,9 --runs 6 --extra-seconds 120"),
+        single("sql-scaling", "scaling --keep-going --workload tpcc --nodes 3,9 --runs 6 --extra-seconds 120"),
         single("planes", 'planes --nodes 3,9 --plot "$OUTPUT/planes.png"'),
         single("many-ranges", *(f"many-ranges --ranges {each}" for each in RANGE_COUNTS)),
         single("simulated", "simulated-scale --nodes 16,64,256"),

@@ -28,12 +28,16 @@ class LoadSample:
     load_cores: list[float]
     machine_cores: float
 
+    @property
+    def other_cores(self) -> float:
+        """The CPU use of all other programs."""
+        return max(0.0, self.machine_cores - sum(self.server_cores) - sum(self.load_cores))
+
     def as_run(self) -> RunResult:
         """Return the sample as a run. At least one step must have succeeded."""
         requests = max(1, round(self.per_second * self.seconds))
         per_request = [cores * 1e6 / self.per_second for cores in self.server_cores]
-        others = max(0.0, self.machine_cores - sum(self.server_cores) - sum(self.load_cores))
-        return RunResult(requests, self.seconds, self.latencies, per_request, sum(self.load_cores), others)
+        return RunResult(requests, self.seconds, self.latencies, per_request, sum(self.load_cores), self.other_cores)
 
 
 @contextmanager

@@ -60,9 +60,14 @@ class Trial:
             self.counts += load.stop()
 
 
-def alternate(trials: Sequence[Trial], rounds: int, progress: ProgressFn, share: float = 0, processes: int = 1) -> None:
-    """Run each trial until it has `rounds` samples. Every other round is reversed, which cancels a steady drift."""
+def alternate(
+    trials: Sequence[Trial], rounds: int, progress: ProgressFn, share: float = 0, processes: int = 1, planned: int = 0
+) -> None:
+    """Run each trial until it has `rounds` samples. Every other round is reversed, which cancels a steady drift.
+
+    `planned` is the number of rounds that the progress names, if later calls add some.
+    """
     for number in range(len(trials[0].samples) if trials else 0, rounds):
         for trial in reversed(trials) if number % 2 else trials:
-            progress(f"{trial.label}, run {number + 1} of {rounds}")
+            progress(f"{trial.label}, run {number + 1} of {max(rounds, planned)}")
             trial.run(share, processes)

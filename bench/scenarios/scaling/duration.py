@@ -18,6 +18,7 @@ RANGE_SECONDS = 0.2  # to split off a range and place it
 WAREHOUSE_SECONDS = 15.0  # to fill and to verify a node's tables of TPC-C
 RUN_OVERHEAD_SECONDS = 1.0  # to start and to stop a load
 HALF_LOAD_RUNS = 2
+LATE_SECONDS = 5.0  # A stage may overrun its estimate by this long before the progress says so.
 
 
 class Stage(NamedTuple):
@@ -99,7 +100,16 @@ class Countdown:
 
     def added_to(self, progress: ProgressFn) -> ProgressFn:
         """Return a function that reports progress together with the remaining time."""
-        return lambda text: progress(f"{text} ({self.remaining()} left)")
+        return lambda text: progress(f"{text} ({self._outlook()})")
+
+    def _outlook(self) -> str:
+        """Say how much time is left. That is unknown for an overdue stage, so say how late it is instead."""
+        present, *later = self._stages or [Stage(inf)]
+        delay = self._clock() - self._stage_started_at - sum(present)
+        if delay <= LATE_SECONDS:
+            return f"{self.remaining()} left"
+        rest = f"; over {_format_duration(sum(each.seconds for each in later))} left" if later else ""
+        return f"{_format_duration(delay)} behind the estimate{rest}"
 
 
 def _format_duration(seconds: float) -> str:

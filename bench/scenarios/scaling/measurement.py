@@ -16,11 +16,13 @@ from argosy.bench.harness.steady.sources import LoadSpec
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.intervals import ratio_interval
 from argosy.bench.results.statistics import ResultRow, round_rate, summary_row
+from argosy.bench.scenarios.scaling.saturation import OTHERS_FRACTION, saturated
 from argosy.bench.workloads.spread import SPREAD_WORKLOADS, KeyLayout
 
 BASE_NODES = 3  # Sizes are compared with the smallest cluster that replicates.
 BUSY_FRACTION = 0.9  # A resource is the limit if at least this fraction of it is in use.
 MACHINE_FRACTION = 0.85  # Processes that depend on each other wait for a core before all cores are busy.
+SATURATED_RUNS = 2  # the consecutive runs on a saturated machine that end the benchmark
 REALISTIC_RANGES = 32
 REALISTIC_INFLIGHT = 48
 SLOW_SECONDS_FACTOR = 4  # The runs of workloads whose steps take seconds on capped nodes are this much longer.
@@ -54,6 +56,7 @@ class ScalingParams:
     settle: float = 90.0  # The seconds of load in which a cluster that places its own ranges is not yet measured.
     extra_seconds: float = 0.0  # No round beyond `runs` begins after this long.
     realistic: bool = False  # Whether the cluster places the ranges, and all workloads use the client library.
+    keep_going: bool = True  # Whether the benchmark goes on although the machine is saturated.
 
     def total_inflight(self, workload: str, nodes: int) -> int:
         """Return the number of concurrent steps for a cluster of `nodes` nodes."""
@@ -101,14 +104,32 @@ def sample_runs(load: SteadyLoad, params: ScalingParams, label: str, progress: P
 def run_rounds(
     curves: Sequence[Sequence[Trial]], others: Sequence[Trial], params: ScalingParams, progress: ProgressFn
 ) -> None:
-    """Run all trials in turns, and add rounds until the speed-up of each curve is reliable or the time is up."""
+    """Run all trials in turns, and add rounds until the speed-up of each curve is reliable or the time is up.
+
+    Raises BenchFailed if other programs saturate the machine, unless `keep_going` is set.
+    """
     trials = [*chain.from_iterable(curves), *others]
-    rounds = params.runs
-    alternate(trials, rounds, progress, params.share, params.processes)
+
+    def run_round(number: int) -> None:
+        alternate(trials, number, progress, params.share, params.processes, params.runs)
+        for trial in () if params.keep_going else trials:
+            _require_own_share(trial, params.share)
+
+    for rounds in range(1, params.runs + 1):
+        run_round(rounds)
     deadline = time.monotonic() + params.extra_seconds
     while time.monotonic() < deadline and not all(map(_is_reliable, curves)):
         rounds += 1
-        alternate(trials, rounds, progress, params.share, params.processes)
+        run_round(rounds)
+
+
+def _require_own_share(trial: Trial, share: float) -> None:
+    """Raise BenchFailed if other programs have kept the nodes from their shares in each of the last runs."""
+    cores, last = len(os.sched_getaffinity(0)), trial.samples[-SATURATED_RUNS:]
+    limits = [find_limit(share, each.server_cores, each.load_cores, each.machine_cores / cores) for each in last]
+    others = min(each.other_cores for each in last)
+    if limits == ["machine"] * SATURATED_RUNS and others > OTHERS_FRACTION * cores:
+        raise saturated(others, f"{len(trial.servers)} nodes did not get their shares in {SATURATED_RUNS} runs")
 
 
 def _is_reliable(curve: Sequence[Trial]) -> bool:

@@ -36,6 +36,7 @@ from argosy.bench.scenarios.scaling.measurement import (
     verify_rows,
 )
 from argosy.bench.scenarios.scaling.placement import spread_evenly
+from argosy.bench.scenarios.scaling.saturation import require_free_cores
 from argosy.bench.workloads.spread import Gets
 from argosy.node.storage.state.writer_process import COMMIT_DUE_SECONDS
 
@@ -60,6 +61,9 @@ def run(
         etcd.require_etcd(with_h2load=False)
     if sql_workloads and (reason := unmet_requirement(with_server=False)):
         raise BenchFailed(reason)
+    if not params.keep_going:
+        sizes = (*(params.sizes if workloads else ()), *etcd_sizes, *(params.sql_sizes if sql_workloads else ()))
+        require_free_cores(params.share, max(sizes))
     with ExitStack() as stack:
         ours = [stack.enter_context(split_cluster(params, nodes, progress)) for nodes in params.sizes if workloads]
         theirs = [stack.enter_context(_etcd_cluster(params, members, progress)) for members in etcd_sizes]

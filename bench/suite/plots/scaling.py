@@ -8,6 +8,7 @@ from matplotlib.figure import Figure
 from argosy.bench.results.intervals import mean_margin
 from argosy.bench.results.statistics import ResultRow
 from argosy.bench.scenarios.scaling.measurement import BASE_NODES
+from argosy.bench.suite.plots.labels import place_labels
 from argosy.bench.suite.plots.style import COLOURS, DARK, HEIGHT, LIGHT, MIDDLE, format_number, new_figure, set_labels
 
 WORKLOAD_TITLES = {
@@ -55,6 +56,7 @@ def plot_throughput(rows: Sequence[ResultRow]) -> Figure:
     figure.suptitle(title, fontsize=11)
     legend = {label: handle for axes in panels for handle, label in zip(*axes.get_legend_handles_labels(), strict=True)}
     figure.legend(legend.values(), legend, loc="outside lower center", ncols=len(legend), fontsize=9, frameon=False)
+    place_labels(figure)
     return figure
 
 
@@ -68,11 +70,7 @@ def _draw_series(axes: Axes, rows: Sequence[ResultRow], label: str) -> None:
         if len(runs) > 1:
             axes.errorbar(size, rate, mean_margin(runs), color=colour, capsize=3, linewidth=1)
         axes.scatter([size] * len(runs), runs, s=7, color=colour, alpha=0.6, linewidths=0)
-        is_below = not is_ours and rate > 0.12 * axes.dataLim.ymax  # Any lower, the label would touch the axis.
-        offset = (5, -13) if is_below else (-13, 6) if is_ours and size > 1 else (0, 7)
-        axes.annotate(
-            format_number(rate), (size, rate), offset, textcoords="offset points", ha="center", fontsize=8, color=colour
-        )
+        axes.annotate(format_number(rate), (size, rate), (0, 0), textcoords="offset points", fontsize=8, color=colour)
         if row["limited_by_load"]:
             axes.plot(size, rate, "o", color="white", markeredgecolor="#222222", label="limited by the test machine")
     replicating = [(size, rate) for size, rate in zip(sizes, rates, strict=True) if size >= BASE_NODES]

@@ -83,7 +83,9 @@ def test_tpcc_runs_beside_postgresql_and_its_standby():
 
 @pytest.mark.long
 def test_tpcc_runs_under_the_cap():
-    (row,) = bench("scaling", "--workload", "tpcc", "--nodes", "1", "--share", "0.3", "--seconds", "0.5")
+    (row,) = bench(
+        "scaling", "--keep-going", "--workload", "tpcc", "--nodes", "1", "--share", "0.3", "--seconds", "0.5"
+    )
     assert (row["operation"], row["consistent"]) == ("scaling-tpcc", True)
     assert row["share_used"][0] < 0.4
 
@@ -91,7 +93,9 @@ def test_tpcc_runs_under_the_cap():
 @pytest.mark.long
 @pytest.mark.parametrize("workload", ["insert", "tpcc-auto"])
 def test_workload_runs_on_ranges_that_the_cluster_places(workload):
-    (row,) = bench("scaling", "--workload", workload, "--nodes", "1", "--seconds", "0.5", "--settle", "1")
+    (row,) = bench(
+        "scaling", "--keep-going", "--workload", workload, "--nodes", "1", "--seconds", "0.5", "--settle", "1"
+    )
     assert row["operation"] == f"scaling-{workload}"
     assert row["per_second"] > 0
 

@@ -30,6 +30,38 @@ def test_remaining_time_falls_within_a_stage_and_is_corrected_at_its_end():
     assert countdown.remaining() == "about 10 s"
 
 
+def test_an_overdue_stage_says_how_late_it_is_and_promises_no_end():
+    now, lines = 0.0, []
+    countdown = Countdown([Stage(60), Stage(120)], lambda: now)
+    for now in (30.0, 360.0):  # noqa: B007
+        countdown.added_to(lines.append)("run")
+    countdown.end_stage()
+    now += 420.0
+    countdown.added_to(lines.append)("run")
+    assert lines == [
+        "run (about 2 min left)",
+        "run (5 min behind the estimate; over 2 min left)",
+        "run (5 min behind the estimate)",
+    ]
+
+
+@pytest.mark.extended
+def test_no_line_of_the_plot_crosses_a_label():
+    from argosy.bench.suite.plots.scaling import plot_throughput
+
+    rates = {3: [900.0, 1100.0], 6: [1700.0, 1750.0], 9: [2000.0, 2400.0]}
+    rows = [measured_row("library", "put", nodes, runs) for nodes, runs in rates.items()]
+    figure = plot_throughput([*rows, *(measured_row("etcd", "put", nodes, [1200.0, 1250.0]) for nodes in (3, 7))])
+    figure.draw_without_rendering()
+    (axes,) = figure.axes
+    paths = [each.get_path() for each in axes.lines]
+    paths += [path for each in axes.containers for path in each.lines[2][0].get_paths()]
+    assert len(axes.texts) == 5
+    for label in axes.texts:
+        box = label.get_window_extent().transformed(axes.transData.inverted())
+        assert not [each for each in paths if each.intersects_bbox(box, filled=False)], label
+
+
 @pytest.mark.extended
 def test_plot_shows_linear_growth_and_the_interval_of_each_point():
     from argosy.bench.suite.plots.scaling import plot_throughput

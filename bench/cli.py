@@ -13,10 +13,11 @@ from typing import Any
 
 import click
 
-from argosy.bench.commands import FAMILIES, commands_of
+from argosy.bench.commands import FAMILIES, MAIN_COMMANDS, commands_of
 from argosy.bench.commands.output import EXIT_INTERRUPTED
 from argosy.bench.harness.compiled_build import exec_compiled_build
 from argosy.bench.results.errors import BenchFailed
+from argosy.cli.support.group import write_sections
 from argosy.cli.support.streams import flushed_on_exit
 from argosy.node.base.child_process import PACKAGE_ROOT
 from argosy.testing.checkers.history import Violation
@@ -26,11 +27,11 @@ class BenchGroup(click.Group):
     """A command group that reports a failed measurement in one line and lists its commands by family."""
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """List the commands of each family under its heading, with the summaries of all families in one column."""
-        width = max(map(len, self.commands))
+        """List the main commands first, and then the others by family."""
+        sections = {"Main benchmarks": list(MAIN_COMMANDS)}
         for family, heading in FAMILIES.items():
-            with formatter.section(heading):
-                formatter.write_dl([(f"{each.name:{width}}", each.short_help or "") for each in commands_of(family)])
+            sections[heading] = [str(each.name) for each in commands_of(family) if each.name not in MAIN_COMMANDS]
+        write_sections(formatter, sections, {name: each.short_help or "" for name, each in self.commands.items()})
 
     def invoke(self, ctx: click.Context) -> Any:
         """Run the command, and turn failed measurements and interrupts into exit codes."""

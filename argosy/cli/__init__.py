@@ -44,67 +44,69 @@ import click
 
 from argosy.cli.support.group import CliGroup
 
-# The commands of each module, with their summaries for `argosy --help`.
+# The sections of `argosy --help`. Each command has its module in this package, and its summary.
 COMMANDS = {
-    "argosy.cli.start": {"start": "Run a node until SIGINT or SIGTERM."},
-    "argosy.cli.init": {"init": "Create the cluster for nodes that were all started with --join."},
-    "argosy.cli.dev.command": {"dev": "Run a local cluster in this terminal."},
-    "argosy.cli.keys": {
-        "get": "Print the value of a key.",
-        "put": "Set a key to a value.",
-        "add": "Add to a counter.",
-        "ttl": "Print, set or remove the time that a key has left.",
-        "delete": "Delete a key, or all keys with a prefix.",
-        "scan": "List keys and values in key order.",
-        "mappings": "List the mappings of the Python API, or the items of one.",
-        "watch": "Print the changes of a key, span or table as they happen.",
-        "outcome": "Find out whether a write that timed out was applied.",
+    "Everyday commands": {
+        "dev": ("dev.command", "Run a local cluster in this terminal."),
+        "sql": ("sql", "Run SQL interactively or from scripts."),
+        "get": ("keys", "Print the value of a key."),
+        "put": ("keys", "Set a key to a value."),
+        "delete": ("keys", "Delete a key, or all keys with a prefix."),
+        "scan": ("keys", "List keys and values in key order."),
+        "status": ("status", "Show whether the cluster is healthy."),
     },
-    "argosy.cli.leases": {"leases": "List leases, show the keys of one, or revoke it."},
-    "argosy.cli.locks": {
-        "lock": "Run a command while holding a lock.",
-        "elect": "Campaign in an election, or show its leader.",
+    "More commands for keys": {
+        "mappings": ("keys", "List the mappings of the Python API, or the items of one."),
+        "watch": ("keys", "Print the changes of a key, span or table as they happen."),
+        "add": ("keys", "Add to a counter."),
+        "ttl": ("keys", "Print, set or remove the time that a key has left."),
+        "outcome": ("keys", "Find out whether a write that timed out was applied."),
     },
-    "argosy.cli.queues": {"queues": "List work queues, show their items, or requeue dead letters."},
-    "argosy.cli.services": {"services": "List the registered instances of services."},
-    "argosy.cli.activity": {"activity": "Show or stop SQL sessions, and show the costliest statements."},
-    "argosy.cli.status": {
-        "status": "Show whether the cluster is healthy.",
-        "nodes": "List the nodes.",
+    "Coordination": {
+        "lock": ("locks", "Run a command while holding a lock."),
+        "elect": ("locks", "Campaign in an election, or show its leader."),
+        "leases": ("leases", "List leases, show the keys of one, or revoke it."),
+        "queues": ("queues", "List work queues, show their items, or requeue dead letters."),
+        "services": ("services", "List the registered instances of services."),
     },
-    "argosy.cli.ranges": {
-        "ranges": "List the ranges.",
-        "rules": "Show or change the cluster-wide settings.",
-        "split": "Split a range at a key.",
-        "merge": "Merge a range into its left neighbor.",
-        "move": "Move a range's leader or one of its replicas to a node.",
+    "Nodes and sessions": {
+        "start": ("start", "Run a node until SIGINT or SIGTERM."),
+        "init": ("init", "Create the cluster for nodes started with --join."),
+        "nodes": ("status", "List the nodes."),
+        "activity": ("activity", "Show or stop SQL sessions, and show the costliest statements."),
+        "drain": ("decommission", "Move all leaders off a node, for maintenance."),
+        "undrain": ("decommission", "End the drain of a node."),
+        "decommission": ("decommission", "Move all replicas off a node and remove it permanently."),
+        "recommission": ("decommission", "Cancel the decommissioning of a node."),
+        "upgrade": ("upgrade", "Show, hold or finalize the cluster version."),
     },
-    "argosy.cli.placement": {"placement": "Say where a prefix, mapping, database or table is stored."},
-    "argosy.cli.decommission": {
-        "drain": "Move all leaders off a node, for maintenance.",
-        "undrain": "End the drain of a node.",
-        "decommission": "Move all replicas off a node and remove it permanently.",
-        "recommission": "Cancel the decommissioning of a node.",
+    "Ranges and their placement": {
+        "ranges": ("ranges", "List the ranges."),
+        "split": ("ranges", "Split a range at a key."),
+        "merge": ("ranges", "Merge a range into its left neighbor."),
+        "move": ("ranges", "Move a range's leader or one of its replicas to a node."),
+        "placement": ("placement", "Say where a prefix, mapping, database or table is stored."),
+        "rules": ("ranges", "Show or change the cluster-wide settings."),
     },
-    "argosy.cli.backup": {
-        "backup": "Write, list or verify backups.",
-        "restore": "Restore a backup, or one table, database or key prefix.",
-        "compact": "Return the free space in a data directory to the file system.",
+    "Backups and repair": {
+        "backup": ("backup", "Write, list or verify backups."),
+        "restore": ("backup", "Restore a backup, or one table, database or key prefix."),
+        "check": ("check", "Look for corrupt data."),
+        "compact": ("backup", "Return the free space in a data directory to the file system."),
+        "recover": ("recover", "Recover from a permanently lost quorum."),
     },
-    "argosy.cli.upgrade": {"upgrade": "Show, hold or finalize the cluster version."},
-    "argosy.cli.check": {"check": "Look for corrupt data."},
-    "argosy.cli.recover": {"recover": "Recover from a permanently lost quorum."},
-    "argosy.cli.cert": {"cert": "Create, renew and show TLS certificates."},
-    "argosy.cli.auth": {"auth": "Manage users and roles, and enable access control."},
-    "argosy.cli.sql": {"sql": "Run SQL interactively or from scripts."},
-    "argosy.cli.bench": {
-        "bench": "Run benchmarks on this machine.",
-        "demo": "Watch a cluster lose a node under load.",
+    "Security": {
+        "cert": ("cert", "Create, renew and show TLS certificates."),
+        "auth": ("auth", "Manage users and roles, and enable access control."),
+    },
+    "Demo and benchmarks": {
+        "demo": ("bench", "Watch a cluster lose a node under load."),
+        "bench": ("bench", "Run benchmarks on this machine."),
     },
 }
 
 
-@click.group(cls=CliGroup, summaries=COMMANDS, context_settings={"help_option_names": ["-h", "--help"]})
+@click.group(cls=CliGroup, sections=COMMANDS, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(package_name="argosy")
 def main() -> None:
     """Run and manage Argosy, a distributed, transactional, ordered key-value database.

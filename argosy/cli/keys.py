@@ -114,7 +114,7 @@ def get_command(target: Target, key: str, show_version: bool, trace: bool, text:
     with target.open_database(collect=False) as db, _tracing(db, trace):
         value, version = db.get_versioned(key_bytes) if show_version else (db.get(key_bytes), 0)
     if value is None:
-        raise click.ClickException(f"key not found: {notation.format_key(key_bytes)}; `argosy scan` lists the keys")
+        raise _not_found(key_bytes)
     if as_json:
         _print_lines([notation.format_json(key=key_bytes, value=value, **_version_field(version))])
         return
@@ -215,7 +215,7 @@ def ttl_command(
             db.expire(key_bytes, seconds)
         remaining = db.ttl(key_bytes)
     if remaining is None:
-        raise click.ClickException(f"key not found: {notation.format_key(key_bytes)}; `argosy scan` lists the keys")
+        raise _not_found(key_bytes)
     if as_json:
         _print_lines([notation.format_json(key=key_bytes, remaining_seconds=None if remaining == inf else remaining)])
     else:
@@ -274,7 +274,7 @@ def scan_command(
     """List the keys from START up to, but not including, END. All rows come from one snapshot.
 
     Each line has a key, a tab and the value, or a JSON object with --json. Binary data is printed in hexadecimal after
-    0x, and --hex takes such arguments.
+    0x, and --hex takes such arguments. Without --hex, a terminal shows the key of a mapping as mapping:NAME[KEY].
     """
     if prefix == PREFIX_IS_START:
         if start is None:
@@ -284,7 +284,7 @@ def scan_command(
     last = None if end is None else _parse_key(end, "END", text)
     if last is not None and last < first:
         raise InvalidArgument("END is before START; give the lower key first, also with --reverse")
-    _list_rows(target, first, last, _parse_key(prefix or "", "PREFIX", text), **listing)
+    _list_rows(target, first, last, _parse_key(prefix or "", "PREFIX", text), text is False, **listing)
 
 
 @click.command("mappings")
@@ -409,6 +409,13 @@ def _parse_key(argument: str, name: str, as_text: bool | None) -> bytes:
     return key
 
 
+def _not_found(key: bytes) -> click.ClickException:
+    hint = "`argosy scan` lists the keys"
+    if notation.is_like_item(key):
+        hint = "these commands take the key of a mapping only as `argosy scan --hex` prints it"
+    return click.ClickException(f"key not found: {notation.format_key(key)}; {hint}")
+
+
 def _version_field(version: int) -> dict[str, int]:
     """Return the JSON field for a version that was asked for, or none if `version` is 0."""
     return {"version": version} if version else {}
@@ -419,13 +426,15 @@ def _list_rows(
     start: bytes,
     end: bytes | None,
     prefix: bytes,
+    as_hex: bool,
     as_json: bool,
     keys_only: bool,
     trace: bool,
     **scan: Any,
 ) -> None:
     format_value = notation.format_for_terminal if sys.stdout.isatty() else notation.format_value
-
+    by_name = sys.stdout.isatty() and not as_hex  # A program gets keys that it can pass to other commands.
+    format_key = notation.format_named_key if by_name else notation.format_key
     has_mappings = False
 
     def format_row(row: Row) -> str:
@@ -434,12 +443,15 @@ def _list_rows(
         has_mappings |= key.startswith(MARKER)
         if as_json:
             return notation.format_json(key=key) if keys_only else notation.format_json(key=key, value=value)
-        return notation.format_key(key) if keys_only else f"{notation.format_key(key)}\t{format_value(value)}"
+        return format_key(key) if keys_only else f"{format_key(key)}\t{format_value(value)}"
 
     with target.open_database(collect=False) as db, _tracing(db, trace):
         _print_lines(map(format_row, db.scan(start, end, prefix=prefix, **scan)))
-    if has_mappings and sys.stderr.isatty():
-        click.echo("the keys that start with 0xfe20 belong to mappings, which `argosy mappings` decodes", err=True)
+    if has_mappings and not as_json and not as_hex:
+        start_text = "mapping:" if by_name else "0xfe20"
+        click.echo(
+            f"the keys that start with {start_text} belong to mappings; `argosy mappings` decodes them", err=True
+        )
 
 
 def _format_change(timestamp: int, change: "Change", previous: bool, as_json: bool) -> str:

@@ -10,8 +10,14 @@ from argosy.cli.support.admin_client import AdminSession, list_ranges
 from argosy.cli.support.history import print_history
 from argosy.cli.support.hot_spots import describe_hot_spots, hot_spots_json
 from argosy.cli.support.json_output import range_json, settings_json
-from argosy.cli.support.memory_option import parse_bytes
-from argosy.cli.support.options import COUNT_TYPE, ID_TYPE, POSTGRES_DEFAULTS_HELP, TimeSpan, cluster_options
+from argosy.cli.support.options import (
+    COUNT_TYPE,
+    ID_TYPE,
+    POSTGRES_DEFAULTS_HELP,
+    ByteSize,
+    TimeSpan,
+    cluster_options,
+)
 from argosy.cli.support.selection import Selection, notation_for, selection_options
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.terminal import escape_control_chars, format_size
@@ -96,9 +102,9 @@ def _parse_preferences(_: click.Context, __: click.Parameter, texts: tuple[str, 
 )
 @click.option(
     "--split-bytes",
-    type=COUNT_TYPE,
+    type=ByteSize(),
     callback=_validate_split_bytes,
-    help="Split ranges that are larger than this; 0 disables it.",
+    help="Split ranges that are larger than this, such as 64M; 0 disables it.",
 )
 @click.option(
     "--split-load", type=COUNT_TYPE, help="Split ranges with more requests per second than this; 0 disables it."
@@ -110,8 +116,8 @@ def _parse_preferences(_: click.Context, __: click.Parameter, texts: tuple[str, 
 )
 @click.option(
     "--merge-bytes",
-    type=COUNT_TYPE,
-    help="Merge idle adjacent ranges that together are smaller than this; 0 disables it.",
+    type=ByteSize(),
+    help="Merge idle adjacent ranges that together are smaller than this, such as 16M; 0 disables it.",
 )
 @click.option(
     "--dead-seconds",
@@ -128,8 +134,7 @@ def _parse_preferences(_: click.Context, __: click.Parameter, texts: tuple[str, 
 )
 @click.option(
     "--snapshot-rate",
-    metavar="SIZE",
-    callback=parse_bytes,
+    type=ByteSize(),
     help="Let each node send at most this much of snapshots in a second, such as 8M. With 0, they are paced only by "
     "the delay that they cause.",
 )

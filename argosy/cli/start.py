@@ -24,8 +24,8 @@ from argosy.cli.node_log.event_log import EventLog
 from argosy.cli.node_log.event_observer import EventObserver
 from argosy.cli.node_log.monitors import MONITOR_INTERVAL_SECONDS, CertificateMonitor, HealthMonitor, PeerMonitor
 from argosy.cli.support.backup_schedule import backup_options, backup_schedule
-from argosy.cli.support.memory_option import choose_budget, parse_bytes
-from argosy.cli.support.options import ALLOW_USER_HELP, DEFAULT_ADDRESS, POSTGRES_DEFAULTS_HELP, TimeSpan
+from argosy.cli.support.memory_option import choose_budget
+from argosy.cli.support.options import ALLOW_USER_HELP, DEFAULT_ADDRESS, POSTGRES_DEFAULTS_HELP, ByteSize, TimeSpan
 from argosy.cli.support.variables import VariableOption
 from argosy.gateway.base.config import BackupSchedule, GatewayConfig
 from argosy.gateway.base.log import node_log
@@ -108,8 +108,7 @@ option = partial(click.option, cls=VariableOption)
 )
 @option(
     "--max-disk",
-    metavar="SIZE",
-    callback=parse_bytes,
+    type=ByteSize(),
     help="Treat the disk as if it held only this much data, such as 200G. The stores of --cores share it equally.",
 )
 @option(

@@ -8,8 +8,9 @@ from importlib import import_module
 
 import click
 
+MAIN_COMMANDS = ("suite", "scaling", "planes", "kv", "failover", "sql")  # `--help` lists these first.
 FAMILIES = {
-    "suite": "Suite and results",
+    "suite": "Results and comparisons",
     "key_value": "Key-value requests",
     "scaling": "Cluster size and balancing",
     "resilience": "Faults and overload",

@@ -8,6 +8,7 @@ import click
 
 from argosy.bench.commands.options import SECONDS_TYPE, json_option
 from argosy.bench.commands.output import run_and_print
+from argosy.cli.support.options import ByteSize
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 
 LARGE_CASES = (
@@ -17,7 +18,7 @@ LARGE_CASES = (
 
 
 def _bulk_options[Command: Callable[..., object]](command: Command) -> Command:
-    size_type = click.IntRange(0, VALUE_BYTES_MAX)
+    size_type = ByteSize(0, VALUE_BYTES_MAX)
     for option in (
         json_option,
         click.option("--baseline", metavar="PYTHON", help="Also measure the release installed for this interpreter."),
@@ -56,7 +57,7 @@ def repair(**options: Any) -> None:
 
 @click.command(short_help="Measure a full scan over several ranges.")
 @click.option("--rows", default=1_000_000, type=click.IntRange(256), help="Scan this many rows.")
-@click.option("--value-bytes", default=100, type=click.IntRange(0, VALUE_BYTES_MAX), help="Make each value this long.")
+@click.option("--value-bytes", default=100, type=ByteSize(0, VALUE_BYTES_MAX), help="Make each value this long.")
 @click.option("--ranges", default=16, type=click.IntRange(1, 256), help="Divide the rows among this many ranges.")
 @click.option("--reverse", is_flag=True, help="Scan in descending order.")
 @click.option("--runs", default=3, type=click.IntRange(1), help="Report the median of this many scans.")
@@ -70,7 +71,12 @@ def scan(runs: int, baseline: str | None, as_json: bool, **shape: Any) -> None:
 
 
 @click.command(short_help="Measure backup, restore and compaction.")
-@click.option("--mib", default=1024, type=click.IntRange(1), help="Use this many MiB of keys and 400-byte values.")
+@click.option(
+    "--mib",
+    default=1024,
+    type=ByteSize(1, unit="MiB"),
+    help="Use this much, in MiB or with a unit. Each value has 400 bytes.",
+)
 @click.option("--seconds", default=5.0, type=SECONDS_TYPE, help="Make each run of puts this long.")
 @click.option("--runs", default=3, type=click.IntRange(1), help="Repeat the scans, backups and puts this many times.")
 @json_option
@@ -85,8 +91,8 @@ def backup(mib: int, seconds: float, runs: int, as_json: bool) -> None:
 
 
 @click.command(short_help="Measure costs that must not grow with the data.")
-@click.option("--mib", default=1024, type=click.IntRange(1), help="Load this many MiB of keys and values.")
-@click.option("--value-bytes", default=100, type=click.IntRange(0, 1 << 20), help="Make each value this long.")
+@click.option("--mib", default=1024, type=ByteSize(1, unit="MiB"), help="Load this much, in MiB or with a unit.")
+@click.option("--value-bytes", default=100, type=ByteSize(0, 1 << 20), help="Make each value this long.")
 @click.option("--case", "cases", multiple=True, type=click.Choice(LARGE_CASES), help="Run only this case. Repeatable.")
 @click.option("--seconds", default=15.0, type=SECONDS_TYPE, help="Make each measurement this long.")
 @click.option("--data", type=click.Path(file_okay=False, path_type=Path), help="Keep the rows here for later runs.")

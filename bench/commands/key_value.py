@@ -17,6 +17,7 @@ from argosy.bench.commands.options import (
     seed_option,
 )
 from argosy.bench.commands.output import run_and_print
+from argosy.cli.support.options import ByteSize
 
 BEST_ACCOUNTS_MIN = 10_000  # The search runs up to 2,048 transfers at once, and an aborted one fails the benchmark.
 
@@ -51,7 +52,7 @@ best_option = click.option(
 @click.option(
     "--records", default=10_000, type=click.IntRange(100, 10_000_000), help="Load this many YCSB records first."
 )
-@click.option("--value-bytes", default=1_000, type=click.IntRange(100, 1 << 20), help="Use YCSB records of this size.")
+@click.option("--value-bytes", default=1_000, type=ByteSize(100, 1 << 20), help="Use YCSB records of this size.")
 @click.option("--seconds", default=5.0, type=SECONDS_TYPE, help="Make each run this long.")
 @runs_option
 @click.option("--peer", type=click.Choice(["etcd"]), help="Alternate with etcd and print the ratios. Not for --ycsb.")

@@ -4,7 +4,7 @@ import atexit
 import gc
 import sys
 from collections import UserDict
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 import click
@@ -27,19 +27,30 @@ class _LazyCommands(UserDict[str, Any]):
         return command
 
 
+def write_sections(
+    formatter: click.HelpFormatter, sections: Mapping[str, Iterable[str]], summaries: Mapping[str, str]
+) -> None:
+    """List the names of commands under their headings, with all summaries in one column."""
+    width = max(len(name) for names in sections.values() for name in names)
+    for heading, names in sections.items():
+        with formatter.section(heading):
+            formatter.write_dl([(name.ljust(width), summaries[name]) for name in names])
+
+
 class CliGroup(click.Group):
     """A click group that reports expected errors in one line. Bugs keep their traceback."""
 
-    def __init__(self, name: str, summaries: Mapping[str, Mapping[str, str]], **named: Any) -> None:
-        """Register the commands. `summaries` maps module names to command names to their lines in `--help`."""
-        modules = {command: module for module, commands in summaries.items() for command in commands}
+    def __init__(self, name: str, sections: Mapping[str, Mapping[str, tuple[str, str]]], **named: Any) -> None:
+        """Register the commands. `sections` has the module and the summary of each, under its heading in `--help`."""
+        commands = {command: entry for section in sections.values() for command, entry in section.items()}
+        modules = {command: f"argosy.cli.{module}" for command, (module, _) in commands.items()}
         super().__init__(name, commands=_LazyCommands(modules), **named)
-        self._summaries = {command: text for commands in summaries.values() for command, text in commands.items()}
+        self._sections = sections
+        self._summaries = {command: summary for command, (_, summary) in commands.items()}
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """List the commands in `--help` without importing them."""
-        with formatter.section("Commands"):
-            formatter.write_dl(sorted(self._summaries.items()))
+        write_sections(formatter, self._sections, self._summaries)
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
         """Complete a command name or an option without importing the commands."""

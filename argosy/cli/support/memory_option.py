@@ -1,31 +1,26 @@
-"""The options that take a size, and the default of `--memory`."""
+"""The option `--memory`, and its default."""
 
 import re
 from collections.abc import Callable, Collection
 
 import click
 
+from argosy.cli.support.options import ByteSize
 from argosy.runtime.memory.budget import CGROUP_SHARE, MIB, MemoryBudget, divide_budget
 from argosy.runtime.memory.limits import cgroup_limit, machine_memory
 
-_SIZE = re.compile(r"(\d{1,18}(?:\.\d{1,9})?) ?(?:(%)|([KMGT])(?:I?B|I)?|B?)", re.IGNORECASE | re.ASCII)
+_PERCENTAGE = re.compile(r"(\d{1,3}(?:\.\d{1,9})?) ?%", re.ASCII)
 
 
 def parse_size(text: str) -> int:
     """Return the bytes of a size such as 512M, 1.5GiB or 50%. Raises `BadParameter`."""
-    match = _SIZE.fullmatch(text.strip())
-    if match is None or (match[2] and float(match[1]) > 100):
-        raise click.BadParameter(f"{text[:40]!r} is not a size; use for example 512M, 4G or 50%", param_hint="--memory")
-    if match[2]:
+    if (match := _PERCENTAGE.fullmatch(text.strip())) and float(match[1]) <= 100:
         return int(float(match[1]) / 100 * (cgroup_limit() or machine_memory()))
-    return int(float(match[1]) * 1024 ** (" KMGT".index((match[3] or " ").upper())))
-
-
-def parse_bytes(_: click.Context, __: click.Parameter, text: str | None) -> int | None:
-    """Convert an option that takes a size, but no percentage. Raises `BadParameter`."""
-    if text is not None and ("%" in text or not _SIZE.fullmatch(text.strip())):
-        raise click.BadParameter(f"{text[:40]!r} is not a size; use for example 512M or 4G")
-    return None if text is None else parse_size(text)
+    try:
+        return ByteSize().convert(text, None, None)
+    except click.BadParameter:
+        message = f"{text[:40]!r} is not a size; use for example 512M, 4G or 50%"
+        raise click.BadParameter(message, param_hint="--memory") from None
 
 
 def choose_budget(

@@ -9,6 +9,9 @@ import json
 import click
 
 from argosy.node.base.terminal import escape_control_chars
+lazy from argosy.ranges.base.keys import USER_SPACE
+lazy from argosy.txn.protocol.key_notation import KeyNotation, space_of
+lazy from argosy.txn.protocol.mapping_keys import MARKER
 
 QUOTED_CHARS_MAX = 40  # The part of an invalid argument that its error message repeats.
 HEX_PREFIX = "0x"
@@ -53,6 +56,18 @@ def format_key(key: bytes) -> str:
     """
     text = format_value(key)
     return text if text and text == text.strip() and not text.startswith("-") else _hex(key)
+
+
+def format_named_key(key: bytes) -> str:
+    """Format a key for reading. That of a mapping has its name, and a plain key never looks like that."""
+    if key.startswith(MARKER):
+        return KeyNotation().format(USER_SPACE + key)
+    return _hex(key) if is_like_item(key) else format_key(key)
+
+
+def is_like_item(key: bytes) -> bool:
+    """Return whether a plain key reads like the name of a mapping's key."""
+    return key.startswith(b"mapping:") and bool(space_of(key.decode(errors="replace")))
 
 
 def format_value(value: bytes) -> str:

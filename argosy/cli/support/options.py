@@ -12,6 +12,7 @@ from click.core import ParameterSource
 
 lazy from argosy.cli.support.admin_client import AdminSession
 lazy from argosy.cli.support.target import Target
+lazy from argosy.node.base.terminal import format_size
 
 POSTGRES_DEFAULTS_HELP = (
     "Give the cluster's new PostgreSQL connections PostgreSQL's defaults: READ COMMITTED, writers that wait, and "
@@ -22,6 +23,7 @@ ALLOW_USER_HELP = (
     "account and root can. Give a name, a user id, or '*' for all; can be repeated."
 )
 DEFAULT_ADDRESS = "127.0.0.1:4480"
+SIZE_MAX = 1 << 50  # bytes
 COUNT_TYPE = click.IntRange(0, 1 << 50)
 ID_TYPE = click.IntRange(1, 1 << 50)  # Node and range ids. Messages cannot encode much larger integers.
 OPEN_DATA_HELP = "Use this data directory: attach to the node that is running on it, or else open it."
@@ -49,6 +51,7 @@ _UNITS = {
     "d": _Unit("days", 86_400_000),
 }
 _TIME_SPAN = re.compile(rf"([0-9]{{1,15}}(?:\.[0-9]+)?)({'|'.join(_UNITS)})")
+_SIZE = re.compile(r"(\d{1,18}(?:\.\d{1,9})?) ?(?:([KMGT])(?:I?B|I)?|B)", re.IGNORECASE | re.ASCII)
 
 
 class StrictFloatRange(click.FloatRange):
@@ -105,6 +108,37 @@ class WholeTimeSpan(TimeSpan):
         if not number.is_integer():
             self.fail(f"{value} is not a whole number of {_UNITS[self._unit].name}", parameter, context)
         return int(number)
+
+
+class ByteSize(click.IntRange):
+    """A size such as 512K, 64M or 1.5GiB. A bare number, the bounds and the result count in `unit`."""
+
+    name = "size"
+
+    def __init__(self, min: int = 0, max: int | None = None, unit: str = "B") -> None:
+        super().__init__(min, max or SIZE_MAX // _unit_bytes(unit))
+        self._unit = unit
+
+    def convert(self, value: object, parameter: click.Parameter | None, context: click.Context | None) -> int:
+        """Convert the value and round it down. Fail if it is malformed or out of range."""
+        text = str(value).strip()
+        try:
+            if match := _SIZE.fullmatch(text):
+                number = Fraction(match[1]) * _unit_bytes(match[2] or "B") // _unit_bytes(self._unit)
+            else:
+                number = int(Fraction(text) if _SIZE.fullmatch(f"{text}B") else text)
+        except ValueError:
+            self.fail(f"{text[:40]!r} is not a size; use for example 256K, 512M or 4G", parameter, context)
+        return int(super().convert(number, parameter, context))
+
+    def _describe_range(self) -> str:
+        """Add the unit to the bounds in the help and in errors."""
+        low, high = (format_size(int(each or 0) * _unit_bytes(self._unit)) for each in (self.min, self.max))
+        return f"{low} to {high}"
+
+
+def _unit_bytes(unit: str) -> int:
+    return 1 << 10 * "BKMGT".index(unit[0].upper())
 
 
 class OrderedOptionsCommand(click.Command):

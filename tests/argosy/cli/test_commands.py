@@ -44,6 +44,12 @@ def test_every_command_has_help(command):
     assert len(result.output.splitlines()) > 3
 
 
+def test_help_lists_every_command_once_and_the_everyday_ones_first():
+    listing = run("--help").output.partition("Everyday commands:")[2]
+    names = [line.split()[0] for line in listing.splitlines() if line.startswith("  ")]
+    assert (names[:3], sorted(names)) == (["dev", "sql", "get"], sorted(main.commands))
+
+
 @pytest.mark.parametrize("package", ["argosy", "argosy.cli"])
 def test_python_m_runs_the_command_line(package):
     usage = subprocess.run([sys.executable, "-m", package, "--help"], capture_output=True, text=True, check=True).stdout

@@ -1,4 +1,4 @@
-"""The units of the time spans on the command line."""
+"""The units of the time spans and the sizes on the command line."""
 
 import re
 
@@ -7,7 +7,7 @@ import pytest
 
 from argosy.bench.commands import FAMILIES, commands_of
 from argosy.cli import main
-from argosy.cli.support.options import TimeSpan, WholeTimeSpan
+from argosy.cli.support.options import ByteSize, TimeSpan, WholeTimeSpan
 
 NAMES = re.compile(r"(?<!per_)(seconds?|minutes|days)$|ttl$|timeout|grace|retain|every|keep_history|calm|settle")
 HELP = re.compile(r"this long|this often|this many (simulated )?(seconds|minutes|days)")
@@ -64,3 +64,24 @@ def test_a_bare_number_keeps_its_unit(kind, text, expected):
 def test_mistakes_are_explained(kind, text, message):
     with pytest.raises(click.BadParameter, match=message):
         kind.convert(text, None, None)
+
+
+def test_every_size_accepts_units():
+    bench = click.Group(commands=[each for family in FAMILIES for each in commands_of(family)])
+    sizes = {
+        name: type(each.type)
+        for name, each in (*parameters(main, "argosy"), *parameters(bench, "bench"))
+        if re.search("(bytes|[kmg]i?b|disk|snapshot_rate)$", each.name) and not getattr(each, "is_flag", False)
+    }
+    assert "argosy rules split_bytes" in sizes
+    assert [name for name, kind in sizes.items() if kind is not ByteSize] == []
+
+
+def test_a_size_counts_in_powers_of_1024_and_a_bare_number_keeps_its_unit():
+    assert {ByteSize().convert(each, None, None) for each in ("256K", "0.25mib", "262144", "262_144", 262144)} == {
+        1 << 18
+    }
+    assert {ByteSize(unit="MiB").convert(each, None, None) for each in ("2048", "2G")} == {2048}
+    for text in ("", "K", "5X", "50%", "nan", "1e9", "-1", "-1K", "2M", "9" * 5000):
+        with pytest.raises(click.BadParameter, match=r"is not a size|not in the range 0 B to 1\.0 MiB"):
+            ByteSize(0, 1 << 20).convert(text, None, None)

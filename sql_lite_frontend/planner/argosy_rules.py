@@ -21,9 +21,8 @@ from argosy.sql.planner.binding.coercion import (
 from argosy.sql.planner.binding.registry import Arguments, Registry
 from argosy.sql.planner.binding.rules import DialectRules, Pair
 from argosy.sql.planner.binding.site import Site
+from argosy.sql.planner.query import generators
 from argosy.sql.planner.query.aggregates import AggregateBinder
-from argosy.sql.planner.query.generators import plan_series
-from argosy.sql.planner.sets import user_keys
 from argosy.sql.storage.catalog import Column
 lazy from argosy.sql.planner.binding.formulas import join_operands
 lazy from argosy.sql.planner.binding.own_order import (
@@ -37,7 +36,7 @@ lazy from argosy.sql.planner.binding.own_order import (
 )
 lazy from argosy.sql.planner.columns import coerce_to_column
 
-_MODULES = (builtin, argosy_operations, clock, json_forms, session, user_keys)
+_MODULES = (builtin, argosy_operations, clock, json_forms, session, generators)
 
 
 def _bind_ordered(args: Arguments, site: Site) -> Expression:
@@ -66,7 +65,7 @@ class ArgosyRules(DialectRules):
     bare_calls = clock.CLOCK_KEYWORDS
     width_error_state = "21000"
     ignores_case = nulls_first = null_generates_key = accepts_sqlite_scripts = True
-    plan_table_function = staticmethod(plan_series)
+    plan_table_function = staticmethod(generators.plan_series)
 
     def bind_call(self, node: ast.Call, binder: Binder) -> Expression:
         bind = binder.bind_condition if node.name in ("and", "or", "not") else binder.bind

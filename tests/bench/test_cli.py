@@ -1,7 +1,5 @@
 """Tests that the bench rejects options that it would otherwise ignore or hang on."""
 
-import re
-
 import pytest
 from click.testing import CliRunner
 
@@ -68,9 +66,3 @@ def test_unusable_paths_are_one_line_errors(monkeypatch, tmp_path):
     )
     monkeypatch.setenv("ARGOSY_BENCH_DIR", str(tmp_path / "none"))
     assert run_cli("check") == (1, f"Error: ARGOSY_BENCH_DIR is not a directory: {tmp_path}/none")
-
-
-def test_help_lists_every_benchmark_once_and_the_main_ones_first():
-    first, _, rest = CliRunner().invoke(main, ["--help"]).output.partition("Main benchmarks:")[2].partition("\n\n")
-    leading, others = (re.findall(r"^  (\S+)", each, re.MULTILINE) for each in (first, rest))
-    assert (len(leading), sorted(leading + others)) == (6, sorted(main.commands))

@@ -42,9 +42,10 @@ from argosy.sql.planner.pg_rules import connection, enums, forms, operators, res
 from argosy.sql.planner.pg_rules.aggregates import bind_aggregate
 from argosy.sql.planner.pg_rules.casts import coerce_to_declared, unify
 from argosy.sql.planner.pg_rules.ordering import equality_key, in_sort_order
+from argosy.sql.planner.query import generators
 from argosy.sql.planner.query.aggregates import AggregateBinder
 from argosy.sql.planner.sets import functions as set_functions
-from argosy.sql.planner.sets import records, user_keys
+from argosy.sql.planner.sets import records
 from argosy.sql.planner.sets.from_items import plan_function_item
 from argosy.sql.planner.system import functions as system_functions
 from argosy.sql.storage.catalog import Column
@@ -52,7 +53,7 @@ from argosy.sql.storage.catalog import Column
 # The forms of an earlier module see a call first.
 _MODULES = (
     bits, builtin, documents, extensions, fields, hashing, mathematics, patterns, strings, templates, times, trigrams,
-    json_path, text_search, system_functions, set_functions, records, user_keys, connection, enums, forms,
+    json_path, text_search, system_functions, set_functions, records, generators, connection, enums, forms,
     array_aggregate, array_operations, quantified, operators, resolution,
 )  # fmt: skip
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from argosy.node.protocol.versions import SAFE_DEFAULTS_VERSION
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import NUMBER_TYPES, Type
@@ -10,7 +11,9 @@ from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.argosy_operations import bind_call
 from argosy.sql.planner.binding.coercion import cast, unify_types
+from argosy.sql.planner.binding.registry import Arguments, form
 from argosy.sql.planner.binding.rules import rules_of
+from argosy.sql.planner.binding.site import Site, UnboundCallError
 from argosy.sql.planner.context import Iteration, OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.query.outputs import apply_column_aliases
 from argosy.sql.planner.subquery import ClauseBinder
@@ -101,3 +104,12 @@ def _series_arguments(arguments: Sequence[Expression], location: int) -> tuple[E
         step = cast(step, Type.INTERVAL, location)
     kind = bind_call("+", (Field("", kind, False), step), location).type
     return cast(start, kind, location), cast(stop, kind, location), step
+
+
+def _refuse(_: Arguments, site: Site) -> Expression:
+    hint = f"call it by itself in FROM, as in SELECT * FROM {site.name}('users')"
+    raise UnboundCallError("0A000", f"table function {site.name} is not allowed here", site.location, hint)
+
+
+# FROM plans these without the registry (sql_lite_frontend/planner/sets/user_keys.py).
+FUNCTIONS = (form(_refuse, *ast.KEY_FUNCTIONS, since=SAFE_DEFAULTS_VERSION),)

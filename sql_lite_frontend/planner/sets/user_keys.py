@@ -3,19 +3,16 @@
 The call returns stored bytes, and a projection decodes them. A query therefore decodes only the columns that it uses.
 """
 
-from argosy.node.protocol.versions import SAFE_DEFAULTS_VERSION
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.types import Type
 from argosy.sql.expression.nodes import Expression, Field, Operation
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
 from argosy.sql.planner.binding.coercion import cast
-from argosy.sql.planner.binding.registry import Arguments, form
-from argosy.sql.planner.binding.site import Site, UnboundCallError
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope
 from argosy.sql.planner.query.outputs import output_field
 from argosy.sql.planner.subquery import ClauseBinder
-lazy from argosy.sql.storage.user_keys import key_text, scan_keys, scan_mapping, value_json
+from argosy.sql.storage.user_keys import key_text, scan_keys, scan_mapping, value_json
 
 _KEYS_USAGE = "use argosy_keys(), argosy_keys(prefix) or argosy_keys(start, end), with text or bytes"
 _MAPPING_USAGE = "use argosy_mapping(name) or argosy_mapping(name, codec), with text"
@@ -46,11 +43,3 @@ def plan_key_function(context: PlanContext, item: ast.TableFunction, outer_scope
     root = plan.ProjectSet(clause.attach_applies(plan.Values((), ((),))), (call,), ordinality)
     values = tuple(columns.values())
     return QueryPlan(plan.Project(root, values, tuple(map(output_field, values, columns))), tuple(columns))
-
-
-def _refuse(_: Arguments, site: Site) -> Expression:
-    hint = f"call it by itself in FROM, as in SELECT * FROM {site.name}('users')"
-    raise UnboundCallError("0A000", f"table function {site.name} is not allowed here", site.location, hint)
-
-
-FUNCTIONS = (form(_refuse, *ast.KEY_FUNCTIONS, since=SAFE_DEFAULTS_VERSION),)

@@ -284,8 +284,9 @@ def test_missing_matplotlib_fails_before_any_measurement(monkeypatch, tmp_path, 
 
 
 def test_help_lists_suite_first_and_truncates_nothing():
-    families = CliRunner().invoke(main, ["--help"]).output.partition("Suite and results:\n")[2]
+    families = CliRunner().invoke(main, ["--help"]).output.partition("Main benchmarks:\n")[2]
     lines = [line for line in families.splitlines() if line.startswith(" ")]
     assert lines[0].split()[0] == "suite"
+    assert len(families.partition("\n\n")[0].splitlines()) == 6
     assert len(lines) == len(main.commands)
     assert not [line for line in lines if line.endswith("...")]

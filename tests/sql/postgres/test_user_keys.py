@@ -15,6 +15,7 @@ from argosy.node.protocol.versions import SAFE_DEFAULTS_VERSION
 from argosy.sql.base import json_text
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.parser.stored import parse_stored_program
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.storage.login_settings import LoginSettings
 from argosy.sql.storage.user_keys import KeyScan, key_text, value_json
@@ -203,6 +204,10 @@ def test_no_stored_definition_depends_on_keys(run, pg, template):
         for session in (run, pg):
             with pytest.raises(SqlError, match=r"0A000|42P17|42883"):
                 session(template.replace("ON t", "i ON t").format(value))
+
+
+def test_stored_code_that_reads_keys_counts_as_using_tables():
+    assert parse_stored_program("sql", "SELECT count(*) FROM argosy_keys()", "f", (), "value").uses_tables
 
 
 def test_a_view_needs_the_cluster_version_and_a_query_does_not(sql, at_version):

@@ -66,7 +66,7 @@ class NodeServices:
         store.hooks.on_node_connected = self._locks.on_node_connected
         store.hooks.has_state_to_hand_over = self._locks.has_stray_locks
         store.hooks.services = self._handlers(parts)
-        store.dispatcher.add_services(store.hooks.services)
+        store.services.handlers |= store.hooks.services
         store.start_task(store.scrubber.verify_forever())
         store.start_task(store.scrubber.compare_forever())
 

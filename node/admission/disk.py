@@ -96,16 +96,12 @@ def check_budget(budget: DiskReport, demand: DiskDemand) -> DiskDecision:
     return DiskDecision.WAIT
 
 
-class DispatchQueues:
-    """The requests that have passed disk admission and have not reached their replica. The dispatcher extends it."""
+class DispatchQueues(NamedTuple):
+    """The requests that have passed disk admission and have not reached their replica."""
 
-    def __init__(self) -> None:
-        self.batched: dict[int, list[Request]] = {}  # Commands that wait to share a log entry, by group.
-        self.awaiting_timestamp: list[tuple[Replica, Request]] = []  # Requests that wait for a timestamp.
-
-    def dispatch(self, request: Request) -> None:
-        """Dispatch a request from the beginning, which includes disk admission."""
-        raise NotImplementedError
+    batched: dict[int, list[Request]]  # Commands that wait to share a log entry, by group.
+    awaiting_timestamp: list[tuple[Replica, Request]]
+    dispatch: Callable[[Request], None]  # Dispatches a request from the beginning, which includes disk admission.
 
 
 class DiskAdmission:

@@ -5,7 +5,10 @@
 - `connections`: registers and forgets connections.
 - `access`: identifies the user of a client's request, and checks its permission.
 - `audit`: logs admin actions and refusals.
-- `dispatcher`: routes a request to a service or a replica, batches commands and assigns timestamps.
+- `dispatcher`: routes a request to a service or a replica, and defers long ones.
+- `services`: runs the handlers of requests that need no replica.
+- `batcher`: holds commands back, so that they share a log entry.
+- `timestamps`: fetches the timestamps of all waiting requests at once.
 - `local_reads`: answers the node's own queries under a lease, without a message.
 - `page_waits`: sets requests and entries aside while their pages are fetched from the disk.
 - `outbox`: collects a step's outgoing messages into frames, and tracks the connections to other nodes.

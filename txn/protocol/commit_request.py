@@ -81,7 +81,7 @@ class CommitRequest(CarriesAdds, ServiceRequest, Message, frozen=True, tag=Tag.C
 
     @property
     def reply_if_cut_off(self) -> "AmbiguousCommit | None":  # type: ignore[override]
-        """The reply of a coordinator that a partition has cut off from the majority (node/raftstore/dispatcher.py)."""
+        """The reply of a coordinator that a partition has cut off from the majority (node/raftstore/services.py)."""
         return AmbiguousCommit() if self.is_small else None
 
     @property

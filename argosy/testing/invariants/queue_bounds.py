@@ -30,9 +30,9 @@ IDLE_SIZE_MAX = 64  # for containers that may stay non-empty; a simulated cluste
 
 NODE_BOUNDS = {
     "ObservedStore._inbox": INBOX_REQUESTS_MAX,
-    "Dispatcher.batched": INBOX_REQUESTS_MAX,
-    "Dispatcher.awaiting_timestamp": 0,
-    "Dispatcher.timestamp_shares": 0,
+    "CommandBatcher.batched": INBOX_REQUESTS_MAX,
+    "TimestampQueue.waiting": 0,
+    "TimestampQueue.shares": 0,
     "Dispatcher.deferred": DEFERRED_QUERIES_MAX,
     "Outbox._awaiting_dial": 10 * WAITING_REQUESTS_MAX,
     **dict.fromkeys(("Outbox._raft", "Outbox._replies", "Outbox._requests", "Outbox._support"), 0),
@@ -113,7 +113,7 @@ RETAINED_WHEN_IDLE = {
     "Outbox._dial_slow_at": "dials to nodes that have just gone down",
     "AccessControl.user_by_connection": "open connections",
     "SupportManager._slow_latencies": "the samples of the last few seconds",
-    "Dispatcher._services": "a static table",
+    "Services.handlers": "a static table",
     **dict.fromkeys(
         ("CheckedStateStore._applied_index", "CheckedStateStore._tombstones", "CheckedLogStore._pending_compactions"),
         "a number for each group",
@@ -134,7 +134,7 @@ RETAINED_WITHOUT_LEASES = ("ReplicaTimers._deadlines", "ObservedStore.processed"
 """Further such containers for runs without leases, where no group quiesces and each has a heartbeat timer."""
 
 GROWS_WITH_DATA = (
-    "Dispatcher._services",  # It has an entry for each kind of service request, and never changes.
+    "Services.handlers",  # It has an entry for each kind of service request, and never changes.
     "CheckedStateStore._rows",
     "RealStateStore._rows",
     "RaftLog.entries",
@@ -180,6 +180,9 @@ def _components(node: Any) -> Iterator[Any]:
         store,
         store.outbox,
         store.dispatcher,
+        store.services,
+        store.batcher,
+        store.timestamps,
         store.access,
         store.page_waits,
         store.coroutines,

@@ -21,7 +21,7 @@ class RelayChecker:
 
     def attach(self, store: Store) -> None:
         """Intercept the relay service and the replies of a newly started `ObservedStore`."""
-        serve = store.dispatcher._services[RelayTimestamps]
+        serve = store.services.handlers[RelayTimestamps]
         send_reply = store.reply
         node = store.identity.node
         latest_at_arrival: dict[tuple[int, int], TimestampsResponse] = {}
@@ -40,7 +40,7 @@ class RelayChecker:
                     self._check(store, request, reply, latest_at_arrival.pop((request.conn_id, request.request_id)))
             send_reply(request, reply)
 
-        store.dispatcher._services[RelayTimestamps] = observed_serve
+        store.services.handlers[RelayTimestamps] = observed_serve
         store.reply = checked_reply  # type: ignore[method-assign]
 
     def _check(self, store: Store, request: Request, reply: TimestampsResponse, earlier: TimestampsResponse) -> None:

@@ -37,7 +37,7 @@ class TurnChecker:
 
     def attach(self) -> None:
         """Intercept the store's requests for turns."""
-        self._store.dispatcher._services[AwaitTurn] = self._serve
+        self._store.services.handlers[AwaitTurn] = self._serve
 
     def _serve(self, request: Request) -> Coro[Any]:
         """Run the real handler. Its turn has begun when it reads the key, or replies without having read."""

@@ -13,7 +13,7 @@ from argosy.testing.sim.world import ROUNDING_SECONDS
 def check_waves(node: SimNode, changed: Sequence[Replica]) -> None:
     """Raise `Violation` if a step has left a reply or a follower waiting without a bound."""
     store = node.store
-    waves = store.dispatcher.waves
+    waves = store.batcher.waves
     if waves._replies and (waves.state is not IN_FLIGHT or store.wake_at > waves.deadline):
         raise Violation(f"{node} holds replies, and will not wake to send them")
     if waves._replies and store.now > waves._started_at + WAVE_SECONDS_MAX:

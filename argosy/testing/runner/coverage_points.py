@@ -173,7 +173,7 @@ NODE_PROBES = (
     CoverageProbe("node: disk error stops the node", "argosy.node.raftstore.store:Store._on_disk_failed"),
     CoverageProbe(
         "node: batched commands released",
-        "argosy.node.raftstore.dispatcher:Dispatcher.release_batches",
+        "argosy.node.raftstore.batcher:CommandBatcher.release",
         _result_is_true,
     ),
     CoverageProbe(

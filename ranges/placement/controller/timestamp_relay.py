@@ -8,15 +8,15 @@ from typing import cast
 from argosy.node.base.coroutine import Coro, Signal, Wait
 from argosy.node.protocol.messages import Busy
 from argosy.node.protocol.state_machine import Request
-from argosy.node.raftstore.dispatcher import TimestampShare
 from argosy.node.raftstore.store import Store
+from argosy.node.raftstore.timestamps import TimestampShare
 from argosy.ranges.placement.protocol.config import RELAY_HOLD_SECONDS, RELAY_PENDING_TIMESTAMPS_MAX
 from argosy.ranges.placement.protocol.messages import RelayTimestamps, TimestampsResponse
 from argosy.ranges.routing.router import Router
 
 
 class TimestampRelay:
-    """The handler of `RelayTimestamps`, which adds each request to the dispatcher's next request for timestamps.
+    """The handler of `RelayTimestamps`, which adds each request to the node's next request for timestamps.
 
     1. The relay keeps no timestamps, and no request joins a batch that has been sent (rule O3).
     2. Requests wait for the reply to the previous batch, so batches grow as the oracle slows down. The wait ends
@@ -41,11 +41,11 @@ class TimestampRelay:
         hold_until = self._batch_sent_at + RELAY_HOLD_SECONDS
         if self._batch_sent_at < store.now < hold_until:
             yield Wait(self._batch_answered, hold_until - store.now)
-        if not store.dispatcher.timestamp_shares:
+        if not store.timestamps.shares:
             self._batch_sent_at = store.now
             self._batch_answered = Signal()
         deliver = partial(self._reply, request, count, self._batch_answered)
-        store.dispatcher.share_timestamps(TimestampShare(count, deliver))
+        store.timestamps.shares.append(TimestampShare(count, deliver))
         return None
 
     def _reply(self, request: Request, count: int, batch_answered: Signal, first_ts: int | None) -> None:

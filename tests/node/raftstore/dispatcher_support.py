@@ -10,7 +10,10 @@ from argosy.node.protocol.ports import NodeIdentity
 from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.state_machine import Request
 from argosy.node.protocol.versions import VersionGate
+from argosy.node.raftstore.batcher import CommandBatcher
 from argosy.node.raftstore.dispatcher import Dispatcher
+from argosy.node.raftstore.services import Services
+from argosy.node.raftstore.timestamps import TimestampQueue
 from argosy.node.replica.proposal_batch import BatchWindow
 from tests.node.support.replica_harness import FakeMessage, FakeStore, Signal, wait_for_signal
 
@@ -62,9 +65,10 @@ class DispatcherStore(FakeStore):
         self.service_signal, self.versions = Signal(), VersionGate()
         self.local_ts: int | None = None
         self.timestamp_requests: list[tuple[int, Signal]] = []
-        self.dispatcher = Dispatcher(
-            self, {FakeServiceRequest: lambda _: self._wait(self.service_signal)}, self._get_timestamps
-        )  # type: ignore[arg-type]
+        self.services = Services(self, {FakeServiceRequest: lambda _: self._wait(self.service_signal)})
+        self.batcher = CommandBatcher(self)
+        self.timestamps = TimestampQueue(self)
+        self.dispatcher = Dispatcher(self)
 
     def try_timestamps(self, count: int) -> int | None:
         first = self.local_ts
@@ -87,7 +91,7 @@ class DispatcherStore(FakeStore):
             raise value
         return None if value == "timeout" else value
 
-    def _get_timestamps(self, count: int) -> Coro[int | None]:
+    def fetch_timestamps(self, count: int) -> Coro[int | None]:
         self.timestamp_requests.append((count, Signal()))
         return self._wait(self.timestamp_requests[-1][1])
 

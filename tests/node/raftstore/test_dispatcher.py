@@ -17,8 +17,8 @@ from argosy.node.protocol.messages import (
 )
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raft.messages import Member
-from argosy.node.raftstore import dispatcher
-from argosy.node.raftstore.dispatcher import NO_ORACLE
+from argosy.node.raftstore import batcher
+from argosy.node.raftstore.timestamps import NO_ORACLE
 from argosy.node.replica.proposal_batch import BatchWindow
 from tests.node.raftstore.dispatcher_support import TS_STEP, DispatcherStore, FakeReplica, FakeServiceRequest, request
 from tests.node.support.replica_harness import FakeMessage, ReplicaHarness, put
@@ -134,14 +134,14 @@ def test_batched_commands_are_released_in_order_after_sync():
     store.is_busy = True
     store.submit(command(1), command(2, group=6), request(3), command(4))
     assert store.delivered == [("handle_request", 5, 3, 0)], "a query does not wait for the disk"
-    assert not store.dispatcher.release_batches()
+    assert not store.batcher.release()
     store.log_batcher.last_sync_step = store.steps
-    assert store.dispatcher.release_batches()
+    assert store.batcher.release()
     assert [request_id for _, _, request_id, _ in store.delivered] == [3, 1, 4, 2], (
         "the order is kept within each group"
     )
     assert list(store.ready_queue) == [store.by_group[5], store.by_group[6]]
-    store.dispatcher.release_batches()
+    store.batcher.release()
     assert len(store.delivered) == 4, "each command is released once"
 
 
@@ -156,7 +156,7 @@ def test_any_log_sync_releases_batched_commands():
     store.is_busy = True
     store.submit(command(1))
     store.log_batcher.last_sync_step = store.steps
-    store.dispatcher.release_batches()
+    store.batcher.release()
     assert store.delivered == [("handle_request", 5, 1, 0)], (
         "the command joins the next record, even if another is in flight"
     )
@@ -166,14 +166,14 @@ def test_l4_batched_command_is_checked_only_on_release():
     store = DispatcherStore()
     store.is_busy = True
     store.submit(command(1, needs_timestamp=True), command(2), command(3, group=9))
-    store.dispatcher.assign_timestamps()
+    store.timestamps.assign()
     assert (store.timestamp_requests, store.replies) == ([], {}), (
         "an early timestamp or reply could be stale on release"
     )
     del store.by_group[5]
     store.by_group[9] = FakeReplica(9, store.delivered)
     store.log_batcher.last_sync_step = store.steps
-    store.dispatcher.release_batches()
+    store.batcher.release()
     assert store.replies == {1: GroupNotFound(5), 2: GroupNotFound(5)}
     assert store.delivered == [("handle_request", 9, 3, 0)]
 
@@ -182,10 +182,10 @@ def test_requests_take_distinct_local_timestamps_without_a_request():
     store = DispatcherStore()
     store.local_ts = 7 * TS_STEP
     store.submit(command(1, needs_timestamp=True))
-    store.dispatcher.assign_timestamps()
+    store.timestamps.assign()
     assert (store.delivered, store.timestamp_requests) == ([("handle_request", 5, 1, 7 * TS_STEP)], [])
     store.submit(command(2, needs_timestamp=True), command(3, needs_timestamp=True))
-    store.dispatcher.assign_timestamps()
+    store.timestamps.assign()
     assert [each[3] for each in store.delivered] == [7 * TS_STEP, 8 * TS_STEP, 9 * TS_STEP]
     assert store.local_ts == 10 * TS_STEP, "one local timestamp cannot serve two requests"
     assert not store.timestamp_requests
@@ -196,8 +196,8 @@ def test_batched_command_gets_its_timestamp_on_release():
     store.is_busy = True
     store.submit(command(1, needs_timestamp=True))
     store.log_batcher.last_sync_step = store.steps
-    store.dispatcher.release_batches()
-    store.dispatcher.assign_timestamps()
+    store.batcher.release()
+    store.timestamps.assign()
     store.answer_timestamps(3 * TS_STEP)
     assert store.delivered == [("handle_request", 5, 1, 3 * TS_STEP)]
 
@@ -215,7 +215,7 @@ def test_one_oracle_call_gives_each_request_its_own_timestamp():
         command(5, needs_timestamp=True),
     )
     assert store.delivered == [("handle_request", 5, 3, 0)]
-    store.dispatcher.assign_timestamps()
+    store.timestamps.assign()
     assert [count for count, _ in store.timestamp_requests] == [4]
     store.ready_queue.clear()
     store.answer_timestamps(9 * TS_STEP)
@@ -232,11 +232,11 @@ def test_one_oracle_call_gives_each_request_its_own_timestamp():
 def test_o3_late_request_waits_for_next_oracle_call():
     store = DispatcherStore()
     store.submit(timestamped_query(1))
-    store.dispatcher.assign_timestamps()
+    store.timestamps.assign()
     store.submit(timestamped_query(2))
     store.answer_timestamps(9 * TS_STEP)
     assert store.delivered == [("handle_request", 5, 1, 9 * TS_STEP)]
-    store.dispatcher.assign_timestamps()
+    store.timestamps.assign()
     assert [count for count, _ in store.timestamp_requests] == [1, 1]
     store.answer_timestamps(20 * TS_STEP)
     assert store.delivered[1:] == [("handle_request", 5, 2, 20 * TS_STEP)]
@@ -245,7 +245,7 @@ def test_o3_late_request_waits_for_next_oracle_call():
 def test_oracle_is_not_called_when_no_timestamp_is_needed():
     store = DispatcherStore()
     store.submit(request(1), command(2), timestamped_query(3, ts=8 * TS_STEP))
-    store.dispatcher.assign_timestamps()
+    store.timestamps.assign()
     assert not store.timestamp_requests
     assert store.delivered == [
         ("handle_request", 5, 1, 0),
@@ -257,17 +257,17 @@ def test_oracle_is_not_called_when_no_timestamp_is_needed():
 def test_oracle_timeout_refuses_the_requests():
     store = DispatcherStore()
     store.submit(timestamped_query(1), timestamped_query(2))
-    store.dispatcher.assign_timestamps()
+    store.timestamps.assign()
     store.answer_timestamps("timeout")
     assert (store.delivered, store.replies) == ([], {1: NO_ORACLE, 2: NO_ORACLE})
-    store.dispatcher.assign_timestamps()
+    store.timestamps.assign()
     assert len(store.timestamp_requests) == 1, "the clients retry, so the dispatcher does not"
 
 
 def test_oracle_exception_propagates():
     store = DispatcherStore()
     store.submit(timestamped_query(1))
-    store.dispatcher.assign_timestamps()
+    store.timestamps.assign()
     with pytest.raises(ZeroDivisionError):
         store.answer_timestamps(ZeroDivisionError("injected failure"))
 
@@ -278,7 +278,7 @@ def test_requests_of_replica_removed_during_oracle_call_are_dropped(recreated):
     store.submit(
         timestamped_query(1, group=6), timestamped_query(2), timestamped_query(3, group=6), timestamped_query(4)
     )
-    store.dispatcher.assign_timestamps()
+    store.timestamps.assign()
     del store.by_group[5]
     if recreated:
         store.by_group[5] = FakeReplica(5, store.delivered)
@@ -298,7 +298,7 @@ def test_unknown_group_replies_group_not_found():
         request(1, group=9), command(2, group=9), timestamped_query(3, group=9), request(4, 9, TransferLeader(1))
     )
     assert store.replies == dict.fromkeys((1, 2, 3, 4), GroupNotFound(9))
-    store.dispatcher.assign_timestamps()
+    store.timestamps.assign()
     assert not store.timestamp_requests
 
 
@@ -325,10 +325,10 @@ def test_commands_wait_for_batch_window_of_their_group():
     assert store.delivered == [("handle_request", 6, 2, 0), ("handle_request", 5, 3, 0)], (
         "another group's command and a query do not wait"
     )
-    assert (store.dispatcher.wake_at, store.dispatcher.release_batches()) == (BATCH_WAIT_SECONDS, False)
+    assert (store.batcher.wake_at, store.batcher.release()) == (BATCH_WAIT_SECONDS, False)
     store.by_group[5].proposed = False
     store.submit(command(4))  # A new command queues behind the waiting ones.
-    assert store.dispatcher.release_batches()
+    assert store.batcher.release()
     assert store.delivered[2:] == [("handle_request", 5, 1, 0), ("handle_request", 5, 4, 0)]
 
 
@@ -338,24 +338,24 @@ def test_window_of_a_single_command_opens_when_another_meets_it():
     store.now = BATCH_WAIT_SECONDS / 2
     store.submit(command(1))
     assert not store.delivered
-    assert store.dispatcher.wake_at == BATCH_WAIT_SECONDS, "the window counts from the proposal"
+    assert store.batcher.wake_at == BATCH_WAIT_SECONDS, "the window counts from the proposal"
 
 
 def test_batched_commands_are_limited_expire_and_can_be_rejected(monkeypatch):
-    monkeypatch.setattr(dispatcher, "INBOX_REQUESTS_MAX", 2)
+    monkeypatch.setattr(batcher, "INBOX_REQUESTS_MAX", 2)
     store = DispatcherStore()
     store.is_busy = True
     store.submit(command(1), command(2), command(3))
     assert store.replies == {3: OVERLOADED}
     store.now = REQUEST_TIMEOUT_SECONDS + 1.0
     store.is_busy = False
-    store.dispatcher.release_batches()
+    store.batcher.release()
     assert not store.delivered, "the clients have already timed out"
     store.is_busy = True
     store.submit(command(4))
-    store.dispatcher.reject_batched("the disk is full")
+    store.batcher.reject_all("the disk is full")
     assert store.replies[4] == Busy("the disk is full")
-    store.dispatcher.release_batches()
+    store.batcher.release()
     assert not store.delivered
 
 
@@ -363,6 +363,6 @@ def test_follower_gets_request_without_a_timestamp():
     store = DispatcherStore()
     store.by_group[5].raft.leader_state = None
     store.submit(timestamped_query(1), timestamped_query(2, group=6))
-    store.dispatcher.assign_timestamps()
+    store.timestamps.assign()
     assert [count for count, _ in store.timestamp_requests] == [1]
     assert store.delivered == [("handle_request", 5, 1, 0)]

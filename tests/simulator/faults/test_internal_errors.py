@@ -123,7 +123,7 @@ def test_nodes_survive_an_exception_in_each_check_and_service(cluster, monkeypat
             if cls in SERVICES:
                 patch.setattr(cls, "has_check", False)
                 for store in stores(cluster):
-                    patch.setitem(store.dispatcher._services, cls, lambda request: (bug() for _ in [request]))
+                    patch.setitem(store.services.handlers, cls, lambda request: (bug() for _ in [request]))
                 assert_fails(cluster, cls)
     commit_with_refresh(cluster.database)
 

@@ -88,7 +88,7 @@ def test_request_waits_only_briefly_for_an_unanswered_batch():
     for fraction in (0.0, 0.3, 0.6):
         store.start_task(ask_after(fraction * RELAY_HOLD_SECONDS))
     cluster.relay.request_step()
-    assert not cluster.world.run(0.2, lambda: bool(store.dispatcher.timestamp_shares)), "a step sends all its shares"
+    assert not cluster.world.run(0.2, lambda: bool(store.timestamps.shares)), "a step sends all its shares"
     assert [each.count for each in seen if type(each) is GetTimestamps] == [5, 10]
 
 

@@ -36,7 +36,7 @@ def last_entries_reach_the_deferred_follower(_seed):
     load.await_backlog()
     load._client.stop()
     assert load.world.run(0.5, lambda: all(raft.quiesced for raft in load.leaders().values()))
-    assert load.world.run(2.0, lambda: load.nodes[3].store.dispatcher.waves.state is OFF)
+    assert load.world.run(2.0, lambda: load.nodes[3].store.batcher.waves.state is OFF)
 
 
 def slow_first_follower(_seed):
@@ -158,7 +158,7 @@ def test_scenario(name):
 def test_fixed_delay_counts_the_farthest_partner_and_the_disk(monkeypatch):
     load = Load(writers=1)
     delays = []
-    monkeypatch.setattr(load.nodes[3].store.dispatcher.waves.meter, "sample", lambda *each: delays.append(each[-1]))
+    monkeypatch.setattr(load.nodes[3].store.batcher.waves.meter, "sample", lambda *each: delays.append(each[-1]))
     load.world.run(0.3)
     assert delays[-1] < 0.005
     load.nodes[3].extra_sync_seconds = 0.01
@@ -177,7 +177,7 @@ def test_few_clients_never_wait_for_a_wave():
 @pytest.mark.long
 def test_last_client_of_a_slow_node_is_not_delayed():
     load = slow_cluster(0.001)
-    assert load.nodes[3].store.dispatcher.waves.meter.gather_seconds
+    assert load.nodes[3].store.batcher.waves.meter.gather_seconds
     load.only_key = load.keys(3)[0]
     load.world.run(0.8)
     soon = median(load.watch(0.2))
@@ -190,9 +190,9 @@ def test_node_without_partners_ends_its_waves():
     store = load.nodes[3].store
     load._client.spawn(load._router.call_pd(SetSettings(ClusterSettings(replicas=1, merge_bytes=0)), 10.0))
     load.only_key = b"no writer"
-    store.dispatcher.waves.meter._saturated_until = inf  # The load lasts until the partners are gone.
+    store.batcher.waves.meter._saturated_until = inf  # The load lasts until the partners are gone.
     assert load.world.run(60.0, lambda: store.liveness.wake_at == inf)
-    assert store.dispatcher.waves.state is OFF
+    assert store.batcher.waves.state is OFF
 
 
 @pytest.mark.parametrize("nodes", [pytest.param(each, marks=pytest.mark.long) for each in (9, 27)])

@@ -96,7 +96,7 @@ def test_container_sizes_covers_every_component(node):
     sizes = container_sizes(node)
     assert {
         "ObservedStore._inbox",
-        "Dispatcher.batched",
+        "CommandBatcher.batched",
         "Outbox._awaiting_dial",
         "CoroutineRunner._waiting",
     } <= sizes.keys()

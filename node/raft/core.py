@@ -40,7 +40,7 @@ from argosy.node.raft.messages import (
 )
 from argosy.node.raft.progress import LeaderState
 from argosy.node.raft.quiescence import contact_follower
-from argosy.node.raft.rows import APPEND, APPEND_REPLY, HEARTBEAT, HEARTBEAT_REPLY, RaftRow, decode_row, encode_row
+from argosy.node.raft.rows import APPEND, APPEND_REPLY, REPLICATION_TAGS, RaftRow, decode_row, encode_row
 lazy from argosy.node.raft import leader_tick
 
 _new_tuple: Final[Any] = tuple.__new__  # This builds an Entry in half the time of its constructor.
@@ -171,7 +171,7 @@ class Raft:
         """Handle a message from another replica of this group, if it passes the support and term checks."""
         tag, _, source, _, term, first, second, third, entries = row
         # Replication within the term of a known leader passes both checks, and is not worth decoding.
-        is_settled = term == self.term and self.leader != 0 and tag in _REPLICATION_TAGS
+        is_settled = term == self.term and self.leader != 0 and tag in REPLICATION_TAGS
         if not (is_settled or accept_message(self, source, decode_row(row))):
             return
         if tag == APPEND:
@@ -441,7 +441,6 @@ MESSAGE_HANDLERS: dict[type, Callable[[Raft, int, Any], None]] = {
 }
 
 _LEADER_MESSAGES = frozenset((Append, Heartbeat, SnapshotOffer, Quiesce))
-_REPLICATION_TAGS: Final = frozenset((APPEND, APPEND_REPLY, HEARTBEAT, HEARTBEAT_REPLY))
 # These messages name the term that they refer to, and never change the receiver's term.
 _TERM_EXEMPT_MESSAGES = (ProbeLeader, SteppedDown)
 

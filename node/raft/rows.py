@@ -38,6 +38,7 @@ HEARTBEAT_REPLY: Final = 7
 SNAPSHOT_OFFER: Final = 8
 QUIESCE: Final = 10
 PROBE_LEADER: Final = 12
+REPLICATION_TAGS: Final = frozenset((APPEND, APPEND_REPLY, HEARTBEAT, HEARTBEAT_REPLY))
 _ENTRY_KINDS: Final = frozenset(map(int, EntryKind))
 
 RaftRow = tuple[int, int, int, int, int, int, int, int, tuple[Entry, ...]]
@@ -106,5 +107,5 @@ def check_rows(rows: Iterable[RaftRow]) -> None:
             for entry in row[8]:
                 if entry.kind not in _ENTRY_KINDS:
                     raise ValueError("Append contains an entry of an unknown kind")
-        elif row[0] != APPEND_REPLY:
+        elif row[8] or row[0] not in REPLICATION_TAGS:  # These take any numbers.
             decode_row(row)

@@ -75,11 +75,12 @@ class CommandBatcher:
         else:
             ready = list(self.batched)
         oldest = self._store.now - REQUEST_TIMEOUT_SECONDS
+        dispatcher = self._store.dispatcher
         for group_id in ready:
             for request in self._pop_batch(group_id):
                 # On a full disk, the wait for the log store can outlast the request.
                 if request.arrived_at >= oldest:
-                    self._store.dispatcher.dispatch_to_replica(request)
+                    dispatcher.dispatch_to_replica(request)
         if waves.state is not OFF and ready and not awaits_wave:
             unstamped = self._store.timestamps.waiting
             waves.start(ready, unstamped[-1][1] if unstamped else None)

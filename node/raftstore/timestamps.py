@@ -80,7 +80,7 @@ class TimestampQueue:
             for position, (replica, request) in enumerate(waiting):
                 request.ts = first_ts + (position << 16)
                 if replica is not last_scheduled:
-                    if not store.replicas.contains(replica):
+                    if replica.is_removed:
                         continue
                     store.schedule(replica)
                     last_scheduled = replica

@@ -9,7 +9,7 @@ from collections.abc import Collection
 from argosy.node.protocol.events import GroupRecord
 from argosy.node.raft.messages import RareWork
 from argosy.node.replica.context import OutgoingRows, StoreContext
-from argosy.node.replica.replica import Replica
+from argosy.node.replica.replica import NEXT_ENTRY_TOKEN, Replica
 
 
 def advance(store: StoreContext, scheduled: Collection[Replica]) -> list[Replica]:
@@ -64,12 +64,16 @@ def _persist_and_send(store: StoreContext, scheduled: Collection[Replica]) -> li
             replica.sync_role()
         if replica.leader_term and (queues := replica.queues) is not None:
             if queues.unproposed:
-                replica.propose_with_waiting(queues)
+                if queues.parked:  # Some of these commands have waited for another entry.
+                    replica.unpark(NEXT_ENTRY_TOKEN)
+                replica.propose(queues)
             if queues.queued_reads:
                 replica.start_read_round(queues)
         change, rows, held_rows, rare = raft.take_output()
         if change is not None:
-            store.log_batcher.persist(replica, GroupRecord(replica.group_id, *change), held_rows)
+            hard_state, first_index, entries, base = change
+            record = GroupRecord(replica.group_id, hard_state, first_index, entries, base)
+            store.log_batcher.persist(replica, record, held_rows)
         elif held_rows:
             store.log_batcher.send_after_sync(replica, held_rows)
         if rows:

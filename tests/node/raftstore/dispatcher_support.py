@@ -31,6 +31,7 @@ class FakeReplica:
     batch_window: BatchWindow | None = None
     is_follower = False
     leader_term = 0
+    is_removed = False
     proposed_at = 0.0
 
     def __init__(self, group_id: int, delivered: list[tuple[Any, ...]]) -> None:

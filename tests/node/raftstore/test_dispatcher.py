@@ -279,7 +279,7 @@ def test_requests_of_replica_removed_during_oracle_call_are_dropped(recreated):
         timestamped_query(1, group=6), timestamped_query(2), timestamped_query(3, group=6), timestamped_query(4)
     )
     store.timestamps.assign()
-    del store.by_group[5]
+    store.by_group.pop(5).is_removed = True
     if recreated:
         store.by_group[5] = FakeReplica(5, store.delivered)
     store.ready_queue.clear()

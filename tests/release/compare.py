@@ -1,7 +1,8 @@
-"""Compares the rates and the CPU time of this tree with those of the last release, in alternating runs.
+"""Compares the CPU time of this tree with that of the last release, or the rates with `--alternate`.
 
-Both run the benchmarks of this tree, so that a change of the method cannot pass for a change of speed. Both clusters
-stay up and take turns, because the machine's speed changes within the time that a cluster needs to start.
+Both run the benchmarks of this tree, so that a change of the method cannot pass for a change of speed. The machine's
+speed changes within seconds, so both are loaded at the same time. Starved nodes form other batches, however, and a rate
+shows only when the two take turns.
 """
 
 import json
@@ -26,6 +27,13 @@ RATE, CPU_TIME = "per_second", "cpu_us_per_request_all"
 RATE_RATIO_MIN = 0.9
 CPU_RATIO_MAX = 1.1
 Runs = dict[str, list[float]]  # the value of each run, by its metric
+CPU_BENCHMARKS = (
+    "kv --write --ranges 100 --seconds 3",
+    "kv --read --ranges 100 --seconds 3",
+    "bank --ranges 100 --accounts 1000 --seconds 3",
+    "pgbench --nodes 3 --read-committed --seconds 3",
+    "embedded --seconds 0.5",
+)
 CURVE = "scaling --realistic --nodes 3,9 --workload put --seconds 4"
 
 
@@ -52,14 +60,13 @@ class Benchmark:
         if self.process.wait():
             raise click.ClickException("a benchmark failed; see its error above")
 
-    def take_turn(self) -> None:
+    def start_run(self) -> None:
         self.process.stdin.write(b"\n")
         self.process.stdin.flush()
-        self.wait()
 
 
-def alternate(both: tuple[Release, Release], arguments: list[str]) -> list[dict[str, Runs]]:
-    """Run a benchmark on two releases, and return their results. Every other round is reversed."""
+def run_both(both: tuple[Release, Release], arguments: list[str], alternates: bool = False) -> list[dict[str, Runs]]:
+    """Run a benchmark on two releases, and return their results. Every other round starts in the reverse order."""
     with ExitStack() as stack:
         benchmarks = [Benchmark(release, arguments) for release in both]
         for each in benchmarks:
@@ -71,7 +78,11 @@ def alternate(both: tuple[Release, Release], arguments: list[str]) -> list[dict[
         order = list(benchmarks)
         while order := [each for each in reversed(order) if each.process.returncode is None]:
             for each in order:
-                each.take_turn()
+                each.start_run()
+                if alternates:
+                    each.wait()
+            for each in () if alternates else order:
+                each.wait()
     return [each.results for each in benchmarks]
 
 
@@ -89,7 +100,7 @@ def report(operation: str, new: Runs, old: Runs, judges_rates: bool) -> bool:
     """Print the ratios of an operation, and return whether it has become slower by a tenth."""
     rate = ratio_interval(new[RATE], old[RATE])
     is_slower = judges_rates and rate.ratio < RATE_RATIO_MIN
-    line = f"{operation}: rate {rate}"
+    line = f"{operation}: {'rate' if judges_rates else 'rate while both run'} {rate}"
     if all(old.get(CPU_TIME, [0])):
         cpu_time = ratio_interval(new[CPU_TIME], old[CPU_TIME])
         is_slower |= cpu_time.ratio > CPU_RATIO_MAX
@@ -99,22 +110,22 @@ def report(operation: str, new: Runs, old: Runs, judges_rates: bool) -> bool:
 
 
 @click.command()
-@click.option("--cpu-only", is_flag=True, help="Do not fail for a rate, which varies more than CPU time.")
+@click.option("--alternate", is_flag=True, help="Let the releases take turns, and also fail for a lower rate.")
 @click.option("--runs", default=10, type=click.IntRange(2), help="Give each release this many runs.")
 @click.argument("benchmarks", nargs=-1)
-def main(cpu_only: bool, runs: int, benchmarks: tuple[str, ...]) -> None:
+def main(alternate: bool, runs: int, benchmarks: tuple[str, ...]) -> None:
     """Print the ratios of BENCHMARKS, such as "bank --seconds 2". The exit code is 1 if one is worse by a tenth."""
     (new,) = releases(baseline=None)
     old = install(LAST_RELEASE, Path(sys.prefix) / "benchmarked-releases", extras="bench,etcd")
     replace_benchmarks(old)
     is_slower = False
     headline = [f"{each} --seconds {seconds}" for each, seconds in HEADLINE_BENCHMARKS.items()]
-    for benchmark in benchmarks or (*headline, CURVE):
+    for benchmark in benchmarks or ((*headline, CURVE) if alternate else CPU_BENCHMARKS):
         without_peer = re.sub(r"--peer \w+", "", benchmark)
         click.echo(f"Comparing {benchmark.split()[0]}.", err=True)
-        new_results, old_results = alternate((new, old), [*without_peer.split(), "--runs", str(runs)])
+        new_results, old_results = run_both((new, old), [*without_peer.split(), "--runs", str(runs)], alternate)
         for operation, old_runs in old_results.items():
-            is_slower |= report(operation, new_results[operation], old_runs, judges_rates=not cpu_only)
+            is_slower |= report(operation, new_results[operation], old_runs, judges_rates=alternate)
     sys.exit(1 if is_slower else 0)
 
 

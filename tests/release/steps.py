@@ -1,6 +1,5 @@
 """The steps of a release. Each is a shell command, which runs in the root of the clone."""
 
-import shlex
 from typing import NamedTuple
 
 LAST_RELEASE = "09d2149e"
@@ -13,7 +12,7 @@ CI_TIERS = "TESTS='--tier quick --tier extended'"
 CORES = 2
 RANGE_COUNTS = (100, 2_000)
 PUBLISHED_RUN_SECONDS = 10  # A shorter run can miss periodic work, such as the flushes of the memtable.
-# The seconds of a run in the comparison with the last release, which takes many more runs.
+# The seconds of a run in the comparison of rates with the last release, which takes many more runs.
 HEADLINE_BENCHMARKS = {
     "kv --write --ranges 100 --peer etcd": 2,
     "kv --read --ranges 100 --peer etcd": 2,
@@ -23,14 +22,6 @@ HEADLINE_BENCHMARKS = {
     "tpcc --isolation read-committed --peer postgresql": 5,
     "embedded": 0.5,
 }
-CPU_RUNS = 32  # The machine's speed changes within seconds, so many short runs are more precise than a few long ones.
-CPU_BENCHMARKS = (
-    "kv --write --ranges 100 --seconds 1",
-    "kv --read --ranges 100 --seconds 1",
-    "bank --ranges 100 --accounts 1000 --seconds 1",
-    "pgbench --nodes 3 --read-committed --seconds 1",
-    "embedded --seconds 0.25",
-)
 
 
 class Step(NamedTuple):
@@ -83,7 +74,7 @@ def checks(is_full: bool = False) -> list[Step]:
         sized("test-compiled", "make test-compiled", f"OPTIMIZE=0 {CI_TIERS} && rm -r build/compiled"),
         *(step._replace(cores=1) for step in paired),
         sized("test-system", "make test-system", "DURATION=0"),  # Every case runs once.
-        Step("cpu-time", f"python -m tests.release.compare --cpu-only --runs {CPU_RUNS} {shlex.join(CPU_BENCHMARKS)}"),
+        Step("cpu-time", "python -m tests.release.compare"),
         _make("soak"),
         sized("mutants", "python -m tests.mutants", f"--since {LAST_RELEASE}"),
         *(_longest_checks() if is_full else []),

@@ -1,4 +1,4 @@
-"""Tests of the turns that two releases take in a comparison."""
+"""Tests of the comparison of two releases."""
 
 import os
 import sys
@@ -7,7 +7,7 @@ import click
 import pytest
 
 from argosy.bench.harness.release import Release, releases
-from tests.release.compare import CPU_TIME, RATE, Benchmark, alternate, report
+from tests.release.compare import CPU_TIME, RATE, Benchmark, report, run_both
 from tests.upgrade.releases import ROOT
 
 pytestmark = pytest.mark.linux
@@ -20,18 +20,20 @@ def both():
 
 
 @pytest.mark.long
-def test_each_run_is_one_turn_and_every_other_round_is_reversed(both, monkeypatch):
-    turns = []
-    take_turn = Benchmark.take_turn
+@pytest.mark.parametrize(("alternates", "expected"), [(True, "AaBb BbAa AaBb"), (False, "ABab BAba ABab")])
+def test_releases_run_together_or_in_turns_and_every_other_round_is_reversed(both, monkeypatch, alternates, expected):
+    """A capital letter is the start of a release's run, and a small one the wait for its end."""
+    calls = []
+    for name, letters in ("start_run", "AB"), ("wait", "ab"):
 
-    def record_turn(benchmark):
-        turns.append(benchmark)
-        take_turn(benchmark)
+        def record(benchmark, method=getattr(Benchmark, name), letters=letters):  # noqa: B008  # It binds this method.
+            calls.append((benchmark, letters))
+            method(benchmark)
 
-    monkeypatch.setattr(Benchmark, "take_turn", record_turn)
-    results = alternate(both, ["kv", "--write", "--nodes", "1", "--seconds", "0.5", "--runs", "3"])
-    first, second = dict.fromkeys(turns)
-    assert turns == [first, second, second, first, first, second]
+        monkeypatch.setattr(Benchmark, name, record)
+    results = run_both(both, ["kv", "--write", "--nodes", "1", "--seconds", "0.5", "--runs", "3"], alternates)
+    first = calls[2][0]  # The first two calls wait until the clusters are up.
+    assert "".join(letters[each is not first] for each, letters in calls[2:]) == expected.replace(" ", "")
     assert [(len(runs[RATE]), len(runs[CPU_TIME])) for each in results for runs in each.values()] == [(3, 3)] * 2
 
 
@@ -41,14 +43,14 @@ def test_nodes_and_clients_do_not_import_the_clone_in_the_working_directory(tmp_
     (tmp_path / "argosy/__init__.py").write_text("raise ImportError('this is the clone')")
     monkeypatch.chdir(tmp_path)
     installed = Release("installed", sys.executable, {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT)})
-    results = alternate((installed, installed), ["kv", "--write", "--nodes", "1", "--seconds", "0.5", "--runs", "1"])
+    results = run_both((installed, installed), ["kv", "--write", "--nodes", "1", "--seconds", "0.5", "--runs", "1"])
     assert [len(runs[RATE]) for each in results for runs in each.values()] == [1, 1]
 
 
 @pytest.mark.long
 def test_command_that_announces_no_runs_is_refused(both):
     with pytest.raises(click.ClickException, match="cannot take turns"):
-        alternate(both, ["simulated-scale", "--nodes", "3"])
+        run_both(both, ["simulated-scale", "--nodes", "3"])
 
 
 @pytest.mark.parametrize(

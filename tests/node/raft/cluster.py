@@ -97,7 +97,7 @@ class RaftCluster:
         self,
         voters: int = 3,
         learners: int = 0,
-        settings: RaftSettings = RaftSettings(leases=False),  # noqa: B008  # The settings are frozen.
+        settings: RaftSettings = RaftSettings(),  # noqa: B008  # The settings are frozen.
         rng: Callable[[], float] | None = None,
     ) -> None:
         self.settings = settings

@@ -1,6 +1,6 @@
 """The commands of the golden scripts in tests/node/raft/scripts, which run on a `RaftCluster`.
 
-    cluster 3 [learners=1] [leader=1] [support] [pre_vote=no] [check_quorum=no] [in_flight=2] [entries=1] [bytes=10]
+    cluster 3 [learners=1] [leader=1] [plain] [pre_vote=no] [check_quorum=no] [in_flight=2] [entries=1] [bytes=10]
     propose 1 "x"
     read 1 7
     change 1 voters=1,2 [learners=3]
@@ -15,6 +15,8 @@
     disk 1 pause|resume
     support by=2 for=1 (epoch=1 seconds=5 [unnotified] | withdraw)
     status
+
+The nodes of a cluster support each other, unless it is `plain`: Raft without leases, as in the paper.
 
 In the output, `n1@2` is replica 1 in term 2, and `3@2` is the entry with index 3 and term 2. The arrow → marks a sent
 message, ⇥ a lost message, and ⇨ a change of state.
@@ -79,7 +81,7 @@ class RaftScript:
     def do_cluster(self, command: Command) -> None:
         options, words = command.options, command.words
         settings = RaftSettings(
-            leases="support" in words,
+            leases="plain" not in words,
             pre_vote=options.get("pre_vote") != "no",
             check_quorum=options.get("check_quorum") != "no",
             in_flight_appends_max=int(options.get("in_flight", 64)),
@@ -89,7 +91,7 @@ class RaftScript:
         )
         self.cluster = RaftCluster(command.number(0), int(options.get("learners", 0)), settings)
         self.states = {}
-        if "support" in words:
+        if settings.leases:
             for one in self.cluster.nodes:
                 for other in self.cluster.nodes:
                     if one != other:

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from math import inf
 from typing import Any
 
 from argosy.node.raft import messages as m
@@ -10,6 +11,7 @@ from argosy.node.raft.core import Raft
 from argosy.node.raft.messages import Configuration, Entry, EntryId, HardState, Member, Role
 from argosy.node.raft.rows import decode_row, encode_row
 
+NODES_MAX = 7
 THREE_VOTERS = Configuration(1, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
 
 
@@ -32,14 +34,22 @@ def make_raft(
     vote: int = 0,
     configuration: Configuration = THREE_VOTERS,
     replica_id: int = 1,
-    leases: bool = False,
+    has_started: bool = True,
     **options: Any,
 ) -> Raft:
-    """Create a replica whose durable log has entries of these terms. Its `rng` returns 0.5, and its clock is at 0."""
+    """Create a replica whose durable log has entries of these terms. Its `rng` returns 0.5, and its clock is at 0.
+
+    If its node `has_started`, the restart grace period is over and all other nodes are live. It supports none of them.
+    """
     entries = [Entry(each, m.EntryKind.COMMAND, b"%d" % index) for index, each in enumerate(terms, 1)]
     hard_state = HardState(term or max(terms, default=0), vote, 0)
-    settings = RaftSettings(leases=leases, **options)
-    return Raft(replica_id, configuration, hard_state, EntryId(0, 0), entries, 0, settings, lambda: 0.5, 0.0)
+    settings = RaftSettings(**options)
+    raft = Raft(replica_id, configuration, hard_state, EntryId(0, 0), entries, 0, settings, lambda: 0.5, 0.0)
+    if has_started:
+        raft.grace_until = -inf
+        for node in range(1, NODES_MAX + 1):
+            raft.support.record_grant(node, 1, inf)
+    return raft
 
 
 def take_ready(raft: Raft) -> Ready:

@@ -11,6 +11,7 @@ from typing import Any
 
 from argosy.node.raft import messages as m
 from argosy.node.raft.config import RaftSettings
+from argosy.node.raft.leader_tick import on_pass
 from tests.node.raft.cluster import RaftCluster, RaftNode
 from tests.node.raft.single_replica import give_support, receive_support, withdraw_support
 
@@ -46,7 +47,7 @@ class GivenSupport:
 
 
 class SupportCluster(RaftCluster):
-    """A cluster in which replica k is on node k, and each node's clock has its own rate."""
+    """A cluster in which replica k is on node k, and each node's clock has its own rate. Groups become steady."""
 
     def __init__(self, voters: int, settings: RaftSettings, rng: Callable[[], float]) -> None:
         self.rates: dict[int, float] = {}
@@ -71,16 +72,24 @@ class SupportCluster(RaftCluster):
 
     def _start(self, node: RaftNode) -> None:
         node.start(self.settings, self._rng_for(node.replica_id), self.clock(node.replica_id))
+        node.raft.support.allows_steady = True
 
     def tick(self, seconds: float, only: tuple[int, ...] = ()) -> None:
         self.now = round(self.now + seconds, 6)
         for replica_id in sorted(self.nodes):
             if not only or replica_id in only:
                 self.step(replica_id, m.Tick(self.clock(replica_id)))
+                self._run_pass(self.nodes[replica_id])
                 self._withdraw_expired(replica_id)
                 if self.clock(replica_id) >= self.next_request_at.get(replica_id, 0.0):
                     self._request_support(replica_id)
         self.check_leases()
+
+    def _run_pass(self, node: RaftNode) -> None:
+        raft = node.raft
+        if raft.leader_state is not None and raft.steady and not raft.quiesced:
+            on_pass(raft, raft.leader_state)
+            self.process_ready(node)
 
     def restart(self, replica_id: int) -> None:
         self.incarnations[replica_id] += 1

@@ -18,7 +18,7 @@ from tests.node.raft.single_replica import (
 
 def make_fortifying_follower(terms: tuple[int, ...] = (1,), **settings: float) -> Raft:
     """Create replica 1 as a follower that fortifies replica 2 in term 1. A quorum is reachable."""
-    raft = make_raft(terms, term=1, leases=True, **settings)
+    raft = make_raft(terms, term=1, has_started=False, **settings)
     raft.step(m.Tick(1.0))  # The restart grace period is over (rule P6).
     give_support(raft, 2, 5)
     raft.step(receive_support(raft, 3, 1, 100.0))
@@ -28,7 +28,7 @@ def make_fortifying_follower(terms: tuple[int, ...] = (1,), **settings: float) -
 
 def make_supported_leader(acknowledged: tuple[int, ...] = (2, 3)) -> Raft:
     """Create replica 1 as the leader of term 1, with its log applied. Nodes 2 and 3 support it until 100 in epoch 1."""
-    raft = make_raft(leases=True)
+    raft = make_raft(has_started=False)
     for node in (2, 3):
         raft.step(receive_support(raft, node, 1, 100.0))
     elect(raft)

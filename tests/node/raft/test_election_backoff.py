@@ -21,7 +21,7 @@ from tests.node.raft.support_rules_support import make_fortifying_follower, make
 
 def test_unanswered_candidate_backs_off_exponentially() -> None:
     """Without backoff, 10,000 groups on busy nodes would keep requesting votes faster than the nodes can answer."""
-    raft = make_raft(leases=True)
+    raft = make_raft(has_started=False)
     raft.step(receive_support(raft, 3, 1, 1000.0))
     waits = []
     for _ in range(6):
@@ -50,7 +50,7 @@ def test_leader_probes_slow_down_with_many_active_groups() -> None:
 
 
 def test_follower_without_reachable_quorum_backs_off_until_grant() -> None:
-    raft = make_raft((1,), term=1, leases=True)
+    raft = make_raft((1,), term=1, has_started=False)
     for wait in (0.9, 1.8, 3.6, 4.0):
         assert raft.deadline - raft.now == pytest.approx(wait)
         raft.step(m.Tick(raft.deadline))

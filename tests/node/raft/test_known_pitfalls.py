@@ -106,7 +106,7 @@ def test_leader_with_stalled_disk_steps_down(heartbeat_stretch: int) -> None:
 
 
 def test_check_quorum_counts_missed_heartbeats_not_own_pause() -> None:
-    raft = make_leader()
+    raft = make_leader(leases=False)
     raft.step(m.Tick(60.0))
     assert raft.role is Role.LEADER
     for tick in range(1, 8):
@@ -115,7 +115,7 @@ def test_check_quorum_counts_missed_heartbeats_not_own_pause() -> None:
 
 
 def test_one_responsive_follower_satisfies_check_quorum() -> None:
-    raft = make_leader()
+    raft = make_leader(leases=False)
     for tick in range(1, 30):
         raft.step(m.Tick(tick / 10))
         receive(raft, 3, m.HeartbeatReply(1, 0))
@@ -358,8 +358,10 @@ def test_leader_refuses_admin_requests_during_transfer() -> None:
         assert "transfer is in progress" in str(raft.step(request))
 
 
-def test_change_to_unreachable_quorum_is_refused() -> None:
-    raft = make_leader()
+@pytest.mark.parametrize("leases", [True, False])
+def test_change_to_unreachable_quorum_is_refused(leases: bool) -> None:
+    raft = make_leader(leases=leases)
+    del raft.support.supported_by[3]
     for heartbeat in range(1, raft.settings.missed_heartbeats_max + 2):
         raft.step(m.Tick(0.1 * heartbeat))
         deliver(raft, 2, m.HeartbeatReply(1, 0))

@@ -245,7 +245,7 @@ def test_thesis_4_2_2_removed_replica_can_finish_uncommitted_change() -> None:
 
 
 def test_thesis_4_2_3_follower_with_live_leader_ignores_vote_request() -> None:
-    raft = make_raft(term=1)
+    raft = make_raft(term=1, leases=False)
     deliver(raft, 2, m.Heartbeat(1, 0, 0))
     ready = deliver(raft, 3, m.VoteRequest(7, EntryId(9, 9)))
     assert raft.term == 1 and not ready.messages_after_append and not ready.messages
@@ -274,7 +274,7 @@ def test_thesis_3_10_transfer_waits_for_target_to_catch_up() -> None:
 
 
 def test_thesis_3_10_unfinished_transfer_is_aborted() -> None:
-    raft = make_leader()
+    raft = make_leader(leases=False)
     raft.step(m.TransferLeadership(2))
     for tick in range(1, 12):
         raft.step(m.Tick(tick / 10))

@@ -139,7 +139,7 @@ def test_p4_lease_lasts_as_long_as_best_quorum() -> None:
 
 
 def test_p4_lease_needs_committed_entry_of_current_term() -> None:
-    raft = make_raft((1,), term=1, leases=True)
+    raft = make_raft((1,), term=1, has_started=False)
     raft.step(m.Tick(1.0))
     raft.step(receive_support(raft, 2, 1, 100.0))
     elect(raft)
@@ -174,7 +174,7 @@ def test_p5_retried_election_is_not_forced() -> None:
 
 
 def test_p6_no_vote_or_campaign_during_restart_grace_period() -> None:
-    raft = make_raft((1,), term=1, leases=True)
+    raft = make_raft((1,), term=1, has_started=False)
     raft.step(receive_support(raft, 2, 1, 100.0))
     for message in (m.VoteRequest(5, EntryId(9, 9)), m.VoteRequest(5, EntryId(9, 9), pre_vote=True), m.TimeoutNow(5)):
         assert not deliver(raft, 2, message).messages_after_append and raft.term == 1
@@ -370,7 +370,7 @@ def test_change_to_voters_without_quorum_support_is_refused() -> None:
 
 def test_cores_of_one_node_share_support_table() -> None:
     table = SupportTable()
-    settings = make_raft(leases=True).settings
+    settings = make_raft(has_started=False).settings
     cores = [
         Raft(1, THREE_VOTERS, m.HardState(0, 0, 0), EntryId(0, 0), [], 0, settings, lambda: 0.5, 0.0, table)
         for _ in range(2)
@@ -391,7 +391,7 @@ def elect_supported(raft: Raft) -> None:
 
 def test_uninitialized_replica_ignores_leader_until_first_timeout() -> None:
     """A split is probably about to initialize the replica, and a reply would only cause a needless snapshot."""
-    raft = make_raft(configuration=m.Configuration(0, 1, ()), leases=True)
+    raft = make_raft(configuration=m.Configuration(0, 1, ()), has_started=False)
     append = m.Append(1, EntryId(1, 1), [], 0)
     receive(raft, 2, append)
     assert take_work(raft) is None and raft.term == 0
@@ -401,6 +401,6 @@ def test_uninitialized_replica_ignores_leader_until_first_timeout() -> None:
 
 
 def test_uninitialized_replica_answers_at_once_if_the_leader_has_just_added_it() -> None:
-    raft = make_raft(configuration=m.Configuration(0, 1, ()), leases=True)
+    raft = make_raft(configuration=m.Configuration(0, 1, ()), has_started=False)
     append = m.Append(2, EntryId(5, 2), [], 0)
     assert [type(each) for _, each in deliver(raft, 2, append).messages_after_append] == [m.AppendReject]

@@ -182,17 +182,20 @@ class Raft:
             message = decode_row(row)
             MESSAGE_HANDLERS[type(message)](self, source, message)
 
-    def propose(self, bodies: Sequence[bytes]) -> None:
-        """Append commands to the leader's log. The next output sends all new entries together."""
+    def propose(self, body: bytes) -> int:
+        """Append a command to the leader's log, and return its index. The next output sends all new entries."""
         leader_state = self.leader_state
         assert leader_state is not None and not leader_state.transferee, "replica does not accept proposals"
-        entries = []
-        for body in bodies:
-            entries.append(_new_tuple(m.Entry, (self.term, m.COMMAND, body)))
-        self.log.extend(entries)
+        self.log.extend((_new_tuple(m.Entry, (self.term, m.COMMAND, body)),))
         if leader_state.followers:
             leader_state.needs_broadcast = True
         quiescence.on_new_entries(self, leader_state)
+        return self.log.last_index
+
+    def on_propose(self, event: m.Propose) -> None:
+        """Append several commands."""
+        for body in event.bodies:
+            self.propose(body)
 
     def persisted_to(self, term: int, index: int) -> bool:
         """Record that the hard state, and the log up to the entry with this term and index, are durable.
@@ -411,7 +414,7 @@ class Raft:
 
 INPUT_HANDLERS: dict[type, Callable[[Raft, Any], str | None]] = {
     m.Tick: Raft.on_tick,
-    m.Propose: lambda raft, event: raft.propose(event.bodies),
+    m.Propose: Raft.on_propose,
     m.Checkpoint: leader.on_checkpoint,
     m.ChangeMembership: leader.on_change_membership,
     m.ReadIndex: leader.on_read_index,

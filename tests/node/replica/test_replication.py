@@ -401,7 +401,7 @@ def test_leader_starts_the_tasks_of_its_state_machine(leader, monkeypatch):
 
 def test_removed_leader_stores_and_sends_nothing(leader):
     leader.store.schedule(leader.replica)
-    leader.raft.propose([b"new"])
+    leader.raft.propose(b"new")
     leader.store.replicas.remove(GROUP, OWN)
     leader.step()
     assert leader.take() == ([], [])

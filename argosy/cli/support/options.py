@@ -124,12 +124,14 @@ class ByteSize(click.IntRange):
         text = str(value).strip()
         try:
             if match := _SIZE.fullmatch(text):
-                number = Fraction(match[1]) * _unit_bytes(match[2] or "B") // _unit_bytes(self._unit)
+                number = Fraction(match[1]) * _unit_bytes(match[2] or "B") / _unit_bytes(self._unit)
             else:
-                number = int(Fraction(text) if _SIZE.fullmatch(f"{text}B") else text)
+                number = Fraction(text if _SIZE.fullmatch(f"{text}B") else int(text))
         except ValueError:
             self.fail(f"{text[:40]!r} is not a size; use for example 256K, 512M or 4G", parameter, context)
-        return int(super().convert(number, parameter, context))
+        if 0 < number < 1:  # Zero turns many settings off.
+            self.fail(f"{text!r} is less than 1 {self._unit}; use for example 256K, 512M or 4G", parameter, context)
+        return int(super().convert(int(number), parameter, context))
 
     def _describe_range(self) -> str:
         """Add the unit to the bounds in the help and in errors."""

@@ -85,3 +85,10 @@ def test_a_size_counts_in_powers_of_1024_and_a_bare_number_keeps_its_unit():
     for text in ("", "K", "5X", "50%", "nan", "1e9", "-1", "-1K", "2M", "9" * 5000):
         with pytest.raises(click.BadParameter, match=r"is not a size|not in the range 0 B to 1\.0 MiB"):
             ByteSize(0, 1 << 20).convert(text, None, None)
+
+
+@pytest.mark.parametrize("text", ["0.5", "0.9B", "0.0001K"])
+def test_a_positive_size_is_not_rounded_to_the_zero_that_disables_a_rule(text):
+    with pytest.raises(click.BadParameter, match="is less than 1 B"):
+        ByteSize().convert(text, None, None)
+    assert ByteSize().convert("0.0K", None, None) == 0

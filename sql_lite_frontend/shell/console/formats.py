@@ -14,6 +14,7 @@ lazy import html
 lazy import shutil
 lazy import textwrap
 
+lazy from rich.cells import cell_len
 lazy from rich.console import Console
 lazy from rich.table import Table
 lazy from rich.text import Text
@@ -91,9 +92,15 @@ def format_plan(batches: Iterator[Rows], terminal: bool) -> Iterator[str]:
         for line in map(escape_control_chars, text.split("\n")):
             indent = " " * (len(line) - len(line.lstrip())) + PLAN_CONTINUATION
             if terminal:
-                room = max(width, len(indent) + PLAN_CHARS_MIN)
-                line = textwrap.fill(line, room, subsequent_indent=indent, break_on_hyphens=False)
+                line = _fill(line, max(width, len(indent) + PLAN_CHARS_MIN), indent)
             yield line + "\n"
+
+
+def _fill(line: str, room: int, indent: str) -> str:
+    """Wrap a line that has no control characters. While it is wrapped, a NUL holds a wide character's second cell."""
+    padded = line if line.isascii() else "".join(each + "\0" * (cell_len(each) - 1) for each in line)
+    room -= padded != line  # A break can part a character from its NUL.
+    return textwrap.fill(padded, room, subsequent_indent=indent, break_on_hyphens=False).replace("\0", "")
 
 
 def format_expanded(columns: Sequence[str], batches: Iterator[Rows], _: bool) -> Iterator[str]:

@@ -4,8 +4,9 @@ from itertools import product
 
 import pytest
 from markdown_it import MarkdownIt
+from rich.cells import cell_len
 
-from argosy.sql.shell.console.formats import format_markdown
+from argosy.sql.shell.console.formats import format_markdown, format_plan
 
 MARKUP = ["<script>alert(1)</script>", "&lt;", "[a](b)", "![a](b)", "<http://a>", "`a|b`", "**a**", "__a__", "~~a~~"]
 
@@ -47,3 +48,11 @@ def test_a_plan_has_no_box_and_fits_a_terminal(shell, monkeypatch):
     wrapped = out.getvalue()[start:]
     assert max(map(len, wrapped.splitlines())) <= 50 < max(map(len, lines))
     assert wrapped.replace("…", "").split() == " ".join(lines).split()
+
+
+def test_a_plan_with_wide_characters_fits_a_terminal(monkeypatch):
+    monkeypatch.setenv("COLUMNS", "41")
+    line = f"scan t where v = '{'漢' * 70}' or v = '{'字 ' * 30}'"
+    wrapped = "".join(format_plan(iter([[(line,)]]), terminal=True))
+    assert max(map(cell_len, wrapped.splitlines())) <= 41
+    assert "".join(wrapped.replace("…", "").split()) == "".join(line.split())

@@ -83,7 +83,7 @@ def scan_mapping(name: str | None, codec: str | None = None) -> Rows:
 
 
 def key_text(key: bytes, codec: str) -> str | None:
-    """Return the column `key`. It is NULL for the key None of a mapping, and for bytes that no mapping has written."""
+    """Return the column `key`. In a mapping, it is NULL for None, for invalid text, and for malformed bytes."""
     if codec == PLAIN:
         text = _text(key)
         return KeyNotation().format(USER_SPACE + key) if text is None else text

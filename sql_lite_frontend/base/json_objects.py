@@ -16,9 +16,9 @@ __dir__ = hide_date_classes(globals())
 
 def json_value(value: object, depth: int = 0) -> Value:
     """Return a value for `json_text.dump`, as `to_jsonb` does for the like types of SQL. Raises ValueError."""
-    if value is None or isinstance(value, str | int):
+    if value is None or isinstance(value, (str, int)):
         return value
-    if isinstance(value, float | Decimal):
+    if isinstance(value, (float, Decimal)):
         number = Decimal(str(value))
         if abs(number.adjusted()) > json_text.EXPONENT_MAX:
             raise ValueError("the number is out of range")
@@ -31,11 +31,11 @@ def json_value(value: object, depth: int = 0) -> Value:
         return str(value)
     if isinstance(value, timedelta) and abs(value.days) < DAYS_MAX:
         return format_interval(from_timedelta(value))
-    if not isinstance(value, Mapping | Set | list | tuple) or depth >= json_text.DEPTH_MAX:
+    if not isinstance(value, (Mapping, Set, list, tuple)) or depth >= json_text.DEPTH_MAX:
         raise ValueError("JSON has no such value")
     elements = [json_value(each, depth + 1) for each in paced(list(value))]
     if isinstance(value, Set):
-        return sorted(elements, key=lambda each: (0, each) if isinstance(each, int | Decimal) else (1, str(each)))
+        return sorted(elements, key=lambda each: (0, each) if isinstance(each, (int, Decimal)) else (1, str(each)))
     if not isinstance(value, Mapping):
         return elements
     names = [each if isinstance(each, str) else json_text.dump(each, canonical=True) for each in elements]

@@ -121,7 +121,7 @@ def system_busy_seconds() -> float:
     lines = {name: ticks for name, *ticks in map(str.split, Path("/proc/stat").read_text().splitlines())}
     own = [lines.get(f"cpu{each}") for each in os.sched_getaffinity(0)]
     total = 0
-    for ticks in filter(None, own) if all(own) else [lines["cpu"]]:  # A container may number its cores anew.
+    for ticks in filter(None, own) if all(own) else [lines["cpu"]]:  # A container may renumber its cores.
         user, nice, system, _, _, interrupts, soft = map(int, ticks[:7])
         total += user + nice + system + interrupts + soft
     return total / TICKS_PER_SECOND

@@ -1,4 +1,4 @@
-"""How a replica advances: the order of its stages, admin requests, wait tokens and background tasks."""
+"""Tests of `advance` and the replica: the order of the stages, admin requests, wait tokens and background tasks."""
 
 from argosy.node.protocol.messages import Busy, Done, NotLeader, Refused
 from argosy.node.protocol.state_machine import ApplyResult, Wait

@@ -64,11 +64,12 @@ class StateStorePort(StateView, Protocol):
         """Return the durable (applied index, replica state) of each group, at startup."""
         ...
 
-    def commit_batch(self, group_id: int, index: int, replica_state: bytes | None) -> None:
+    def commit_batch(self, group_id: int, index: int, replica_state: bytes | Callable[[], bytes] | None) -> None:
         """Close the batch of rows written since the last call, which brings `group_id` to the applied index `index`.
 
         The rows and the index become durable atomically, and `StateFlushed` follows some time later. A `replica_state`
-        of None leaves it unchanged.
+        of None leaves it unchanged. A function is called when the state is needed, if no later batch has replaced it by
+        then. Before its result changes and the store is flushed, the caller must therefore end another batch.
         """
         ...
 

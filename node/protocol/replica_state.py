@@ -7,8 +7,10 @@ removed, a tombstone takes its place and holds only the lowest replica id that m
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.raft.membership import decode_configuration, encode_configuration
 from argosy.node.raft.messages import Configuration, EntryId
+lazy from argosy.node.protocol.state_machine import StateMachine
 
 _NO_BASE = (0, 0)
+_ENCODED_NO_BASE = encode_plain(_NO_BASE)
 _TOMBSTONE = b"gone"
 _QUARANTINED = b"quarantined"
 _MIN_REPLICA_ID = slice(len(_TOMBSTONE), len(_TOMBSTONE) + 8)
@@ -24,19 +26,30 @@ def encode_replica_state(
     return encode_plain((replica_id, encode_configuration(configuration), machine_state, base))
 
 
-class ReplicaStateTemplate:
-    """The bytes before and after a state machine's state of `size` bytes, in a replica state without a base.
+class ReplicaStateEncoder:
+    """The encoder of the replica states without a base, for one configuration and one state machine.
 
-    Every applied batch stores a replica state, and these parts rarely change.
+    It keeps the bytes before and after the state machine's state, because these rarely change.
     """
 
-    __slots__ = ("configuration", "prefix", "size", "suffix")
+    __slots__ = ("_prefix", "_replica_id", "_size", "configuration", "machine")
 
-    def __init__(self, replica_id: int, configuration: Configuration, size: int) -> None:
+    def __init__(self, replica_id: int, configuration: Configuration, machine: StateMachine) -> None:
+        self._replica_id = replica_id
         self.configuration = configuration
-        self.size = size
-        self.suffix = encode_plain(_NO_BASE)
-        self.prefix = encode_replica_state(replica_id, configuration, bytes(size))[: -size - len(self.suffix)]
+        self.machine = machine
+        self._size = -1  # The size of the machine states that `_prefix` fits.
+        self._prefix = b""
+
+    def encode(self) -> bytes:
+        """Return the replica state with the state machine's current state."""
+        machine_state = self.machine.encode_state()
+        size = len(machine_state)
+        if size != self._size:
+            self._size = size
+            whole = encode_replica_state(self._replica_id, self.configuration, machine_state)
+            self._prefix = whole[: -size - len(_ENCODED_NO_BASE)]
+        return self._prefix + machine_state + _ENCODED_NO_BASE
 
 
 def decode_replica_state(replica_state: bytes) -> tuple[int, Configuration, bytes, EntryId]:

@@ -261,7 +261,7 @@ class CheckedStateStore(MemoryStateStore):
             if (tombstone := decode_tombstone(replica_state))
         }
 
-    def commit_batch(self, group_id: int, index: int, replica_state: bytes | None) -> None:
+    def _seal_batch(self, group_id: int, index: int, replica_state: bytes | None) -> None:
         """Check a batch, then commit it. A group's first batch only sets its starting index, and 0 means none yet."""
         prev_index = self._applied_index.get(group_id, 0)
         if 0 < prev_index < index:
@@ -276,7 +276,7 @@ class CheckedStateStore(MemoryStateStore):
         ):
             raise Violation(f"node {self._node} re-created a removed replica of group {group_id}")
         self._applied_index[group_id] = index
-        super().commit_batch(group_id, index, replica_state)
+        super()._seal_batch(group_id, index, replica_state)
 
     def _check_frozen(self, group_id: int, replica_state: bytes | None) -> None:
         """Check that a frozen range's rows do not change until the merge is rolled back (rule M3)."""

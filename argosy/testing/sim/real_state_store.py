@@ -270,9 +270,9 @@ class RealStateStore(CheckedStateStore):
 
     # -- Batches, snapshots and crashes ------------------------------------------------------------------------------
 
-    def commit_batch(self, group_id: int, index: int, replica_state: bytes | None) -> None:
+    def _seal_batch(self, group_id: int, index: int, replica_state: bytes | None) -> None:
         """Add a batch to both memtables. The writer receives its rows, but does not commit them yet."""
-        super().commit_batch(group_id, index, replica_state)
+        super()._seal_batch(group_id, index, replica_state)
         self._real.commit_batch(group_id, index, replica_state)
         self._real.poll_expecting_no_events()
 

@@ -79,6 +79,7 @@ class MemoryStateStore:
         self._rows = dict(disk.rows)
         self._prefixes: Any = SortedList(self._rows)
         self._unsealed_rows: list[RowMutation] = []
+        self._deferred_states: dict[int, tuple[Callable[[], bytes], bytes]] = {}
         self._memtable: list[SimWriteBatch] = []
         self._flush_due = False
         self._pending_commits: deque[list[SimWriteBatch]] = deque()
@@ -258,8 +259,16 @@ class MemoryStateStore:
         """Return group -> (durable applied index, replica state), for use at startup."""
         return dict(sorted(self._disk.replica_states.items()))
 
-    def commit_batch(self, group_id: int, index: int, replica_state: bytes | None) -> None:
+    def commit_batch(self, group_id: int, index: int, replica_state: bytes | Callable[[], bytes] | None) -> None:
         """End the current atomic batch of writes, which advances the group's applied index to `index`."""
+        if callable(replica_state):
+            encode, replica_state = replica_state, replica_state()
+            self._deferred_states[group_id] = encode, replica_state
+        elif replica_state is not None:
+            self._deferred_states.pop(group_id, None)
+        self._seal_batch(group_id, index, replica_state)
+
+    def _seal_batch(self, group_id: int, index: int, replica_state: bytes | None) -> None:
         rows, self._unsealed_rows = self._unsealed_rows, []
         self._unflushed_rows += len(rows)
         self._memtable.append(SimWriteBatch(group_id, index, replica_state, rows))
@@ -271,6 +280,9 @@ class MemoryStateStore:
 
     def flush(self) -> None:
         """Flush the memtable, unless it is empty."""
+        while self._deferred_states:  # The real store may encode them as late as this.
+            group_id, (encode, encoded) = self._deferred_states.popitem()
+            assert encode() == encoded, f"the state of group {group_id} has changed outside a batch"
         if self._memtable:
             batches, self._memtable, self._flush_due = self._memtable, [], False
             self._enqueue_commit(batches)

@@ -1,6 +1,6 @@
 """Atomic apply batches: rows, applied index and replica state must match, whenever the node crashes."""
 
-from argosy.node.protocol.replica_state import ReplicaStateTemplate, encode_replica_state
+from argosy.node.protocol.replica_state import ReplicaStateEncoder, encode_replica_state
 from argosy.node.protocol.state_machine import ApplyResult, StartGroup
 from argosy.node.raft.messages import Append, Configuration, EntryId, Member
 from tests.node.replica.advance_support import WITHOUT_REPLICA_1, append_committed, configuration_entry, entry
@@ -30,11 +30,13 @@ def test_replica_state_is_written_with_every_batch():
     ]
 
 
-def test_template_fits_every_size_of_state():
+def test_encoder_fits_every_size_of_state():
+    machine = ReplicaHarness(3).machine
+    encoder = ReplicaStateEncoder(300, WITHOUT_REPLICA_1, machine)
     for size in (0, 23, 24, 255, 256, 65_535, 65_536):  # The encoding of the length grows at these sizes.
-        template = ReplicaStateTemplate(300, WITHOUT_REPLICA_1, size)
-        state = b"s" * size
-        assert template.prefix + state + template.suffix == encode_replica_state(300, WITHOUT_REPLICA_1, state)
+        for byte in (b"s", b"t"):
+            machine.saved_state = byte * size
+            assert encoder.encode() == encode_replica_state(300, WITHOUT_REPLICA_1, byte * size)
 
 
 def test_rows_before_split_are_committed_before_right_side_starts():
@@ -80,3 +82,17 @@ def test_state_change_before_split_is_committed_with_preceding_rows():
     assert ("commit_batch", 6, encode_replica_state(1, changed, b"safer")) in harness.calls, (
         "the state is also saved without a configuration change"
     )
+
+
+def test_deferred_state_is_that_of_the_machine_and_the_configuration_of_its_batch():
+    """A snapshot replaces both before the store has encoded the last batch."""
+    harness, deferred = ReplicaHarness(3), []
+    harness.store.state.commit_batch = lambda group_id, index, encode: deferred.append(encode)
+    append_committed(harness, entry(b"a"))
+    before, replica = harness.replica.configuration, harness.replica
+    replica.machine = ReplicaHarness(3).machine
+    replica.machine.saved_state = b"restored"
+    harness.receive(3, Append(3, EntryId(2, 3), (entry(b"b"),), 3))
+    harness.sync()
+    replica.configuration = WITHOUT_REPLICA_1
+    assert [each() for each in deferred] == [encode_replica_state(1, before, each) for each in (b"state", b"restored")]

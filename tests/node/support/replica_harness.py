@@ -135,9 +135,9 @@ class FakeStateStore:
     def load(self) -> float:
         return self.load_factor
 
-    def commit_batch(self, group_id: int, index: int, replica_state: bytes | None) -> None:
+    def commit_batch(self, group_id: int, index: int, replica_state) -> None:
         assert group_id == GROUP
-        self.calls.append(("commit_batch", index, replica_state))
+        self.calls.append(("commit_batch", index, replica_state() if callable(replica_state) else replica_state))
 
 
 class FakeStore:

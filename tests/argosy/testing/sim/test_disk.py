@@ -124,6 +124,13 @@ def test_batch_becomes_durable_atomically_with_its_index() -> None:
     assert state.load() == 0
 
 
+def test_a_deferred_state_that_changes_outside_a_batch_is_found() -> None:
+    state = MemoryStateStore(SimDisk(), CallbackQueue().later, lambda: 0.5, memtable_flush_seconds=0.5)
+    state.commit_batch(7, 1, iter([b"first", b"second"]).__next__)
+    with pytest.raises(AssertionError, match="changed outside a batch"):
+        state.flush()
+
+
 def test_batches_share_a_commit_until_the_timer_or_a_flush() -> None:
     disk, queue = SimDisk(), CallbackQueue()
     state = MemoryStateStore(disk, queue.later, lambda: 0.5, memtable_flush_seconds=0.5)

@@ -3,6 +3,8 @@
 import os
 import signal
 from collections.abc import Iterator
+from contextlib import closing
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -466,3 +468,18 @@ def test_first_row_of_a_bulk_write_is_merged_with_the_disk_only_once(state: Stat
         assert state.first_row(b"a") == (b"2", b"new")
     state.delete(b"a", b"2")
     assert state.first_row(b"a") == (b"3", b"older")
+
+
+def test_deferred_replica_state_is_encoded_once_for_each_frame(path: Path) -> None:
+    encoded = []
+
+    def encode(index: int) -> bytes:
+        encoded.append(index)
+        return b"state %d" % index
+
+    with closing(StateStore(path, [].append)) as state:
+        for index in (1, 2, 3):
+            state.commit_batch(1, index, partial(encode, index))
+        state.commit_batch(1, 4, None)
+    with closing(StateStore(path, [].append)) as state:
+        assert (state.replica_states(), encoded) == ({1: (4, b"state 3")}, [3])

@@ -1,6 +1,7 @@
 """The interface through which shared code applies the rules of a dialect.
 
-The nodes of the syntax tree carry a `Dialect`, and `rules_of` returns its rules. Shared code does not compare dialects.
+The nodes of the syntax tree carry a `Dialect`, and `rules_of` returns its rules. Shared code applies types and
+functions through them. It compares the dialect itself only for a few features that PostgreSQL's alone has.
 """
 
 from abc import ABC, abstractmethod

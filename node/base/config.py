@@ -117,7 +117,7 @@ class NodeSettings(RaftSettings):
     # The fraction of their default sizes that the node's buffers and caches get (argosy/runtime/memory/budget.py).
     memory_scale: float = 1.0
     max_disk_bytes: int = 0  # The capacity of the state store, or 0 for that of its disk.
-    # A node is saturated at the latest if it is busy for this part of the time, with so many entries in flight (WV1).
+    # A node is saturated at the latest if it is busy for this part of the time, with so many entries in flight.
     saturated_busy: float = 0.6
     saturated_entries: float = 6.0
     is_embedded: bool = False  # The node runs inside a program, which may exit at any moment.

@@ -233,7 +233,11 @@ class SupportManager:
             self.wake_at = min(self.wake_at, peer.supporting_until + own_margin, peer.supported_until + margin)
 
     def on_load(self, latency: float, now: float) -> None:
-        """Adapt to the latency of this node's writes, which is 0 unless it is saturated (rules WV5 and Z9)."""
+        """Adapt to the latency of this node's writes, which is 0 unless it is saturated (rule Z9).
+
+        If a write takes longer than a heartbeat interval, the heartbeats of many groups cost more than their entries.
+        The interval therefore grows with the latency.
+        """
         intervals = int(latency / self._heartbeat_seconds)
         self._table.heartbeat_stretch = min(1 + intervals, HEARTBEAT_STRETCH_MAX)
         latencies = self._slow_latencies

@@ -231,7 +231,7 @@ class Effects(FastStruct):
     - `disconnects` are the connections to close.
     - `record` is the write for the log store.
     - `stop_reason` is set if the node must stop.
-    - `gather_seconds` is the time from the start of this step for which the driver should let input collect (rule WV5).
+    - `gather_seconds` is the time from the start of this step for which the driver should let input collect.
     """
 
     sends: list[tuple[int, int, Any]] = []

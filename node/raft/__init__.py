@@ -91,8 +91,8 @@ Not in the core
   groups, and sets the margins for slow nodes (rules P1, P2, P6 to P8, Z3, Z8, Z9). The core reads the `SupportTable`.
 - Follower reads involve the state machine, so they are in node/replica/follower_reads.py.
 - A replica that has lost its log has also lost its votes, and must return as a new member.
-- The store decides when replication goes in waves (docs/internals/waves.md). The core only defers a follower (rule
-  WV3) and lengthens the heartbeat interval (rule WV5).
+- The store decides when replication goes in waves (node/waves/pacing.py). The core only defers a follower and lengthens
+  the heartbeat interval.
 - Witnesses and flexible quorums are not implemented. Flexible quorums would change only quorum.py.
 - Recovery from the loss of a majority is an explicit offline operation that rewrites the configuration.
 - Batching the heartbeats of many groups into one frame per node is the store's job.

@@ -62,7 +62,7 @@ class SupportTable:
         self.active_groups = 0  # The number of groups on this node that have timers.
         self.allows_steady = False  # Whether the node makes the passes that steady groups need (rule Z10).
         self.grace_until = NEVER  # The end of any support that an earlier incarnation granted (rule P6).
-        self.heartbeat_stretch = 1  # The multiple of the heartbeat interval that leaders use (rule WV5).
+        self.heartbeat_stretch = 1  # The multiple of the heartbeat interval that leaders use.
         self.own_margin = 0.0  # The seconds by which this node's own pauses lengthen its timeouts.
         self.margins: dict[int, float] = {}  # Maps a node to the seconds for which it is live after its grant expires.
         self.expected_pause = 0.0  # The length of a long pause of the slowest live node, which may be this one.

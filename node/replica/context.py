@@ -59,7 +59,9 @@ class StoreContext:
         self.has_ample_room = False
         # The unsent reply bytes. While its total is 0, reads skip `reject_read_if_over_budget`.
         self.reply_budget = ReplyBudget(settings.memory_scale)
-        self.avoided_until = float("-inf")  # Until then, this node is sick and sends clients elsewhere (rule SN5).
+        # Until then, this node is sick, and answers follower reads and unchunked commits with `NotLeader`. Only the
+        # placement driver's responses extend the time, so the node serves again during an outage.
+        self.avoided_until = float("-inf")
         self.observer = ReplicaObserver()  # The node's owner may replace it before the first step.
 
     # -- scheduling ------------------------------------------------------------------------------------------------

@@ -17,7 +17,7 @@ RECORDS_IN_FLIGHT_MAX: Final = 4
 TIMED_SYNCS_MAX: Final = 4_096  # Further traced requests count their consensus as time of the disk.
 SLOW_SYNC_SECONDS: Final = 0.004  # A faster disk is done before the entries of other leaders can arrive.
 GATHER_FRACTION: Final = 0.1  # of a sync, for which a slow disk waits for such entries
-HEALTHY_BYTES_PER_SECOND: Final = 16e6  # A disk that writes this much is busy, and not slow (rule SN1).
+HEALTHY_BYTES_PER_SECOND: Final = 16e6  # A disk that writes this much is busy, and not slow.
 LONG_SYNC_SECONDS: Final = 0.025  # A shorter sync is no symptom, so its bytes need not be counted.
 # Each waiter is a replica, its last term and index at the time of the write, and the messages to send after the sync.
 SyncWaiters = list[tuple[Replica, int, int, Sequence[RaftRow]]]
@@ -89,7 +89,10 @@ class LogWriteBatcher:
         return seconds
 
     def expect_entries(self) -> None:
-        """Let an idle, slow disk wait briefly for entries that other leaders are about to send (rule C10)."""
+        """Let an idle, slow disk wait briefly for entries that other leaders are about to send.
+
+        The entries of one commit start on several leaders, a hop apart, so each disk would otherwise sync them in turn.
+        """
         if self._sync_mean >= SLOW_SYNC_SECONDS and not (self._in_flight or self.batch):
             self.held_until = self._store.now + min(GATHER_FRACTION * self._sync_mean, BATCH_WAIT_SECONDS)
 

@@ -1,4 +1,8 @@
-"""The division of a snapshot into bursts that delay a connection's other messages only briefly (rule SP6)."""
+"""The division of a snapshot into bursts that delay a connection's other messages only briefly.
+
+Each burst is sent between two requests. The difference of their round trips is the delay that the burst has caused.
+Jitter well above the allowed delay looks like a queue, and slows a snapshot to BURST_BYTES_MIN per round trip.
+"""
 
 from collections.abc import Sequence
 from math import inf

@@ -1,4 +1,6 @@
-"""The batching of a saturated node's writes across its groups. Sans-IO. docs/internals/waves.md has the rules.
+"""The batching of a saturated node's writes across its groups. Sans-IO.
+
+Waves only delay messages, as a network may. A write is still acknowledged only after a majority has synced it.
 
 - `saturation`: decides whether the node is saturated, and for how long it may be idle.
 - `pacing`: starts and ends the waves.

@@ -1,4 +1,13 @@
-"""The choice of the follower that gets a group's entries at once during a wave (rules WV3 and WV4)."""
+"""The choice of the follower that gets a group's entries at once during a wave.
+
+A group with three voters needs one follower for a commit. Its leader sends new entries to that *first follower* at
+once, and to the other with the next heartbeat. The node chooses the first followers so that its groups need few
+partners.
+
+The groups that are still in flight when a wave ends turn to their deferred followers. The node avoids the late partners
+for one wave, and for longer whenever they are late again at once. A wave does not wait for a group that has no quorum
+without avoided or dead partners. A distant or stalled range thus holds up the others only rarely.
+"""
 
 from collections.abc import Iterable
 from typing import Final, NamedTuple

@@ -22,7 +22,9 @@ PIN_TIMESTAMPS: Final = 60_000
 TS_CACHE_KEYS_MAX: Final = 65_536  # keys in each of the two generations of the timestamp cache
 TS_CACHE_SPANS_MAX: Final = 2_048  # span boundaries in the timestamp cache
 OWED_KEYS_MAX: Final = 16_384  # keys that are owed an entry there, before one span replaces them (rule R8)
-GETS_DIVERTED_SECONDS: Final = 0.25  # how long a range's gets take timestamps after a write had to wait (rule R9)
+# After a write has had to wait for owed entries, the range's gets take timestamps for this long. Nothing more is owed
+# meanwhile, so gets cannot starve the write. Safety does not depend on this.
+GETS_DIVERTED_SECONDS: Final = 0.25
 GETS_DIVERTED_SECONDS_MAX: Final = 4.0  # the same with a slow oracle; no request for a timestamp lasts longer
 
 INTENT_WAIT_SECONDS: Final = 5.0  # how long a request waits for an intent before it is evaluated again

@@ -130,8 +130,9 @@ class Router:
       exception, so it sees an internal error as a missing reply.
     - `answered_at` has the time of each node's last reply. The router's owner sets it.
     - After one timeout, a silent node is forgotten as the leader of all groups. It is tried last until it answers or
-      `UNRESPONSIVE_SECONDS` have passed. Otherwise each of its ranges would cost another timeout (rule RT1).
-    - A node that answers other requests keeps its routes, and gets the request once more (rule RT2).
+      `UNRESPONSIVE_SECONDS` have passed. Otherwise each of its ranges would cost another timeout.
+    - A node that answers other requests keeps its routes, and gets the request once more, because the other replicas
+      would only redirect it. They are tried if that attempt times out too.
     """
 
     __slots__ = (
@@ -203,7 +204,7 @@ class Router:
         return self.now() - self._pd_failed_at < 2 * PD_BYPASS_SECONDS
 
     def unresponsive_nodes(self) -> set[int]:
-        """Return the nodes to try last (rule RT1)."""
+        """Return the nodes to try last."""
         if not self._unresponsive_until:
             return set()
         now = self.now()
@@ -211,7 +212,11 @@ class Router:
         return {node for node in self._unresponsive_until if not self._is_answering(node)}
 
     def on_silence(self, coroutines: CoroutineRunner, node: int) -> None:
-        """Turn away from a node whose connection has become suspect, unless there is no other (rule RT3)."""
+        """Turn away from a node whose connection has become suspect, unless there is no other.
+
+        The requests in flight to it are given up. One that was sent late in the silence, such as a new leader's for its
+        first timestamp, thus has no timeout of its own to wait out.
+        """
         if node and len(self.range_cache.nodes()) > 1:
             self._unresponsive_until[node] = self.now() + UNRESPONSIVE_SECONDS
             self.range_cache.evict_leader(node)
@@ -229,11 +234,11 @@ class Router:
         return self.now() - self.answered_at.get(node, -inf) < ANSWERING_SECONDS
 
     def _is_slow_leader(self, group_id: int, node: int, earlier_timeouts: int = 0) -> bool:
-        """Return whether a request that has timed out should go to the same node again (rule RT2)."""
+        """Return whether a request that has timed out should go to the same node again."""
         return not earlier_timeouts and self.range_cache.leaders.get(group_id) == node and self._is_answering(node)
 
     def _record_timeout(self, group_id: int, node: int) -> None:
-        """Forget the routes to a node, unless it answers other requests (rule RT1)."""
+        """Forget the routes to a node, unless it answers other requests."""
         if self._is_answering(node):
             return
         self._unresponsive_until[node] = self.now() + UNRESPONSIVE_SECONDS

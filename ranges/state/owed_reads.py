@@ -15,7 +15,7 @@ class OwedReads:
     - `_read_at` has the time of each key's last get, oldest first. `weight` is that of its keys.
     - [`_start`, `_end`) covers the owed keys that have left `_read_at`. None was read after `_span_read_at`.
     - `get_count` rises with every get.
-    - Gets take a timestamp until `diverted_until`, which is set at most once for each answer of the oracle (rule R9).
+    - Gets take a timestamp until `diverted_until`, which is set at most once for each answer of the oracle.
     """
 
     __slots__ = (
@@ -95,7 +95,10 @@ class OwedReads:
         return span
 
     def divert_gets(self, now: float) -> None:
-        """Make gets take a timestamp for a while, unless the oracle has not answered since they last had to."""
+        """Make gets take a timestamp for a while, unless the oracle has not answered since they last had to.
+
+        A writer that cannot reach the oracle thus interrupts gets only once.
+        """
         if not self._awaits_oracle:
             self._awaits_oracle = True
             self.diverted_until = now + self._diverted_seconds

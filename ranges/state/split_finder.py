@@ -217,9 +217,10 @@ class LoadSplitKeyFinder:
 
 
 def _divide_between_buckets(samples: list[_Sample], start: bytes, end: bytes, parts: int) -> LoadDivision:
-    """Divide the samples without cutting a bucket of a hash-sharded index, if any of them is in one (rule H3).
+    """Divide the samples without cutting a bucket of a hash-sharded index, if any of them is in one.
 
-    Both ends of such a request count. An insert that writes a row and an entry would otherwise span every candidate.
+    New keys would soon leave any other split key behind. Both ends of such a request count, because an insert that
+    writes a row and an entry would otherwise span every candidate.
     """
     moved: list[_Sample] = []
     for position, first, last in samples:

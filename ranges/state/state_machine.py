@@ -544,7 +544,7 @@ class RangeStateMachine:
             leader_state.may_have_pins = False
 
     def wait_for_owed_reads(self, owed: OwedReads) -> Wait:
-        """Park a write until the range's gets have their entries in the timestamp cache (rules R8 and R9)."""
+        """Park a write until the range's gets have their entries in the timestamp cache (rule R8)."""
         return Wait(("owed", self.group_id), self._pay_owed_reads(self.active_leader_state, owed))
 
     def _pay_owed_reads(self, leader_state: RangeLeaderState, owed: OwedReads) -> Coro[None]:

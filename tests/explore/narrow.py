@@ -71,7 +71,7 @@ def shared_entry(play: Play) -> None:
 
 
 def slow_disks(play: Play) -> None:
-    """A coordinator holds its log record back for the entries of other leaders (rule C10)."""
+    """A coordinator holds its log record back for the entries of other leaders."""
     for node in play.stage.cluster.nodes:
         node.extra_sync_seconds = SLOW_DISK_SECONDS
     play.do(play.begin().put(V1))

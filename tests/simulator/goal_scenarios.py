@@ -1,4 +1,4 @@
-"""Simulated clusters in which the scheduler's goals compete (rules GO1 to GO4 and PL6)."""
+"""Simulated clusters in which the scheduler's goals compete (rules GO1, GO4 and PL6)."""
 
 from types import SimpleNamespace
 

@@ -1,4 +1,4 @@
-"""A bound on the lateness of each key and lease whose own ranges are available, beside others that are stuck (E17)."""
+"""A bound on the lateness of each key and lease whose own ranges are available, beside others that are stuck."""
 
 from dataclasses import dataclass
 from math import inf

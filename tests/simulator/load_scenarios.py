@@ -1,4 +1,4 @@
-"""Simulated clusters under skewed load, with checks of what balancing by load does to them (rules LB1 to LB6, H3).
+"""Simulated clusters under skewed load, with checks of what balancing by load does to them.
 
 The checks count the requests that each node receives, and do not use the scheduler's own estimates.
 """

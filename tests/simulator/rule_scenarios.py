@@ -1,4 +1,4 @@
-"""Simulated clusters with placement rules and distant regions (rules PL1 to PL4, FD5 and FD6)."""
+"""Simulated clusters with placement rules (PL1 to PL4) and distant regions."""
 
 from argosy.node.protocol.messages import Done, Refused
 from argosy.ranges.base.keys import USER_SPACE

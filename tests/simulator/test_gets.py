@@ -1,4 +1,4 @@
-"""Gets without a timestamp, under faults and without the placement driver (rules R7 to R9)."""
+"""Gets without a timestamp, under faults and without the placement driver (rules R7 and R8)."""
 
 from collections import Counter
 from unittest.mock import patch

@@ -159,7 +159,7 @@ class TxnCoordinator:
         return (yield from self.commit(new_commit_state(filled, deadline)))
 
     def _decline(self) -> Coro[NotLeader]:
-        """Make the client choose another coordinator, because this node is sick (rule SN5)."""
+        """Make the client choose another coordinator, because this node is sick."""
         yield from ()
         return NotLeader(0, 0, is_sick=True)
 

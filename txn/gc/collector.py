@@ -1,4 +1,16 @@
-"""The task with which each node removes the garbage of the ranges that it leads (rules GC3 and GC5)."""
+"""The task with which each node removes the garbage of the ranges that it leads (rule GC3).
+
+A range is *due* if it has garbage at or below the safe point, and one of these holds:
+
+- Its dead share, times the number of safe points for which it has waited, is at least 1 / SCANNED_BYTES_PER_DEAD_BYTE.
+- It has waited for DEFERRED_SAFE_POINTS_MAX safe points. Every replica counts them in memory, so a restart, a move or a
+  merge can start the count again.
+- It holds at most SMALL_RANGE_BYTES, or a disk is low on space.
+
+The due ranges are surveyed first, and then the idle ranges whose summaries are inherited. A survey keeps no position.
+After a start, a node therefore first removes garbage from a random key of a random due range, so that a database which
+is only open briefly reaches all of its rows in time.
+"""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -122,7 +134,11 @@ class NodeCollector:
                     break
 
     def catch_up(self, is_opening: bool = False) -> Coro[None]:
-        """Collect a share of what is due, for a node that may exit before `run` gets to it (rule GC6)."""
+        """Collect a share of what is due, for a node that may exit before `run` gets to it.
+
+        The share grows with the backlog, so garbage levels off at any rate of writes. A range with endings (rule E14)
+        waits until the safe point has reached one of them.
+        """
         assert self.is_held, "two surveys of a range would cancel each other"
         store = self._store()
         due = list(filter(self._is_worth_waiting_for, self._due_ranges()))
@@ -291,7 +307,7 @@ class NodeCollector:
         return is_behind or store.dispatcher.disk.active
 
     def _leave_disk(self, waiting: _Backlog) -> Coro[None]:
-        """Wait while other reads miss the page cache, so that a scan leaves them the disk and the cache (rule IO5)."""
+        """Wait while other reads miss the page cache, so that a scan leaves them the disk and the cache."""
         state = self._store().state
         for _ in range(0 if self.is_held or self._is_urgent(waiting) else DISK_PAUSES):
             earlier_count = self._miss_count

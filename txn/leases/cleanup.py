@@ -43,7 +43,11 @@ FIRST_SWEEP_TIMEOUT_SECONDS: Final = 1.0
 
 
 class Lane:
-    """The queues of one kind of cleanup, which waits for no other kind (rule E17).
+    """The queues of one kind of cleanup, which waits for no other kind.
+
+    A node has four lanes: for window leases and for others, each for first attempts and for retries. Retries are
+    grouped by their obstacle, and the groups take turns, so the leases that are stuck in one range do not hold up those
+    that met a lock in another.
 
     `cleanups` starts them. `bulk` starts the pages or the transactions of leases with many keys.
     """

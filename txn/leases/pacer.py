@@ -1,4 +1,4 @@
-"""The pace at which a node starts the work of cleanups (rule E17)."""
+"""The pace at which a node starts the work of cleanups."""
 
 from collections import OrderedDict, deque
 from collections.abc import Hashable

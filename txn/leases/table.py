@@ -43,7 +43,7 @@ class LeaseEntry:
 
     def __init__(self, record: LeaseRecord, deadline: float) -> None:
         self.expired = record.expired
-        self.obstacle: Hashable = None  # why the last cleanup has left the record (rule E17)
+        self.obstacle: Hashable = None  # why the last cleanup has left the record
         self.ttl_ms = record.ttl_ms
         self.deadline = deadline
         self.due_at = inf  # when the reaper looks at the lease next

@@ -1,4 +1,4 @@
-"""The autocommit read that needs no timestamp (rules R7 to R9)."""
+"""The autocommit read that needs no timestamp (rules R7 and R8)."""
 
 from typing import ClassVar
 

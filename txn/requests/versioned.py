@@ -78,7 +78,7 @@ class ScanHeads(VersionedRead, Message, frozen=True, tag=Tag.SCAN_HEADS):
 
 
 class ProbeScan(VersionedRead, Message, frozen=True, tag=Tag.PROBE_SCAN):
-    """A scan on the leader that costs little whatever it finds, because its page may not be needed (rule R10).
+    """A scan on the leader that costs little whatever it finds, because its page may not be needed.
 
     Replies: ScanResponse, or VersionedResponse if it `is_versioned`; Refused at a large value; or BelowSafePoint.
     """

@@ -41,7 +41,7 @@ def misplaced_groups(cluster: SimCluster, preferences: Sequence[Locality]) -> li
             problems.append(f"group {group_id} is in {' and '.join(str(each.locality) for each in voters)}")
         if preferred is None or preferred.contains(leader.locality):
             continue
-        # Room outranks a preference, so a node that is rather full gets no replica for one (rules GO1 and SP2).
+        # Room outranks a preference, so a node that is rather full gets no replica for one (rule GO1).
         able = [each for each in running if each in voters or each.disk.used_bytes < LOW_FILL * each.disk.capacity]
         if any(preferred.contains(each.locality) for each in able):
             problems.append(f"group {group_id} is led in {leader.locality} instead of {preferred}")

@@ -1,4 +1,4 @@
-"""A check that waves hold nothing back beyond their limits (rules WV2 and WV3)."""
+"""A check that waves hold nothing back beyond their limits."""
 
 from collections.abc import Sequence
 

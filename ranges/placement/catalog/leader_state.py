@@ -62,7 +62,7 @@ class CatalogLeaderState:
         self.full_databases: tuple[FullDatabase, ...] | None = None
         self.connectivity = Connectivity()
         self.timestamp_relays: dict[int, int] = {}  # node -> its relay
-        # The timestamps that this node, and each connection, has asked for in the present window (rule FD6).
+        # The timestamps that this node, and each connection, has asked for in the present window.
         self.local_demand = 0
         self.demand: defaultdict[int, int] = defaultdict(int)
         self.client_demand: defaultdict[str, int] = defaultdict(int)  # the requests that clients report, by region

@@ -377,7 +377,7 @@ class ClusterCatalog:
             self.refresh_view()
 
     def choose_leader(self, node: int) -> bool:
-        """Return whether this leader is on the node that an admin has chosen. It then stays for its term (rule FD6)."""
+        """Return whether this leader is on the node that an admin has chosen. It then stays for its term."""
         if self.leader_state is None or node != self._node:
             return False
         self.leader_state.is_chosen = True

@@ -348,7 +348,7 @@ class OperatorController:
         return False
 
     def _evict_leader(self, context: LeaderContext, group_id: int, placement: Placement) -> Coro[None]:
-        """Move the leader off a sick or draining node during a copy, which the new leader starts again (rule GO3)."""
+        """Move the leader off a sick or draining node during a copy, which the new leader starts again."""
         view = context.catalog.cluster_view
         leader = view.nodes.get(placement.leader)
         may_yield = leader is not None and (leader.state == "draining" or leader.node in view.sick_list.restricted)

@@ -19,7 +19,7 @@ class NodeVitals(Message, frozen=True, tag=Tag.NODE_VITALS):
     - `room`: how much more it can store. This is negative inside the reserve.
     - `reusable`, `free`: its own free pages, and the blocks above the reserve that it shares with all users of
       `file_system`. Their sum can exceed `room`.
-    - `sync`: the time that a write to its log takes, less what its size explains (rule SN1).
+    - `sync`: the time that a write to its log takes, less what its size explains.
     - `measured_sync`: the recent microseconds of such a write in full.
     - `lag`: the lateness of its timers, by which a busy event loop also lengthens the other delays.
     - `round_trips`: the time that each partner takes to grant support.

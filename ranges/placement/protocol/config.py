@@ -116,11 +116,11 @@ WORK_CHANGE_FRACTION = 0.0625  # a range's work is reported again after changing
 WARM_WORK_MIN = 5  # A range is warm if it has this much work,
 WARM_WORK_FRACTION = 0.01  # and this fraction of the work that its node leads.
 PD_REQUEST_WORK = 1.0  # the work of one query to the placement driver
-# The timestamp oracle counts as a share of the mean leaderships, which grows with the nodes that ask it (rule LB10).
+# The timestamp oracle counts as a share of the mean leaderships, which grows with the nodes that ask it.
 ORACLE_FREE_NODES = 3  # Up to this size it counts as none, because the leaders on its node save a round trip.
 ORACLE_PERCENT_PER_NODE = 15
 ORACLE_PERCENT_MAX = 100
-ORACLE_EXCUSED_FRACTION = 0.15  # This much of the oracle's work does not count towards an overload (rule LB11).
+ORACLE_EXCUSED_FRACTION = 0.15  # This much of the oracle's work does not count towards an overload.
 BUSY_PERCENT = 60  # a node that is busy for less of its time is never relieved
 OVERLOAD_FACTOR = 1.15  # a busy node is overloaded above this pressure
 TOO_HOT_FACTOR = 1.5  # a range with this much work is split rather than moved a second time
@@ -212,7 +212,7 @@ RULE_DEPTH_MAX = 16  # the rules that cover one key. Every bound lists them.
 RULE_SITES_MAX = 100  # combinations of required labels and preferred leaders. Each needs a search for the best nodes.
 REPORT_WAIT_SECONDS = 120.0  # the same as REPEAT_WAIT_SECONDS, for a plan or a list of rules
 NEW_STORAGE_SECONDS = 30.0  # how long new storage is placed outside the scheduler's rounds (rule PL6)
-SETTLED_SECONDS = 30.0  # how long a futile search for a better balance is not repeated (rule PL5)
+SETTLED_SECONDS = 30.0  # how long a futile search for a better balance is not repeated
 DISTANT_SECONDS = 0.02  # the least round trip to a distant region
 DEMAND_WINDOW_SECONDS = 20.0  # Demand is counted in windows of this length, in which a client reports twice.
 DEMAND_RATE_MIN = 1.0  # timestamps per second and node. Background tasks stay below this.

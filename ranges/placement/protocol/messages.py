@@ -53,7 +53,7 @@ class GetTimestamps(PdQuery, Message, frozen=True, tag=Tag.GET_TIMESTAMPS):
 
 
 class ReportDemand(PdQuery, Message, frozen=True, tag=Tag.REPORT_DEMAND):
-    """A client's region, and the number of its requests since its last report (rule FD6). The reply is `Done`."""
+    """A client's region, and the number of its requests since its last report. The reply is `Done`."""
 
     region: str
     requests: UInt
@@ -271,7 +271,7 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONS
     full_databases: tuple[FullDatabase, ...] | None = None  # None until this leader has measured them
     incarnations: Incarnations = ()  # those of `addresses`
     sicknesses: tuple[Sickness, ...] = ()  # for the next leader
-    is_avoided: bool = False  # The node is sick and leads nothing, so it sends clients elsewhere (rule SN5).
+    is_avoided: bool = False  # The node is sick and leads nothing, so it sends clients elsewhere.
     wants_sync: bool = False  # The node is to measure its disk even if it has nothing to write.
     snapshot_rate: int = 0
     retention_seconds: float | None = None  # the stored retention period

@@ -1,4 +1,9 @@
-"""The budget of concurrent operators, which more urgent ones take from running copies (rule GO2)."""
+"""The budget of concurrent operators, which more urgent ones take from running copies.
+
+The budget keeps concurrent snapshots within one connection's send buffer. Operators rank by their goals, except that a
+client's request, new storage and then a repair come before all others. A repair obeys the required labels too, so it
+loses nothing by passing a copy for a placement rule. Cancelling a copy removes only learners.
+"""
 
 from collections.abc import Iterator
 

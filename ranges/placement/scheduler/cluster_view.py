@@ -74,8 +74,8 @@ class ClusterView:
         self.kept: set[int] = set()  # the ranges that wait for a load; a merged one stays until its row is deleted
         self.unspread: dict[int, list[int]] = {}  # those that await a leader, with the leader at each transfer
         self.distant: frozenset[int] = frozenset()  # A change takes effect in `update_nodes`.
-        self.better_pd_region = ""  # a region that is nearer to the demand for timestamps (rule FD6)
-        self.settled: object = None  # the circumstances of the last round, if it found nothing to do (rule PL5)
+        self.better_pd_region = ""  # a region that is nearer to the demand for timestamps
+        self.settled: object = None  # the circumstances of the last round, if it found nothing to do
         self.load = LoadView()
         self.space = SpaceView()
         self.sick_list = SickList()
@@ -446,7 +446,7 @@ class ClusterView:
                 self.load.record_departure(group_id, node)
 
     def cancel_copy(self, group_id: int, reason: Reason) -> None:
-        """Tell the group's operator to give up its copy, if it has one that `reason` outranks (rule GO2)."""
+        """Tell the group's operator to give up its copy, if it has one that `reason` outranks."""
         if group_id in self.copies and reason.outranks(self.copies[group_id]):
             del self.copies[group_id]
             self.cancelled.add(group_id)

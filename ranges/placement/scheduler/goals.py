@@ -1,4 +1,4 @@
-"""The order of the scheduler's goals, and the reasons for its operators (rules GO1 and GO2)."""
+"""The order of the scheduler's goals, and the reasons for its operators (rule GO1)."""
 
 from enum import Enum, IntEnum, auto
 

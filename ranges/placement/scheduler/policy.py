@@ -85,7 +85,7 @@ def schedule(cluster_view: ClusterView) -> dict[Operator, Explanation]:
 
 
 def _review_copies(projection: ProjectedView) -> None:
-    """Cancel the copies that keep their own range from a more urgent change, or burden an unwell node (rule GO2)."""
+    """Cancel the copies that keep their own range from a more urgent change, or burden an unwell node."""
     view = projection.cluster_view
     for group_id, reason in list(view.copies.items()):
         placement = view.placement(group_id)
@@ -108,7 +108,10 @@ def _review_copies(projection: ProjectedView) -> None:
 
 
 def _circumstances(projection: ProjectedView) -> object:
-    """Return a value that stays equal while a futile search need not be repeated, or None if it must (rule PL5)."""
+    """Return a value that stays equal while a futile search need not be repeated, or None if it must.
+
+    Placement rules can keep the nodes uneven for good, and the SEARCHING_RULES would then search in vain in each round.
+    """
     view = projection.cluster_view
     if not view.policies or view.target_placements or view.quarantined or view.inconsistent:
         return None
@@ -160,7 +163,7 @@ def repair(projection: ProjectedView) -> Iterator[Operator]:
     """Restore the desired number of voters, replace those on dead or leaving nodes, and remove leftover learners.
 
     The groups that are closest to losing their majority come first. Among those, the leaders take turns, because a lost
-    node has few partners to send its ranges (rule TM4).
+    node has few partners to send its ranges.
     """
     yield from _change_pd_voters(projection, repaired_voters)
     queues: dict[tuple[int, int], list[Placement]] = {}
@@ -281,7 +284,7 @@ def prefer_leaders(projection: ProjectedView) -> Iterator[Operator]:
 
 
 def follow_demand(projection: ProjectedView) -> Iterator[Operator]:
-    """Transfer the placement driver's leadership towards the nodes that ask for timestamps (rule FD6).
+    """Transfer the placement driver's leadership towards the nodes that ask for timestamps.
 
     The transfer would interrupt the running operators, so it waits for them.
     """

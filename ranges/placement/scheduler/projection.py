@@ -79,7 +79,11 @@ class ProjectedView:
             self._note_sender(cluster_view.placement(group_id), cluster_view.target_placements[group_id])
 
     def _oracle_leaderships(self) -> int:
-        """Return the number of leaderships that cost a node as much as the timestamp oracle does (rule LB10)."""
+        """Return the number of leaderships that cost a node as much as the timestamp oracle does.
+
+        Balancing by load would otherwise move leaders off the oracle's node under every load, and the count rules would
+        move them back after it. On nine nodes with 32 ranges each, that node leads about 14, and its teammates 41.
+        """
         view, nodes = self.cluster_view, len(self.staying)
         if nodes <= ORACLE_FREE_NODES or not view.settings.balance_load:
             return 0
@@ -118,7 +122,7 @@ class ProjectedView:
         return [defects[goal] for goal in sorted(defects)]
 
     def may_lead(self, node: int) -> bool:
-        """Return whether a node may get one more leadership that does not have to move (rules IO3 and SN4)."""
+        """Return whether a node may get one more leadership that does not have to move."""
         share = self.conditions[node].leader_share if node in self.conditions else 0.0
         return share == 1 or self.leaders[node] < share * self.replicas[node]
 
@@ -128,7 +132,7 @@ class ProjectedView:
         return self.may_lead(node) and (rank(node) <= rank(leader) or self._must_lead_afar(leader, policy))
 
     def _must_lead_afar(self, leader: int, policy: Policy) -> bool:
-        """Return whether an overloaded node can be relieved only by distant ones (rule FD5)."""
+        """Return whether an overloaded node can be relieved only by distant ones."""
         topology = self.topology.under(policy)
         if topology.preferences or leader not in self.cluster_view.load.overloaded:
             return False
@@ -137,7 +141,7 @@ class ProjectedView:
         )
 
     def has_spare_time(self, node: int) -> bool:
-        """Return whether a node's load lets it take leaderships just because it is near (rule FD5)."""
+        """Return whether a node's load lets it take leaderships just because it is near."""
         view = self.cluster_view
         is_strained = view.load.busy(node) >= COUNT_MOVE_BUSY_PERCENT or view.load.was_overloaded(node)
         return not (is_strained and view.settings.balance_load)
@@ -159,7 +163,7 @@ class ProjectedView:
         return {node: tuple(map("=".join, sorted(required.intersection(own)))) for node, own in labels.items()}
 
     def welcomes(self, node: int, size: int) -> bool:
-        """Return whether a node may get a replica that does not have to move (rule SP2)."""
+        """Return whether a node may get a replica that does not have to move."""
         room = self.rooms[node]
         return self.conditions[node].wants_replicas and room.fill(size) < LOW_FILL and room.fits(size)
 
@@ -178,7 +182,7 @@ class ProjectedView:
 
         In order of importance, prefer the best spread, a node that welcomes it, a preferred leader, an existing
         learner, the team of the other new voters, few replicas and a low id. A machine never gets a second replica.
-        The team of the old voters does not count, because all nodes should share in a repair (rule TM4).
+        The team of the old voters does not count, because all nodes should share in a repair.
         """
         machine = self.cluster_view.machine
         taken = set(map(machine, keep))
@@ -240,7 +244,7 @@ class ProjectedView:
     def group_to_even_counts(
         self, placement: Placement, target: Placement, is_wanted: Callable[[int], bool] = lambda group_id: True
     ) -> int | None:
-        """Return the first wanted, unreserved range with this placement that can move to `target` (rules LB5, LB8)."""
+        """Return the first wanted, unreserved range with this placement that can move to `target`."""
         return self.first_movable(filter(is_wanted, self.free_groups(placement)), placement, target)
 
     def group_to_hand_over(self, placement: Placement, node: int) -> int | None:
@@ -285,12 +289,16 @@ class ProjectedView:
         return None
 
     def _must_keep_leaders(self, node: int) -> bool:
-        """Return whether a node has no leadership to spare, and might not get one back for a while (rule LB9)."""
+        """Return whether a node has no leadership to spare, and might not get one back for a while."""
         view = self.cluster_view
         return view.load.was_overloaded(node) and self.leaders[node] * len(self.steady) <= len(view)
 
     def may_copy(self, placement: Placement) -> bool:
-        """Return whether balancing may add a replica now. A busy leader sends one snapshot at a time (rule LB7)."""
+        """Return whether balancing may add a replica now. A busy leader sends one snapshot at a time.
+
+        Several would take the time that it needs to keep its leases. Leadership transfers go ahead meanwhile, and
+        spread the sending too.
+        """
         if not self.cluster_view.settings.balance_load:
             return True
         busy = self.cluster_view.load.busy
@@ -299,7 +307,7 @@ class ProjectedView:
         return not self.sending[placement.leader] or busy(placement.leader) < BUSY_PERCENT
 
     def may_copy_several(self, placement: Placement) -> bool:
-        """Return whether one operator may add several replicas for the sake of balance or teams (rule LB7)."""
+        """Return whether one operator may add several replicas for the sake of balance or teams."""
         view = self.cluster_view
         senders = (placement.leader,) if placement.leader else placement.voters
         return not view.settings.balance_load or all(view.load.busy(node) < BUSY_PERCENT for node in senders)
@@ -333,7 +341,7 @@ class ProjectedView:
         return None if busy else self.cluster_view.placement(PD_GROUP_ID)
 
     def pd_voters_nearer_to_demand(self) -> list[int]:
-        """Return the voters that should take over the placement driver, and could do so now (rule FD6)."""
+        """Return the voters that should take over the placement driver, and could do so now."""
         view, placement = self.cluster_view, self.free_pd_placement()
         if not view.better_pd_region or view.leader_preferences or placement is None:
             return []

@@ -26,7 +26,12 @@ IsUseful = Callable[[int, int, int], bool]  # Called with the source, the target
 
 
 def make_room(projection: ProjectedView) -> Iterator[Operator]:
-    """Move replicas off the nodes that must shed, the fullest first (rule SP3)."""
+    """Move replicas off the nodes that must shed, the fullest first.
+
+    Shedding ends, because each move lowers the list of all fills, sorted in descending order. Balancing cannot reverse
+    it, because it stops at LOW_FILL, well below SHED_FILL. Stores of one file system do not shed to each other, unless
+    `--max-disk` is what limits the source.
+    """
     rooms = projection.rooms
     sources = [node for node, condition in projection.conditions.items() if condition.must_shed]
     failures: Counter[tuple[Domain, Domain]] = Counter()
@@ -89,7 +94,10 @@ def _receivers(projection: ProjectedView) -> list[int]:
 
 
 class ByteBand:
-    """The bytes of ranges that a node may hold without being out of balance (rule SP5)."""
+    """The bytes of ranges that a node may hold without being out of balance.
+
+    `balance_bytes` lowers the sum of the squared distances from this band, and `balance_replicas` never raises it.
+    """
 
     def __init__(self, projection: ProjectedView) -> None:
         self._bytes = projection.range_bytes
@@ -173,7 +181,7 @@ def _next_balance_operator(
 
 
 def _emptiest_teams_first(projection: ProjectedView, counts: Counter[int], limit: int) -> list[int]:
-    """Return the receivers below `limit`. A team that is short as a whole can take whole ranges (rule TM2)."""
+    """Return the receivers below `limit`. A team that is short as a whole can take whole ranges."""
     teams = projection.teams.division(DEFAULT_POLICY, projection.cluster_view.settings.replicas).teams
     means: dict[int, float] = {}
     for team in teams:
@@ -197,7 +205,7 @@ def _next_move_in_team(projection: ProjectedView, tolerance: int, band: ByteBand
 def _donors(projection: ProjectedView) -> set[int]:
     """Return the nodes whose replica may follow another into its team, because they then still hold the mean.
 
-    Any other node would fall short, and could not take its ranges back for a while (rule LB8).
+    Any other node would fall short, and could not take its ranges back for a while.
     """
     counts, nodes = projection.replicas, projection.steady
     total = sum([counts[node] for node in nodes])
@@ -213,7 +221,7 @@ def _placements_of(projection: ProjectedView, nodes: list[int]) -> Iterator[tupl
 def move_in_team(
     projection: ProjectedView, placement: Placement, source: int, tolerance: int, band: ByteBand
 ) -> Operator | None:
-    """Plan to move a replica from `source` to a much emptier node in the team of all other voters (rule TM2)."""
+    """Plan to move a replica from `source` to a much emptier node in the team of all other voters."""
     counts, division = projection.replicas, projection.teams.division(placement.policy, len(placement.voters))
     others = tuple([node for node in placement.voters if node != source])
     if len(division.teams) == 1 or not others or division.crossings(others):
@@ -267,7 +275,7 @@ def _balance_between(projection: ProjectedView, source: int, target: int, is_use
 def _follow(
     projection: ProjectedView, group_id: int, placement: Placement, voters: tuple[int, ...], is_useful: IsUseful
 ) -> tuple[int, ...]:
-    """Let the other replicas follow the last of `voters` into its team, if that is more even too (rule TM2)."""
+    """Let the other replicas follow the last of `voters` into its team, if that is more even too."""
     view, counts, donors = projection.cluster_view, projection.replicas, _donors(projection)
     division = projection.teams.division(placement.policy, len(voters))
 

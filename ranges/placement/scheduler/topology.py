@@ -62,7 +62,7 @@ class Topology:
     `sites` omits the nodes that have no locality and are a machine of their own. Nodes without a `region`, `zone` or
     `rack` label share an unnamed domain at that level. Without a `host` label, each machine is a host of its own.
     `labels` has all labels of the nodes, and a node needs the `required` ones to get a replica. Without preferences,
-    leaders avoid the `distant` nodes (rule FD5).
+    leaders avoid the `distant` nodes.
     """
 
     def __init__(

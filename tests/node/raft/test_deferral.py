@@ -1,4 +1,4 @@
-"""A leader that sends new entries to only one of its followers (rule WV3)."""
+"""A leader that sends new entries to only one of its followers."""
 
 from argosy.node.raft.leader import defer_follower
 from argosy.node.raft.messages import Append, AppendReply, Propose

@@ -1,4 +1,4 @@
-"""The sync times by which a disk is judged (rule SN1)."""
+"""The sync times by which a disk is judged."""
 
 from unittest.mock import Mock
 

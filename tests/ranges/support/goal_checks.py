@@ -1,4 +1,4 @@
-"""Generated clusters on which every operator is checked against the order of the goals (rules GO1, GO2 and GO4).
+"""Generated clusters on which every operator is checked against the order of the goals (rules GO1 and GO4).
 
 The measures share no code with the scheduler.
 """

@@ -1,4 +1,4 @@
-"""Tests that a silent node or link costs one timeout (rule RT3), in simulated time."""
+"""Tests that a silent node or link costs one timeout, in simulated time."""
 
 from functools import partial
 

@@ -1,4 +1,4 @@
-"""Tests of the waves of saturated nodes (rules WV1 to WV5), and of their margin (rule Z9).
+"""Tests of the waves of saturated nodes, and of their margin (rule Z9).
 
 The scenarios take a seed for the mutation runner. They are deterministic, and do not use it.
 """

@@ -1,4 +1,4 @@
-"""Garbage collection by the nodes, and the work that the summaries of ranges save (rules GC1 to GC5)."""
+"""Garbage collection by the nodes, and the work that the summaries of ranges save (rules GC1 to GC4)."""
 
 from itertools import count, pairwise
 

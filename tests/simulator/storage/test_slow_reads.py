@@ -1,4 +1,4 @@
-"""Reads that take longer than a lease, and nodes that still verify their rows (rules IO1 to IO3)."""
+"""Reads that take longer than a lease, and nodes that still verify their rows (rules IO1 and IO2)."""
 
 from collections import Counter
 

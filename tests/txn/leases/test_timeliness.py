@@ -1,4 +1,4 @@
-"""Tests of the pace of cleanups, and of the cost of leases that are not due (rules E12, E17 and E18)."""
+"""Tests of the pace of cleanups, and of the cost of leases that are not due (rules E12 and E18)."""
 
 from math import inf
 

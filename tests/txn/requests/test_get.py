@@ -1,4 +1,4 @@
-"""Gets on one leader: the entries that they are owed, and the writers that wait for those (rules R7 to R9)."""
+"""Gets on one leader: the entries that they are owed, and the writers that wait for those (rules R7 and R8)."""
 
 from types import SimpleNamespace
 

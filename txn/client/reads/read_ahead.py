@@ -1,8 +1,11 @@
-"""Pages of a span that are fetched before the caller asks for them, from several ranges at once (rule R10).
+"""Pages of a span that are fetched before the caller asks for them, from several ranges at once.
 
 A page at a fixed timestamp never changes, so it does not matter when it is fetched. The pages here are as the ranges
 sent them. The transaction merges its own writes into a page, and adds it to the read set, only when it returns that
 page.
+
+A scan may stop early, so it starts with one range and widens. A poll of a queue crosses 40 empty ranges in under eight
+round trips that way, and fetches no large value in vain.
 
 A *position* is the key at which a page begins: the start of the remaining span, or its end in reverse.
 """

@@ -68,7 +68,7 @@ class FirstPass:
 
 
 def verify_paced(path: DataPath, file: CachedFile, key: bytes) -> Iterator[IntactSpan]:
-    """Yield the intact spans from a key on, with pauses that leave most of the disk to the node (rule IO5)."""
+    """Yield the intact spans from a key on, with pauses that leave most of the disk to the node."""
     while key < KEYS_END:
         started = time.monotonic()
         file.waited_seconds = 0.0

@@ -37,7 +37,7 @@ class ProjectedPressure:
                 self.by_node[node] += change
 
     def allows_count_move(self, group_id: int, target: Placement) -> bool:
-        """Return whether the range may move to `target` only to even out the counts (rule LB5).
+        """Return whether the range may move to `target` only to even out the counts.
 
         Each node that gains work must stay clear of overload, or below the pressure on a node that loses work. If it is
         busy, it must also be no busier than that node. If the move removes the leader, this must hold for each voter

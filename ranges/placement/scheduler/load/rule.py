@@ -83,7 +83,7 @@ def _plan_move(projection: ProjectedView, source: int, candidates: list[tuple[in
 
 
 def _plan_split(projection: ProjectedView, source: int, candidates: list[tuple[int, RangeLoad]]) -> Operator | None:
-    """Plan to split the node's costliest range, if it is too large to move and a part of it could move (rule LB3).
+    """Plan to split the node's costliest range, if it is too large to move and a part of it could move.
 
     A range with the work of several nodes is split into that many parts at once.
     """
@@ -123,7 +123,7 @@ def _spare_nodes(projection: ProjectedView, source: int) -> list[int]:
 
 
 def _receivers(projection: ProjectedView, group_id: int, nodes: list[int]) -> list[int]:
-    """Return the nodes that have room for the range, and have not given it up recently (rules SP2 and LB8)."""
+    """Return the nodes that have room for the range, and have not given it up recently."""
     view = projection.cluster_view
     roomy = [node for node in nodes if projection.welcomes(node, view.size(group_id))]
     return [node for node in roomy if not view.load.is_return(group_id, (node,))]
@@ -137,7 +137,7 @@ def _has_spare(projection: ProjectedView, source: int, node: int) -> bool:
 def _useful_moves(
     projection: ProjectedView, source: int, load: RangeLoad, targets: list[int]
 ) -> Iterator[tuple[float, Placement]]:
-    """Yield (gain, placement) for each way to hand the node's part in the range to another node (rule LB2).
+    """Yield (gain, placement) for each way to hand the node's part in the range to another node.
 
     The receiver must end up clearly below the present pressure on `source`, so that the opposite move never qualifies.
     """

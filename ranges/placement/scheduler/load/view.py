@@ -122,12 +122,17 @@ class LoadView:
         return group_id in self._holds
 
     def is_held(self, group_id: int) -> bool:
-        """Return whether the range was moved by load too recently to move again (rule LB4)."""
+        """Return whether the range was moved by load too recently to move again."""
         hold = self._holds.get(group_id)
         return hold is not None and self._now < hold.until
 
     def is_return(self, group_id: int, voters: Iterable[int]) -> bool:
-        """Return whether one of the nodes has given up its replica of the range too recently to get one (rule LB8)."""
+        """Return whether one of the nodes has given up its replica of the range too recently to get one.
+
+        The count rules act before an overload has lasted for OVERLOAD_SECONDS, and balancing by load would otherwise
+        reverse some of their copies at once. Moves by hand and by `diversify` count as departures too, also with
+        `balance_load` off. Repair and `diversify` may use any node.
+        """
         return any((group_id, node) in self._departures for node in voters)
 
     def was_overloaded(self, node: int) -> bool:
@@ -135,11 +140,14 @@ class LoadView:
         return self._now - self._overloaded_at.get(node, -inf) < RETURN_SECONDS
 
     def may_overload_again(self, group_id: int, nodes: Iterable[int]) -> bool:
-        """Return whether the range was warm during a recent overload, and one of the nodes has had one (rule LB9)."""
+        """Return whether the range was warm during a recent overload, and one of the nodes has had one.
+
+        The count rules give such a node no part in such a range, because a pause in the load would undo the relief.
+        """
         return group_id in self._warm_at and any(map(self.was_overloaded, nodes))
 
     def may_sample(self, group_id: int) -> bool:
-        """Return False for a while after a sampling of the range found no split key (rule LB6)."""
+        """Return False for a while after a sampling of the range found no split key."""
         verdict = self._verdicts.get(group_id)
         return verdict is None or self._now - verdict.sampled_at >= RESAMPLE_SECONDS
 
@@ -201,7 +209,7 @@ class LoadView:
         """Start a scheduling round. `nodes` are those in service, and `reserved` the groups that have an operator.
 
         While a warm range is changing, the work already counts for its new placement and the busy fractions do not.
-        No conclusion is drawn then, unless the changes go on for long (rule LB1).
+        No conclusion is drawn then, unless the changes go on for long.
         """
         elapsed, self._now = now - self._now, now
         if elapsed > 0.0:
@@ -227,7 +235,11 @@ class LoadView:
             self._warm_at.update(dict.fromkeys(self.ranges, now))
 
     def _is_overloaded(self, node: int, mean: float) -> bool:
-        """Return whether a node is busy, and under too much more than the `mean` pressure (rules LB1 and LB11)."""
+        """Return whether a node is busy, and under too much more than the `mean` pressure.
+
+        A part of the oracle's work is excused. Nodes ask a slow oracle in larger batches, so relieving its node of a
+        small excess gains nothing, and takes ranges out of their team.
+        """
         excused = min(self._pd_work, ORACLE_EXCUSED_FRACTION * mean) if node == self._pd_node else 0.0
         limit = OVERLOAD_FACTOR * mean + excused
         return self.busy(node) >= BUSY_PERCENT and self.pressure(node) > limit and self.work(node) > REPORTED_LOAD_MIN

@@ -1,4 +1,4 @@
-"""The scheduler's judgement of nodes.
+"""The scheduler's judgement of nodes. No safety rule depends on it.
 
 - `view`: the record of everything that is known about a node.
 - `room`: the disk space of each node, with the moves that are under way.

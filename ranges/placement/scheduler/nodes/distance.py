@@ -1,4 +1,14 @@
-"""The measured distances between regions, and the best place for the placement driver's leader (rules FD5, FD6)."""
+"""The measured distances between regions, and the best place for the placement driver's leader.
+
+Every write needs a timestamp, so a group without leader preferences gives a worse rank to the nodes whose region is
+distant from that of the placement driver's leader. This moves leaders, and no replicas. A node without a `region` label
+is never distant. With `balance_load`, nearness yields to load.
+
+Without cluster-wide preferences, that leader in turn follows the demand: the timestamps that each node asks for, and
+the requests that clients report for their regions. The leaders that follow it add to the demand in the new region, so
+they never cause a move back. A client's request counts twice, to outweigh the demand that it causes at those leaders.
+Where a rule sets labels or leaders, it counts half, so that the oracle stays near the leaders that cannot follow.
+"""
 
 from collections import Counter
 from collections.abc import Mapping

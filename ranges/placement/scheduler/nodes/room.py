@@ -1,4 +1,8 @@
-"""The disk space of the nodes, with the moves that are planned or under way (rules SP1 to SP4).
+"""The disk space of the nodes, with the moves that are planned or under way.
+
+A node's *fill* is the share of its usable space that its rows take. Usable space is those rows and the room that is
+left, so other programs' files lower it. The stores of one file system divide its free blocks equally. A move reserves
+its room until its cooldown ends.
 
 Sizes of ranges count their keys and values. `amplification` converts those to bytes on disk. It is at least 1, because
 any one range may be incompressible. Only warnings, which concern many ranges, count on the measured `compression`.

@@ -1,4 +1,13 @@
-"""The detection of nodes whose disk or links are much slower than those of their peers (rules SN1 to SN4)."""
+"""The detection of nodes whose disk or links are much slower than those of their peers.
+
+A delay is a *symptom* if it exceeds both a floor and a multiple of the background of the median machine
+(node/liveness/delays.py). The lateness of the node's own timers is subtracted first, which leaves a node that is merely
+busy to balancing by load. From a round trip, the part that distance explains is subtracted too.
+
+A node with a symptom gives up its leaderships, except in groups that have no healthy voter. The placement driver's
+leader moves before anything else does. The node then rests, for twice as long after each relapse, and gets its share of
+leaderships back gradually.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
@@ -33,7 +42,7 @@ class _Reading(NamedTuple):
 
 
 def leader_share(sickness: Sickness) -> float:
-    """Return the share of its replicas that a node may lead. It is 0 during a rest, and then rises to 1 (rule SN4)."""
+    """Return the share of its replicas that a node may lead. It is 0 during a rest, and then rises to 1."""
     rest_seconds = REST_SECONDS * (1 << sickness.relapses)
     return min(max(0.0, (sickness.age - rest_seconds) / RAMP_SECONDS), 1.0)
 
@@ -74,7 +83,7 @@ class SickList:
         self._restrict_minority(nodes, {view.machine for view in live.values()})
 
     def _restrict_minority(self, nodes: Mapping[int, NodeView], live_machines: set[int]) -> None:
-        """Restrict the nodes with the latest symptoms (rule SN3), even while their heartbeats are late."""
+        """Restrict the nodes with the latest symptoms, even while their heartbeats are late."""
         machines: set[int] = set()
         self.restricted = {}
         for each in sorted(self.records.values(), key=lambda each: (each.age, each.node)):
@@ -105,7 +114,7 @@ def _reading(delay: Delay, subject: NodeVitals, distance: float = 0.0) -> _Readi
 
 
 def _link_readings(nodes: Mapping[int, NodeView], reports: Mapping[int, NodeVitals]) -> dict[int, _Reading]:
-    """Return for each node the round trip that most of the other machines measure to it (rule SN2)."""
+    """Return for each node the round trip that most of the other machines measure to it."""
     readings: defaultdict[int, dict[int, _Reading]] = defaultdict(dict)
     for reporter, vitals in reports.items():
         for node, delay in vitals.round_trips:
@@ -123,7 +132,7 @@ def _link_readings(nodes: Mapping[int, NodeView], reports: Mapping[int, NodeVita
 def _outliers(
     nodes: Mapping[int, NodeView], readings: Mapping[int, _Reading], floor: float
 ) -> Iterator[tuple[int, str]]:
-    """Yield the nodes that are far slower than the median machine, with both figures (rule SN1)."""
+    """Yield the nodes that are far slower than the median machine, with both figures."""
     by_machine = {nodes[node].machine: each for node, each in sorted(readings.items(), key=lambda item: item[1])}
     if len(by_machine) < JUDGED_MACHINES_MIN:
         return

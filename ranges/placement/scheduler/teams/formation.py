@@ -1,7 +1,12 @@
-"""The division of the nodes into teams, within which ranges keep their replicas (rule TM1).
+"""The division of the nodes into teams, within which ranges keep their replicas.
 
 A node batches its messages by partner, so a write costs least if all ranges of a node have the same other nodes. Few
 copysets also make it unlikely that two failures take a range's quorum (Cidon et al., "Copysets", USENIX ATC 2013).
+
+For each policy, the nodes form as many disjoint teams as possible, each of which allows the lowest penalty. With three
+replicas, nine nodes form three teams of three, and ten form teams of three, three and four. The most common sets of
+voters become teams first, so a new leader or a new node changes few of them. Teams are not stored, and change only when
+a node joins, leaves or dies, or when the topology changes.
 """
 
 from bisect import bisect_left
@@ -29,7 +34,10 @@ class Effort(IntEnum):
 class Division:
     """Disjoint teams for the ranges with one policy and number of voters.
 
-    `spares` are the members of one team that will form the next team with the nodes that join (rule TM6).
+    `spares` are the members of one team that will form the next team with the nodes that join. Eight nodes thus form
+    teams of three and five. Moves within that team give a range all of the spares or none. The node that completes
+    their team takes over one replica of each of their ranges, and the team that they leave fills up with whole ranges.
+    That join copies about twice the new node's share. With spares in different teams, it would copy over three shares.
     """
 
     def __init__(self, teams: list[Team], spares: Team = ()) -> None:

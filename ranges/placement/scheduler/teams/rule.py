@@ -1,4 +1,17 @@
-"""The scheduling rule that gathers ranges into teams, within the differences that balancing tolerates (rule TM3)."""
+"""The scheduling rule that gathers ranges into teams, within the differences that balancing tolerates.
+
+Teams are the last goal, so a move must not make the nodes so uneven that balancing would reverse it. Moving a replica
+takes one from its source and gives one to its target, which changes their difference by two. The tolerance must
+therefore be at least two replicas. At 5% of the mean, nothing is gathered below 40 replicas per node.
+
+The search tries the cheapest moves first (`Effort`). If the tolerance blocks all of them, it makes the counts more even
+than balancing would, which leaves room for the next moves. Like the rules that even out counts, it never raises a
+group's penalty (rule FD2), and yields to load.
+
+Gathering ends, because each move lowers the number of pairs of voters in different teams, or else the sum of the
+squared counts. A range is gathered at most TEAM_MOVES_PER_RANGE_MAX times until the teams or the placement driver's
+leader change, so no other rule can keep this one going.
+"""
 
 from bisect import bisect_left, bisect_right
 from collections import Counter
@@ -40,6 +53,11 @@ class _Slack:
         )
 
     def _allows(self, ascending: list[int], sources: set[int], targets: set[int], amount: int) -> bool:
+        """Return whether the move pushes no pair of nodes beyond the tolerance. `ascending` has all peers' values.
+
+        A target must not leave behind a peer at the lower end of its tolerance, and a source must not fall too far
+        below a peer at the upper end. The difference between a target and a source grows by twice the amount.
+        """
         tolerance = self.tolerance
         losing, gaining = ([self._values[node] for node in nodes] for nodes in (sources, targets))
         for lowest in [value - tolerance for value in gaining]:

@@ -1,4 +1,4 @@
-"""The order of the scheduler's goals (rules GO1 to GO4), and the reports that depend on placement rules."""
+"""The order of the scheduler's goals (rules GO1 and GO4), and the reports that depend on placement rules."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Tests of balancing by load (rules LB1 to LB11), on a model in which operators succeed at once."""
+"""Tests of balancing by load, on a model in which operators succeed at once."""
 
 import random
 from collections import Counter

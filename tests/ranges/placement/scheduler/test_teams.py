@@ -1,4 +1,4 @@
-"""Tests that nodes share their ranges with few partners, at no cost to any other goal (rules TM1 to TM6)."""
+"""Tests that nodes share their ranges with few partners, at no cost to any other goal."""
 
 from collections import Counter
 from random import Random

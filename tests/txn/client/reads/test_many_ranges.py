@@ -1,4 +1,4 @@
-"""Reads that cross many nearly empty ranges (rule R10), on a simulated cluster."""
+"""Reads that cross many nearly empty ranges, on a simulated cluster."""
 
 import random
 from collections import Counter

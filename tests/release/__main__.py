@@ -24,7 +24,6 @@ from tests.release.steps import CORES, PROGRAMS, Step, checks, measurements
 LISTS = {"check": checks, "full": partial(checks, is_full=True), "figures": measurements}
 CHECK_PROGRAMS = (*PROGRAMS, "micromamba")
 NEEDED_PROGRAMS = {"check": CHECK_PROGRAMS, "full": CHECK_PROGRAMS, "figures": ("etcd", "h2load", "pgbench")}
-SAVINGS_FILE = "tests/shortcuts/savings.json"
 CLEANUP_SECONDS = 60.0
 POLL_SECONDS = 0.1
 EXIT_INTERRUPTED = 130
@@ -45,8 +44,8 @@ def head() -> str:
 
 
 def uncommitted_changes() -> str:
-    """Return the changed files, except for those that the mutants and the measurement of shortcuts rewrite."""
-    return git("status", "--short", "--", ".", f":!{SEEDS_FILE}", f":!{SAVINGS_FILE}")
+    """Return the changed files, except for the one that the mutants rewrite."""
+    return git("status", "--short", "--", ".", f":!{SEEDS_FILE}")
 
 
 def stop(process: subprocess.Popen) -> None:

@@ -132,7 +132,7 @@ def measurements() -> list[Step]:
         single("large", "large --mib 2048 --value-bytes 16000 --seconds 5"),
         # With the default retention period of a node, garbage would grow for more than half of the run.
         single("endurance", 'endurance --minutes 120 --retention-seconds 300 --output "$OUTPUT"'),
-        Step("shortcuts", "python -m tests.shortcuts --record"),
+        Step("shortcuts", "python -m tests.shortcuts"),
         # These three take no times, so they can run side by side.
         Step("build", "make compiled", cores=1),
         single("cost", "cost --nodes 3 --nodes 9 --nodes 27")._replace(cores=1),

@@ -10,6 +10,4 @@ selection.py   the shortcuts that a run turns off, in this process or in child p
 variation.py   a selection together with tiny limits
 workloads/     the work that each shortcut serves
 measuring.py   the share of that work which it saves
-manual.py      the table in the manual
-savings.json   the measurements in that table
 """

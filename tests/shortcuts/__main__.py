@@ -5,7 +5,6 @@ from itertools import groupby
 import click
 
 from tests.shortcuts.entries import SHORTCUTS
-from tests.shortcuts.manual import record_saving
 from tests.shortcuts.measuring import measure
 from tests.shortcuts.workloads.lab import open_lab
 from tests.work import lines_of
@@ -23,11 +22,8 @@ def _data_of(name: str) -> str:
 @click.argument("names", nargs=-1, type=click.Choice(list(SHORTCUTS)), metavar="[NAMES]...")
 @click.option("--seconds", default=1.5, type=click.FloatRange(0), help="Measure each shortcut for about this long.")
 @click.option("--lines", is_flag=True, help="Count executed lines instead, which other programs cannot disturb.")
-@click.option("--record", is_flag=True, help="Write the savings of time into tests/shortcuts/savings.json.")
-def main(names, seconds, lines, record):
+def main(names, seconds, lines):
     """Print the share of its workload's CPU time that each shortcut saves, by default for all of them."""
-    if lines and record:
-        raise click.UsageError("the manual shows times; leave out --lines or --record")
     for _, group in groupby(sorted(names or SHORTCUTS, key=_data_of), _data_of):
         with open_lab() as lab:
             for name in group:
@@ -36,8 +32,6 @@ def main(names, seconds, lines, record):
                 spread = f"quartiles {saving.low:.1%} and {saving.high:.1%} of {saving.pairs} pairs"
                 verdict = f"  BELOW {SAVING_MIN:.0%}" if saving.median < SAVING_MIN else ""
                 click.echo(f"{name:28} {_data_of(name):18} {saving.median:6.1%}  ({spread}){verdict}")
-                if record:
-                    record_saving(name, round(100 * saving.median))
 
 
 if __name__ == "__main__":

@@ -84,7 +84,7 @@ def parse_names(text: str) -> tuple[str, ...]:
     """Parse `none`, `all`, or names of shortcuts with commas between them."""
     names = {"none": (), "all": tuple(SHORTCUTS)}.get(text, tuple(text.split(",")))
     if unknown := [each for each in names if each not in SHORTCUTS]:
-        raise ValueError(f"there is no shortcut {unknown[0]!r}; docs/internals/shortcuts.md lists the names")
+        raise ValueError(f"there is no shortcut {unknown[0]!r}; tests/shortcuts/entries/ lists the names")
     return names
 
 

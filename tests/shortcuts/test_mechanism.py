@@ -13,7 +13,6 @@ from argosy.sql.session.session import SqlEngine
 from argosy.sql.storage.unpublished.storage import LoadLimits
 from argosy.txn.client.context import MemoryLimits
 from tests.shortcuts.entries import SHORTCUTS
-from tests.shortcuts.manual import read_savings
 from tests.shortcuts.patching import holders_of, resolve
 from tests.shortcuts.sameness import find_difference
 from tests.shortcuts.selection import AuditFailed, Selection, take_failures
@@ -98,7 +97,3 @@ def test_tiny_limits_reach_every_module_and_new_engine_and_then_end(db):
         for target, value in sizes.items():
             assert all(getattr(each, target.partition(":")[2]) <= value for each in holders_of(target))
     assert (list(map(resolve, sizes)), LoadLimits(), MemoryLimits()) == real
-
-
-def test_every_measurement_belongs_to_a_shortcut():
-    assert read_savings().keys() <= SHORTCUTS.keys()

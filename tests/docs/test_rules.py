@@ -9,7 +9,7 @@ DEFINITION = re.compile(r"^(?:(?:- )?\*\*|\| )([A-Z]{1,2})(\d+[a-z]?) [(|]", re.
 
 
 def test_each_rule_is_defined_once_on_the_page_of_its_family():
-    links = dict(re.findall(r"\| ([A-Z]+) \| (.*)", (INTERNALS / "rules.md").read_text()))
+    links = dict(re.findall(r"\| ([A-Z]+) \| (.*)", (INTERNALS / "index.md").read_text()))
     rules = [(*rule, page.name) for page in INTERNALS.glob("*.md") for rule in DEFINITION.findall(page.read_text())]
     assert {family for family, _, _ in rules} == links.keys()
     assert [(family, page) for family, _, page in rules if f"({page}" not in links[family]] == []

@@ -1,14 +1,17 @@
 """The Sphinx configuration of `make docs`.
 
 The source directory is the root of the repository, so links to the README, the examples and the code resolve as they do
-in plain Markdown. The pages contain no directives. The hooks below add the navigation, the API reference and
-the parts of tests/docs/generated.py.
+in plain Markdown. The pages contain no directives. The hooks below add the navigation, the docstrings of the API
+and the help of the commands.
 """
 
 import re
+from collections.abc import Iterator
+
+import click
 
 import argosy
-from tests.docs.generated import expand
+from argosy.cli import main
 
 project = "Argosy"
 release = argosy.__version__
@@ -43,15 +46,26 @@ def navigation(index: str) -> str:
     return "".join(tables)
 
 
+def help_sections(context: click.Context) -> Iterator[str]:
+    """Yield a section with the help of a command, and one for each command below it."""
+    yield f"\n## {context.command_path}\n\n```text\n{context.get_help()}\n```\n"
+    if isinstance(context.command, click.Group):
+        for name in context.command.list_commands(context):
+            command = context.command.get_command(context, name)
+            yield from help_sections(click.Context(command, context, name, **command.context_settings))
+
+
 def extend_page(app, name: str, source: list[str]) -> None:
     """Add the generated parts to the text of a page."""
-    source[0] = expand(source[0])
     if name == root_doc:
         source[0] += navigation(source[0])
     elif name == INTERNALS_INDEX:  # As an orphan, it keeps its pages out of the users' navigation.
         source[0] = "---\norphan: true\n---\n" + source[0] + navigation(source[0])
-    elif name == "docs/reference/api":
+    elif name == "docs/reference/python":
         source[0] += "".join(f"\n## {each}\n\n```{{eval-rst}}\n.. automodule:: {each}\n```\n" for each in API_MODULES)
+    elif name == "docs/reference/commands":
+        context = click.Context(main, info_name="argosy", terminal_width=88, **main.context_settings)
+        source[0] += "".join(help_sections(context))
 
 
 def convert_docstring(app, kind, name, target, options, lines: list[str]) -> None:

@@ -1,29 +1,16 @@
-"""The parts of the manual that `make docs` generates from the source, each in place of a comment that names it."""
+"""The tables of the manual that come from the source. `python -m tests.docs.generated` rewrites them.
+
+In a page, each table stands between `<!-- generated: NAME -->` and `<!-- end -->`.
+"""
 
 import re
-from collections.abc import Iterator
-from importlib import import_module
 
-import click
-
-from argosy.cli import main
 from argosy.gateway.http.gateway_metrics import GATEWAY_METRICS
 from argosy.gateway.http.metrics import COUNTERS, GAUGES
+from tests.docs.examples_support import PAGES, ROOT
+from tests.sql.functions import function_index
 
-MARKER = re.compile(r"^<!-- generated: (\w+) -->$", re.MULTILINE)
-
-
-def help_sections(context: click.Context) -> Iterator[str]:
-    """Yield a section with the help of a command, and one for each command below it."""
-    yield f"## {context.command_path}\n\n```text\n{context.get_help()}\n```\n"
-    if isinstance(context.command, click.Group):
-        for name in context.command.list_commands(context):
-            command = context.command.get_command(context, name)
-            yield from help_sections(click.Context(command, context, name, **command.context_settings))
-
-
-def commands() -> str:
-    return "\n".join(help_sections(click.Context(main, info_name="argosy", terminal_width=88, **main.context_settings)))
+REGION = re.compile(r"(<!-- generated: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
 
 
 def metrics_table(texts: dict[str, str]) -> str:
@@ -43,16 +30,15 @@ def gateway_metrics() -> str:
     return metrics_table(texts)
 
 
-PARTS = {
-    "commands": commands,
-    "node_metrics": node_metrics,
-    "gateway_metrics": gateway_metrics,
-    # These two load the SQL engine, which the tests of metrics do not need.
-    "functions": lambda: import_module("tests.sql.functions.function_index").render(),
-    "shortcuts": lambda: import_module("tests.shortcuts.manual").render(),
-}
+TABLES = {"node_metrics": node_metrics, "gateway_metrics": gateway_metrics, "functions": function_index.render}
 
 
-def expand(page: str) -> str:
-    """Return the text of a page with its generated parts."""
-    return MARKER.sub(lambda found: PARTS[found[1]](), page)
+def refresh(page: str) -> str:
+    """Return the text of a page with current tables."""
+    return REGION.sub(lambda found: f"{found[1]}\n{TABLES[found[2]]()}\n{found[3]}", page)
+
+
+if __name__ == "__main__":
+    for name, text in PAGES.items():
+        if REGION.search(text):
+            (ROOT / name).write_text(refresh(text), encoding="utf-8")

@@ -54,7 +54,7 @@ def command_lines(program):
 
 def test_the_examples_are_found():
     assert "README.md" in pages_with(PYTHON_BLOCK)
-    assert any(expected for _, expected in SQL_BLOCK.findall(PAGES["docs/reference/sql/queries.md"]))
+    assert any(expected for _, expected in SQL_BLOCK.findall(PAGES["docs/reference/sql-statements.md"]))
     assert list(command_lines("argosy"))
     assert list(command_lines("make"))
 

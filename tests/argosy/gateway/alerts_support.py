@@ -6,10 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs.generated import expand
-
-DOCS = Path(__file__).parents[3] / "docs" / "reference"
-GUIDE = (DOCS / "monitoring.md").read_text() + expand((DOCS / "metrics.md").read_text())
+PAGE = Path(__file__).parents[3] / "docs/reference/monitoring.md"
+GUIDE = PAGE.read_text().partition("\n## Sessions and statements\n")[0]  # The alerts and the metrics come first.
 
 
 def promtool(*arguments, stdin=""):

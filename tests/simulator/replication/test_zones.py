@@ -19,7 +19,7 @@ from argosy.txn.placement.subjects import prefix_rule
 from argosy.txn.requests.follower_read import FollowerQuery
 from tests.simulator.zone_scenarios import SCENARIOS, SETTLE_SECONDS, ZonedCluster
 
-MANUAL = Path(__file__).parents[3] / "docs/reference/placement.md"
+MANUAL = Path(__file__).parents[3] / "docs/reference/operations.md"
 STEADY_LAN = LinkModel("steady", (0.0003, 0.0003), 0.0, 0.0, 0.0, 1.0)
 REGION_SECONDS = 0.05
 

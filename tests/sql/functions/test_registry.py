@@ -10,14 +10,15 @@ from argosy.sql.functions.registry import in_argosy, in_both, in_postgres
 from argosy.sql.planner.binding.registry import Registry
 from argosy.sql.planner.binding.rules import rules_of
 
-PAGES = Path(__file__).parents[3] / "docs/reference/sql"
-SETTINGS = PAGES.parent / "settings.md"
+PAGES = Path(__file__).parents[3] / "docs/reference"
+SETTINGS = PAGES / "settings.md"
 POSTGRES_HEADING = "\n## In PostgreSQL's dialect\n"
+POSTGRES_SECTION = re.compile(r"^### \w+ in PostgreSQL's dialect$.*?(?=^## )", re.MULTILINE | re.DOTALL)
 
 
 def names_in_tables(dialect):
     """Return the lower-case names that stand in code spans of table rows, alone or with their arguments."""
-    own, _, postgres = (PAGES / "functions.md").read_text().partition(POSTGRES_HEADING)
+    own, _, postgres = (PAGES / "sql-functions.md").read_text().partition(POSTGRES_HEADING)
     text = own if dialect is Dialect.ARGOSY else postgres.partition("### Extensions")[0]
     assert text
     rows = (line.partition("; with `json_`")[0] for line in text.splitlines() if line.startswith("|"))
@@ -39,8 +40,8 @@ def test_a_range_may_not_evaluate_a_function_that_can_return_null():
 
 
 def test_the_manual_names_every_function_of_the_own_dialect():
-    pages = [each.read_text() for each in [*PAGES.glob("*.md"), SETTINGS]]
-    manual = "".join(each.partition(POSTGRES_HEADING)[0] for each in pages)
+    pages = [each.read_text() for each in [*PAGES.glob("sql-*.md"), SETTINGS]]
+    manual = "".join(POSTGRES_SECTION.sub("", each.partition(POSTGRES_HEADING)[0]) for each in pages)
     words = set(re.findall(r"\w+", " ".join(re.findall(r"`([^`\n]+)`", manual)).lower()))
     # The manual says once that each `json` function has a `jsonb` twin.
     names = {

@@ -77,5 +77,6 @@ def test_memory_does_not_grow_with_a_burst(events):
 
 
 def test_event_names_are_the_documented_ones():
-    text = (Path(__file__).parents[4] / "docs" / "reference" / "log-events.md").read_text()
-    assert [each.value for each in Event if f"`{each.value}`" not in text] == []
+    text = (Path(__file__).parents[4] / "docs" / "reference" / "monitoring.md").read_text()
+    section = text.partition("\n## Log events\n")[2]
+    assert [each.value for each in Event if f"`{each.value}`" not in section] == []

@@ -1,4 +1,4 @@
-"""The checklist for production in docs/guide/production.md, as certificates, options, users and settings."""
+"""The checklist for production in docs/guide/cluster.md, as certificates, options, users and settings."""
 
 import secrets
 from collections.abc import Callable, Sequence

@@ -13,7 +13,7 @@ from tests.production import monitor
 from tests.production.checklist import DATABASE_SETTINGS, ITEMS, OMITTED_OPTIONS, Checklist
 from tests.production.monitor import PARTS, Monitor, RunFailed, Scraper
 
-MANUAL = Path(__file__).parents[2] / "docs/guide/production.md"
+MANUAL = Path(__file__).parents[2] / "docs/guide/cluster.md"
 HEALTHY = "".join(f"{name} 1.0\n" for name in PARTS) + 'argosy_internal_errors_total{place="query"} 0.0\n'
 
 

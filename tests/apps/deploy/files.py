@@ -111,5 +111,5 @@ def container_of(pod: dict) -> Container:
 
 def documented_commands(prefix: str) -> list[str]:
     """Return the rest of each command in the manual that starts with `prefix`."""
-    text = Path(ROOT, "docs/reference/containers.md").read_text().replace("\\\n", "")
+    text = Path(ROOT, "docs/guide/cluster.md").read_text().replace("\\\n", "")
     return re.findall(rf"^{re.escape(prefix)}(.*?)(?: +#.*)?$", text, re.MULTILINE)

@@ -1,6 +1,6 @@
-"""Switches the benchmark to the compiled build if `make compiled` has built one from the clone's current sources.
+"""Switches the benchmark to the compiled build if build/compiled holds one of the clone's current sources.
 
-`argosy/building/backend.py` produces that build.
+That directory is the unpacked result of `make wheel`.
 """
 
 import os
@@ -26,7 +26,8 @@ def exec_compiled_build(root: Path) -> None:
         return
     if not _is_up_to_date(root, build_dir):
         print(
-            f"measuring interpreted Python: {COMPILED_BUILD_DIR} is out of date; run `make compiled` to rebuild it",
+            f"measuring interpreted Python: {COMPILED_BUILD_DIR} is out of date; to rebuild it, run `make wheel` and "
+            f"`pip install --no-deps --target {COMPILED_BUILD_DIR} dist/*.whl`",
             file=sys.stderr,
         )
         return

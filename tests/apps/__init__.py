@@ -1,4 +1,4 @@
-"""Checks of unmodified applications on three nodes. `make test-apps` runs them.
+"""Checks of unmodified applications on three nodes. `make release-check ONLY=test-apps` runs them.
 
 - `applications`: the list of checks, with the pinned packages of each.
 - `environments`: installs those packages, apart from Argosy's own.

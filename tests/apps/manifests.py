@@ -104,7 +104,7 @@ def check_disruptions():
 
 
 def main():
-    assert [name for _, name in socket.if_nameindex()] == ["lo"], "run this with `make test-apps ONLY=manifests`"
+    assert [name for _, name in socket.if_nameindex()] == ["lo"], "run `python -m tests.apps --only manifests`"
     create_certificates()
     with Store() as store:
         store.start(1)

@@ -1,4 +1,4 @@
-"""Runs random statements on Argosy and on a real PostgreSQL server, and compares the answers: `make test-postgres`.
+"""Runs random statements on Argosy and on a real PostgreSQL server, and compares the answers.
 
 values.py       the types, their sample values, and statements with those as literals or parameters
 expressions.py  typed expressions

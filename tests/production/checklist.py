@@ -23,9 +23,9 @@ ITEMS = {
     "**Never pause a node's virtual machine": "The nodes are processes, whose clock runs on while they are paused.",
     "Give every node `--http`": "A `Monitor` scrapes all nodes. It does not evaluate the alert rules.",
     "Set `log_min_duration_statement`": "`secure` applies DATABASE_SETTINGS.",
-    "Schedule backups": "The nodes share a directory, from which `make test-upgrade` restores.",
+    "Schedule backups": "The nodes share a directory, from which `test-upgrade` restores.",
     "Leave enough disk space": "The data is small.",
-    "Check that `argosy status`": "A run waits for a healthy cluster, and `make test-upgrade` is the rehearsal.",
+    "Check that `argosy status`": "A run waits for a healthy cluster, and `test-upgrade` is the rehearsal.",
 }
 OMITTED_OPTIONS = {"--cores"}
 DATABASE_SETTINGS = {"log_min_duration_statement": "250ms", "idle_in_transaction_session_timeout": "10min"}

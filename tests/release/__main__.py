@@ -2,7 +2,6 @@
 
 import os
 import re
-import shutil
 import signal
 import subprocess
 import sys
@@ -16,21 +15,19 @@ from threading import Event
 import click
 
 from argosy.bench.harness.cluster import wait_for
+from argosy.bench.harness.postgres import find_program
 from argosy.bench.results.errors import BenchFailed
 from tests.mutants.seeds import SEEDS_FILE
 from tests.release.journal import PASSED, REPORTS, Journal, Result
-from tests.release.steps import CORES, PROGRAMS, Step, checks, measurements
+from tests.release.steps import CORES, Step, checks, measurements
 
 LISTS = {"check": checks, "full": partial(checks, is_full=True), "figures": measurements}
-CHECK_PROGRAMS = (*PROGRAMS, "micromamba")
-NEEDED_PROGRAMS = {"check": CHECK_PROGRAMS, "full": CHECK_PROGRAMS, "figures": ("etcd", "h2load", "pgbench")}
 CLEANUP_SECONDS = 60.0
 POLL_SECONDS = 0.1
 EXIT_INTERRUPTED = 130
 # make exports its variables. These would narrow a step, which would then pass in place of the whole.
-UNSET_VARIABLES = ("MAKEFLAGS", "ONLY", "TESTS", "PART", "SEED", "COUNT", "DURATION", "ROWS", "FAULTS", "KILLS")
-UNSET_VARIABLES += ("FROM", "ORDER", "MINUTES", "RUNS", "SHARE")
-UNSET_VARIABLES += ("OPTIMIZE", "PYTEST_ADDOPTS", "PYTHONOPTIMIZE", "PYTHONPATH", "ARGOSY_BENCH_PLAIN")
+UNSET_VARIABLES = ("MAKEFLAGS", "ONLY", "TESTS", "OPTIMIZE")
+UNSET_VARIABLES += ("PYTEST_ADDOPTS", "PYTHONOPTIMIZE", "PYTHONPATH", "ARGOSY_BENCH_PLAIN")
 # Without bytecode files, every node and load process would compile the source when it starts.
 UNSET_VARIABLES += ("PYTHONDONTWRITEBYTECODE",)
 
@@ -137,22 +134,25 @@ def run_steps(steps: list[Step], journal: Journal) -> None:
 @click.argument("kind", type=click.Choice(list(LISTS)))
 @click.option("--only", default="", help="Run these steps, separated by commas, even if they have passed.")
 def main(kind: str, only: str) -> None:
-    """Run the checks or the measurements of a release. The exit code is 0 once every step has passed."""
+    """Run the checks or the measurements of a release. The exit code is 0 once every chosen step has passed."""
     steps = {step.name: step for step in LISTS[kind]()}
-    journal = Journal(REPORTS / kind)
-    names = only.split(",") if only else [name for name in steps if not journal.has_passed(name)]
-    if unknown := [name for name in names if name not in steps]:
-        raise click.UsageError(f"there is no step {unknown[0]!r}; choose from {', '.join(steps)}")
-    if missing := [each for each in NEEDED_PROGRAMS[kind] if shutil.which(each) is None]:
+    if only and kind == "check":
+        steps |= {step.name: step for step in LISTS["full"]() if step.name not in steps}
+    journal = Journal(REPORTS / ("figures" if kind == "figures" else "check"))
+    chosen = list(dict.fromkeys(only.split(",") if only else steps))
+    if unknown := [name for name in chosen if name not in steps]:
+        raise click.UsageError(f"there is no step {unknown[0]!r}; choose from {', '.join(sorted(steps))}")
+    pending = [steps[name] for name in chosen if only or not journal.has_passed(name)]
+    if missing := sorted({each for step in pending for each in step.programs if find_program(each) is None}):
         raise click.ClickException(f"put these programs on the PATH first: {', '.join(missing)}")
     try:
-        run_steps([steps[name] for name in names], journal)
+        run_steps(pending, journal)
     except KeyboardInterrupt:
         click.echo("Interrupted. Run the command without ONLY to continue with the unfinished steps.", err=True)
         sys.exit(EXIT_INTERRUPTED)
     finally:
-        click.echo(journal.table(steps))
-    sys.exit(0 if all(map(journal.has_passed, steps)) else 1)
+        click.echo(journal.table(name for name in steps if name in chosen or journal.result(name)))
+    sys.exit(0 if all(map(journal.has_passed, chosen)) else 1)
 
 
 if __name__ == "__main__":

@@ -1,14 +1,25 @@
 """The steps of a release. Each is a shell command, which runs in the root of the clone."""
 
+import shlex
+import sys
 from typing import NamedTuple
+
+from argosy.bench.harness.postgres import SERVER_PROGRAMS
 
 LAST_RELEASE = "09d2149e"
 DIFFERENTIAL = "python -m tests.postgres_differential"
 COMPILED_BENCH = "python -m argosy.bench"
 PLAIN_BENCH = f"ARGOSY_BENCH_PLAIN=1 {COMPILED_BENCH}"
-# Tests and faults are skipped without these.
-PROGRAMS = ("chromium", "etcd", "etcdctl", "h2load", "ip", "nft", "npm", "pgbench", "promtool", "psql", "sysbench")
-CI_TIERS = "TESTS='--tier quick --tier extended'"
+WORKERS = "--numprocesses 3 --dist worksteal"
+# The Makefile explains these options.
+PYTEST = (
+    f"-m pytest --disable-plugin-autoload -p xdist -p pytest_trio.plugin -p hypothesispytest -p argosy.plugin {WORKERS}"
+)
+CI_TIERS = "--tier quick --tier extended"
+# Tests are skipped without these.
+TEST_PROGRAMS = (*SERVER_PROGRAMS, "chromium", "etcd", "etcdctl", "pgbench", "promtool", "psql")
+# Downloaded applications are kept in the environment, because `make wheel` removes build/.
+APPS = shlex.quote(f"{sys.prefix}/apps")
 CORES = 2
 RANGE_COUNTS = (100, 2_000)
 PUBLISHED_RUN_SECONDS = 10  # A shorter run can miss periodic work, such as the flushes of the memtable.
@@ -28,7 +39,7 @@ class Step(NamedTuple):
     """A command that counts as hung after `minutes_max`. It finds its own empty directory in `$OUTPUT`.
 
     The step is incomplete if its log or its results match the pattern `omission`. It runs alone, unless it
-    needs fewer than all `cores`.
+    needs fewer than all `cores`. Its `programs` must be installed before the first step starts.
     """
 
     name: str
@@ -36,58 +47,97 @@ class Step(NamedTuple):
     minutes_max: float = 240
     omission: str = ""
     cores: int = CORES
+    programs: tuple[str, ...] = ()
 
 
-def _make(target: str) -> Step:
-    return Step(target, f"make {target}")
+def _build(options: str = "") -> str:
+    """Return the command that compiles Argosy into build/compiled, where the benchmarks find it."""
+    return f"make wheel {options} && python -m pip install --quiet --no-deps --target build/compiled dist/*.whl"
+
+
+def _test_compiled(is_full: bool) -> Step:
+    """Return the step that runs the real-process tests and SQL's scripts on the compiled build.
+
+    Many other tests inject their own components, which compiled classes refuse. The upgrade tests patch a copy of the
+    source tree, which the build does not have.
+    """
+    commands = (
+        _build("" if is_full else "OPTIMIZE=0"),
+        "cp -r pyproject.toml Makefile *.md docs tests examples build/compiled",
+        f'(cd build/compiled && PYTHONPATH="$PWD" python -m pytest {WORKERS} {"" if is_full else CI_TIERS} '
+        "tests/live tests/bench tests/sql/logictest tests/argosy/gateway/postgres tests/argosy/gateway/rpc "
+        "--ignore tests/live/test_upgrade.py -k 'not test_internal_error_ends_only_the_statement')",
+        "rm -r build/compiled",  # Later benchmarks must not find this build.
+    )
+    return Step("test-compiled" + "-full" * is_full, " && ".join(commands), programs=TEST_PROGRAMS)
 
 
 def checks(is_full: bool = False) -> list[Step]:
-    """Return the checks. The full ones have the largest sizes and all mutants."""
+    """Return the checks. The full ones have the largest sizes and all mutants. A name means one command in both."""
 
-    def sized(name, command, option):
-        return Step(f"{name}-full", command) if is_full else Step(name, f"{command} {option}")
+    def sized(name: str, command: str, option: str, programs: tuple[str, ...] = ()) -> Step:
+        step = Step(f"{name}-full", command) if is_full else Step(name, f"{command} {option}")
+        return step._replace(programs=programs)
 
+    apps = f"python -m tests.apps --directory {APPS}"
+    chaos = "python -m tests.chaos && python -m tests.chaos --faults zones --count 2"
     # These use one core, or mostly wait. The longest come first, so that the last two end at about the same time.
     paired = [
-        Step("test-apps", "make test-apps", omission="^SKIPPED .*"),
+        Step("test-apps", apps, omission="^SKIPPED .*", programs=("ip", "micromamba", "npm", "sysbench")),
         # At four times the small size, a quadratic cost exceeds the threefold allowance over a linear one.
-        sized("stress", "python -m tests.stress", "--rows 400000"),
-        sized("postgres-statements", DIFFERENTIAL, "--count 4"),
-        sized("postgres-histories", f"{DIFFERENTIAL}.histories", "--count 50"),
-        *(Step(f"postgres-{each}", f"{DIFFERENTIAL}.{each}") for each in ("locks", "effects", "money", "catalog")),
-        sized("test-upgrade", "make test-upgrade", "ORDER=before"),
-        Step("chaos", "make chaos", omission="skipping .*"),
-        _make("test-hosts"),
+        sized("stress", "python -m tests.stress", "--rows 400000", SERVER_PROGRAMS),
+        sized("postgres-statements", DIFFERENTIAL, "--count 4", SERVER_PROGRAMS),
+        sized("postgres-histories", f"{DIFFERENTIAL}.histories", "--count 50", SERVER_PROGRAMS),
+        *(
+            Step(f"postgres-{each}", f"{DIFFERENTIAL}.{each}", programs=SERVER_PROGRAMS)
+            for each in ("locks", "effects", "money", "catalog")
+        ),
+        sized("test-upgrade", "python -m tests.upgrade", "--order before", ("psql",)),
+        Step("chaos", chaos, omission="skipping .*", programs=("ip", "nft")),
+        Step("test-hosts", f"python -m tests.hosts --directory {APPS}"),
         Step("bench-keys", "python -m tests.compat check-bench"),
-        _make("check"),
+        Step("check", "make check"),
         Step("install-git", "python -m tests.release.install git"),
         Step("install-wheel", "python -m tests.release.install wheel"),
-        Step("chaos-etcd", "make chaos FAULTS=etcd"),
-        *map(_make, ("fuzz", "docs", "test-sqlalchemy", "test-sharded")),
+        Step("chaos-etcd", "ETCD_SEED=$$ ETCD_KILLS=20 python -m pytest -s tests/live/etcd/test_histories.py"),
+        Step("fuzz", "python -m tests.fuzz && python -m tests.fuzz.requests"),
+        Step("docs", "make docs"),
+        # SQLAlchemy's pytest plugin takes over collection, so its suite has a run and a configuration of its own.
+        Step("test-sqlalchemy", 'python -m pytest tests/sqlalchemy_suite --dburi "argosy:///$OUTPUT/data"'),
+        Step("test-sharded", "make ci-sharded"),
     ]
     return [
-        _make("test"),
-        _make("test-extended"),
-        sized("test-long", "make test-long", "TESTS=\"-m 'not longest'\""),
-        # Later benchmarks must not find the unoptimized build.
-        sized("test-compiled", "make test-compiled", f"OPTIMIZE=0 {CI_TIERS} && rm -r build/compiled"),
+        Step("test", "make test", programs=TEST_PROGRAMS),
+        Step("test-extended", "make ci-extended", programs=TEST_PROGRAMS),
+        sized("test-long", f"python {PYTEST} --tier long --durations 20", "-m 'not longest'", TEST_PROGRAMS),
+        _test_compiled(is_full),
         *(step._replace(cores=1) for step in paired),
-        sized("test-system", "make test-system", "DURATION=0"),  # Every case runs once.
+        sized("test-system", "python -m tests.system", "--seconds 0"),  # Every case runs once.
         Step("cpu-time", "python -m tests.release.compare"),
-        _make("soak"),
+        Step("soak", "python -m tests.simulator.soak"),
+        Step("explore", "python -m tests.explore --minutes 10"),
         sized("mutants", "python -m tests.mutants", f"--since {LAST_RELEASE}"),
         *(_longest_checks() if is_full else []),
     ]
 
 
 def _longest_checks() -> list[Step]:
-    stress = ("memory", "history", "plans", "loaders", "large")
+    # A test that counts lines can fail under a tracer, so this step only requires the report.
+    coverage = (
+        f'export COVERAGE_FILE="$OUTPUT/data"; coverage run {PYTEST} {CI_TIERS}; '
+        'coverage combine --quiet && coverage report --format total && coverage html --directory "$OUTPUT/html"'
+    )
     return [
-        *(Step(f"stress-{each}", f"python -m tests.stress.{each}") for each in stress),
+        *(Step(f"stress-{each}", f"python -m tests.stress.{each}") for each in ("history", "loaders", "large")),
+        *(
+            Step(f"stress-{each}", f"python -m tests.stress.{each}", programs=SERVER_PROGRAMS)
+            for each in ("memory", "plans")
+        ),
         Step("stress-undo", "python -m pytest -o faulthandler_timeout=0 tests/live/test_undo.py --undo-rows 1000000"),
         Step("system-unscheduled", "python -m tests.system --no-schedule --seconds 0"),
-        _make("test-restarts"),
+        Step("test-restarts", f"{DIFFERENTIAL}.restarts"),
+        Step("test-compiled-short", "make ci-compiled"),
+        Step("coverage", coverage, programs=TEST_PROGRAMS),
     ]
 
 
@@ -109,7 +159,7 @@ def measurements() -> list[Step]:
     transfers = f"{curve} --workload transfer --nodes 3,9 --runs 16 --extra-seconds 900"
     adds = f"bank --add --ranges 100 --accounts 1000 --seconds {PUBLISHED_RUN_SECONDS}"
     one_range = ("--write", "--read", "--write --connections 1")
-    return [
+    steps = [
         single("scaling", puts, transfers),
         single("headline", *headline),
         single("one-range", *(f"kv {each} --peer etcd --seconds 2" for each in one_range)),
@@ -134,8 +184,9 @@ def measurements() -> list[Step]:
         single("endurance", 'endurance --minutes 120 --retention-seconds 300 --output "$OUTPUT"'),
         Step("shortcuts", "python -m tests.shortcuts"),
         # These three take no times, so they can run side by side.
-        Step("build", "make compiled", cores=1),
+        Step("build", _build(), cores=1),
         single("cost", "cost --nodes 3 --nodes 9 --nodes 27")._replace(cores=1),
         Step("plans", 'python -m tests.stress.plans --results "$OUTPUT/results.json"', cores=1),
         single("compiled", *headline, bench=COMPILED_BENCH)._replace(omission="^measuring interpreted .*"),
     ]
+    return [step._replace(programs=(*SERVER_PROGRAMS, "etcd", "pgbench")) for step in steps]

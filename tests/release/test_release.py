@@ -1,5 +1,6 @@
 """Tests of the runner, with small steps in a repository of their own."""
 
+import re
 import signal
 from pathlib import Path
 
@@ -8,7 +9,7 @@ from click.testing import CliRunner
 
 from tests.release import __main__ as runner
 from tests.release.journal import PASSED, Result, elapsed_seconds
-from tests.release.steps import Step
+from tests.release.steps import Step, checks
 
 
 def commit():
@@ -23,7 +24,6 @@ def run(tmp_path, monkeypatch):
     runner.git("init", "--quiet")
     Path(".gitignore").write_text("release-report\n*.ignored\n")
     commit()
-    monkeypatch.setitem(runner.NEEDED_PROGRAMS, "check", ["git"])
 
     def run(steps, *options):
         monkeypatch.setitem(runner.LISTS, "check", lambda: steps)
@@ -86,8 +86,37 @@ def test_step_that_leaves_something_out_does_not_pass(run):
     result = run(steps)
     assert "| some | INCOMPLETE: SKIPPED a |" in result.stdout
     assert "| all | passed |" in result.stdout
-    runner.NEEDED_PROGRAMS["check"].append("absent-program")
-    assert "PATH first: absent-program" in run(steps).stderr
+
+
+def test_only_the_chosen_steps_need_their_programs_and_decide_the_exit_code(run):
+    steps = [
+        Step("sound", "true", programs=("git",)),
+        Step("broken", "false"),
+        Step("needy", "true", programs=("absent",)),
+    ]
+    assert "PATH first: absent" in run(steps).stderr
+    assert run(steps, "--only", "sound,broken").exit_code == 1
+    assert run(steps, "--only", "sound").exit_code == 0
+
+
+def test_step_of_the_full_list_runs_only_by_name(run, monkeypatch):
+    steps = [Step("short", "true")]
+    monkeypatch.setitem(runner.LISTS, "full", lambda: [*steps, Step("longest", "true")])
+    assert "longest" not in run(steps).stdout
+    assert "| longest | passed |" in run(steps, "--only", "longest").stdout
+    assert "choose from longest, short" in run(steps, "--only", "misspelt").stderr
+
+
+def test_both_lists_can_share_their_results():
+    steps = {*checks(), *checks(is_full=True)}
+    assert len(steps) == len({step.name for step in steps})
+
+
+def test_manual_lists_exactly_the_checks():
+    page = (Path(__file__).parents[2] / "docs/internals/testing.md").read_text()
+    section = page.split("## The long checks")[1].split("\n#")[0]
+    listed = re.findall(r"`([\w-]+)`", " ".join(re.findall(r"^\| (.*?) \|", section, re.MULTILINE)))
+    assert sorted(listed) == sorted({step.name for step in (*checks(), *checks(is_full=True))})
 
 
 def test_result_counts_only_for_the_product_code_that_it_ran_on(run):
@@ -97,7 +126,7 @@ def test_result_counts_only_for_the_product_code_that_it_ran_on(run):
     Path("txn").touch()
     commit()
     result = run(steps, "--only", "one")
-    assert result.exit_code == 1
+    assert result.exit_code == 0
     assert f"| two | passed | {first} (other product code) |" in result.stdout
     result = run(steps)
     assert result.exit_code == 0

@@ -46,7 +46,7 @@ class Share:
 
     def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
         outcome = f"The tests made {self._count.splits} splits" if self._count.splits else "FAILED: nothing was split"
-        terminalreporter.write_line(f"{outcome}. Repeat this run with: make test-sharded SHARE={self._number}")
+        terminalreporter.write_line(f"{outcome}. Repeat this run with: pytest --sharded-share {self._number}")
 
 
 class Recorder:

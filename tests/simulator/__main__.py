@@ -72,7 +72,7 @@ def main(**options: Any) -> None:
     On real files:                 python -m tests.simulator --seed 5 --files
     Without faults:                python -m tests.simulator --seed 5 --faults none
     As released:                   python -m tests.simulator --seed 5 --off none --no-audit --tiny 0
-    Fresh seeds, all workloads:    make soak
+    Fresh seeds, all workloads:    python -m tests.simulator.soak
     """
     seconds = 60 * options["minutes"] if options["minutes"] else options["seconds"]
     for seed in range(options["seed"], options["seed"] + options["count"]):

@@ -1,4 +1,4 @@
-"""The soak test, which runs a fixed number of fresh seeds on all cores: `make soak`.
+"""The soak test, which runs a fixed number of fresh seeds on all cores.
 
 It fails on a violation, or if a coverage probe (argosy/testing/runner/coverage_points.py) is not reached.
 """
@@ -288,7 +288,7 @@ def main(runs: int, seed: int | None, seconds: float, processes: int, stop: bool
         raise click.ClickException(str(error)) from None
     console = Console(stderr=True)
     seed = SystemRandom().randrange(SEED_LIMIT) if seed is None else seed
-    click.echo(f"starting at seed {seed}; to repeat this soak, run: make soak SEED={seed} RUNS={runs}")
+    click.echo(f"starting at seed {seed}; to repeat: python -m tests.simulator.soak --seed {seed} --runs {runs}")
     soak = Soak(seed, seconds, processes, click.echo, audit)
     directed = subprocess.Popen([sys.executable, "-m", rare_probes.__name__])
     try:

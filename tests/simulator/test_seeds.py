@@ -1,7 +1,7 @@
 """Fixed seeds of the whole cluster under faults. A failure prints its replay command.
 
-`make test-all` runs one seed of each workload, and `make test-long` the rest. For more, run
-`make soak` or `python -m tests.simulator --seed 1000 --count 500 --workload lists`.
+`make test-all` runs one seed of each workload, and `pytest --tier long` the rest. For more, run
+`python -m tests.simulator.soak` or `python -m tests.simulator --seed 1000 --count 500 --workload lists`.
 """
 
 import gc

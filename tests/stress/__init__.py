@@ -1,4 +1,4 @@
-"""`make stress`: ordinary statements and key-value calls at two sizes, and a load from many connections.
+"""The stress tests: ordinary statements and key-value calls at two sizes, and a load from many connections.
 
 - `statements.sql`: the tables and the statements, each with the growth that its cost may have.
 - `cases`: those statements, whose answers come from PostgreSQL, and the key-value calls, whose answers are computed.

@@ -1,4 +1,4 @@
-"""The test of the whole system as it is deployed, which `make test-system` runs.
+"""The test of the whole system as it is deployed, which `python -m tests.system` runs.
 
 cluster.py   the nodes with their short retention, the commands of an operator, and transactions
 model.py     the acknowledged content of a table, and its comparison with a database

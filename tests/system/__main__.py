@@ -1,4 +1,4 @@
-"""The command of `make test-system`."""
+"""The command line of the system test."""
 
 import secrets
 
@@ -15,7 +15,7 @@ from tests.system.run import run_system
 @click.option("--no-schedule", is_flag=True, help="Leave out `--backup-to`, which delays garbage collection.")
 def main(seed, seconds, nodes, audit, no_schedule):
     """Load, change and restore tables on real nodes, and compare them with a model after garbage collection."""
-    print(f"`make test-system SEED={seed}` repeats this work, but not its timing", flush=True)
+    print(f"`python -m tests.system --seed {seed}` repeats this work, but not its timing", flush=True)
     run_system(seed, seconds, nodes, audit=audit, has_schedule=not no_schedule)
     print("passed")
 

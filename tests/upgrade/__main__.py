@@ -1,4 +1,4 @@
-"""The command of `make test-upgrade`."""
+"""The command line of the upgrade test."""
 
 import shutil
 import signal

@@ -2,7 +2,7 @@
 
 The budget covers the anonymous memory of all those processes. It does not cover the pages of files, such as LMDB's,
 because the kernel reclaims them. Each part of a node has a *scale*: the fraction of their default sizes that its
-buffers and caches get. A part's memory grows with its scale from a measured minimum, which `make stress` checks.
+buffers and caches get. A part's memory grows with its scale from a measured minimum, which a stress test checks.
 """
 
 from collections.abc import Collection

@@ -68,7 +68,7 @@ SECTIONS = (
             "and the client library sends requests for random keys. An open loop then offers half of each rate, with "
             "the cap and without it. "
             "The sizes take turns in several rounds. A line joins the means, each dot is one run, and the band spans "
-            "the slowest and the fastest. A short run measures only puts; make bench-full adds gets, transfers "
+            "the slowest and the fastest. A short run measures only puts; the option --full adds gets, transfers "
             "between two ranges, YCSB A, inserts with a serial key, and a workload that is derived from TPC-C and "
             "gives no official result. Only the ranges of tpcc are placed by hand.",
             "etcd has the same cap, keys and values. Its requests go to all members, and the better of two "

@@ -30,7 +30,7 @@ class Network:
     """The bridge and the names. Every start of a container gets an address that was never used before."""
 
     def __init__(self) -> None:
-        assert [name for _, name in socket.if_nameindex()] == ["lo"], "run this with `make test-apps`"
+        assert [name for _, name in socket.if_nameindex()] == ["lo"], "run this with `python -m tests.apps`"
         # A bridge without a MAC address of its own takes that of a port. When that container stops, the replies of the
         # others go to the old address until their ARP entries expire.
         _run("ip link add bridge0 address 02:00:00:00:00:01 type bridge")

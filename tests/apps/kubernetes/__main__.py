@@ -150,7 +150,7 @@ def check_caches(expected):
 
 
 def main():
-    assert [name for _, name in socket.if_nameindex()] == ["lo"], "run this with `make test-apps ONLY=kubernetes`"
+    assert [name for _, name in socket.if_nameindex()] == ["lo"], "run `python -m tests.apps --only kubernetes`"
     create_certificates()
     with Store() as store, ExitStack() as cleanup:
         store.start(3)

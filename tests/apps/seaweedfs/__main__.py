@@ -169,7 +169,7 @@ def check_schedule(cluster, db):
 
 
 def main():
-    assert [name for _, name in socket.if_nameindex()] == ["lo"], "run this with `make test-apps ONLY=seaweedfs`"
+    assert [name for _, name in socket.if_nameindex()] == ["lo"], "run `python -m tests.apps --only seaweedfs`"
     with seaweedfs() as client:
         with argosy.open(":memory:") as db:
             check_refusals(client, db)

@@ -1,4 +1,4 @@
-"""Errors of S3 storage, which must not reveal credentials. `make test-apps ONLY=seaweedfs` runs a real server."""
+"""Errors of S3 storage, which must not reveal credentials. tests/apps/seaweedfs/ runs a real server."""
 
 import os
 import threading

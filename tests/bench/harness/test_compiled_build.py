@@ -40,7 +40,7 @@ def test_outdated_compiled_build_is_skipped_with_a_warning(clone, capsys, source
     (root / "argosy/node/raftstore" / source).write_text("another")
     compiled_build.exec_compiled_build(root)
     assert not exec_calls
-    assert "make compiled" in capsys.readouterr().err
+    assert "make wheel" in capsys.readouterr().err
 
 
 def test_interpreter_is_used_on_request_or_without_a_build(clone, capsys, monkeypatch):

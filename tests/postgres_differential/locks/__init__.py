@@ -1,4 +1,4 @@
-"""Compares concurrent connections at READ COMMITTED on PostgreSQL and on a simulated cluster: `make test-postgres`.
+"""Compares concurrent connections at READ COMMITTED on PostgreSQL and on a simulated cluster.
 
 connections.py  connections to PostgreSQL whose statements may wait
 generator.py    one seed's tables and statements

@@ -1,4 +1,4 @@
-"""The generator and the comparison of `make test-postgres`, without a PostgreSQL server."""
+"""The generator and the comparison of `tests.postgres_differential`, without a PostgreSQL server."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""Row locks, table locks and READ COMMITTED. `make test-postgres` runs read_committed.txt on PostgreSQL too."""
+"""Row locks, table locks and READ COMMITTED. `postgres-locks` runs read_committed.txt on PostgreSQL too."""
 
 from pathlib import Path
 

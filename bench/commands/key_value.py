@@ -99,7 +99,7 @@ def kv(as_json: bool, peer: str | None, operation: str, mixes: tuple[str, ...], 
     "--connections",
     default=1,
     type=click.IntRange(1, 1024),
-    help="Share this many connections among the Argosy clients.",
+    help="Share this many connections among the clients.",
 )
 @click.option("--ranges", default=2, type=click.IntRange(2, 1000), help="Spread the accounts over this many ranges.")
 @click.option(
@@ -122,10 +122,11 @@ def bank(as_json: bool, peer: str | None, **shape: Any) -> None:
 
     Each transfer is a strictly serializable transaction that reads and writes two keys in two ranges. At the end, the
     total balance must equal the initial total, both in the latest state and at the commit timestamps of some transfers.
-    With --peer etcd, the runs alternate with etcd's compare-and-put transaction on one key, from the same number of
-    clients. With --peer puts, they alternate with puts to one range of another cluster. The ratio of
-    `cpu_us_per_request_all` is then the nodes' cost of a transfer, in puts. With --add and --peer reads, they
-    alternate with transfers that read the same accounts.
+
+    With --peer etcd, the runs alternate with the same transfers on etcd, which reads both accounts and then writes both
+    if they are unchanged, also with --add. With --peer puts, they alternate with puts to one range of another cluster.
+    The ratio of `cpu_us_per_request_all` is then the nodes' cost of a transfer, in puts. With --add and --peer reads,
+    they alternate with transfers that read the same accounts.
     """
     from argosy.bench.scenarios.bank import BankParams, run
 

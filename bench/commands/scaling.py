@@ -52,7 +52,9 @@ share_option = click.option(
     "load. Changes the defaults to --ranges 32 --inflight 48.",
 )
 @share_option
-@click.option("--peer", type=click.Choice(["etcd"]), help="Also measure etcd under the same cap, and print the ratios.")
+@click.option(
+    "--peer", type=click.Choice(["etcd"]), help="Also run puts, gets and transfers on etcd, under the same cap."
+)
 @click.option(
     "--members", "etcd_sizes", default="3,5,7", callback=parse_cluster_sizes, help="Measure these sizes of etcd."
 )

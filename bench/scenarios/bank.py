@@ -1,25 +1,32 @@
 """`argosy bench bank`: transfers between ranges with leaders on different nodes, optionally compared with etcd.
 
-A transfer reads and writes two keys in two ranges, or adds to them. etcd's transaction does less: it compares the value
-of one key and puts the same key. Argosy's clients share `connections` connections, while h2load opens one per client.
+A transfer reads and writes two keys in two ranges, or adds to them. etcd has no adds, so it always reads and
+writes. It gets the same accounts, clients and connections, and its leader gets all requests, which saves forwarding.
 """
 
+import asyncio
 import random
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
 from argosy.bench.harness import etcd, runner
+from argosy.bench.harness.closed_loop import ClosedLoop
 from argosy.bench.harness.cluster import CLUSTER_SETTINGS, ProcessCluster, wait_for
 from argosy.bench.harness.concurrency import Concurrency, System, compare_at_best
+from argosy.bench.harness.processes import CpuMeter
+from argosy.bench.harness.wire import etcd_transfers
+from argosy.bench.harness.wire.grpc_client import GrpcConnection, connect_grpc
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow, RunResult, ratio_row, shape_of, summary_row
 from argosy.bench.scenarios import kv
 from argosy.bench.workloads.transfers import TransferWorkload, bank_split_keys
+from argosy.node.base.clock import Clock
+from argosy.node.drivers.gc_tuning import GcTuner
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import MoveLeader, MoveReplica
 
@@ -59,16 +66,16 @@ def run(params: BankParams, baseline: str | None, progress: ProgressFn) -> list[
     workload = TransferWorkload(rng, time.perf_counter, params.ranges, params.accounts, params.add, params.hot)
     with _bank(params, workload, progress) as (bank, leaders), ExitStack() as stack:
         systems = [bank]
-        transfer = partial(bank.measure, Concurrency(params.connections, params.clients // params.connections))
+        concurrency = Concurrency(params.connections, params.clients // params.connections)
+        transfer = partial(bank.measure, concurrency)
         shape = shape_of(params, "best", "add", "hot")
         summarize = partial(summary_row, "argosy", params.operation, shape, leaders=leaders)
         if baseline == "etcd":
-            members = stack.enter_context(etcd.EtcdCluster())
-            peer = System("etcd", "compare-and-put", partial(_compare_and_put, members, params.seconds))
+            peer, leader = stack.enter_context(_etcd_bank(params, workload, progress))
             systems.append(peer)
-            ours, theirs = _alternate(transfer, partial(peer.measure, Concurrency(params.clients, 1)), params.runs)
-            etcd_shape = {"clients": params.clients, "connections": params.clients}
-            rows = [summarize(ours), summary_row("etcd", peer.operation, etcd_shape, theirs, leader=members.leader)]
+            ours, theirs = _alternate(transfer, partial(peer.measure, concurrency), params.runs)
+            etcd_shape = {"clients": params.clients, "connections": params.connections}
+            rows = [summarize(ours), summary_row("etcd", peer.operation, etcd_shape, theirs, leader=leader)]
             rows.append(ratio_row(*rows))
         elif baseline == "puts":
             puts = kv.KvParams(params.nodes, params.clients, 1, 1, "put", params.seconds, params.runs, params.seed)
@@ -119,8 +126,54 @@ def _with_reads(workload: TransferWorkload, transfer: RunFn) -> RunResult:
     return result
 
 
-def _compare_and_put(members: etcd.EtcdCluster, seconds: float, concurrency: Concurrency) -> RunResult:
-    return members.run_for("txn", concurrency.connections, concurrency.inflight, seconds)
+@contextmanager
+def _etcd_bank(params: BankParams, workload: TransferWorkload, progress: ProgressFn) -> Iterator[tuple[System, int]]:
+    """Yield etcd with the same accounts, and the index of its leader. Verify the total balance afterwards."""
+
+    def measure(concurrency: Concurrency) -> RunResult:
+        progress("transfers on etcd")
+        gc_tuner = GcTuner(Clock())  # Argosy's client has it too.
+        gc_tuner.install()
+        try:
+            return asyncio.run(_measure_etcd(members, workload, concurrency, params.seconds))
+        finally:
+            gc_tuner.uninstall()
+
+    progress(f"starting {etcd.MEMBERS} etcd members")
+    with etcd.EtcdCluster() as members:
+        members.load(workload.initial_rows())
+        yield System("etcd", replace(params, add=False).operation, measure), members.leader
+        progress("bank: verifying etcd's total balance")
+        asyncio.run(etcd_transfers.verify_total(members.leader_address, sorted(workload.keys)))
+
+
+async def _measure_etcd(
+    members: etcd.EtcdCluster, workload: TransferWorkload, concurrency: Concurrency, seconds: float
+) -> RunResult:
+    """Measure one run, after the same warm-up as in `runner.measure`."""
+    loop = ClosedLoop()
+
+    async def run_client(connection: GrpcConnection) -> None:
+        for _ in loop.steps():
+            await etcd_transfers.transfer(connection, *workload.pick_pair())
+
+    async def run_for(least_seconds: float, least_steps: int) -> list[float]:
+        await asyncio.sleep(least_seconds)
+        while len(loop.latencies) < least_steps:  # noqa: ASYNC110 - an event would cost every step
+            await asyncio.sleep(runner.WARMUP_SECONDS / 4)
+        return loop.take()
+
+    with ExitStack() as stack:
+        async with asyncio.TaskGroup() as clients:
+            for _ in range(concurrency.connections):
+                connection = stack.enter_context(closing(await connect_grpc(members.leader_address)))
+                for _ in range(concurrency.inflight):
+                    clients.create_task(run_client(connection))
+            await run_for(runner.WARMUP_SECONDS, concurrency.connections * concurrency.inflight)
+            meter = CpuMeter(members.pids)
+            latencies = await run_for(seconds, 1)
+            loop.stopped, usage = True, meter.usage()
+    return usage.as_run(len(latencies), latencies)
 
 
 def _alternate(ours: RunFn, theirs: RunFn, runs: int) -> tuple[list[RunResult], list[RunResult]]:

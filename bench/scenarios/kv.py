@@ -169,14 +169,14 @@ def measure_runs(cluster: ProcessCluster, params: KvParams, progress: ProgressFn
 def run(params: KvParams, baseline: str | None, progress: ProgressFn) -> list[ResultRow]:
     """Run the benchmark and return Argosy's row. With the etcd baseline, add etcd's row and the ratios."""
     if baseline == "etcd":
-        etcd.require_etcd(with_h2load=False)
+        etcd.require_etcd()
     with ProcessCluster() as cluster, ExitStack() as stack:
         progress(f"starting {params.nodes} nodes with {params.ranges} ranges")
         leaders = {"argosy": start_cluster(cluster, params)}
         loops: dict[str, LoopFn] = {"argosy": partial(closed_loop, cluster)}
         if baseline == "etcd":
             progress(f"starting {etcd.MEMBERS} etcd members")
-            members = stack.enter_context(etcd.EtcdCluster(probes=0))
+            members = stack.enter_context(etcd.EtcdCluster())
             members.load(_initial_rows(params))
             leaders["etcd"] = members.leader
             loops["etcd"] = partial(_etcd_loop, cluster, members)

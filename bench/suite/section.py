@@ -48,7 +48,7 @@ class Section:
 
     def missing_baselines(self) -> str:
         """Return the comma-separated names of the section's baselines that are not installed."""
-        return ", ".join(each for each in self.baselines if each == "etcd" and etcd.missing_tools())
+        return ", ".join(each for each in self.baselines if each == "etcd" and not etcd.is_installed())
 
     def draw(self, rows: Sequence[ResultRow]) -> "Figure | None":
         """Return the section's plot, or None if it has no plot or no rows."""
@@ -59,7 +59,7 @@ class Section:
 
 def available_baseline() -> str | None:
     """Return "etcd" if it is installed."""
-    return None if etcd.missing_tools() else "etcd"
+    return "etcd" if etcd.is_installed() else None
 
 
 def single_row_batches(rows: Generator[ResultRow]) -> RowBatches:

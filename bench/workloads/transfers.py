@@ -3,7 +3,7 @@
 The workload verifies the total balance at the end, and at the commit timestamps of a few transfers.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from random import Random
 
@@ -55,12 +55,16 @@ class TransferWorkload(Workload):
         self._commit_timestamps: list[int] = []
         self._totals: list[int] = []
 
+    def initial_rows(self) -> Iterator[tuple[bytes, bytes]]:
+        """Return every account with its initial balance."""
+        return ((key, b"%d" % INITIAL_BALANCE) for key in self.keys)
+
     def prepare(self, database: KvDatabase) -> Coro[None]:
         """Open every account."""
-        yield from self.retry_until_ok(lambda: database.bulk_load((key, b"%d" % INITIAL_BALANCE) for key in self.keys))
+        yield from self.retry_until_ok(lambda: database.bulk_load(self.initial_rows()))
 
-    def step(self, client: int, database: KvDatabase) -> Coro[None]:
-        """Run one transfer between two banks, retrying it on conflict."""
+    def pick_pair(self) -> tuple[bytes, bytes]:
+        """Return the source and the target of a transfer, which are in different banks."""
         rng, banks, accounts = self.rng.random, self._banks, self._accounts
         source = banks // 2 if self._is_hot else int(rng() * banks)
         target = (source + 1 + int(rng() * (banks - 1))) % banks
@@ -68,7 +72,11 @@ class TransferWorkload(Workload):
         if self._is_hot:
             hot = account_key(source, 0)
             pair = (hot, pair[1]) if rng() < 0.5 else (pair[1], hot)
-        _, commit_ts = yield from self.run_operation(client, self._run_transfer(database, *pair))
+        return pair
+
+    def step(self, client: int, database: KvDatabase) -> Coro[None]:
+        """Run one transfer between two banks, retrying it on conflict."""
+        _, commit_ts = yield from self.run_operation(client, self._run_transfer(database, *self.pick_pair()))
         if commit_ts:
             self._commit_timestamps.append(commit_ts)
 

@@ -8,13 +8,14 @@ from random import Random
 from typing import Any
 
 from argosy.bench.harness.closed_loop import ClosedLoop
+from argosy.bench.harness.wire import etcd_transfers
 from argosy.bench.harness.wire.etcd_generator import ETCD_PUT, ETCD_RANGE, EtcdGenerator
 from argosy.bench.harness.wire.grpc_client import GrpcConnection, connect_grpc, encode_fields
 from argosy.bench.harness.wire.load_generator import LoadGenerator
 from argosy.bench.harness.wire.sharded_generator import ShardedGenerator
 from argosy.bench.harness.wire.wire_client import LoadRoute
 from argosy.bench.workloads.keys import expected_value
-from argosy.bench.workloads.spread import KEYS_PER_RANGE, SPREAD_WORKLOADS, KeyLayout
+from argosy.bench.workloads.spread import KEYS_PER_RANGE, SPREAD_WORKLOADS, KeyLayout, Transfers
 from argosy.bench.workloads.tpcc.rules import Size
 from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.runtime import remote
@@ -108,7 +109,7 @@ class WireSource(LoadGenerator):
 
 
 class EtcdSource(Source):
-    """Puts or linearizable gets of the same keys and values, spread evenly over the given etcd members."""
+    """Puts, linearizable gets or transfers on the same keys and values, spread evenly over the given etcd members."""
 
     def run(self) -> None:
         """Run all loops on one connection per member."""
@@ -121,6 +122,9 @@ class EtcdSource(Source):
 
     async def _loop(self, connection: GrpcConnection) -> None:
         for _ in self.steps():
+            if isinstance(self._workload, Transfers):
+                await etcd_transfers.transfer(connection, *self._workload.pick_pair())
+                continue
             key = self._workload.pick_key()
             if self._spec.workload == "put":
                 await etcd_put(connection, key, expected_value(key))

@@ -56,7 +56,7 @@ def run(params: EtcdApiParams, peer: str | None, progress: ProgressFn) -> Genera
     if not PROTOCOLS["etcd"].is_installed:
         raise BenchFailed("the `etcd` extra is not installed; run pip install '.[etcd]' in a clone of Argosy")
     if peer:
-        require_etcd(with_h2load=False)
+        require_etcd()
     with ExitStack() as stack:
         progress(f"starting {NODES} nodes")
         cluster = stack.enter_context(EtcdGatewayCluster())
@@ -66,7 +66,7 @@ def run(params: EtcdApiParams, peer: str | None, progress: ProgressFn) -> Genera
         cluster.wait_settled(params.ranges)
         systems = {"argosy": (cluster.endpoints, [each.pid for each in cluster.processes])}
         if peer:
-            etcd = stack.enter_context(EtcdCluster(probes=0))
+            etcd = stack.enter_context(EtcdCluster())
             systems["etcd"] = etcd.addresses, etcd.pids
         for name, (addresses, _) in systems.items():
             progress(f"{name}: loading {params.keys:,} keys")

@@ -60,7 +60,7 @@ async def _connect_etcd(address: str) -> AsyncIterator[_EtcdKeys]:
 
 @contextmanager
 def _start_servers(is_port: bool) -> Iterator[tuple[Server, Server]]:
-    with EtcdCluster(members=1, probes=0) as etcd, EtcdGatewayCluster() if is_port else ProcessCluster() as cluster:
+    with EtcdCluster(members=1) as etcd, EtcdGatewayCluster() if is_port else ProcessCluster() as cluster:
         cluster.start(1, CLUSTER_SETTINGS)
         address = cluster.endpoints[0] if isinstance(cluster, EtcdGatewayCluster) else cluster.address()
         yield Server(address, cluster.pids), Server(etcd.leader_address, etcd.pids)

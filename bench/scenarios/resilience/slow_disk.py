@@ -43,7 +43,7 @@ def run(seconds: float, progress: ProgressFn) -> Iterator[ResultRow]:
     yield row
     if shutil.which("etcd") is not None:
         progress("events: slow disk in etcd")
-        with EtcdCluster(NODES, probes=0) as etcd:
+        with EtcdCluster(NODES) as etcd:
             leader = list(map(_is_etcd_leader, etcd.addresses)).index(True)
             if (row := _measure("etcd", etcd.pids[leader], etcd.addresses[leader - 1], seconds)) is not None:
                 yield row

@@ -38,7 +38,7 @@ def stages(params: ScalingParams) -> Iterator[Stage]:
         seconds = params.run_seconds(workload) if params.realistic else params.seconds
         ours = len(params.sizes) * _run_seconds(seconds)
         etcd_runs = len(etcd_sizes) * len(ETCD_INFLIGHT_DIVISORS) if workload in params.etcd_workloads else 0
-        one_round = ours + etcd_runs * _run_seconds(params.etcd_seconds)
+        one_round = ours + etcd_runs * _run_seconds(params.etcd_seconds(workload))
         half_load = HALF_LOAD_RUNS * ours if params.realistic else 0.0
         yield Stage(params.runs * one_round + half_load, _extra_seconds(params, params.sizes, one_round))
     for group in sql.GROUPS:

@@ -45,7 +45,7 @@ class ScalingParams:
     sql_sizes: tuple[int, ...] = (3, 6, 9)
     etcd_sizes: tuple[int, ...] = (3, 5, 7)
     workloads: tuple[str, ...] = tuple(SPREAD_WORKLOADS)
-    etcd_workloads: tuple[str, ...] = ("put", "get")
+    etcd_workloads: tuple[str, ...] = ("put", "get", "transfer")
     share: float = 0.0
     ranges: int = 2
     inflight: int = 256
@@ -70,10 +70,10 @@ class ScalingParams:
         is_slow = workload in ("tpcc", "tpcc-auto") or (self.realistic and workload == "transfer")
         return self.seconds * (SLOW_SECONDS_FACTOR if is_slow else 1)
 
-    @property
-    def etcd_seconds(self) -> float:
-        """The length of one of etcd's runs. It has two for each of Argosy's."""
-        return max(self.seconds / 2, min(self.seconds, 1.0))
+    def etcd_seconds(self, workload: str) -> float:
+        """Return the length of one of etcd's runs. It has two for each of Argosy's."""
+        seconds = self.run_seconds(workload)
+        return max(seconds / 2, min(seconds, 1.0))
 
     def layout(self, nodes: int, prefix: str = "") -> KeyLayout:
         """Return the key layout for a cluster of `nodes` nodes. A transfer needs two ranges."""

@@ -5,6 +5,7 @@ start and load their data without the cap. They all stay up, and take turns in s
 machine can change by a third within minutes.
 """
 
+import asyncio
 import time
 from collections import Counter
 from collections.abc import Callable, Generator, Iterator, Sequence
@@ -20,6 +21,7 @@ from argosy.bench.harness.cpu_cap.cap import default_share
 from argosy.bench.harness.postgres import unmet_requirement
 from argosy.bench.harness.steady.rounds import Trial
 from argosy.bench.harness.steady.sources import LoadSpec
+from argosy.bench.harness.wire.etcd_transfers import verify_total
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.intervals import ratio_interval
@@ -37,7 +39,7 @@ from argosy.bench.scenarios.scaling.measurement import (
 )
 from argosy.bench.scenarios.scaling.placement import spread_evenly
 from argosy.bench.scenarios.scaling.saturation import require_free_cores
-from argosy.bench.workloads.spread import Gets
+from argosy.bench.workloads.spread import SPREAD_WORKLOADS, Transfers
 from argosy.node.storage.state.writer_process import COMMIT_DUE_SECONDS
 
 WIRE_WORKLOADS = ("put", "get")
@@ -58,7 +60,7 @@ def run(
     sql_workloads = [each for each in params.workloads if each in sql.WORKLOADS]
     etcd_sizes = params.etcd_sizes if set(params.etcd_workloads) & set(workloads) else ()
     if etcd_sizes:
-        etcd.require_etcd(with_h2load=False)
+        etcd.require_etcd()
     if sql_workloads and (reason := unmet_requirement(with_server=False)):
         raise BenchFailed(reason)
     if not params.keep_going:
@@ -66,7 +68,10 @@ def run(
         require_free_cores(params.share, max(sizes))
     with ExitStack() as stack:
         ours = [stack.enter_context(split_cluster(params, nodes, progress)) for nodes in params.sizes if workloads]
-        theirs = [stack.enter_context(_etcd_cluster(params, members, progress)) for members in etcd_sizes]
+        theirs = []
+        for members in etcd_sizes:
+            progress(f"scaling: starting {members} etcd members")
+            theirs.append(stack.enter_context(etcd.EtcdCluster(members, ETCD_ENVIRONMENT)))
         end_stage()
         for workload in workloads:
             rows = _measure(params, workload, ours, theirs if workload in params.etcd_workloads else [], progress)
@@ -95,15 +100,6 @@ def split_cluster(params: ScalingParams, nodes: int, progress: ProgressFn) -> It
         yield cluster
 
 
-@contextmanager
-def _etcd_cluster(params: ScalingParams, members: int, progress: ProgressFn) -> Iterator[etcd.EtcdCluster]:
-    progress(f"scaling: starting {members} etcd members")
-    with etcd.EtcdCluster(members, ETCD_ENVIRONMENT, probes=0) as cluster:
-        if "get" in params.workloads and "get" in params.etcd_workloads:
-            cluster.load(Gets(params.layout(members), Random(0)).initial_rows())
-        yield cluster
-
-
 def _measure(
     params: ScalingParams, workload: str, ours: Sequence[ProcessCluster], theirs: Sequence[etcd.EtcdCluster],
     progress: ProgressFn,
@@ -129,6 +125,9 @@ def _measure(
             row["failures"] = {name.removeprefix(FAILURE_PREFIX): count for name, count in trial.counts.items()}
         rows.append(row)
         verify_rows(cluster, workload, params.layout(len(cluster.addresses)))
+    for members in theirs if workload == "transfer" else ():
+        accounts = Transfers(params.layout(len(members.processes)), Random(0)).keys
+        asyncio.run(verify_total(members.leader_address, accounts))
     return rows + [_better_row([_row(params, each) for each in pair]) for pair in etcd_trials]
 
 
@@ -158,14 +157,17 @@ def _prepare(cluster: ProcessCluster, spec: LoadSpec) -> LoadSpec:
 
 
 def _etcd_trials(params: ScalingParams, workload: str, cluster: etcd.EtcdCluster) -> list[Trial]:
-    """Return a trial with Argosy's keys for each of two concurrencies. Each is half as long as Argosy's.
+    """Load Argosy's rows, and return a trial for each of two concurrencies. Each is half as long as Argosy's.
 
     The requests go to all members. That is faster than using only the leader, because the members share the gRPC work.
     """
-    members, seconds = len(cluster.processes), params.etcd_seconds
-    ranges, addresses = params.layout(members).ranges, ",".join(cluster.addresses)
+    members, seconds = len(cluster.processes), params.etcd_seconds(workload)
+    layout, addresses = params.layout(members), ",".join(cluster.addresses)
+    if rows := list(SPREAD_WORKLOADS[workload](layout, Random(0)).initial_rows()):
+        cluster.load(rows)
+    inflight = min(params.inflight, params.total_inflight(workload, 1))  # More transfers would conflict more often.
     specs = (
-        LoadSpec("etcd", workload, addresses, max(1, params.inflight // divisor) * members, ranges, seed=params.seed)
+        LoadSpec("etcd", workload, addresses, max(1, inflight // divisor) * members, layout.ranges, seed=params.seed)
         for divisor in ETCD_INFLIGHT_DIVISORS
     )
     return [Trial(f"scaling: {workload} on {members} etcd members", cluster.processes, each, seconds) for each in specs]

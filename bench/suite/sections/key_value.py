@@ -91,14 +91,15 @@ SECTIONS = (
     ),
     Section(
         "bank",
-        "Transactions over two ranges, compared with etcd on one key",
+        "Transactions over two ranges, compared with etcd",
         (
             "64 clients transfer money between accounts. Each transfer is a strictly serializable "
             "transaction that reads and writes two keys in two ranges, whose leaders are on different "
             "nodes. At the end, the total balance is verified in the latest state and at several timestamps "
-            "during the run. etcd's transaction does less: it compares the value of one key and puts the "
-            "same key. The two systems are measured in alternating runs, with 64 clients each.",
-            "Argosy's client is a Python program with one connection. The table includes its CPU usage.",
+            "during the run. etcd does the same transfers: it reads both accounts, and then writes both in a "
+            "transaction that compares their revisions. The two systems are measured in alternating runs.",
+            "Each system's client is a Python program with one connection: Argosy's library, and a minimal gRPC "
+            "client for etcd. The table includes their CPU usage.",
         ),
         ID_COLUMNS
         | {"clients": "clients", "connections": "connections"}

@@ -57,7 +57,7 @@ def canned_rows() -> list[dict]:
         add_rows("kv", ours, theirs, ratio_row(ours, theirs))
     ours, theirs = (
         summary_row("argosy", "transfer", {"clients": 64}, runs()),
-        summary_row("etcd", "compare-and-put", {}, runs()),
+        summary_row("etcd", "transfer", {}, runs()),
     )
     add_rows("bank", ours, theirs, ratio_row(ours, theirs))
     for name, mix in MIXES.items():

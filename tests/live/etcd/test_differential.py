@@ -15,6 +15,6 @@ def test_answers_equal_those_of_etcd(request):
     require_program("etcd")
     cluster = request.getfixturevalue("etcd_cluster")
     cluster.split_at(SPLIT_KEYS, key_space=ETCD_SPACE)
-    with EtcdCluster(members=1, probes=0) as etcd:
+    with EtcdCluster(members=1) as etcd:
         command = [sys.executable, "-m", "tests.live.etcd.differential", os.environ.get("ETCD_SEEDS", "0:4")]
         subprocess.run([*command, *etcd.addresses, *cluster.endpoints], cwd=ROOT, check=True)

@@ -26,7 +26,7 @@ help:
 	@echo "make wheel            Build a faster, compiled Argosy in dist/. Needs a C compiler. Option: OPTIMIZE=0 to 3."
 	@echo "make lock             Update the locked versions after a change to pyproject.toml. UPGRADE=1 takes the newest."
 	@echo "make release-check    Run or resume the long checks. ONLY=soak,chaos runs those, and FULL=1 adds the longest."
-	@echo "make release-figures  Take or resume the measurements, and write them into the manual (about 4.5 hours)."
+	@echo "make release-figures  Take or resume the measurements, and write them into the manual (about 50 minutes)."
 	@echo "make clean            Remove the virtual environment, the build output and the caches."
 
 $(BIN)/python:
@@ -117,7 +117,7 @@ release-check: $(WITH)-test $(WITH)-check $(WITH)-docs
 
 release-figures: $(WITH)-test
 	$(BIN)/python -m tests.release figures $(if $(ONLY),--only '$(ONLY)')
-	$(BIN)/python -m tests.docs.figures $(if $(ONLY),--partial)
+	$(BIN)/python -m tests.docs.figures
 
 clean:
 	rm -rf $(VENV) build dist *.egg-info .pytest_cache .hypothesis .ruff_cache .mypy_cache

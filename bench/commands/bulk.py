@@ -107,6 +107,20 @@ def large(
     Larger values load much faster. A backup is cut off after --seconds or 1 GiB, so the disk needs no room for a second
     copy. After each restart, the benchmark waits up to two minutes for the node to verify its rows.
 
+    \b
+    incremental-backup  the time and CPU for one changed key
+    full-backup         the rate at which it begins
+    old-versions        the CPU for reading 500 rows after many updates, against before
+    drop                the CPU for dropping a table, against loading it
+    text-search         the time to find a rare word, against a tenth of the documents
+    restart             the CPU of a get after a restart or a crash, against 32 MiB
+    cold-gets           gets with an empty page cache, after a start and `later`
+    cold-scan           the p99 of cached gets beside a scan from the disk, against alone
+    idle                the CPU of an idle node whose safe point advances every 2 s
+
+    `finished` is false for a backup that was cut off, and `quiet` if the node may still have been verifying its rows.
+    A small store is soon back in memory, so the cold cases need several GiB.
+
     To measure data that is larger than the memory, run --beside-sqlite in a container or a control group with a limit.
     """
     from argosy.bench.scenarios.large.run import run, run_beside_sqlite

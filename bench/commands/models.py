@@ -33,7 +33,23 @@ def simulator(seconds: float, runs: int, profile: bool, as_json: bool) -> None:
 def cost(sizes: tuple[int, ...], as_json: bool) -> None:
     """Count the Python calls, requests, log entries, frames and syncs of common operations, on simulated nodes.
 
-    The counts do not depend on the machine or its load. The compiled build cannot count calls.
+    The counts do not depend on the machine or its load. Each is the median of five runs with warm caches, and includes
+    the work that follows the reply. The compiled build cannot count calls.
+
+    \b
+    client_calls  Python calls in the client, which for SQL is the gateway
+    node_calls    Python calls in all nodes, without those for sockets and files
+    calls         Python calls in an embedded database, which uses real files
+    modules       Argosy's modules that a whole program has loaded
+    requests      requests from the client to the nodes
+    log_entries   entries in the Raft logs
+    syncs         synced writes of those logs
+    round_trips   consecutive round trips until the client has its answer
+    steps         wake-ups of the nodes' event loops
+
+    The rows that end in -sharded use three nodes, with a range for each table and index, and give the least of several
+    runs. The rows that end in a number of ranges are means over 64 concurrent clients. They show what batching saves,
+    and also count the `frames` and `socket_writes` of all processes.
     """
     if find_spec("pgparse") is None:
         raise click.ClickException("this needs the `postgres` extra; run pip install '.[bench]' in a clone of Argosy")

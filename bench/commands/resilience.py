@@ -130,6 +130,9 @@ def endurance(
     Memory and disk use are those of all nodes together, and memory excludes mapped files. Garbage counts one replica.
     Every read is verified, and at the end so are all data and the newest backup.
 
+    `per_1000_loops` is the rate in the time of a fixed loop, which corrects for changes in the processor's speed.
+    Wrong data or a crashed node does not stop the run, but makes the exit status 1.
+
     Samples are written as they are taken. After Ctrl-C, the output and the plot cover the time so far.
     """
     directory = Path(output)

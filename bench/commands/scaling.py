@@ -105,7 +105,10 @@ def scaling(as_json: bool, peer: str | None, connect: str | None, tls_dir: str |
 
     The benchmark stops and says why if other programs leave too little CPU, at the start or during the runs.
 
-    The defaults show the best case: few ranges, placed by hand, and large batches. See --realistic.
+    The defaults show the best case: few ranges, placed by hand, and large batches. With --realistic, a second table
+    gives the latency of an open loop at half of each rate, with the cap and without it. `cap adds` is the difference
+    between the medians, or unknown if the machine was saturated. `efficiency` is the speed-up divided by the growth in
+    nodes.
 
     The workload tpcc is that of `argosy bench tpcc`. It is derived from TPC-C, and gives no official result. Its
     ranges are placed by hand, and those of tpcc-auto by the cluster. The workload insert adds rows to a table with a

@@ -62,6 +62,10 @@ def features(only: tuple[str, ...], runs: int, as_json: bool) -> None:
 
     A case's name starts with its interface: keys, asyncio, trio, shared, objects, dbapi, orm, postgres, program, shell,
     client or etcd.
+
+    The table gives the CPU time for each row, operation or program of the large input, and Argosy's ratio to the peer.
+    `small` is that ratio on the small input. A higher value points to a fixed cost, and a lower one to a cost that
+    grows too fast.
     """
     from argosy.bench.scenarios.features.run import feature_tables, run, select
 

@@ -23,40 +23,42 @@ def test_page_shows_the_recorded_results(page):
     assert figures.filled(text, read_results(figures.RESULTS)) == text
 
 
-def test_headline_has_the_rate_and_p99_of_both_systems_also_for_the_gateway():
+def test_tables_have_the_rate_and_p99_of_both_systems_also_for_the_gateway():
     rows = read_results(figures.RESULTS)
-    ours, theirs = figures.both_systems(rows, "headline", "etcd-put", connections=64)
-    ours.update(per_second=1_234, p99_us=250_000)
-    theirs.update(per_second=5_678, p99_us=31_000)
-    assert "| Puts through the etcd gateway | 1,230 | 250 ms | 5,680 | 31 ms |" in figures.headline(rows)
+    ours, theirs = figures.both_systems(rows, "headline", "etcd", operation="etcd-put")
+    ours.update(per_second=1_234, p50_us=2_000, p99_us=250_000)
+    theirs.update(per_second=5_678, p50_us=1_000, p99_us=31_000)
+    assert "| Puts through the etcd gateway | etcd | 1,230 | 5,680 |" in figures.headline(rows)
+    assert "| Puts through the etcd gateway | 2.0 ms | 250 ms | 1.0 ms | 31 ms |" in figures.latency(rows)
+
+
+@pytest.mark.parametrize("operation", ["transfer", "compare-and-put"])
+def test_tables_say_if_etcd_did_less_than_a_transfer(operation):
+    rows = read_results(figures.RESULTS)
+    for part in ("headline", "compiled"):
+        figures.both_systems(rows, part, "etcd", operation="transfer")[1]["operation"] = operation
+    for block in (figures.headline, figures.latency):
+        assert ("less than a transfer" in block(rows)) == (operation != "transfer")
+
+
+def test_features_are_ranked_by_their_large_input():
+    rows = [
+        {"part": "features", "operation": name, "shape": {"size": size}, figures.CPU: cpu, **system}
+        for name, ratios in (("keys-get", (99, 2)), ("keys-put", (1, 8)), ("orm-insert", (1, 4)))
+        for size, ratio in zip((1, 10), ratios, strict=True)
+        for system, cpu in (({"peer": "argosy"}, 5 * ratio), ({"peer": "sqlite3"}, 5), ({"ratio": "any"}, ratio))
+    ]
+    assert "| `keys` | 2 | 4.0 |" in figures.features(rows)
+    assert "| `keys-put` | sqlite3 | 40.0 | 5.00 | 8.0 |\n| `orm-insert` |" in figures.features(rows)
+    assert "worst ratios are 8.0 for `keys-put`" in " ".join(figures.feature_summary(rows).split())
+    assert "`argosy bench features` prints them" in figures.features([])
 
 
 def test_curve_has_narrow_intervals():
-    speed_ups = figures.speed_ups(read_results(figures.RESULTS), "scaling")
+    speed_ups = figures.speed_ups(read_results(figures.RESULTS))
     assert speed_ups
     for row in speed_ups:
         assert Interval(row["per_second"], row["per_second_margin"]).is_narrow, row["operation"]
-
-
-@pytest.mark.parametrize(
-    ("ratios", "expected"),
-    [
-        ((1.94, 1.5, 2.0), "1.9 times faster"),
-        ((0.04, 0.03, 0.05), "25 times slower"),
-        ((0.4, 0.3, 1.1), "2.5 times slower, but runs disagree"),
-        ((0.98, 0.9, 1.1), "as fast"),
-    ],
-)
-def test_verdict_states_losses_and_noise(ratios, expected):
-    assert figures.verdict(*ratios) == expected
-
-
-def test_incomplete_run_is_refused(tmp_path):
-    journal = Journal(tmp_path)
-    (journal.begin("headline") / "results.json").write_text('{"part": "headline", "note": "Failed."}')
-    journal.record("headline", Result(PASSED, commit="", seconds=1.0))
-    with pytest.raises(SystemExit, match=r"(?s)headline: Failed.*\nbulk: it was not run"):
-        figures.main(tmp_path)
 
 
 def test_outdated_compiled_build_is_refused(tmp_path):
@@ -65,22 +67,25 @@ def test_outdated_compiled_build_is_refused(tmp_path):
         (journal.begin(name) / "results.json").write_text('{"about": {"versions": {"build": "interpreted"}}}')
         journal.record(name, Result(PASSED, commit="", seconds=1.0))
     with pytest.raises(SystemExit, match="compiled: it measured the wrong build") as raised:
-        figures.collect(tmp_path)
+        figures.collect(tmp_path, [])
     assert "headline:" not in str(raised.value)
 
 
 def test_partial_run_keeps_the_other_results_and_names_their_origin(tmp_path):
     published = read_results(figures.RESULTS)
     about = next(row["about"] for row in published if row["part"] == "headline")
-    about = about | {"machine": about["machine"] | {"processor": "Z80"}}
+    about = about | {
+        "machine": about["machine"] | {"processor": "Z80"},
+        "versions": about["versions"] | {"python": "9"},
+    }
     journal = Journal(tmp_path)
-    (journal.begin("bulk") / "results.json").write_text(json.dumps({"about": about}) + '\n{"operation": "new"}')
-    journal.record("bulk", Result(PASSED, commit="", seconds=1.0))
+    (journal.begin("failover") / "results.json").write_text(json.dumps({"about": about}) + '\n{"operation": "new"}')
+    journal.record("failover", Result(PASSED, commit="", seconds=1.0))
     rows = figures.collect(tmp_path, published)
-    assert [row["operation"] for row in figures.matching(rows, "bulk")] == ["new"]
+    assert [row["operation"] for row in figures.matching(rows, "failover")] == ["new"]
     assert figures.matching(rows, "scaling") == figures.matching(published, "scaling")
-    assert re.search(r"named `bulk` there .*\(Z80\)", " ".join(figures.machine(rows).split()))
+    assert re.search(r"named `failover` in .*Python 9, .*\(Z80\)", " ".join(figures.machine(rows).split()))
 
-    journal.record("bulk", Result("FAILED with status 1", commit="", seconds=1.0))
-    with pytest.raises(SystemExit, match="bulk: it was not run"):
+    journal.record("failover", Result("FAILED with status 1", commit="", seconds=1.0))
+    with pytest.raises(SystemExit, match="failover: it has failed"):
         figures.collect(tmp_path, published)

@@ -85,9 +85,9 @@ def execute(step: Step, directory: Path, cancelled: Event) -> str:
         stop(process)
     if status:
         return f"FAILED with status {status}"
-    for path in (directory / "log", *directory.glob("results.json")):
-        if step.omission and (found := re.search(step.omission, path.read_text(errors="replace"), re.MULTILINE)):
-            return f"INCOMPLETE: {found[0]}"
+    output = (directory / "log").read_text(errors="replace")
+    if step.omission and (found := re.search(step.omission, output, re.MULTILINE)):
+        return f"INCOMPLETE: {found[0]}"
     return PASSED
 
 

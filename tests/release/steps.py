@@ -2,7 +2,7 @@
 
 import shlex
 import sys
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from argosy.bench.harness.postgres import SERVER_PROGRAMS
 
@@ -21,8 +21,6 @@ TEST_PROGRAMS = (*SERVER_PROGRAMS, "chromium", "etcd", "etcdctl", "pgbench", "pr
 # Downloaded applications are kept in the environment, because `make wheel` removes build/.
 APPS = shlex.quote(f"{sys.prefix}/apps")
 CORES = 2
-RANGE_COUNTS = (100, 2_000)
-PUBLISHED_RUN_SECONDS = 10  # A shorter run can miss periodic work, such as the flushes of the memtable.
 # The seconds of a run in the comparison of rates with the last release, which takes many more runs.
 HEADLINE_BENCHMARKS = {
     "kv --write --ranges 100 --peer etcd": 2,
@@ -38,7 +36,7 @@ HEADLINE_BENCHMARKS = {
 class Step(NamedTuple):
     """A command that counts as hung after `minutes_max`. It finds its own empty directory in `$OUTPUT`.
 
-    The step is incomplete if its log or its results match the pattern `omission`. It runs alone, unless it
+    The step is incomplete if its log matches the pattern `omission`. It runs alone, unless it
     needs fewer than all `cores`. Its `programs` must be installed before the first step starts.
     """
 
@@ -138,55 +136,32 @@ def _longest_checks() -> list[Step]:
         Step("test-restarts", f"{DIFFERENTIAL}.restarts"),
         Step("test-compiled-short", "make ci-compiled"),
         Step("coverage", coverage, programs=TEST_PROGRAMS),
+        # With the default retention period of a node, garbage would grow for more than half of the run.
+        Step("endurance", f'{PLAIN_BENCH} endurance --minutes 120 --retention-seconds 300 --output "$OUTPUT"'),
     ]
 
 
 def measurements() -> list[Step]:
-    """Return the measurements. Some are smaller than their sections of the full suite, to save time."""
+    """Return the measurements of the manual. They must fit into 50 minutes on two slow cores."""
 
-    def section(name):
-        command = f'{PLAIN_BENCH} suite --full --only {name} --output "$OUTPUT"'
-        return Step(name, command, omission='"note": .*')
-
-    def single(name, *benchmarks, bench=PLAIN_BENCH):
+    def measure(name: str, *benchmarks: str, bench: str = PLAIN_BENCH, **fields: Any) -> Step:
         commands = [f'{bench} {each} --json >> "$OUTPUT/results.json"' for each in benchmarks]
-        return Step(name, " && ".join(commands))
+        return Step(name, " && ".join(commands), **fields)
 
-    headline = [f"{each} --seconds {PUBLISHED_RUN_SECONDS}" for each in HEADLINE_BENCHMARKS]
-    curve = "scaling --realistic --keep-going --seconds 4"
-    puts = f"{curve} --workload put --nodes 3,6,9 --peer etcd --members 3,7 --runs 8 --extra-seconds 300"
-    # Their rate varies more, so they need many rounds, and leave out the size that the speed-up does not use.
-    transfers = f"{curve} --workload transfer --nodes 3,9 --runs 16 --extra-seconds 900"
-    adds = f"bank --add --ranges 100 --accounts 1000 --seconds {PUBLISHED_RUN_SECONDS}"
-    one_range = ("--write", "--read", "--write --connections 1")
-    steps = [
-        single("scaling", puts, transfers),
-        single("headline", *headline),
-        single("one-range", *(f"kv {each} --peer etcd --seconds 2" for each in one_range)),
-        single("adds", *(f"{adds} {each}" for each in ("--peer reads", "--hot --peer reads", "--peer etcd"))),
-        single("serializable", f"tpcc --isolation serializable --peer postgresql --seconds {PUBLISHED_RUN_SECONDS}"),
-        section("coordination"),
-        section("sql"),
-        section("failover"),
-        section("takeover"),
-        section("contention"),
-        section("elasticity"),
-        single("sql-bulk", "sql-bulk --rows 100000"),
-        single("analytics", "tpch --scale 0.01"),
-        single("sql-scaling", "scaling --keep-going --workload tpcc --nodes 3,9 --runs 6 --extra-seconds 120"),
-        single("planes", 'planes --nodes 3,9 --plot "$OUTPUT/planes.png"'),
-        single("many-ranges", *(f"many-ranges --ranges {each}" for each in RANGE_COUNTS)),
-        single("simulated", "simulated-scale --nodes 16,64,256"),
-        single("overload", "overload --write --seconds 2", "overload --read --seconds 2"),
-        single("bulk", "load --rows 300000", "repair --rows 300000", "scan --rows 300000"),
-        single("large", "large --mib 2048 --value-bytes 16000 --seconds 5"),
-        # With the default retention period of a node, garbage would grow for more than half of the run.
-        single("endurance", 'endurance --minutes 120 --retention-seconds 300 --output "$OUTPUT"'),
-        Step("shortcuts", "python -m tests.shortcuts"),
-        # These three take no times, so they can run side by side.
-        Step("build", _build(), cores=1),
-        single("cost", "cost --nodes 3 --nodes 9 --nodes 27")._replace(cores=1),
-        Step("plans", 'python -m tests.stress.plans --results "$OUTPUT/results.json"', cores=1),
-        single("compiled", *headline, bench=COMPILED_BENCH)._replace(omission="^measuring interpreted .*"),
+    # A run on a cluster spans two flushes of the memtable. `embedded` has five times as many runs, so each spans one.
+    on_clusters = [each for each in HEADLINE_BENCHMARKS if not each.startswith(("embedded", "tpcc"))]
+    headline = ["embedded --seconds 3", *(f"{each} --seconds 6" for each in on_clusters)]
+    one_range = [f"kv {each} --peer etcd --seconds 2" for each in ("--write", "--read", "--write --connections 1")]
+    # Transfers are left out, because their speed-up needs 18 minutes to come within a tenth.
+    curve = "scaling --realistic --workload put --nodes 3,6,9 --peer etcd --members 3,7 --seconds 4"
+    peers = (*SERVER_PROGRAMS, "etcd", "pgbench")
+    return [
+        measure("scaling", f"{curve} --keep-going --runs 8 --extra-seconds 240", programs=("etcd",)),
+        measure("headline", *headline, programs=peers),
+        measure("one-range", *one_range, programs=("etcd",)),
+        measure("failover", "failover"),
+        measure("planes", 'planes --nodes 3,9 --plot "$OUTPUT/planes.png"'),
+        measure("features", "features", omission="^skipped the .*", programs=(*SERVER_PROGRAMS, "etcd", "sqlite3")),
+        Step("build", _build()),
+        measure("compiled", *headline, bench=COMPILED_BENCH, omission="^measuring interpreted .*", programs=peers),
     ]
-    return [step._replace(programs=(*SERVER_PROGRAMS, "etcd", "pgbench")) for step in steps]

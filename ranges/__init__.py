@@ -15,7 +15,7 @@ routed by, so that the range can reject a misrouted request and return newer des
 - `placement`: the placement driver, which holds cluster metadata, allocates timestamps and schedules changes.
 
 See `docs/internals/placement.md` for the design and its invariants. Rules cited by letter and number, such as M1 and
-L2, are defined in `docs/internals/commit-protocol.md`.
+L2, are defined in `docs/internals/transactions.md`.
 """
 
 if __name__ != "argosy.ranges":  # Under a second name, each module would be loaded twice.

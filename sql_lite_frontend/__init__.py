@@ -1,6 +1,6 @@
 """The SQL front end: tables and indexes on top of the transactional key-value store in `txn`.
 
-See docs/reference/sql/index.md for the two dialects, which share one planner and executor, and for the list of
+See docs/reference/sql-statements.md for the two dialects, which share one planner and executor, and for the list of
 unsupported features.
 
 Each statement is a transaction, by default strictly serializable, and BEGIN ... COMMIT groups several into one. The
@@ -18,13 +18,13 @@ The life of a statement
 3. Bind and plan. Views are expanded, names become fields, every expression gets a type, and the clauses become a plan
    tree. There are few implicit casts: numbers and dates widen, and a quoted literal takes the type of its context.
 4. Optimize. Rules simplify the plan, and a search chooses its indexes, joins and sorts by cost
-   (docs/internals/optimizer.md). A plan is made again when the statistics that it has used are replaced.
+   (docs/internals/sql.md#the-optimizer). A plan is made again when the statistics that it has used are replaced.
 5. Compile. Expressions and row decoders become Python functions. They are built as Python syntax trees with generated
    names, so no user text is ever compiled. The result is cached by text and parameter types under the catalog version.
    It holds no time and no randomness: `now()` and `random()` read an `Environment` that each execution passes.
 6. Execute. Operators pull batches of rows from their inputs, and the result streams from the statement's snapshot. An
    operator that has used up its share of the memory continues in temporary files, which the host supplies. A scan
-   sends its filter, its columns and partial aggregates to the ranges where it can (docs/internals/pushdown.md).
+   sends its filter, its columns and partial aggregates to the ranges where it can (docs/internals/sql.md#pushdown).
 
 A write buffers its changes and passes them to the transaction only when all of them are known and checked. A failed
 statement therefore changes nothing, and no statement sees its own writes. Foreign keys are checked, and their actions
@@ -62,7 +62,7 @@ is a span within it. Index 1 is the primary key, whose entries are the rows.
 
 A unique index omits the rest of the primary key from the key unless an indexed column is NULL. Keys sort in the order
 of their values, so a condition on leading columns is a span. The catalog is stored under table id 0.
-A hash-sharded index has a bucket after its id (docs/internals/sharded-keys.md).
+A hash-sharded index has a bucket after its id (docs/internals/sql.md#hash-sharded-keys).
 
 A table without a primary key has a hidden row id. An index entry that is too long for a key is stored under its head
 and a digest. Each row names the version of its layout, so adding or dropping a column rewrites no rows. A column has a
@@ -79,7 +79,7 @@ CREATE INDEX on a large table first publishes the index as `building`, so that w
 It then backfills the index in a series of small transactions and can resume after an interruption. DROP removes the
 table or index from the catalog at once and deletes its data afterwards in batches.
 
-ALTER TABLE, TRUNCATE and large loads fill storage that their commit publishes (docs/internals/schema-changes.md).
+ALTER TABLE, TRUNCATE and large loads fill storage that their commit publishes (docs/internals/sql.md#schema-changes).
 """
 
 if __name__ != "argosy.sql":  # Under a second name, each module would be loaded twice.

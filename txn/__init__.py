@@ -6,7 +6,7 @@ transaction if its reads cannot have changed; if they can, the coordinator refre
 writes a transaction record. Any reader or writer that meets an abandoned intent can resolve it. Timestamps come from
 the placement driver, so no rule compares two clocks.
 
-`docs/internals/commit-protocol.md` defines the terms, states the numbered rules that comments cite (O, L, R, C, K, F,
+`docs/internals/transactions.md` defines the terms, states the numbered rules that comments cite (O, L, R, C, K, F,
 X, U, Q and M), and argues their correctness.
 
 - `client`: transactions, autocommit operations and the I/O-free cluster client.

@@ -1,4 +1,4 @@
-"""Backup and restore. docs/reference/backup.md is the manual, and docs/internals/backup-format.md has the format.
+"""Backup and restore. docs/reference/backups.md is the manual, and docs/internals/formats.md#backups has the format.
 
 A backup reads each range's versions with `txn/requests/export.py`, under a hold from `txn/gc/holds.py`. A restore is an
 ordinary bulk load. `argosy/api/backup_methods.py` and `argosy/runtime/offline/` are the public entry points.

@@ -13,7 +13,7 @@
     dbapi.connect("10.0.0.1:4480,10.0.0.2:4480", tls_dir="tls")       # a client of a cluster
 
 `connect_async` gives a connection for asyncio and trio, with the same methods.
-`docs/reference/sql/index.md` describes the SQL dialect and its types.
+`docs/reference/sql-statements.md#the-two-dialects` describes the SQL dialect and its types.
 
 Transactions
 ------------

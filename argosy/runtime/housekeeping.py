@@ -1,6 +1,6 @@
 """The work that an embedded node does when it opens and closes, because it may exit before any timer fires.
 
-docs/internals/short-runs.md lists the timers, and what takes their place.
+docs/internals/collection-and-expiry.md#short-runs lists the timers, and what takes their place.
 """
 
 import logging

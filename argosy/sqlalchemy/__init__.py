@@ -4,7 +4,7 @@
     engine = sqlalchemy.create_engine("argosy://10.0.0.1:4480")  # a client of a cluster
 
 SQLAlchemy finds the dialect through an entry point, so a program needs this package only for `insert`, which has the
-ON CONFLICT clauses. `docs/reference/sqlalchemy.md` describes the URLs, the types and the differences from other
+ON CONFLICT clauses. `docs/reference/drivers.md#sqlalchemy` describes the URLs, the types and the differences from other
 databases.
 
 Modules

@@ -1,4 +1,4 @@
-"""The dialect's inspection methods, which translate the JSON of SHOW CATALOG (`docs/reference/sql/tables.md`)."""
+"""The dialect's inspection methods, which translate the JSON of SHOW CATALOG (`docs/reference/sql-statements.md`)."""
 
 # ruff: noqa: D102
 

@@ -1,4 +1,4 @@
-# Three nodes on one machine. docs/reference/containers.md describes the steps.
+# Three nodes on one machine. docs/guide/cluster.md#containers describes the steps.
 name: argosy
 
 x-environment: &environment

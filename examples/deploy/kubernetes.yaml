@@ -1,4 +1,4 @@
-# Three nodes in any namespace. They need the secret argosy-tls. docs/reference/containers.md describes the steps.
+# Three nodes in any namespace. They need the secret argosy-tls. docs/guide/cluster.md#containers describes the steps.
 
 # This gives each pod a stable name. Nodes must find each other before they are ready.
 apiVersion: v1

@@ -1,7 +1,7 @@
 """The node's monotonic clock, and wall time. Other modules use these instead of `time` and `datetime`.
 
 The monotonic clock includes suspended time where the system offers that, so that a lease also expires during a suspend.
-Leases depend on its rate, never on its value (docs/internals/lease-protocol.md). Wall time is used for display,
+Leases depend on its rate, never on its value (docs/internals/replication.md). Wall time is used for display,
 certificates, the retention of old versions (txn/gc/safe_point.py), and the TTLs of an embedded database across a boot.
 """
 

@@ -6,7 +6,7 @@ here four times. `typed_decoder` does the same for values without a class. The d
 module that node/protocol/tags.py names for its tag.
 
 A later release may append fields to a message. Such a field is ignored if it is empty, and in a reply. Otherwise the
-message is an `UnknownMessage`, like one with an unknown tag (docs/internals/versions.md).
+message is an `UnknownMessage`, like one with an unknown tag (docs/internals/formats.md#wire-and-cluster-versions).
 
 Plain values are written rarely and may stay on disk for years. They are encoded as CBOR. The decoder rejects maps, CBOR
 tags, indefinite lengths and deep nesting, with which a small input could take a lot of memory.

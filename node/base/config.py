@@ -109,7 +109,7 @@ class NodeSettings(RaftSettings):
 
     support_interval_seconds: float = 0.2
     short_support_seconds: float = 0.4  # The duration that a node requests from a peer that answers promptly (rule P8).
-    clock_rate_error: float = 0.001  # ρ in docs/internals/lease-protocol.md.
+    clock_rate_error: float = 0.001  # ρ in docs/internals/replication.md#leader-leases.
     # Applying this much takes about a millisecond, so it is deferred until the step's log write has started.
     deferred_apply_bytes: int = 2048
     log_retained_entries: int = LOG_RETAINED_ENTRIES

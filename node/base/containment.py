@@ -1,4 +1,4 @@
-"""The log and the count of internal errors that a process survives (docs/internals/failure-handling.md)."""
+"""The log and the count of internal errors that a process survives (docs/internals/replication.md#failure-handling)."""
 
 import logging
 import os

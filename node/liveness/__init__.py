@@ -5,5 +5,5 @@
     delays.py        summaries of round trips and other delays
 
 The per-group side is in node/raft/lease.py and node/raft/quiescence.py, and node/replica/liveness.py connects the two
-sides. The protocol is specified in docs/internals/lease-protocol.md.
+sides. The protocol is specified in docs/internals/replication.md#leader-leases.
 """

@@ -22,7 +22,7 @@ This module implements the node-level parts of the protocol:
 - It measures the pauses of this node and of its peers, and waits longer for nodes that are short of CPU (rule Z8).
 - It also waits longer while this node is so saturated that its writes are slow (rule Z9).
 
-The rules and their safety argument are in docs/internals/lease-protocol.md.
+The rules and their safety argument are in docs/internals/replication.md#leader-leases.
 """
 
 from collections.abc import Iterable

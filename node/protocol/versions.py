@@ -1,7 +1,7 @@
 """The versions that this release supports, and the gate that holds a request back until the cluster allows it.
 
 The wire version belongs to one connection, and covers its frames and Raft messages. The cluster version belongs to the
-cluster, and covers requests, log entries and stored rows. docs/internals/versions.md has the rules.
+cluster, and covers requests, log entries and stored rows. docs/internals/formats.md has the rules.
 """
 
 from collections.abc import Callable

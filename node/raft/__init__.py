@@ -3,7 +3,7 @@
 This is the algorithm of Ongaro and Ousterhout. Citations of the "paper" refer to "In Search of an Understandable
 Consensus Algorithm (Extended Version)", and those of the "thesis" to "Consensus: Bridging Theory and Practice". The
 core adds leader leases (rules P1 to P8), quiescence (Z1 to Z9) and steady groups (Z10 to Z12). All three are based on
-support between nodes, and docs/internals/lease-protocol.md states their rules. The core is sans-IO and needs only the
+support between nodes, and docs/internals/replication.md states their rules. The core is sans-IO and needs only the
 standard library: it has no socket, disk, clock or random source of its own.
 
 Data flow

@@ -16,7 +16,7 @@ HEARTBEAT_STRETCH_MAX: Final = 3  # Followers would probe a leader that is silen
 class RaftSettings:
     """The settings of a Raft core.
 
-    With `leases`, the core follows the rules of docs/internals/lease-protocol.md. Without them, the core is plain Raft.
+    With `leases`, the core follows the rules of docs/internals/replication.md. Without them, the core is plain Raft.
     """
 
     heartbeat_seconds: float = 0.1

@@ -2,7 +2,7 @@
 
 A follower fortifies its leader while its node supports the leader's node: it neither campaigns nor votes for another
 node. The leader derives its lease from that. Nodes exchange support in node/liveness/support.py, and the rules (P1 to
-P7) are in docs/internals/lease-protocol.md.
+P7) are in docs/internals/replication.md#leader-leases.
 """
 
 from collections.abc import Callable

@@ -1,7 +1,7 @@
 """The per-group side of quiescence: ending a group's timers, waking it, and probing a silent leader.
 
 A steady group has no timers, and a quiesced group also sends no messages. The rules (Z1 to Z7 and Z10 to Z12) are in
-docs/internals/lease-protocol.md.
+docs/internals/replication.md#leader-leases.
 """
 
 from math import inf

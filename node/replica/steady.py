@@ -1,7 +1,7 @@
 """The pass, which replaces the heartbeat timers of a node's steady leaders.
 
 A group is steady while its followers fortify its leader, and no change of members, transfer or ReadIndex round is under
-way (rules Z10 and Z12 of docs/internals/lease-protocol.md).
+way (rules Z10 and Z12 of docs/internals/replication.md#leader-leases).
 """
 
 from math import inf

@@ -1,4 +1,4 @@
-"""The durable storage of a node. docs/internals/storage-formats.md describes the files and their formats.
+"""The durable storage of a node. docs/internals/formats.md#the-data-directory describes the files and their formats.
 
 - `disk`: the data directory, free space, and the opening and checking of LMDB files.
 - `log`: the Raft log store, which holds the logs of all groups.

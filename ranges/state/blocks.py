@@ -1,7 +1,7 @@
 """The block cache: the spans that scans have read, with their number of values or with their decoded columns.
 
 This module keeps the blocks, hears of writes and bounds the memory. txn/evaluation/blocks.py fills and reads them, and
-docs/internals/pushdown.md has the rules. Blocks are neither stored nor replicated. All keys are encoded.
+docs/internals/sql.md#pushdown has the rules. Blocks are neither stored nor replicated. All keys are encoded.
 """
 
 from bisect import bisect_left, bisect_right

@@ -1,4 +1,4 @@
-"""The statistics of a replica's rows (rules GC1 to GC3 in docs/internals/garbage-collection.md).
+"""The statistics of a replica's rows (rules GC1 to GC3 in docs/internals/collection-and-expiry.md#garbage-collection).
 
 The replicas of a range may know more or less, so applied rows must not depend on these figures.
 """

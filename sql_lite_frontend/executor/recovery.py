@@ -1,4 +1,4 @@
-"""The only place in which a statement goes on after an evaluation has failed (docs/internals/effects.md)."""
+"""The only place in which a statement goes on after an evaluation has failed (docs/internals/sql.md#effects)."""
 
 from collections.abc import Callable
 

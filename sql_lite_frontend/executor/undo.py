@@ -1,4 +1,4 @@
-"""The undo log of a session (docs/internals/sessions.md).
+"""The undo log of a session (docs/internals/locks.md#starting-again).
 
 Whatever a statement changes registers its undo here when it does so. A restart, a savepoint, an exception block, a
 failed statement and the end of a transaction all return to a position, and differ only in the effects that they undo.

@@ -22,5 +22,5 @@
     subquery_guards.py        skips the subqueries of branches that are not taken
     verification/             checks the fields, types, orders and effects of every plan
 
-docs/internals/optimizer.md explains the design.
+docs/internals/sql.md#the-optimizer explains the design.
 """

@@ -1,4 +1,4 @@
-"""The analysis of whether an evaluation may write, is volatile or may fail (docs/internals/effects.md).
+"""The analysis of whether an evaluation may write, is volatile or may fail (docs/internals/sql.md#effects).
 
 Each function takes an expression, a plan, or a tuple of those. Views are inlined by then. A stored function counts as
 it is declared, and a built-in one has each property unless a list here clears it.

@@ -1,4 +1,4 @@
-"""Values that are fixed for a statement, and computed at their first use (docs/internals/effects.md)."""
+"""Values that are fixed for a statement, and computed at their first use (docs/internals/sql.md#effects)."""
 
 from collections.abc import Callable, Container
 from dataclasses import replace

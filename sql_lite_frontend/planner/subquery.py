@@ -6,7 +6,7 @@ that it uses becomes an extra parameter of its plan. Spans, point reads and limi
 other parameter.
 
 A subquery that may write is lazy: its parameter or field holds the pending run, which a `SubqueryRun` starts when the
-expression reaches it. docs/internals/effects.md has the exceptions.
+expression reaches it. docs/internals/sql.md#effects has the exceptions.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""The programs that run filters, projections and partial aggregates on the nodes (docs/internals/pushdown.md).
+"""The programs that run filters, projections and partial aggregates on the nodes (docs/internals/sql.md#pushdown).
 
 A node loads this package with the first such request. It imports neither the parser nor the planner. The client's side
 is in sql_lite_frontend/executor/pushed/.

@@ -1,4 +1,4 @@
-"""The buckets of a hash-sharded primary key or index (docs/internals/sharded-keys.md).
+"""The buckets of a hash-sharded primary key or index (docs/internals/sql.md#hash-sharded-keys).
 
 A *logical key* is the key that a row or an entry would have without sharding. Its *stored key* has the bucket after the
 prefix of the index. Code that reads a whole index in any order, or that only tests a prefix, need not know this.

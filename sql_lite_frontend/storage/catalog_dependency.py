@@ -2,7 +2,7 @@
 
 A transaction reads the catalog version, and commits with it in its read set. If the version has changed, the
 transaction compares the descriptors of the tables that it has opened at the two snapshots, and goes on with the new
-version if they are compatible. docs/internals/schema-changes.md gives the argument.
+version if they are compatible. docs/internals/sql.md#schema-changes gives the argument.
 """
 
 from collections import defaultdict

@@ -2,7 +2,7 @@
 
 A counter is one key. A statement's transaction never reads it, so inserts do not conflict over it. An engine reserves a
 *block* of values and hands them out from memory. It gets those of a sequence from the leader of the counter's range
-(docs/internals/sequences.md). For row ids, it advances the counter in a transaction.
+(docs/internals/sql.md#sequences). For row ids, it advances the counter in a transaction.
 
 Blocks start with the values that are needed and grow with use. Light use therefore leaves no gaps. The unused end of a
 block can be given back as long as the counter is as its reservation left it.

@@ -1,4 +1,7 @@
-"""The notation of the keys of tables, such as `sql:shop.orders@by_day#3('2027-01-02', 7)` (docs/reference/keys.md)."""
+"""The notation of the keys of tables, such as `sql:shop.orders@by_day#3('2027-01-02', 7)`.
+
+docs/reference/commands.md describes it.
+"""
 
 import re
 from collections.abc import Iterable

@@ -1,6 +1,6 @@
 """The commands of the Compose file and of the StatefulSet, run as processes whose names change their addresses.
 
-The commands of the operator are those in docs/reference/containers.md.
+The commands of the operator are those in docs/guide/cluster.md#containers.
 """
 
 import json

@@ -57,7 +57,7 @@ def test_wheel_works_beside_user_modules(installed, tmp_path):
         assert {each.name for each in installed.glob(pattern)} == {each.name for each in ROOT.glob(pattern)} != set()
 
     assert run_python(installed, tmp_path, "-m", "argosy.bench", "--help").startswith("Usage: argosy bench")
-    assert "docs/reference/sql/index.md" in run_python(installed, tmp_path, "-m", "pydoc", "argosy.sql")
+    assert "docs/reference/sql-statements.md" in run_python(installed, tmp_path, "-m", "pydoc", "argosy.sql")
 
     (metadata,) = installed.glob("*.dist-info")
     dialects = PathDistribution(metadata).entry_points.select(group="sqlalchemy.dialects")

@@ -1,4 +1,4 @@
-"""Switches and audits for every cache, fast path and alternative that only saves time (docs/internals/shortcuts.md).
+"""Switches and audits for every cache, fast path and alternative that only saves time (docs/internals/testing.md).
 
 entries/       the list of shortcuts
 exemptions.py  the things that look like caches, but need no entry

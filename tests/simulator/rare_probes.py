@@ -38,7 +38,7 @@ PROBES_OF_TEST = {
         "placement: range moved by load",
     ),
     "tests/simulator/replication/test_uneven_nodes.py::test_new_nodes_make_room_in_a_full_cluster": (
-        "placement: nearly full node sheds a replica (SP3)",
+        "placement: nearly full node sheds a replica",
     ),
     "tests/txn/golden/test_commit_protocol.py": (
         "txn: one-phase commit finds a rollback record",

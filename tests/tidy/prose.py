@@ -12,6 +12,7 @@ LINK = re.compile(r"\]\((?!\w+:)([^)#]*)(?:#([^)]*))?\)")
 SYMBOL_LINK = re.compile(r"\[`([A-Za-z_][\w.]*)(?<!\.py)`\]\(([^)]+\.py)\)")  # [`Class.method`](file.py)
 PAGE = re.compile(r"(?<![\w/.-])(docs/[\w/-]+\.md)(?:#([\w-]+))?")
 TEXT_SUFFIXES = (".py", ".txt", ".toml", ".yml", ".yaml", ".json", ".html", ".js")
+SAMPLE_TEXT = "tests/sql/postgres/text_search/"  # PostgreSQL's answers for this text are recorded.
 HEADING = re.compile(r"^#+ (.*)", re.MULTILINE)
 SLEEPERS = ("time.sleep", "trio.sleep", "asyncio.sleep")
 # real processes; simulated time
@@ -89,7 +90,7 @@ def missing_pages(root: Path) -> list[str]:
     paths = [path for folder in (*PACKAGES, "tests", "examples") for path in (root / folder).rglob("*")]
     for path in sorted(paths):
         name = path.relative_to(root).as_posix()
-        if path.suffix not in TEXT_SUFFIXES or _about_examples(name):
+        if path.suffix not in TEXT_SUFFIXES or _about_examples(name) or name.startswith(SAMPLE_TEXT):
             continue
         for match in PAGE.finditer(path.read_text(encoding="utf-8")):
             page, anchor = root / match[1], match[2]

@@ -1,4 +1,4 @@
-"""Access control: what users may do, and how roles are changed. `docs/reference/access-control.md` has the rules.
+"""Access control: what users may do, and how roles are changed. `docs/reference/access.md` has the rules.
 
 The placement driver stores the users (`ranges/placement/protocol/access.py`). A node identifies each request's user in
 `node/raftstore/access.py`, which then asks this package.

@@ -1,6 +1,6 @@
 """The owners and grants of SQL objects, as both the nodes and the SQL engine read them.
 
-Each object of a managed database has one record in that database's catalog (docs/internals/privileges.md). A privilege
+Each object of a managed database has one record in that database's catalog (docs/internals/sql.md). A privilege
 is a letter, as in PostgreSQL's `aclitem`. ranges/base/sql_layout.py defines the layout of the keys.
 """
 

@@ -1,6 +1,6 @@
 """The semantics of etcd's v3 API, as coroutines on the transaction layer. The gateway adds the wire formats.
 
-`docs/internals/etcd-revisions.md` states the rules G1 to G10 that comments cite.
+`docs/internals/coordination.md#etcd-revisions` states the rules G1 to G10 that comments cite.
 
 - `store`: `EtcdStore`, the entry point for keys, compaction, watches and leases.
 - `model`: the requests and responses, with etcd's field names.

@@ -1,4 +1,4 @@
-"""Scans and counts through the block cache (rules R3, R4, and BC1 to BC4 of docs/internals/pushdown.md).
+"""Scans and counts through the block cache (rules R3, R4, and BC1 to BC4 of docs/internals/sql.md#pushdown).
 
 The caller applies rules R1 and R2 to the covered keys, whether or not a block has served them.
 """

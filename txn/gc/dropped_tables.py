@@ -1,7 +1,7 @@
 """Background removal of the rows of dropped SQL tables and indexes.
 
 DROP commits a marker that names a key prefix. Once the GC safe point has reached it, this module clears the span
-and deletes the marker (rules DR1 to DR3 in docs/internals/schema-changes.md). A marker whose keys have an owner
+and deletes the marker (rules DR1 to DR3 in docs/internals/sql.md#schema-changes). A marker whose keys have an owner
 is withdrawn instead (rule DR6).
 
 The session itself deletes a dropped part of the catalog. Each delete writes a tombstone, so on a full disk it

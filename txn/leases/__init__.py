@@ -1,7 +1,8 @@
 """Leases with a time to live (TTL), and the keys that are deleted with them.
 
 These are the leases of applications. They are unrelated to the leader leases in `node/raft/lease.py`, apart from
-relying on them as every read does. `docs/internals/ttl-leases.md` states the rules E1 to E18 that comments cite.
+relying on them as every read does. `docs/internals/collection-and-expiry.md` states the rules that comments cite
+(E1 to E18).
 
 - `records`: the stored rows, and the limits.
 - `window_ids`: the ids of the leases that keys with a TTL share.

@@ -1,4 +1,4 @@
-"""The notation in which users read and write range keys (docs/reference/keys.md).
+"""The notation in which users read and write range keys (docs/reference/commands.md#the-notation-of-keys).
 
 `parse` inverts `format` for every key. Bytes that have no better form are written in hexadecimal.
 """

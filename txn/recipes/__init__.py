@@ -1,7 +1,7 @@
 """Locks, elections, semaphores, barriers, queues, ids and the service registry, as I/O-free coroutines.
 
 The recipes run in the client, on transactions, leases and watches. A node knows nothing about them.
-`docs/internals/recipes.md` states the rules that comments cite (D1 to D8).
+`docs/internals/coordination.md#recipes` states the rules that comments cite (D1 to D8).
 
 - `lock`: `Contender`, one wait for a lock, a leadership or a permit, and the time for which it is held.
 - `guard`: the check that fences a transaction with a lock or a claim.

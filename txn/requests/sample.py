@@ -1,4 +1,4 @@
-"""The queries that sample a span (rules SA1 to SA3 in docs/internals/statistics.md).
+"""The queries that sample a span (rules SA1 to SA3 in docs/internals/sql.md#statistics).
 
 They have no timestamp, wait for nothing and leave no trace, so no result or write may depend on their replies.
 """

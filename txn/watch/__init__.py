@@ -2,7 +2,7 @@
 
 A watch is a series of reads. Each asks a range's leader for the versions after a timestamp, and gets them together with
 a resolved timestamp, at or below which nothing more can commit there. Nothing is logged. The numbered rules W1 to W7
-are in `docs/internals/watch-protocol.md`.
+are in `docs/internals/coordination.md#watches`.
 
 Shared:
 

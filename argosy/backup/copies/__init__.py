@@ -1,4 +1,4 @@
-"""The restore of one table, database or key prefix into a running cluster (docs/internals/restored-copies.md).
+"""The restore of one table, database or key prefix into a running cluster (docs/internals/transactions.md#past-times).
 
 - `job`: the job, and its choice of the source.
 - `removals`: the recent drops, truncations and rewrites that a copy can undo.

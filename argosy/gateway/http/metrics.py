@@ -1,4 +1,4 @@
-"""`/metrics`: a node's figures in the text format of Prometheus. docs/reference/metrics.md lists them."""
+"""`/metrics`: a node's figures in the text format of Prometheus. docs/reference/monitoring.md#metrics lists them."""
 
 import shutil
 from collections.abc import Iterable, Iterator

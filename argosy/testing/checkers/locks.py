@@ -1,4 +1,4 @@
-"""The checkers of locks, semaphores and barriers (rules D1 to D4 of `docs/internals/recipes.md`)."""
+"""The checkers of locks, semaphores and barriers (rules D1 to D4 of `docs/internals/coordination.md#recipes`)."""
 
 from collections import defaultdict
 from collections.abc import Collection

@@ -1,4 +1,4 @@
-"""The checkers of work queues and of unique ids (rules D5 and D6 of `docs/internals/recipes.md`)."""
+"""The checkers of work queues and of unique ids (rules D5 and D6 of `docs/internals/coordination.md#recipes`)."""
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable

@@ -310,7 +310,7 @@ RANGE_PROBES = (
         "argosy.ranges.placement.scheduler.projection:ProjectedView.plan_merge",
     ),
     CoverageProbe(
-        "placement: nearly full node sheds a replica (SP3)",
+        "placement: nearly full node sheds a replica",
         "argosy.ranges.placement.scheduler.replica_balance:plan_shedding",
         _result_is_true,
     ),

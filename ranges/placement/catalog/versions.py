@@ -1,4 +1,4 @@
-"""The part of the cluster catalog that keeps the cluster version (docs/internals/versions.md).
+"""The part of the cluster catalog that keeps the cluster version (docs/internals/formats.md#wire-and-cluster-versions).
 
 The version rises in two steps. When all members have reported a newer release, the catalog sets a target. Each member
 then promises durably never to run a release without it. The last promise raises the version. Reports alone would not be

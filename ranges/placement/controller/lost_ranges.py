@@ -1,4 +1,4 @@
-"""The steps that replace lost ranges with empty ones (rules LR1 to LR4 in docs/internals/lost-ranges.md)."""
+"""The steps that replace lost ranges with empty ones (rules LR1 to LR4 in docs/internals/placement.md#lost-ranges)."""
 
 from collections.abc import Iterator
 from typing import cast

@@ -1,4 +1,4 @@
-"""Messages for giving up ranges that have lost all replicas (docs/internals/lost-ranges.md)."""
+"""Messages for giving up ranges that have lost all replicas (docs/internals/placement.md#lost-ranges)."""
 
 from typing import ClassVar
 

@@ -231,7 +231,7 @@ def type_of_oid(oid: int) -> TypeInfo:
 
 def _supported(kind: PgType, location: int) -> PgType:
     if kind.type is None:
-        raise unsupported(f"type {kind.sql_name}", location, "see docs/reference/sql/types.md")
+        raise unsupported(f"type {kind.sql_name}", location, "see docs/reference/sql-types.md")
     return kind
 
 

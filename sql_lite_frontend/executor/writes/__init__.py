@@ -1,4 +1,4 @@
-"""The one path by which statements write rows. docs/internals/write-path.md states its rules, S1 to S10.
+"""The one path by which statements write rows. docs/internals/sql.md#the-write-path states its rules, S1 to S10.
 
 merge.py        MERGE
 statement.py    INSERT, UPDATE and DELETE: from the rows of a plan to the row operation, and RETURNING

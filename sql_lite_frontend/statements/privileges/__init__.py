@@ -1,4 +1,4 @@
-"""Roles, owners and grants. docs/internals/privileges.md has the rules.
+"""Roles, owners and grants. docs/internals/sql.md#privileges has the rules.
 
 objects.py   the records that follow from descriptors, and the first ones of a database
 tracking.py  the privileges that a schema change needs, and the records that it changes

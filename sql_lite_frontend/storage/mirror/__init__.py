@@ -4,5 +4,5 @@ sections.py    the immutable copy of all descriptors of one kind, with its index
 change_log.py  the keys in which the latest catalog versions differ
 refresh.py     the update of a copy to another catalog version, and to a transaction's own writes
 
-docs/internals/schema-changes.md gives the rules.
+docs/internals/sql.md#schema-changes gives the rules.
 """

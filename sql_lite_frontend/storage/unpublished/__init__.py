@@ -2,7 +2,7 @@
 
 Storage is *unpublished* while only an uncommitted descriptor points to it. No other transaction can read it, so its
 rows need not be committed together with the descriptor. They are written in batches, by transactions of their own, and
-the commit of the descriptor publishes them all at once. docs/internals/schema-changes.md gives the argument.
+the commit of the descriptor publishes them all at once. docs/internals/sql.md#schema-changes gives the argument.
 
     storage.py      the unpublished storage of one transaction, and its savepoints
     buffer.py       the writes that are still in memory

@@ -1,4 +1,4 @@
-"""The processes of the check. They follow docs/reference/kubernetes.md."""
+"""The processes of the check. They follow docs/guide/etcd.md#kubernetes."""
 
 import json
 import ssl

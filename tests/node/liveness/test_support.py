@@ -1,6 +1,6 @@
 """Tests of support between nodes, rule by rule: grants, epochs, withdrawal, restarts, one-way partitions, checksums.
 
-The rule numbers in the test names refer to docs/internals/lease-protocol.md.
+The rule numbers in the test names refer to docs/internals/replication.md#leader-leases.
 """
 
 import pytest

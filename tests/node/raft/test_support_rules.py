@@ -1,6 +1,6 @@
 """Tests of fortification, leases and quiescence in a single replica.
 
-There is one test for each clause of the rules P1 to P7 and Z1 to Z7 (docs/internals/lease-protocol.md) that the Raft
+There is one test for each clause of the rules P1 to P7 and Z1 to Z7 (docs/internals/replication.md) that the Raft
 core implements.
 """
 

@@ -1,4 +1,4 @@
-"""Tests what continues and what stops while the placement driver has no quorum (docs/reference/cluster.md)."""
+"""Tests what continues and what stops while the placement driver has no quorum (docs/reference/operations.md)."""
 
 from random import Random
 

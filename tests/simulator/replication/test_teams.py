@@ -20,7 +20,7 @@ def test_ranges_gather_in_teams_while_clients_write():
     copysets = Counter(frozenset(each.node for each in range_.configuration.voters) for _, range_ in cluster.leaders())
     (first, in_first), (second, in_second) = copysets.most_common(2)
     assert len(first | second) == 6
-    assert in_first + in_second > 0.95 * copysets.total(), "only a few may wait to return to a node (rule LB8)"
+    assert in_first + in_second > 0.95 * copysets.total(), "only a few may wait to return to a node"
     cluster.require_steady(5.0)
     cluster.cluster.compare_replicas()
 

@@ -8,7 +8,7 @@ Expressions are built from templates, in which a "kind" is the short name of a S
 - `{column}` and `{value}`: a column, and a value of its kind.
 - `{more}`: a suffix that continues the expression without parentheses.
 
-The two databases differ on purpose in these cases (docs/reference/sql/index.md), which are never generated:
+The two databases differ on purpose in these cases (docs/reference/sql-statements.md), which are never generated:
 
 - Division by zero, and sums that overflow 64 bits.
 - Text mixed with numbers, and booleans used as numbers.

@@ -3,6 +3,7 @@
 from argosy.sql.base.dialect import Dialect
 from argosy.sql.functions.registry import Aggregate
 from argosy.sql.functions.windows import WindowFunction
+from argosy.sql.parser.ast import KEY_FUNCTIONS
 from argosy.sql.parser.query.lowering import OPERATOR_NAMES
 from argosy.sql.planner.binding.rules import rules_of
 
@@ -14,7 +15,7 @@ DIALECTS = {(Dialect.ARGOSY, Dialect.POSTGRES): "Both", (Dialect.ARGOSY,): "Argo
 
 def kind_of(name, registry):
     special = {Aggregate: "Aggregate", WindowFunction: "Window"}.get(type(registry.special.get(name)))
-    if special or registry.set_function(name):
+    if special or registry.set_function(name) or name in KEY_FUNCTIONS or name.endswith("_to_recordset"):
         return special or "Set-returning"
     return "Scalar, volatile" if registry.is_volatile(name) else "Scalar"
 

@@ -1,4 +1,4 @@
-"""The choices of a commit, as pure functions. `docs/internals/commit-protocol.md` has the rules.
+"""The choices of a commit, as pure functions. `docs/internals/transactions.md` has the rules.
 
 A commit runs in *rounds*, and most need only one. A round chooses who validates the reads, and then a protocol for the
 writes. In both tables, the first matching row applies.
